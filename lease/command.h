@@ -62,6 +62,10 @@ enum lease_command_type {
     LEASE_CMD_SET_QUOTA = 19,  /* From an operator: limit a directory or a principal. */
     LEASE_CMD_NODE_OLD = 20,   /* From the keeper: a file was not written for its time. */
     LEASE_CMD_CLOCK = 21,      /* From the master: so much time has passed. */
+    /* From PAXOS_LEVEL_GROUPS on; see lease/group/group.h. */
+    LEASE_CMD_GROUP = 22, /* Execute the order in `content`. `subject` is this cell's id. */
+    LEASE_CMD_BIND = 23,  /* If the session's locks move to the cell `subject`, they belong to
+                           * the session `subject_request` there. Cell 0 ends the binding. */
 };
 
 /* In if_generation or if_instance: no condition. */

@@ -125,6 +125,10 @@ enum lease_change {
     LEASE_GRANTED = 5,   /* A claim began to hold the lock. */
     LEASE_RELEASED = 6,  /* The lock lost a holder: by release, deletion or session end. */
     LEASE_CONTENDED = 7, /* A claim began to wait for the lock. */
+    /* In a group: this top-level name has arrived or left, with all below it. With an empty
+     * path: a new map is in force, so any missing name may have. Only this event may be more
+     * than one revision above the one before it. */
+    LEASE_RELOCATED = 8,
 };
 
 /* The mode of a claim. Locks are advisory (Chubby, 2.4). */
@@ -162,13 +166,16 @@ enum lease_mode {
     X(LEASE_LOCK_DELAY, 23, "the lock is closed after its holder failed")                      \
     X(LEASE_NO_ACL, 24, "there is no ACL of this name")                                        \
     X(LEASE_OTHER_PLACES, 25, "the lock has another number of places")                         \
-    X(LEASE_QUOTA, 26, "a quota is reached")
+    X(LEASE_QUOTA, 26, "a quota is reached")                                                   \
+    X(LEASE_MOVED, 27, "another cell of the group has this name")                              \
+    X(LEASE_PAUSED, 28, "the name can't be used for a moment; not executed")                   \
+    X(LEASE_SPANS, 29, "in a group, one request stays within one top-level directory")
 
 enum lease_rc {
 #define LEASE_RC_ENUM(name, value, text) name = (value),
     LEASE_RC_MAP(LEASE_RC_ENUM)
 #undef LEASE_RC_ENUM
-        LEASE_RC_LAST = LEASE_QUOTA,
+        LEASE_RC_LAST = LEASE_SPANS,
 };
 
 /* The metadata of a node. */

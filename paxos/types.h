@@ -45,7 +45,8 @@ enum {
     PAXOS_LEVEL_SETTINGS = 4,           /* LEASE_CMD_CONFIGURE. */
     PAXOS_LEVEL_PRINCIPALS = 5,         /* Commands of LEASE_VERSION_PRINCIPALS. */
     PAXOS_LEVEL_TRANSACTIONS = 6,       /* Commands of LEASE_VERSION_TRANSACTIONS. */
-    PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_TRANSACTIONS,
+    PAXOS_LEVEL_GROUPS = 7,             /* LEASE_CMD_GROUP, LEASE_CMD_BIND. */
+    PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_GROUPS,
 };
 
 /* The level of this build.  It is a variable so that the upgrade tests in tests/process can

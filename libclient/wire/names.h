@@ -43,7 +43,9 @@
       "reached; not executed")                                                                 \
     X(WIRE_OLD_EPOCH, -32000, "old_epoch", "the request names an older mastership")            \
     X(WIRE_UNKNOWN_OUTCOME, -32000, "unknown_outcome", "it may or may not have been executed") \
-    X(WIRE_UNAVAILABLE, -32000, "unavailable", "no master can be reached")
+    X(WIRE_UNAVAILABLE, -32000, "unavailable", "no master can be reached")                     \
+    X(WIRE_MOVED, -32000, "moved", "another cell of the group has this name; not executed")    \
+    X(WIRE_PAUSED, -32000, "paused", "the name can't be used for a moment; not executed")
 
 /* Notifications, which a server sends without a request. */
 #define WIRE_NOTICE_MAP(X)                                                                     \
@@ -84,7 +86,8 @@
     X(WIRE_GRANTED, "granted")                                                                 \
     X(WIRE_RELEASED, "released")                                                               \
     X(WIRE_CONTENDED, "contended")                                                             \
-    X(WIRE_GAP, "gap")
+    X(WIRE_GAP, "gap")                                                                         \
+    X(WIRE_MOVED_AWAY, "moved") /* Ends the watch: another cell of the group has its name. */
 
 enum wire_notice {
     WIRE_NO_NOTICE,

@@ -162,6 +162,12 @@ struct wire_snapshot_place {
     uint8_t bytes[WIRE_PLACE_MAX];
 };
 
+/* Proves that a directory was given to another cell of the group.  In JSON 32 hexadecimal
+ * digits. */
+struct wire_ticket {
+    uint64_t number, secret; /* `number` 0, and not printed: there is none. */
+};
+
 struct wire_request {
     struct wire_text id; /* As JSON text: a number, a string or null. */
     enum operation method;
@@ -246,6 +252,11 @@ struct wire_request {
     uint64_t slot;                 /* CELL_BACKUP: the snapshot to continue; 0: a new one. */
     struct wire_snapshot_place at; /* CELL_BACKUP. */
     struct wire_text credential;   /* CLIENT_IDENTIFY; without it, the client only asks. */
+
+    /* SESSION_BIND: members `cell` and `partner`, the id of another cell and of a session there,
+     * each as 16 hexadecimal digits.  Both 0, and left out: the binding ends. */
+    uint64_t cell, partner;
+    struct wire_ticket ticket; /* GROUP_TAKE.  GROUP_ORDER and GROUP_QUERY have `content`. */
 };
 
 /* Parses "NAME:MODE:TOKEN".  False: it is not a sequencer. */
@@ -393,6 +404,10 @@ struct wire_status {
      * sentences.  Printed if there are any. */
     const struct wire_text *warnings;
     uint32_t warnings_count;
+    /* The group whose map is in force here, and the epoch of that map.  Empty and 0, and not
+     * printed: none. */
+    struct wire_text group;
+    uint64_t group_epoch;
 };
 
 /* Is the replica part of a cell that has not been founded yet? */
@@ -556,6 +571,17 @@ struct wire_reply {
     /* CLIENT_IDENTIFY: the client's principal, and what determines it: "port", "certificate" or
      * "credential". */
     struct wire_text principal, identity;
+
+    /* In a group.  Ids of cells are 16 hexadecimal digits.  What is 0 or empty isn't printed.
+     * The report of GROUP_ORDER and GROUP_QUERY is in `content`. */
+    uint64_t cell;             /* MOVED: the cell to ask. */
+    uint64_t group_epoch;      /* MOVED, PAUSED, and with `bind`: of this cell's map. */
+    struct wire_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
+    uint64_t bind; /* SESSION_KEEPALIVE, PAUSED: the cell to which the session is to be bound. */
+    /* NODE_LIST of the root: a number that grows whenever a name arrives or leaves, and a name
+     * that has left, and may not have arrived. */
+    uint64_t moves;
+    struct wire_text given;
 };
 
 /* Appends one line with its newline. */

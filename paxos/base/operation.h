@@ -70,7 +70,11 @@ enum operation_trait {
     X(OP_CELL_CONFIGURE, "cell.configure", LEASE_CMD_CONFIGURE, OP_IS_COMMAND)                 \
     X(OP_CLIENT_IDENTIFY, "client.identify", 0, OP_IS_ADMIN)                                   \
     X(OP_NODE_TXN, "node.txn", LEASE_CMD_TXN,                                                  \
-      OP_IS_COMMAND | OP_IS_NUMBERED | OP_MAY_GROW | OP_IS_LARGE)
+      OP_IS_COMMAND | OP_IS_NUMBERED | OP_MAY_GROW | OP_IS_LARGE)                              \
+    X(OP_SESSION_BIND, "session.bind", LEASE_CMD_BIND, OP_OF_SESSION | OP_FREES)               \
+    X(OP_GROUP_TAKE, "group.take", LEASE_CMD_GROUP, OP_IS_COMMAND | OP_FREES)                  \
+    X(OP_GROUP_ORDER, "group.order", LEASE_CMD_GROUP, OP_IS_COMMAND | OP_FREES)                \
+    X(OP_GROUP_QUERY, "group.query", 0, OP_IS_READ | OP_IS_LARGE)
 
 enum operation {
     OP_NONE,
@@ -80,7 +84,7 @@ enum operation {
 };
 
 /* The operation's bit in a set of operations. */
-#define OPERATION_BIT(operation) (UINT32_C(1) << (operation))
+#define OPERATION_BIT(operation) (UINT64_C(1) << (operation))
 
 static inline unsigned operation_traits(enum operation operation)
 {
@@ -89,7 +93,7 @@ static inline unsigned operation_traits(enum operation operation)
         OPERATION_MAP(OPERATION_TRAITS)
 #undef OPERATION_TRAITS
     };
-    static_assert(sizeof traits_of / sizeof traits_of[0] <= 32, "OPERATION_BIT() has 32 bits");
+    static_assert(sizeof traits_of / sizeof traits_of[0] <= 64, "OPERATION_BIT() has 64 bits");
     assert(operation < sizeof traits_of / sizeof traits_of[0]);
     return traits_of[operation];
 }
