@@ -182,6 +182,17 @@ const struct engine_request *engine_request(struct engine *e)
     return &e->request;
 }
 
+uint32_t engine_siblings_count(const struct engine *home)
+{
+    return home->siblings_count;
+}
+
+struct engine *engine_sibling(const struct engine *home, uint32_t index)
+{
+    assert(index < home->siblings_count);
+    return home->siblings[index];
+}
+
 const char *engine_spare(const struct engine *e)
 {
     const bool needed = e->live_sessions > 0 || e->watches.wanted > 0;

@@ -31,6 +31,11 @@
  * requests another link.  There is at most one connection, which all sessions and calls
  * share.
  *
+ * In a group of cells, the engine that the program made is the *home*.  It makes a *sibling*
+ * engine, with a connection of its own, for each other cell that it uses.  The driver treats
+ * each sibling as in 1 to 3.  A call of any engine may change the request of any other, so it
+ * reads all of them after each call.  Only the home has events, and takes the program's calls.
+ *
  * The engine is deterministic: the same configuration and seed, with the same calls at the
  * same times, give the same output byte for byte.  `now_ms` never decreases, and it
  * includes the time for which the host was suspended.  Not thread-safe.  Memory comes from
@@ -45,6 +50,7 @@
 
 enum {
     ENGINE_ENDPOINTS_MAX = 32, /* Configured and learned. */
+    ENGINE_SIBLINGS_MAX = 64,  /* Other cells of a group that one client may ever use. */
     ENGINE_ADDRESS_MAX = 272,  /* "host:port" or "unix:/path", with the NUL. */
     ENGINE_LOCAL_PATH_MAX = 107,
     ENGINE_ERROR_TEXT_MAX = 448,
@@ -110,6 +116,14 @@ struct engine_request {
 
 /* Valid until the next call of anything but an accessor. */
 const struct engine_request *engine_request(struct engine *e);
+
+/* The number of the home's siblings; 0 in no group.  It never decreases. */
+uint32_t engine_siblings_count(const struct engine *home);
+
+/* A sibling keeps its index, and is freed with its home.  It takes only the functions of this
+ * section.  On the home, engine_set_credential() and engine_paused() cover all siblings, as
+ * does engine_close().  Each engine numbers its links by itself. */
+struct engine *engine_sibling(const struct engine *home, uint32_t index);
 
 /* The replica has accepted the connection, and TLS begins.  After a fail-over, thousands of
  * clients may be before this one, so this may take longer than connecting. */

@@ -202,6 +202,8 @@ struct engine {
     struct engine_request request; /* The last one returned by engine_request(). */
     char trouble[ENGINE_ERROR_TEXT_MAX];
     char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
+    struct engine *siblings[ENGINE_SIBLINGS_MAX];
+    uint32_t siblings_count;
 };
 
 static inline uint64_t deadline_after(uint64_t now_ms, int timeout_ms)
