@@ -134,6 +134,12 @@ TABLE = (
     ("tools/check/*", ["tools/check/*", "lease/types.h", "lease/command.h", "lease/lease.h",
                        "paxos/base/*"],
      Except({"ev.h", "sqlite3.h", "pthread.h"} | SOCKETS)),
+    # The mover is pure, except that it uses the heap.
+    ("tools/lockctl/group/mover*", ["tools/lockctl/group/mover*", "paxos/base/*"],
+     Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
+    ("tools/lockctl/group/*", ["tools/lockctl/*", "libclient/lockd.h", "libclient/wire/wire.h",
+                               "paxos/base/*", "paxos/types.h"],
+     Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     (("tools/lockctl/link*", "tools/lockctl/cell*"),  # They send requests to each replica.
      ["tools/lockctl/*", "libclient/wire/wire.h", "libclient/health/health.h",
       "libclient/tls/tls.h"],
