@@ -1,0 +1,149 @@
+# SPDX-License-Identifier: Apache-2.0
+"""group.py -- several named cells of real daemons, and the group that they form.
+
+    with Group("east", "west") as group:
+        group.form()
+        group.ctl("put", "web", "x")
+        group.ctl("group", "move", "web", group.other("web").name)
+
+Leaving the `with` ends all cells, with the checks of cell.py.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import pathlib
+import subprocess
+from typing import Any
+
+from harness.cell import LOCKD, Cell, run
+from harness.outcome import ok
+from harness.rpc import RpcError
+
+
+class Group:
+    """Cells of `count` replicas each, with the settings of a Cell.  The first is the root."""
+
+    def __init__(self, *names: str, count: int = 1, name: str = "prod", **settings: Any) -> None:
+        self.name = name
+        self.count = count
+        self.settings = settings
+        self.options: list[str] = []  # For each lockctl, such as those for TLS.
+        self.cells: dict[str, Cell] = {}
+        self._ends = contextlib.ExitStack()
+        for cell in names:
+            self.new_cell(cell)
+
+    def __enter__(self) -> Group:
+        return self
+
+    def __exit__(self, *failure: Any) -> None:
+        self._ends.__exit__(*failure)
+
+    def __getitem__(self, name: str) -> Cell:
+        return self.cells[name]
+
+    @property
+    def root(self) -> Cell:
+        return next(iter(self.cells.values()))
+
+    @property
+    def endpoints(self) -> str:
+        return self.root.endpoints
+
+    # ------------------------------------------------------------- cells
+
+    def new_cell(self, name: str) -> Cell:
+        """A further cell, which neither runs nor is a member yet."""
+        self.cells[name] = self._ends.enter_context(Cell(self.count, name, **self.settings))
+        return self.cells[name]
+
+    def start(self) -> None:
+        """Starts all cells that never ran, side by side, and waits for their masters."""
+        fresh = [replica for cell in self.cells.values() for replica in cell.replicas
+                 if not replica.folder.exists()]
+        for replica in fresh:
+            replica.init()
+            replica.start(wait=False)
+        for replica in fresh:
+            replica.wait_ready()
+        for cell in {replica.cell for replica in fresh}:
+            cell.master()
+
+    def form(self, *names: str) -> None:
+        """Starts the cells, and makes a group of the root and `names`; by default, of all."""
+        self.start()
+        self.ctl("group", "create", self.name)
+        for name in names or self.cells:
+            if self[name] is not self.root:
+                self.ctl("group", "add", self[name].endpoints)
+
+    def kill(self, *names: str) -> None:
+        """Kills all replicas of these cells; by default, of all."""
+        for name in names or self.cells:
+            for replica in self[name].running():
+                replica.kill()
+
+    def restart_killed(self) -> None:
+        """Starts the replicas that don't run, side by side, and waits for all masters."""
+        killed = [replica for cell in self.cells.values() for replica in cell.replicas
+                  if replica.process is None]
+        for replica in killed:
+            replica.start(wait=False)
+        for replica in killed:
+            replica.wait_ready()
+        for cell in self.cells.values():
+            cell.master()
+
+    def restore(self, name: str, backup: pathlib.Path) -> None:
+        """Destroys a cell, and starts its first replica from the backup, as a cell of one."""
+        self.kill(name)
+        for replica in self[name].replicas:
+            replica.wipe()
+        first = self[name].replicas[0]
+        ok(run(LOCKD, "restore", backup, "--config", first.config_path))
+        first.start()
+        self[name].master()
+
+    # ----------------------------------------------------------- lockctl
+
+    def lockctl(self, *arguments: Any, **options: Any) -> subprocess.CompletedProcess[bytes]:
+        """Runs lockctl with the root's endpoints, unless `endpoints` names others."""
+        return self.root.lockctl(*self.options, *arguments, **options)
+
+    def ctl(self, *arguments: Any, **options: Any) -> str:
+        """The output of a lockctl that must succeed."""
+        return ok(self.lockctl(*arguments, **options))
+
+    def json(self, *arguments: Any, **options: Any) -> Any:
+        return json.loads(self.ctl("-o", "json", *arguments, **options))
+
+    # --------------------------------------------------------- placement
+
+    @staticmethod
+    def answer(cell: Cell, name: str) -> str:
+        """How one cell answers a stat over the bare protocol: "ok", or the error's name."""
+        with cell.client() as client:
+            try:
+                client.read("node.stat", name=f"/ls/local/{name}")
+            except RpcError as error:
+                return error.name
+        return "ok"
+
+    def owner(self, name: str) -> Cell:
+        """The one running cell that has this node."""
+        answers = {cell: self.answer(cell, name) for cell in self.cells.values() if cell.running()}
+        owners = [cell for cell, answer in answers.items() if answer == "ok"]
+        assert len(owners) == 1, (name, {cell.name: answer for cell, answer in answers.items()})
+        return owners[0]
+
+    def other(self, name: str) -> Cell:
+        """The first running cell that doesn't have this node."""
+        owner = self.owner(name)
+        return next(cell for cell in self.cells.values() if cell is not owner and cell.running())
+
+    def free_name(self, cell: Cell, prefix: str) -> str:
+        """A top-level name that doesn't exist, and that the group places in this cell."""
+        names = (f"{prefix}{number}" for number in range(1000))
+        return next(name for name in names if self.answer(cell, name) == "no_node")
