@@ -1,6 +1,6 @@
 # The client protocol as C structs; the daemon and the clients both use it.
 wire_sources = files(
-  'wire/json.c', 'wire/members.c', 'wire/notification.c', 'wire/operator.c',
+  'wire/group.c', 'wire/json.c', 'wire/members.c', 'wire/notification.c', 'wire/operator.c',
   'wire/overview.c', 'wire/params.c', 'wire/plain.c', 'wire/print_reply.c',
   'wire/print_request.c', 'wire/read_params.c', 'wire/reply.c', 'wire/request.c',
   'wire/results.c', 'wire/status.c', 'wire/text.c', 'wire/txn.c', 'wire/watch.c',

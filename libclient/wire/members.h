@@ -62,6 +62,10 @@ bool wire_read_results(struct wire_input *in, const struct wire_value *result,
                        struct wire_reply *reply);
 size_t wire_results_scratch(const struct wire_value *result);
 
+/* Those of `cell`, `bind`, `group_epoch` and `ticket` that `object` has. */
+bool wire_read_directions(struct wire_input *in, const struct wire_value *object,
+                          struct wire_reply *reply);
+
 /* The results of cell.status (status.c), cell.overview (overview.c) and cell.backup
  * (operator.c).  They are stored in the scratch block, with everything that they point at. */
 bool wire_take_status(struct wire_input *in, const struct wire_value *result,

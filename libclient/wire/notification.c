@@ -32,6 +32,12 @@ void wire_print_event_head(struct wire_buffer *b, uint64_t watch)
     WIRE_PUT(b, ",");
 }
 
+/* The others have only a revision. */
+static bool has_node(enum wire_change change)
+{
+    return change != WIRE_GAP && change != WIRE_MOVED_AWAY;
+}
+
 static bool is_written(enum wire_change change)
 {
     return change == WIRE_CREATED || change == WIRE_WRITTEN;
@@ -108,7 +114,7 @@ void wire_print_event_tail(struct wire_buffer *b, const struct wire_event *event
     WIRE_PUT(b, "\"event\":{\"kind\":");
     wire_put_string(b, wire_word(wire_change_name(event->change)));
     PUT_NUMBER(b, "revision", event->revision);
-    if (event->change != WIRE_GAP) {
+    if (has_node(event->change)) {
         if (event->count > 1) {
             PUT_NUMBER(b, "first_revision", event->first_revision);
             PUT_NUMBER(b, "count", event->count);
@@ -260,7 +266,7 @@ static bool take_event(struct wire_input *in, const struct wire_value *params,
         n->notice = WIRE_NO_NOTICE; /* Unknown kind, from a newer cell. */
         return true;
     }
-    if (e->change == WIRE_GAP) {
+    if (!has_node(e->change)) {
         return true;
     }
     e->first_revision = e->revision;

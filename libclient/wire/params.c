@@ -322,12 +322,22 @@ static bool take_sequencer(struct wire_parse *p, const char *name,
 /* ---------------------------------------------------------------- the table */
 
 /* A set of operations: some by their bits, and all that have one of some traits. */
-#define OF(operation) ((uint64_t)OPERATION_BIT(operation))
-#define HAS(traits) ((uint64_t)(traits) << 32)
+enum { TRAITS_SHIFT = 48 };
+#define OF(operation) OPERATION_BIT(operation)
+#define HAS(traits) ((uint64_t)(traits) << TRAITS_SHIFT)
 #define BIT(parameter) (UINT64_C(1) << (parameter))
 
+#define OPERATION_FITS(operation, name, command, traits)                                       \
+    static_assert((int)(operation) < TRAITS_SHIFT && (traits) >> (64 - TRAITS_SHIFT) == 0,     \
+                  "a set has 64 bits");
+OPERATION_MAP(OPERATION_FITS)
+#undef OPERATION_FITS
+
+/* Macros, because an enum has only 32 bits. */
+#define ORDERS (OF(OP_GROUP_ORDER) | OF(OP_GROUP_QUERY))
+#define WITH_CONTENT (OF(OP_NODE_PUT) | OF(OP_NODE_CREATE) | OF(OP_NODE_OPEN) | ORDERS)
+
 enum {
-    WITH_CONTENT = OF(OP_NODE_PUT) | OF(OP_NODE_CREATE) | OF(OP_NODE_OPEN),
     LISTS = OF(OP_NODE_LIST) | OF(OP_LOCK_LIST) | OF(OP_CELL_OVERVIEW),
     WITH_IF_GENERATION = OF(OP_NODE_PUT) | OF(OP_NODE_DELETE) | OF(OP_NODE_SET_ACL),
     WITH_GUARD = WITH_IF_GENERATION | OF(OP_NODE_CREATE),
@@ -362,6 +372,7 @@ static const struct parameter {
     {"watches", wire_take_unwatch, OF(OP_WATCH_REMOVE), OF(OP_WATCH_REMOVE)},
     {"replica", wire_take_replica, MEMBER_CHANGES, MEMBER_CHANGES},
     {"address", wire_take_address, OF(OP_MEMBER_ADD), OF(OP_MEMBER_ADD)},
+    {"ticket", wire_take_ticket, OF(OP_GROUP_TAKE), OF(OP_GROUP_TAKE)},
     /* The others. */
     {"content", take_content, WITH_CONTENT, 0},
     {"content_base64", take_content_base64, WITH_CONTENT, 0},
@@ -404,6 +415,8 @@ static const struct parameter {
     {"slot", wire_take_slot, OF(OP_CELL_BACKUP), 0},
     {"at", wire_take_at, OF(OP_CELL_BACKUP), 0},
     {"credential", wire_take_credential, OF(OP_CLIENT_IDENTIFY), 0},
+    {"cell", wire_take_binding, OF(OP_SESSION_BIND), 0},
+    {"partner", wire_take_binding, OF(OP_SESSION_BIND), 0},
 };
 
 enum { PARAMETERS = sizeof parameters / sizeof parameters[0] };
@@ -440,7 +453,7 @@ static unsigned find_parameter(uint64_t method, struct wire_text name)
 static bool check_node(struct wire_parse *p)
 {
     const struct wire_request *r = &p->request;
-    if (r->method == OP_NODE_PUT && !r->has_content) {
+    if ((OF(r->method) & (OF(OP_NODE_PUT) | ORDERS)) != 0 && !r->has_content) {
         return wire_refuse(p, WIRE_INVALID_PARAMS,
                            "%s needs the parameter \"content\" or \"content_base64\"",
                            operation_name(r->method));
@@ -575,5 +588,6 @@ bool wire_take_params(struct wire_parse *p, const struct wire_value *params)
             wire_check_guard(p, &p->request.guard, "if_lock", "if_held")) &&
            check_places(p, params) && check_lock_list(p) && wire_check_backup(p) &&
            wire_check_configure(p) && (method != OP_NODE_TXN || wire_take_txn(p)) &&
+           (method != OP_SESSION_BIND || wire_check_binding(p)) &&
            (!operation_is(method, OP_HAS_LEVEL) || wire_check_read(p, params));
 }

@@ -86,6 +86,11 @@ bool wire_check_backup(struct wire_parse *p);
 bool wire_take_credential(struct wire_parse *p, const char *name,
                           const struct wire_value *value);
 
+/* group.c: parameters of session.bind and group.take. */
+bool wire_take_binding(struct wire_parse *p, const char *name, const struct wire_value *value);
+bool wire_check_binding(struct wire_parse *p);
+bool wire_take_ticket(struct wire_parse *p, const char *name, const struct wire_value *value);
+
 /* watch.c: parameters of watch.add and watch.remove. */
 bool wire_take_watches(struct wire_parse *p, const char *name, const struct wire_value *value);
 bool wire_take_unwatch(struct wire_parse *p, const char *name, const struct wire_value *value);

@@ -144,6 +144,16 @@ static bool put_children(struct wire_buffer *b, const struct wire_reply *reply,
     return count == reply->children_count;
 }
 
+static void put_moves(struct wire_buffer *b, const struct wire_reply *reply)
+{
+    if (reply->moves != 0) {
+        PUT_NUMBER(b, "moves", reply->moves);
+    }
+    if (reply->given.size > 0) {
+        PUT_STRING(b, "given", reply->given);
+    }
+}
+
 static void put_claim(struct wire_buffer *b, const struct wire_claim *claim)
 {
     if (claim->held) {
@@ -235,6 +245,7 @@ static void put_result(struct wire_buffer *b, const struct wire_reply *reply, si
     case OP_NODE_LIST: {
         const bool all = put_children(b, reply, line_from);
         PUT_BOOL(b, "more", reply->more || !all);
+        put_moves(b, reply);
         put_level(b, reply);
         break;
     }
@@ -262,6 +273,12 @@ static void put_result(struct wire_buffer *b, const struct wire_reply *reply, si
     case OP_WATCH_ADD:
     case OP_WATCH_REMOVE:
     case OP_CACHE_ACK:
+    case OP_SESSION_BIND:
+    case OP_GROUP_TAKE:
+        break;
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
+        wire_put_content(b, reply->content);
         break;
     case OP_SESSION_OPEN:
         wire_put_session(b, reply->session, reply->secret);
@@ -274,6 +291,9 @@ static void put_result(struct wire_buffer *b, const struct wire_reply *reply, si
         WIRE_PUT(b, "\"lease_ms\":");
         wire_put_number(b, reply->lease_ms);
         put_cache_ms(b, reply);
+        if (reply->bind != 0) {
+            wire_put_directions(b, reply);
+        }
         break;
     case OP_CACHE_BEGIN:
         WIRE_PUT(b, "\"number\":");
@@ -385,6 +405,7 @@ static void put_error(struct wire_buffer *b, const struct wire_reply *reply)
         PUT_STRING(b, "part", reply->refused_part);
         PUT_NUMBER(b, "place", reply->refused_place);
     }
+    wire_put_directions(b, reply);
     WIRE_PUT(b, "}}");
 }
 

@@ -435,6 +435,17 @@ static void put_params(struct wire_buffer *b, const struct wire_request *r)
             PARAM_STRING(b, "credential", r->credential);
         }
         break;
+    case OP_SESSION_BIND:
+        wire_put_binding(b, r);
+        break;
+    case OP_GROUP_TAKE:
+        wire_put_ticket(b, r->ticket);
+        break;
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
+        wire_put_comma(b);
+        wire_put_content(b, r->content);
+        break;
     case OP_SESSION_KEEPALIVE:
     case OP_SESSION_CLOSE:
     case OP_CACHE_BEGIN:

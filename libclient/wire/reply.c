@@ -250,7 +250,10 @@ static bool take_result(struct parse *p, enum operation method, const struct wir
     case OP_NODE_TXN:
         return wire_read_results(&p->in, result, &p->reply) && take_position(p, result);
     case OP_NODE_LIST:
-        return take_entries(p, result) && take_level(p, result) && take_position(p, result);
+        return take_entries(p, result) &&
+               wire_maybe_number(&p->in, result, "moves", &p->reply.moves) &&
+               wire_maybe_text(&p->in, result, "given", &p->reply.given) &&
+               take_level(p, result) && take_position(p, result);
     case OP_NODE_GET_ACL:
         return take_acl(p, result) && take_level(p, result) && take_position(p, result);
     case OP_NODE_DELETE:
@@ -261,7 +264,12 @@ static bool take_result(struct parse *p, enum operation method, const struct wir
     case OP_NODE_CLOSE:
     case OP_WATCH_ADD:
     case OP_WATCH_REMOVE:
+    case OP_SESSION_BIND:
+    case OP_GROUP_TAKE:
         return take_position(p, result);
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
+        return take_content(p, result) && take_position(p, result);
     case OP_CACHE_ACK:
         return true; /* No member is needed. */
     case OP_SESSION_OPEN:
@@ -272,6 +280,8 @@ static bool take_result(struct parse *p, enum operation method, const struct wir
     case OP_SESSION_KEEPALIVE:
         return wire_take_number(&p->in, result, "lease_ms", &p->reply.lease_ms) &&
                wire_maybe_number(&p->in, result, "cache_ms", &p->reply.cache_ms) &&
+               (wire_member(result, "bind") == NULL ||
+                wire_read_directions(&p->in, result, &p->reply)) &&
                take_position(p, result);
     case OP_CACHE_BEGIN:
         return wire_take_number(&p->in, result, "number", &p->reply.cache_number) &&
@@ -373,7 +383,9 @@ static bool take_error(struct parse *p, enum operation method, const struct wire
            wire_maybe_text(&p->in, data, "part", &p->reply.refused_part) &&
            wire_maybe_number(&p->in, data, "place", &p->reply.refused_place) &&
            wire_maybe_text(&p->in, data, "master", &p->reply.master) &&
-           wire_maybe_number(&p->in, data, "master_id", &p->reply.master_id);
+           wire_maybe_number(&p->in, data, "master_id", &p->reply.master_id) &&
+           ((p->reply.error != WIRE_MOVED && p->reply.error != WIRE_PAUSED) ||
+            wire_read_directions(&p->in, data, &p->reply));
 }
 
 /* The most that parsing takes from the scratch block. */
@@ -387,6 +399,7 @@ static size_t scratch_needed(enum operation method, const struct wire_json *json
            (method == OP_NODE_TXN ? wire_results_scratch(result) : 0) +
            (method == OP_CELL_OVERVIEW ? wire_overview_scratch(result) : 0) +
            wire_count(wire_member(result, "members")) * sizeof(struct wire_member) +
+           wire_count(wire_member(result, "warnings")) * sizeof(struct wire_text) +
            wire_count(wire_member(result, "entries")) * sizeof(struct wire_child) +
            scratch_for_locks(wire_member(result, "locks")) +
            wire_base64_bound(wire_length(base64)) + wire_base64_bound(wire_length(data)) +

@@ -82,6 +82,10 @@ void wire_put_status(struct wire_buffer *b, const struct wire_status *s)
     wire_put_string(b, s->version);
     PUT_STRING(b, "cell", s->cell);
     PUT_STRING(b, "cell_id", s->cell_id);
+    if (s->group.size > 0) {
+        PUT_STRING(b, "group", s->group);
+        PUT_NUMBER(b, "group_epoch", s->group_epoch);
+    }
     PUT_NUMBER(b, "replica", s->replica);
     PUT_STRING(b, "role", s->role);
     PUT_BOOL(b, "serving", s->serving);
@@ -194,6 +198,8 @@ static bool take_state(struct wire_input *in, const struct wire_value *r, struct
     return wire_take_text(in, r, "version", &s->version) &&
            wire_take_text(in, r, "cell", &s->cell) &&
            wire_take_text(in, r, "cell_id", &s->cell_id) &&
+           wire_maybe_text(in, r, "group", &s->group) &&
+           wire_maybe_number(in, r, "group_epoch", &s->group_epoch) &&
            wire_take_number(in, r, "replica", &s->replica) &&
            wire_take_text(in, r, "role", &s->role) &&
            wire_take_bool(in, r, "serving", &s->serving) &&
