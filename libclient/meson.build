@@ -50,7 +50,8 @@ tls_lib = static_library('tls',
 # What acts, and the library as it is installed: all of it in one, but no symbol
 # visible that is not of its headers.
 client_driver_lib = static_library('client_driver',
-  'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/client.c', 'driver/connection.c',
+  'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/channel.c',
+  'driver/client.c', 'driver/connection.c',
   'driver/driver.c', 'driver/events.c', 'driver/fork_mark.c', 'driver/handles.c',
   'driver/reads.c',
   include_directories: root, link_with: [clock_lib, resolve_lib, tls_lib],

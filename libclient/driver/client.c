@@ -141,7 +141,7 @@ static enum lockd_rc make_driver(struct lockd_client *client,
     const bool copied =
         copy_text(o->tls_name, &tls.name) && copy_text(o->credential, &tls.credential);
     if (rc == LOCKD_OK) {
-        rc = copied ? driver_init(&client->driver) : LOCKD_E_NO_MEMORY;
+        rc = copied ? driver_init(&client->driver, client->engine) : LOCKD_E_NO_MEMORY;
     }
     driver_use_tls(&client->driver, &tls); /* free_memory() frees it. */
     return rc;
@@ -179,7 +179,7 @@ static void init_turned(struct lockd_client *client)
 static void free_memory(struct lockd_client *client)
 {
     engine_free(client->engine);
-    driver_free_tls(&client->driver);
+    driver_free_memory(&client->driver);
     fork_mark_free(client->made_here);
     free(client);
 }
@@ -507,15 +507,16 @@ int lockd_timeout_ms(const struct lockd_client *client)
     if (client->threaded || client_is_forked(client)) {
         return -1;
     }
-    const struct engine_request *request = engine_request(client->engine);
+    const uint64_t wake_at_ms = driver_wake_at_ms(client->engine);
     const uint64_t now_ms = driver_now_ms();
-    if (client->driver.woken || request->events || request->wake_at_ms <= now_ms) {
+    if (client->driver.woken || engine_request(client->engine)->events ||
+        wake_at_ms <= now_ms) {
         return 0;
     }
-    if (request->wake_at_ms == ENGINE_NEVER) {
+    if (wake_at_ms == ENGINE_NEVER) {
         return -1;
     }
-    const uint64_t left_ms = request->wake_at_ms - now_ms;
+    const uint64_t left_ms = wake_at_ms - now_ms;
     return left_ms < INT32_MAX ? (int)left_ms : INT32_MAX;
 }
 

@@ -1,41 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver.h -- connects an engine to a socket, a timer and epoll.
+ * driver.h -- connects an engine to sockets, a timer and epoll.
  *
  * Everything is registered with one epoll descriptor, which never changes:
  *
- *     driver.epoll ---+--- the connection that the engine requests
- *                     +--- with TLS: a spare connection to another replica
- *                     +--- a timer, for engine_request.wake_at_ms
+ *     driver.epoll ---+--- the engine's channel: its connection, and with TLS a spare one
+ *                     +--- in a group: a channel for each sibling of the engine
+ *                     +--- a timer, for the earliest engine_request.wake_at_ms
  *                     +--- an eventfd, for driver_wake()
  *
  * So it is enough to poll that one descriptor, in the library's own thread or in the program's
  * event loop.  All times are those of the steady clock (libclient/clock/steady.h).
- *
- * The spare connection leads to the replica that the engine would try next.  When a master is
- * lost, its clients needn't all begin with TLS at the same moment.  It is opened some time
- * after the other one, and carries nothing but an empty line now and then, so that the replica
- * keeps it.
  */
 #ifndef LIBCLIENT_DRIVER_DRIVER_H
 #define LIBCLIENT_DRIVER_DRIVER_H
 
 #include "libclient/clock/pauses.h"
-#include "libclient/driver/connection.h"
+#include "libclient/driver/channel.h"
 
 struct driver {
     int epoll, timer, wake;
-    uint64_t link; /* The engine's link that `connection` is for; 0: none. */
-    struct connection connection;
-    struct connection spare;
-    char spare_address[ENGINE_ADDRESS_MAX]; /* "": none is wanted. */
-    uint64_t spare_ms; /* When to open the spare connection, or to send an empty line. */
-    struct connection_tls tls;
+    struct channel home;
+    struct channel *siblings[ENGINE_SIBLINGS_MAX]; /* Owned; by the engine's indexes. */
+    uint32_t siblings_count;
     bool woken;        /* driver_wake() was called since the last turn that saw it. */
     uint64_t armed_ms; /* The timer expires before that; ENGINE_NEVER: not set. */
     struct pauses pauses;
     uint64_t looked_ms; /* When driver_look() was last called. */
-    char input[CONNECTION_INPUT];
+    struct channel_shared shared;
 };
 
 /* Milliseconds of the steady clock. */
@@ -46,14 +38,14 @@ uint64_t driver_now_ms(void);
 void driver_look(struct driver *d, struct engine *e);
 
 /* LOCKD_E_SYSTEM: see errno. */
-enum lockd_rc driver_init(struct driver *d);
+enum lockd_rc driver_init(struct driver *d, struct engine *home);
 void driver_free(struct driver *d);
 
 /* Takes ownership of what `tls` points to. */
 void driver_use_tls(struct driver *d, const struct connection_tls *tls);
 
 /* Frees only memory, in addition to driver_free() or driver_abandon(). */
-void driver_free_tls(struct driver *d);
+void driver_free_memory(struct driver *d);
 
 /* Frees the driver in a forked child, whatever the parent was doing at the fork.  Only closes
  * the child's descriptors, because epoll, timer and connection still belong to the parent. */
@@ -63,7 +55,11 @@ void driver_abandon(struct driver *d);
  * epoll descriptor keeps its number. */
 enum lockd_rc driver_renew(struct driver *d);
 
-/* Carries out engine_request(), as far as that is possible without blocking. */
+/* The earliest time at which the engine or a sibling needs a tick. */
+uint64_t driver_wake_at_ms(struct engine *e);
+
+/* Carries out the requests of the engine and its siblings, as far as that is possible without
+ * blocking. */
 void driver_apply(struct driver *d, struct engine *e);
 
 /* Processes what is ready, without blocking, then calls driver_apply(). */

@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * channel.c -- see channel.h.
+ */
+#include "libclient/driver/channel.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <time.h>
+
+enum {
+    READS_PER_TURN = 16, /* Then callbacks run first. */
+    /* The spare connections of many clients are opened over a long time, and after a fail-over
+     * not before all have reached the new master. */
+    SPARE_DELAY_MS = 10000,
+    SPARE_SPREAD_MS = 20000,
+    SPARE_RETRY_MS = 10000,
+    SPARE_LINE_MS = 20000, /* Between empty lines: a replica may close what is idle for 60 s. */
+};
+
+/* ----------------------------------------------------------------- lifetime */
+
+void channel_init(struct channel *c, struct channel_shared *shared, int epoll)
+{
+    *c = (struct channel){.shared = shared, .spare_ms = ENGINE_NEVER};
+    c->connection = c->spare = CONNECTION_CLOSED(epoll);
+}
+
+void channel_close(struct channel *c)
+{
+    connection_close(&c->connection);
+    connection_close(&c->spare);
+}
+
+void channel_abandon(struct channel *c)
+{
+    connection_abandon(&c->connection);
+    connection_abandon(&c->spare);
+}
+
+void channel_free_tls(struct channel *c)
+{
+    connection_free_tls(&c->connection);
+    connection_free_tls(&c->spare);
+}
+
+/* --------------------------------------------------------------------- link */
+
+/* Tells the engine how the connection has changed since it was in state `before`. */
+static void report(struct channel *c, struct engine *e, enum connection_state before)
+{
+    const uint64_t link = c->link, now_ms = channel_now_ms();
+    if (c->connection.state == CONNECTION_OPEN && before != CONNECTION_OPEN) {
+        const char *credential = connection_credential(&c->connection, &c->shared->tls);
+        engine_set_credential(c->shared->home, credential != NULL ? credential : "");
+    }
+    const enum connection_state state = c->connection.state;
+    if (state == CONNECTION_NONE) {
+        char why[CONNECTION_WHY_MAX];
+        memcpy(why, c->connection.why, sizeof why);
+        c->link = 0;
+        if (c->connection.misfit) {
+            engine_refused(e, now_ms, link, why);
+        } else {
+            engine_lost(e, now_ms, link, why);
+        }
+    } else if (state == CONNECTION_SHAKING && before != state) {
+        engine_accepted(e, now_ms, link);
+    } else if (state == CONNECTION_OPEN && before != state) {
+        engine_connected(e, now_ms, link);
+    }
+}
+
+static void lose(struct channel *c, struct engine *e, const char *why)
+{
+    snprintf(c->connection.why, sizeof c->connection.why, "%s", why);
+    connection_close(&c->connection);
+    report(c, e, CONNECTION_OPEN);
+}
+
+static void begin_link(struct channel *c, struct engine *e,
+                       const struct engine_request *request)
+{
+    c->link = request->link;
+    if (c->spare.state != CONNECTION_NONE && strcmp(c->spare_address, request->address) == 0) {
+        connection_free_tls(&c->connection);
+        c->connection = c->spare;
+        c->spare = CONNECTION_CLOSED(c->connection.epoll);
+        c->spare_address[0] = 0;
+    } else {
+        connection_begin(&c->connection, request->address);
+    }
+    report(c, e, CONNECTION_OPENING);
+}
+
+bool channel_read(struct channel *c, struct engine *e)
+{
+    const uint64_t link = c->link;
+    bool has_read = false;
+    for (int i = 0; i < READS_PER_TURN && c->link == link; i++) {
+        bool full = false;
+        const ssize_t size = connection_receive(&c->connection, c->shared->input, &full);
+        if (size > 0) {
+            /* The clock is read after the bytes, so the time is not before their arrival. */
+            engine_received(e, channel_now_ms(), link, c->shared->input, (size_t)size);
+            has_read = true;
+            if (!full || engine_request(e)->link != link) {
+                break;
+            }
+        } else if (size == 0) {
+            lose(c, e, connection_end_reason(&c->connection));
+        } else if (errno != EINTR) {
+            if (errno != EAGAIN) {
+                lose(c, e, strerror(errno));
+            }
+            break;
+        }
+    }
+    return has_read || c->link != link;
+}
+
+/* Sends as much as the socket takes.  False: the engine wasn't called. */
+static bool send_output(struct channel *c, struct engine *e)
+{
+    for (bool reported = false;;) {
+        const struct engine_request *request = engine_request(e);
+        if (request->link != c->link || request->output.size == 0) {
+            connection_flush(&c->connection);
+            return reported;
+        }
+        const ssize_t size =
+            connection_send(&c->connection, request->output.data, request->output.size);
+        if (size >= 0) {
+            engine_sent(e, channel_now_ms(), c->link, (size_t)size);
+            reported = true;
+        } else if (errno == EAGAIN) {
+            return reported;
+        } else if (errno != EINTR) {
+            /* The server may have sent something before it closed the connection. */
+            channel_read(c, e);
+            if (c->link != 0 && c->link == engine_request(e)->link) {
+                lose(c, e, strerror(EPIPE));
+            }
+            return true;
+        }
+    }
+}
+
+/* -------------------------------------------------------------------- spare */
+
+/* Differs between clients that call it at the same time. */
+static uint64_t spread_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_nsec / 64 % SPARE_SPREAD_MS;
+}
+
+static void close_spare(struct channel *c, uint64_t next_ms)
+{
+    connection_close(&c->spare);
+    c->spare_ms = next_ms;
+}
+
+static void update_spare(struct channel *c, const char *address)
+{
+    const uint64_t now_ms = channel_now_ms();
+    const char *wanted = c->shared->tls.certificates != NULL && address != NULL ? address : "";
+    if (strcmp(wanted, c->spare_address) != 0) {
+        close_spare(c, now_ms + SPARE_DELAY_MS + spread_ms());
+        snprintf(c->spare_address, sizeof c->spare_address, "%s", wanted);
+    }
+    if (c->spare_address[0] == 0) {
+        c->spare_ms = ENGINE_NEVER;
+    } else if (now_ms >= c->spare_ms && c->spare.state == CONNECTION_NONE) {
+        c->spare_ms = now_ms + SPARE_RETRY_MS;
+        connection_begin(&c->spare, c->spare_address);
+    } else if (now_ms >= c->spare_ms && c->spare.state == CONNECTION_OPEN) {
+        c->spare_ms = now_ms + SPARE_LINE_MS;
+        (void)connection_send(&c->spare, "\n", 1); /* The next read reports an error. */
+    } else if (now_ms >= c->spare_ms) {
+        close_spare(c, now_ms + SPARE_RETRY_MS);
+    }
+}
+
+/* Nothing is expected on this connection but its end. */
+static void spare_ready(struct channel *c)
+{
+    bool full = false;
+    if (c->spare.state != CONNECTION_OPEN) {
+        connection_continue(&c->spare, &c->shared->tls);
+    } else if (connection_receive(&c->spare, c->shared->input, &full) == 0 ||
+               (errno != EAGAIN && errno != EINTR)) {
+        close_spare(c, channel_now_ms() + SPARE_RETRY_MS);
+    }
+}
+
+/* ---------------------------------------------------- requests of the engine */
+
+bool channel_apply(struct channel *c, struct engine *e)
+{
+    bool reported = false;
+    for (;;) {
+        const struct engine_request *request = engine_request(e);
+        if (request->link != c->link) {
+            connection_close(&c->connection);
+            c->link = 0;
+            if (request->link != 0) {
+                begin_link(c, e, request);
+                reported = true;
+            }
+            continue;
+        }
+        if (c->connection.state == CONNECTION_OPEN &&
+            (request->output.size > 0 || c->connection.watch_write)) {
+            reported |= send_output(c, e);
+        }
+        if (engine_request(e)->link == c->link) {
+            break;
+        }
+    }
+    if (c->shared->tls.certificates != NULL) {
+        update_spare(c, engine_spare(e));
+    }
+    return reported;
+}
+
+bool channel_ready(struct channel *c, struct engine *e, int fd, uint32_t events)
+{
+    if (connection_owns(&c->spare, fd)) {
+        spare_ready(c);
+        return true;
+    }
+    if (!connection_owns(&c->connection, fd)) {
+        return false;
+    }
+    const enum connection_state before = c->connection.state;
+    if (before != CONNECTION_OPEN) {
+        connection_continue(&c->connection, &c->shared->tls);
+        report(c, e, before);
+    } else if ((events & ~(uint32_t)EPOLLOUT) != 0) {
+        channel_read(c, e);
+    }
+    return true;
+}
