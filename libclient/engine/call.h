@@ -97,6 +97,7 @@ struct call {
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
     uint32_t retries;
     bool maybe_executed;
+    bool fixed;                /* In a group: it is for this engine's cell, whatever it names. */
     bool too_old;              /* For a read: a replica refused it because its state was too
                                 * old. */
     bool waits;                /* For ACQUIRE: may wait in the lock's queue, so a late reply is

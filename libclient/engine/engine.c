@@ -17,6 +17,7 @@ enum {
 static void init(struct engine *e, const struct engine_config *config)
 {
     e->config = *config;
+    e->home = e;
     e->config.endpoints = NULL;
     e->config.label = NULL;
     call_queue_init(&e->urgent, NULL);

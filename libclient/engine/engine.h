@@ -50,7 +50,7 @@
 
 enum {
     ENGINE_ENDPOINTS_MAX = 32, /* Configured and learned. */
-    ENGINE_SIBLINGS_MAX = 64,  /* Other cells of a group that one client may ever use. */
+    ENGINE_SIBLINGS_MAX = 63,  /* Other cells of a group that one client may ever use. */
     ENGINE_ADDRESS_MAX = 272,  /* "host:port" or "unix:/path", with the NUL. */
     ENGINE_LOCAL_PATH_MAX = 107,
     ENGINE_ERROR_TEXT_MAX = 448,

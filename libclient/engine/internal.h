@@ -28,6 +28,7 @@
 #include "libclient/engine/call.h"
 #include "libclient/engine/endpoints.h"
 #include "libclient/engine/engine.h"
+#include "libclient/engine/group/group.h"
 #include "libclient/engine/link.h"
 #include "libclient/engine/watch.h"
 
@@ -202,6 +203,8 @@ struct engine {
     struct engine_request request; /* The last one returned by engine_request(). */
     char trouble[ENGINE_ERROR_TEXT_MAX];
     char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
+    struct engine *home;        /* Has the queue of events.  The home's is itself. */
+    struct group *group;        /* NULL: in no group. */
     struct engine *siblings[ENGINE_SIBLINGS_MAX];
     uint32_t siblings_count;
 };
