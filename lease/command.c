@@ -302,6 +302,14 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->clock_ms);
         CODE_NUMBER(k, c->epoch);
         return;
+    case LEASE_CMD_GROUP:
+        CODE_NUMBER(k, c->subject);
+        code_bytes(k, &c->content);
+        return;
+    case LEASE_CMD_BIND:
+        CODE_NUMBER(k, c->subject);
+        CODE_NUMBER(k, c->subject_request);
+        return;
     }
     k->malformed = true; /* Unknown type. */
 }
@@ -315,7 +323,7 @@ static bool is_sessionless(enum lease_command_type type)
     return type == LEASE_CMD_SESSION_OPEN || type == LEASE_CMD_SESSION_EXPIRE ||
            type == LEASE_CMD_TIMEOUT || type == LEASE_CMD_DELAY_OVER ||
            type == LEASE_CMD_STRETCH || type == LEASE_CMD_CONFIGURE ||
-           type == LEASE_CMD_SET_QUOTA || type == LEASE_CMD_NODE_OLD || type == LEASE_CMD_CLOCK;
+           type == LEASE_CMD_SET_QUOTA || type == LEASE_CMD_NODE_OLD || type == LEASE_CMD_CLOCK || type == LEASE_CMD_GROUP;
 }
 
 /* Can a command of this version have this type? */

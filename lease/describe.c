@@ -7,6 +7,7 @@
 
 #include "lease/history.h"
 #include "lease/outcome.h"
+#include "paxos/base/group_order.h"
 #include "paxos/base/pure.h"
 
 /* Bytes of a string that are shown, so that a trace stays readable. */
@@ -200,6 +201,20 @@ static void describe_quota(struct line *line, struct bytes owner, struct bytes p
     append_limit(line, "bytes", bytes);
 }
 
+/* Without the secret of its ticket. */
+static void describe_order(struct line *line, struct bytes encoded)
+{
+    struct group_order order;
+    if (!group_order_decode(encoded, &order)) {
+        append(line, "group order (malformed)");
+        return;
+    }
+    append(line, "group %s ", group_step_text(order.step));
+    append_quoted(line, order.name);
+    append(line, " number %" PRIu64 " ticket %" PRIu64 " amount %" PRIu64 " data %zu bytes",
+           order.number, order.ticket.number, order.amount, order.data.size);
+}
+
 static void describe_arguments(struct line *line, const struct lease_command *c);
 
 static void describe_condition(struct line *line, const struct lease_condition *c)
@@ -315,6 +330,13 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         break;
     case LEASE_CMD_CLOCK:
         append(line, "clock %" PRIu64 " ms epoch %" PRIu64, c->clock_ms, c->epoch);
+        break;
+    case LEASE_CMD_GROUP:
+        describe_order(line, c->content);
+        break;
+    case LEASE_CMD_BIND:
+        append(line, "bind to cell %016" PRIx64 " partner %016" PRIx64, c->subject,
+               c->subject_request);
         break;
     }
 }
@@ -539,6 +561,30 @@ static void describe_history(struct line *line, struct record_key key, struct re
     append(line, " %zu bytes", events.size);
 }
 
+/* See lease/group/rows.c. */
+static void describe_group_row(struct line *line, struct record_key key, struct reader *r)
+{
+    if (key.kind == RECORD_GROUP) {
+        const uint8_t standing = read_u8(r);
+        append(line, "group standing %u cell %016" PRIx64, standing, read_u64(r));
+        read_raw(r, read_left(r));
+    } else if (key.kind == RECORD_MARK) {
+        const uint64_t cell = read_u64(r);
+        read_u64(r);
+        append(line, cell == 0 ? "announced " : "mark ");
+        append_quoted(line, read_short(r));
+        append(line, " cell %016" PRIx64, cell);
+    } else if (key.kind == RECORD_BINDING) {
+        append(line, "binding of session %016" PRIx64 " cell %016" PRIx64, key.id, read_u64(r));
+        append(line, " partner %016" PRIx64, read_u64(r));
+        append(line, " deferred request %" PRIu64, read_u64(r));
+    } else {
+        read_u64(r);
+        append(line, "piece %" PRIu64 " of %" PRIu64 " %zu bytes", key.sub, key.id,
+               read_bytes(r).size);
+    }
+}
+
 const char *lease_row_describe(const struct lease_row *row, char *text, size_t size)
 {
     struct line line = line_over(text, size);
@@ -567,6 +613,9 @@ const char *lease_row_describe(const struct lease_row *row, char *text, size_t s
         break;
     case RECORD_NODE:
         describe_node(&line, key.id, version, &r);
+        if (key.sub != 0) {
+            append(&line, " moved here as instance %" PRIu64, key.sub);
+        }
         break;
     case RECORD_SESSION:
         describe_session(&line, key.id, &r);
@@ -588,6 +637,12 @@ const char *lease_row_describe(const struct lease_row *row, char *text, size_t s
         break;
     case RECORD_QUOTA:
         describe_quota_row(&line, key, &r);
+        break;
+    case RECORD_GROUP:
+    case RECORD_MARK:
+    case RECORD_BINDING:
+    case RECORD_PIECE:
+        describe_group_row(&line, key, &r);
         break;
     }
     if (!read_done(&r)) {
@@ -617,6 +672,7 @@ const char *lease_event_describe(const struct lease_event *event, char *text, si
         [LEASE_DELETED] = "deleted",        [LEASE_ACL_CHANGED] = "acl changed",
         [LEASE_GRANTED] = "lock granted",   [LEASE_RELEASED] = "lock released",
         [LEASE_CONTENDED] = "lock awaited",
+        [LEASE_RELOCATED] = "relocated",
     };
     struct line line = line_over(text, size);
     append(&line, "revision %" PRIu64 " wall %" PRIu64 " %s %" PRIu64 " ", event->revision,

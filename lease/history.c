@@ -7,6 +7,7 @@
  */
 #include "lease/history.h"
 
+#include "lease/group/internal.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
@@ -179,7 +180,7 @@ bool event_decode(struct bytes events, uint32_t *offset, struct lease_event *ret
     if (named) {
         e.principal = read_short(&r);
     }
-    if (r.failed || e.change < LEASE_CREATED || e.change > LEASE_CONTENDED ||
+    if (r.failed || e.change < LEASE_CREATED || e.change > LEASE_RELOCATED ||
         !flags_valid(e.change, flags) || e.content.size > LEASE_EVENT_CONTENT_MAX ||
         e.old.size > LEASE_EVENT_CONTENT_MAX ||
         (elsewhere && (e.old_revision == 0 || e.old_revision >= e.revision)) ||
@@ -267,12 +268,17 @@ void history_append(struct lease_state *l, const struct lease_at *at, const stru
 {
     assert(l->revision_raised);
     uint8_t path[LEASE_PATH_MAX];
-    event.path = bytes_of(path, node_path(node, path));
+    if (event.change != LEASE_RELOCATED) {
+        event.path = bytes_of(path, node_path(node, path));
+        event.instance = node_instance(node);
+    }
+    if (l->group != NULL) {
+        group_path_changed(l, event.path);
+    }
     event.revision = l->counters.revision;
     event.kind = (enum lease_kind)node->kind;
     event.ephemeral = node->ephemeral;
-    event.instance = node->record.key.id;
-    event.parent = creates_or_deletes(event.change) ? node->parent->record.key.id : 0;
+    event.parent = creates_or_deletes(event.change) ? node_instance(node->parent) : 0;
     event.wall_ms = at->wall_ms;
     event.acl_read = acls_name(node->acls, LEASE_READ);
     if (!changes_lock(event.change)) {
@@ -296,6 +302,15 @@ void history_append(struct lease_state *l, const struct lease_at *at, const stru
     chunk->last = event.revision;
     l->counts.history_bytes += size;
     l->event_appended = true;
+}
+
+void history_append_relocated(struct lease_state *l, const struct lease_at *at,
+                              struct bytes name)
+{
+    history_append(l, at, l->root,
+                   (struct lease_event){.change = LEASE_RELOCATED,
+                                        .path = name,
+                                        .instance = l->counters.instances});
 }
 
 void history_append_claim(struct lease_state *l, const struct lease_at *at,
@@ -415,6 +430,9 @@ uint64_t history_content_revision(const struct lease_state *l, const struct node
 {
     const uint64_t floor = lease_history_floor(l);
     const uint64_t half = floor + (l->counters.revision - floor + 1) / 2;
+    if (node->record.key.sub != 0 && l->group != NULL && node->revision <= l->group->relocated) {
+        return 0; /* It may have been written in another cell. */
+    }
     /* A node's revision is that of its last change. This was surely a write only if the ACLs
      * never changed. An earlier operation of the same transaction has the present revision. */
     return node->acl_generation == 0 && node->revision >= half &&

@@ -38,6 +38,10 @@ struct chunk {
 void history_append(struct lease_state *l, const struct lease_at *at, const struct node *node,
                     struct lease_event event);
 
+/* Appends LEASE_RELOCATED for a top-level name, which may be empty. */
+void history_append_relocated(struct lease_state *l, const struct lease_at *at,
+                              struct bytes name);
+
 /* Appends an event about a claim of this session. Call it before the claim leaves its lock,
  * whose token the event needs. */
 void history_append_claim(struct lease_state *l, const struct lease_at *at,

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * invariants.c -- lease_check(): asserts what must hold between two commands: L1 to L23.
- * Some are in invariants_lock.c, L5 is in machine.c, and L20 in longest.c.
+ * invariants.c -- lease_check(): asserts what must hold between two commands: L1 to L25.
+ * Some are in invariants_lock.c, L5 is in machine.c, L20 in longest.c, and L24 and L25 in
+ * group/rows.c.
  */
 #include "lease/invariants.h"
 
+#include "lease/group/internal.h"
 #include "lease/longest.h"
 #include "paxos/base/pure.h"
 
@@ -233,6 +235,11 @@ static size_t memory_of(struct record *record)
         return sizeof(struct timer);
     case RECORD_QUOTA:
         return sizeof(struct quota);
+    case RECORD_GROUP:
+    case RECORD_MARK:
+    case RECORD_BINDING:
+    case RECORD_PIECE:
+        return group_record_size(record);
     }
     assert(/* every kind is handled above */ false);
     return 0;
@@ -295,6 +302,15 @@ static void check_records(const struct lease_state *l, enum record_kind kind, st
             break;
         case RECORD_QUOTA:
             check_quota(l, quota_of_record(record), sums);
+            break;
+        case RECORD_GROUP:
+            assert(l->slot == 0 || group_consistent(l)); /* Rows may still be missing. */
+            break;
+        case RECORD_BINDING:
+            assert(session_find(l, record->key.id) != NULL);
+            break;
+        case RECORD_MARK:
+        case RECORD_PIECE:
             break;
         }
     }

@@ -269,7 +269,8 @@ void check_history(const struct lease_state *l)
     struct lease_event event;
     while (lease_history_next(l, &place, &event)) {
         const bool goes_on = event.revision == last && before != NULL;
-        assert(goes_on || event.revision == last + 1 ||
+        const bool jumps = event.change == LEASE_RELOCATED && event.revision > last;
+        assert(goes_on || jumps || event.revision == last + 1 ||
                (before == NULL && event.revision == last));
         of_last = event.revision == last ? of_last + 1 : 1;
         last = event.revision;

@@ -12,6 +12,7 @@
  *
  * load_session.c loads sessions and all that belongs to them, load_history.c loads the events.
  */
+#include "lease/group/internal.h"
 #include "lease/history.h"
 #include "paxos/base/pure.h"
 
@@ -93,7 +94,8 @@ static bool read_node_row(struct record_key key, uint8_t version, struct reader 
     *ret_row = row;
     const bool has_more =
         row.owner.size > 0 || (row.kind == LEASE_DIRECTORY && row.content_generation > 0);
-    return read_done(r) && key.sub == 0 && extended == has_more;
+    return read_done(r) && extended == has_more &&
+           (key.sub == 0 || (key.sub > 1 && key.sub < key.id));
 }
 
 /* Is this a valid node, apart from its place in the tree? */
@@ -121,7 +123,8 @@ static bool node_row_valid(const struct lease_state *l, const struct node_row *r
 /* The directory to which the row's node belongs; NULL: the node can't be there. */
 static struct node *find_parent(const struct lease_state *l, const struct node_row *row)
 {
-    if (!path_component_valid(row->name) || row->parent >= row->instance) {
+    if (!path_component_valid(row->name) || row->parent >= row->instance ||
+        node_find_instance(l, row->instance) != NULL) {
         return NULL;
     }
     struct node *parent = node_find_instance(l, row->parent);
@@ -216,6 +219,11 @@ bool lease_row_load(struct lease_state *l, const struct lease_row *row)
         return load_timer(l, key, &r);
     case RECORD_QUOTA:
         return load_quota(l, key, &r);
+    case RECORD_GROUP:
+    case RECORD_MARK:
+    case RECORD_BINDING:
+    case RECORD_PIECE:
+        return group_record_load(l, key, &r);
     }
     assert(/* a decoded key has a valid kind */ false);
     return false;
@@ -242,7 +250,7 @@ bool lease_loaded(struct lease_state *l, uint64_t slot, uint32_t position, uint6
     }
     if (!rows || digest != l->digest ||
         (l->history != NULL && l->history->last != l->counters.revision) ||
-        has_abandoned_node(l)) {
+        has_abandoned_node(l) || (l->group != NULL && !group_consistent(l))) {
         return false;
     }
     l->slot = slot;

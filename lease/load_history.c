@@ -6,13 +6,14 @@
 #include "paxos/base/pure.h"
 
 /* Does the chunk follow the one before it without a gap? */
-static bool follows(const struct chunk *before, struct record_key key)
+static bool follows(const struct chunk *before, struct record_key key, bool may_jump)
 {
     if (before == NULL) {
         return true; /* The oldest chunk: those before it were dropped. */
     }
     if (key.id != before->last) {
-        return key.id == before->last + 1 && key.sub == 0;
+        return (key.id == before->last + 1 || (may_jump && key.id > before->last)) &&
+               key.sub == 0;
     }
     return key.sub == (before->record.key.id == key.id ? before->record.key.sub + 1 : 1);
 }
@@ -37,8 +38,9 @@ static bool events_valid(const struct lease_state *l, struct chunk *chunk, uint6
             return false;
         }
         const bool first = from == 0;
+        const uint64_t most = event.change == LEASE_RELOCATED ? UINT64_MAX : chunk->last + 1;
         if (first ? event.revision != revision
-                  : event.revision != chunk->last && event.revision != chunk->last + 1) {
+                  : event.revision < chunk->last || event.revision > most) {
             return false;
         }
         checksum = chunk_checksum(checksum, chunk->events + from, at - from);
@@ -55,7 +57,7 @@ bool load_history(struct lease_state *l, struct record_key key, struct reader *r
     const uint64_t checksum = read_u64(r);
     const struct bytes events = read_bytes(r);
     if (!read_done(r) || !l->root->record.stored || key.id == 0 || events.size == 0 ||
-        !follows(l->history, key)) {
+        !follows(l->history, key, /* may_jump= */ events.data[0] == LEASE_RELOCATED)) {
         return false;
     }
     struct chunk *chunk = chunk_new(l, events.size);

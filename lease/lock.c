@@ -435,6 +435,39 @@ void lock_fail_holder(struct lease_state *l, const struct lease_at *at, struct s
     note_delay(l, claim);
 }
 
+/* ------------------------------------------------------------------- moves */
+
+void lock_export_claim(struct lease_state *l, struct claim *claim)
+{
+    struct session *session = NULL;
+    if (claim->state == CLAIM_DELAYED) {
+        note_delay(l, claim);
+        l->delays[l->delays_count - 1].delay_ms = 0;
+    } else {
+        session = session_find(l, claim->session);
+        tree_remove(&session->claims, &claim->by_handle);
+    }
+    leave_state(l, session, claim);
+    list_remove(l, claim);
+    record_removed(l, &claim->record);
+}
+
+void lock_import_claim(struct lease_state *l, struct session *session, struct claim *claim,
+                       uint64_t token)
+{
+    struct lock *lock = lock_ensure(l, claim->node);
+    *(claim->places > 0 ? claim_own_token(claim) : &lock->token) = token;
+    claim->state = session != NULL ? CLAIM_HELD : CLAIM_DELAYED;
+    claim->record.key = (struct record_key){RECORD_CLAIM, claim->node->record.key.id,
+                                            next_number(&l->counters.claims)};
+    l->counters_changed = true;
+    claim_link(l, session, claim);
+    record_added(l, &claim->record, claim->record.key);
+    if (session == NULL) {
+        note_delay(l, claim);
+    }
+}
+
 /* ------------------------------------------------------------------ grants */
 
 /* Makes the head of the queue a holder. */

@@ -130,6 +130,13 @@ uint64_t lock_add_claim(struct lease_state *l, const struct lease_at *at, struct
 void lock_remove_claim(struct lease_state *l, const struct lease_at *at,
                        struct session *session, struct claim *claim);
 
+/* For a directory that moves between cells; neither appends an event. An imported claim holds
+ * the lock under this token or, without a session, begins its lock-delay. Its other members are
+ * set as for claim_link(), but for its key and state. */
+void lock_export_claim(struct lease_state *l, struct claim *claim);
+void lock_import_claim(struct lease_state *l, struct session *session, struct claim *claim,
+                       uint64_t token);
+
 /* For a holder whose session has expired: starts the claim's lock-delay or, if it has none,
  * removes the claim. Call lock_serve_queue() afterwards. */
 void lock_fail_holder(struct lease_state *l, const struct lease_at *at, struct session *session,

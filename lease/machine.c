@@ -10,6 +10,7 @@
  */
 #include "lease/machine.h"
 
+#include "lease/group/internal.h"
 #include "lease/history.h"
 #include "lease/longest.h"
 #include "lease/outcome.h"
@@ -154,6 +155,8 @@ static const struct command_kind {
     [LEASE_CMD_SET_QUOTA] = {machine_set_quota, NULL, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_NODE_OLD] = {machine_node_old, effects_node_old, NO_RIGHT, FROM_MASTER},
     [LEASE_CMD_CLOCK] = {machine_clock, NULL, NO_RIGHT, FROM_MASTER},
+    [LEASE_CMD_GROUP] = {machine_group, effects_group, NO_RIGHT, FROM_ANY},
+    [LEASE_CMD_BIND] = {machine_bind, NULL, NO_RIGHT, FROM_SESSION},
 };
 
 static const struct command_kind *kind_of(const struct lease_command *c)
@@ -211,8 +214,11 @@ static enum lease_rc execute(struct lease_state *l, const struct lease_at *at,
                              const struct lease_command *c, struct session *session,
                              struct lease_result *ret_result)
 {
+    enum lease_rc rc = l->group == NULL ? LEASE_OK : group_admit(l, c, session);
     /* Before all other checks, so that a refusal reveals nothing else. */
-    enum lease_rc rc = c->type == LEASE_CMD_TXN ? LEASE_OK : lease_check_command(l, c);
+    if (rc == LEASE_OK && c->type != LEASE_CMD_TXN) {
+        rc = lease_check_command(l, c);
+    }
     if (rc == LEASE_OK && c->guard.path.data != NULL) {
         rc = guard_check(l, &c->guard, session);
     }
@@ -301,7 +307,8 @@ static void apply_request(struct lease_state *l, const struct lease_at *at,
         return;
     }
     set_result(l, execute(l, at, c, session, ret_result), ret_result);
-    if (ret_result->rc != LEASE_WAITING && c->type != LEASE_CMD_SESSION_CLOSE) {
+    if (ret_result->rc != LEASE_WAITING && ret_result->rc != LEASE_PAUSED &&
+        c->type != LEASE_CMD_SESSION_CLOSE) {
         outcome_store(l, session, c->request, ret_result);
     }
 }
@@ -331,6 +338,9 @@ void lease_apply(struct lease_state *l, const struct lease_at *at,
     l->delays_count = 0;
     l->timers_count = 0;
     l->refused_by = NULL;
+    if (l->group != NULL) {
+        l->group->refusal.rc = LEASE_OK;
+    }
     l->version = lease_command_version(command);
     machine_set_cause(l, command->principal);
     l->revision_raised = false;

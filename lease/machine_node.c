@@ -24,8 +24,8 @@ static bool fits_history(struct bytes content)
 
 /* History usually still has the overwritten content. The event then refers to it by revision
  * instead of repeating it. */
-static void write_node(struct lease_state *l, const struct lease_at *at,
-                       const struct lease_command *c, struct node *node)
+void node_write(struct lease_state *l, const struct lease_at *at, const struct lease_command *c,
+                struct node *node)
 {
     const struct bytes content = c->content;
     const struct bytes old = node_content(node);
@@ -55,6 +55,18 @@ static void write_node(struct lease_state *l, const struct lease_at *at,
     }
 }
 
+void node_remove(struct lease_state *l, struct node *node)
+{
+    if (node->timed) {
+        timer_remove(l, node);
+    }
+    if (node->limited) {
+        quota_remove(l, quota_of(l, node));
+    }
+    node_detach(l, node);
+    record_removed(l, &node->record);
+}
+
 /* Deletes the node, with its openers and its claims, which must all be of `session`. */
 static void delete_node(struct lease_state *l, const struct lease_at *at,
                         struct session *session, struct node *node)
@@ -78,14 +90,7 @@ static void delete_node(struct lease_state *l, const struct lease_at *at,
                        .has_old = has_old,
                        .old = node_content(node),
                    });
-    if (node->timed) {
-        timer_remove(l, node);
-    }
-    if (node->limited) {
-        quota_remove(l, quota_of(l, node));
-    }
-    node_detach(l, node);
-    record_removed(l, &node->record);
+    node_remove(l, node);
 }
 
 void node_delete_if_abandoned(struct lease_state *l, const struct lease_at *at,
@@ -103,7 +108,7 @@ void node_delete_if_abandoned(struct lease_state *l, const struct lease_at *at,
 bool machine_stale(const struct lease_command *c, const struct node *node)
 {
     return c->if_instance != LEASE_ANY &&
-           (node == NULL || c->if_instance != node->record.key.id);
+           (node == NULL || c->if_instance != node_instance(node));
 }
 
 static enum lease_kind kind_to_put(const struct lease_command *c)
@@ -227,7 +232,7 @@ enum lease_rc machine_put(struct lease_state *l, const struct lease_at *at,
         node = create(l, at, c, &place, kind_to_put(c));
         ret_result->created = true;
     } else if (rc == LEASE_OK) {
-        write_node(l, at, c, place.node);
+        node_write(l, at, c, place.node);
     }
     if (rc == LEASE_OK || rc == LEASE_CONFLICT) {
         node_stat(node, &ret_result->stat);

@@ -96,13 +96,24 @@ enum lease_rc machine_open(struct lease_state *l, const struct lease_at *at,
                         : open_existing(l, c, node, session, ret_result);
 }
 
+/* The key of the node to close; 0: there is none. The instance identifies the node, and the path
+ * is for display only. In a group the instance may come from another cell, and needs the path. */
+static uint64_t key_to_close(const struct lease_state *l, const struct lease_command *c)
+{
+    struct node *node;
+    if (l->group == NULL) {
+        return c->if_instance;
+    }
+    const bool found = node_find(l, c->path, &node) == LEASE_OK;
+    return found && node_instance(node) == c->if_instance ? node->record.key.id : 0;
+}
+
 enum lease_rc machine_close(struct lease_state *l, const struct lease_at *at,
                             const struct lease_command *c, struct session *session,
                             struct lease_result *ret_result)
 {
     (void)ret_result;
-    /* The instance identifies the node; the path is for display only. */
-    struct opener *opener = opener_find(session, c->if_instance, c->handle);
+    struct opener *opener = opener_find(session, key_to_close(l, c), c->handle);
     if (opener != NULL) {
         struct node *node = opener->node;
         opener_close(l, opener);
@@ -124,6 +135,6 @@ bool effects_open(const struct forecast *f, const struct lease_command *c)
 bool effects_close(const struct forecast *f, const struct lease_command *c)
 {
     /* The session may still create the node. */
-    return forecast_instance_abandonment(f, c->if_instance) ||
+    return forecast_instance_abandonment(f, key_to_close(f->l, c)) ||
            f->caller->is_settled(f->caller->context, c->session, /* whole= */ false);
 }

@@ -2,6 +2,7 @@
  *
  * machine_session.c -- the commands that begin and end sessions, STRETCH and CONFIGURE.
  */
+#include "lease/group/internal.h"
 #include "lease/history.h"
 #include "lease/lock.h"
 #include "lease/machine.h"
@@ -98,6 +99,9 @@ static void end_session(struct lease_state *l, const struct lease_at *at,
     end_claims(l, at, session, expired);
     end_openers(l, at, session);
     outcome_delete(l, session, 1, UINT64_MAX);
+    if (l->group != NULL) {
+        group_session_ended(l, session);
+    }
     session_remove(l, session);
 }
 

@@ -75,7 +75,7 @@ static bool is_met(const struct lease_state *l, const struct lease_condition *c,
         return exists ? c->number != 0 && c->number == node->content_generation
                       : c->number == 0;
     case LEASE_IF_INSTANCE:
-        return exists && c->number == node->record.key.id;
+        return exists && c->number == node_instance(node);
     case LEASE_IF_CONTENT:
         return exists && node_has_content(node) && bytes_equal(c->content, node_content(node));
     case LEASE_IF_LOCKED:

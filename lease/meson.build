@@ -4,6 +4,8 @@ lease_sources = files(
   'load_history.c', 'load_session.c', 'lock.c', 'longest.c', 'machine.c', 'machine_acl.c', 'machine_lock.c',
   'machine_node.c', 'machine_open.c', 'machine_session.c', 'machine_txn.c', 'memory.c', 'new_cell.c', 'node.c', 'opener.c', 'plan.c', 'quota.c',
   'outcome.c', 'path.c', 'query.c', 'query_lock.c', 'record.c', 'session.c', 'timer.c', 'tree.c',
+  'group/change.c', 'group/move.c', 'group/order.c', 'group/pack.c', 'group/place.c',
+  'group/records.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',
 )
 lease_lib = static_library('lease', lease_sources, 'describe.c',
   include_directories: root, link_with: paxos_lib)

@@ -14,10 +14,12 @@
  *                                     out: a holder in the old cell may still rely on its lock
  *     files that expire               live for their whole time again: the old cell may have
  *                                     written them later
+ *     names of a group                are not served until a new map names this cell
  *
  * One counter closes all locks. A lock-delay on each would not do, because the old cell may
  * have had locks that are missing in this state.
  */
+#include "lease/group/internal.h"
 #include "lease/history.h"
 #include "lease/lock.h"
 #include "lease/machine.h"
@@ -81,6 +83,9 @@ void lease_convert_to_new_cell(struct lease_state *l, uint64_t floor, uint64_t e
     counters->stretch_ms = 0;
     counters->closed_ms = closed_ms;
 
+    if (l->group != NULL) {
+        group_restored(l);
+    }
     history_clear(l);
     l->revision_raised = true; /* So the commands below don't raise it again. */
     l->delays_count = 0;

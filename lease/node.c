@@ -88,8 +88,8 @@ enum lease_rc node_find(const struct lease_state *l, struct bytes path, struct n
 
 struct node *node_find_instance(const struct lease_state *l, uint64_t instance)
 {
-    struct record *record = record_find(l, (struct record_key){RECORD_NODE, instance, 0});
-    return record == NULL ? NULL : node_of(record);
+    struct record *record = record_from(l, (struct record_key){RECORD_NODE, instance, 0});
+    return record == NULL || record->key.id != instance ? NULL : node_of(record);
 }
 
 /* ---------------------------------------------------------------- lifetime */
@@ -156,12 +156,20 @@ struct node *node_create(struct lease_state *l, const struct lease_at *at,
                          const struct node_place *place, enum lease_kind kind, bool ephemeral,
                          struct bytes content)
 {
+    return node_create_with(l, at, place, kind, ephemeral, content,
+                            acls_for_new(l, place->parent->acls));
+}
+
+struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
+                              const struct node_place *place, enum lease_kind kind,
+                              bool ephemeral, struct bytes content, struct acls *acls)
+{
     assert(place->node == NULL);
     const uint64_t instance = next_number(&l->counters.instances);
     machine_raise_revision(l);
 
     struct node *node = node_new(l, kind, place->name);
-    node->acls = acls_for_new(l, place->parent->acls);
+    node->acls = acls;
     node_attach(l, place->parent, node);
     if (kind == LEASE_FILE || content.size > 0) {
         next_number(&node->content_generation);
@@ -266,7 +274,7 @@ void node_stat(const struct node *node, struct lease_stat *ret_stat)
 {
     *ret_stat = (struct lease_stat){
         .kind = (enum lease_kind)node->kind,
-        .instance = node->record.key.id,
+        .instance = node_instance(node),
         .content_generation = node->content_generation,
         .lock_generation = node->lock_generation,
         .acl_generation = node->acl_generation,

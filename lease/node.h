@@ -25,7 +25,7 @@ struct opener; /* In opener.h. */
 
 /* A file or directory. */
 struct node {
-    struct record record;     /* `key.id` is the node's instance. */
+    struct record record;     /* `key.id` is its instance here; see node_instance(). */
     struct tree_link by_name; /* In the parent's `children`. */
     struct node *parent;      /* NULL: the root. */
     struct acls *acls;        /* Never NULL while the node is in the tree. */
@@ -66,7 +66,7 @@ enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
  * LEASE_NOT_A_DIRECTORY. */
 enum lease_rc node_find(const struct lease_state *l, struct bytes path, struct node **ret_node);
 
-/* NULL: there is no such node. */
+/* By `key.id`. NULL: there is no such node. */
 struct node *node_find_instance(const struct lease_state *l, uint64_t instance);
 
 /* A node that is not in the tree yet. It has no parent and no ACLs, and all its numbers are 0.
@@ -87,6 +87,18 @@ enum lease_rc node_size_allowed(const struct lease_state *l, const struct node *
 struct node *node_create(struct lease_state *l, const struct lease_at *at,
                          const struct node_place *place, enum lease_kind kind, bool ephemeral,
                          struct bytes content);
+
+/* The same with these ACLs and this owner. Takes over the reference. */
+struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
+                              const struct node_place *place, enum lease_kind kind,
+                              bool ephemeral, struct bytes content, struct acls *acls);
+
+/* Executes a PUT that was checked, for a node that exists. */
+void node_write(struct lease_state *l, const struct lease_at *at, const struct lease_command *c,
+                struct node *node);
+
+/* Removes a node without claims, openers and children. Appends no event. */
+void node_remove(struct lease_state *l, struct node *node);
 
 /* The parent must not have a child of this name yet. */
 void node_attach(struct lease_state *l, struct node *parent, struct node *node);
@@ -123,6 +135,13 @@ static inline const struct node *node_of_const(const struct record *record)
 {
     assert(record->key.kind == RECORD_NODE);
     return tree_entry(record, const struct node, record);
+}
+
+/* The instance that clients see. A node that came from another cell of the group keeps the one
+ * from there, in `key.sub`. It is unique only within its top-level directory. */
+static inline uint64_t node_instance(const struct node *node)
+{
+    return node->record.key.sub != 0 ? node->record.key.sub : node->record.key.id;
 }
 
 static inline struct bytes node_name(const struct node *node)

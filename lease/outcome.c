@@ -85,10 +85,10 @@ void outcome_add(struct lease_state *l, struct session *session, struct outcome 
 
 bool outcome_is_storable(uint8_t rc)
 {
-    /* LEASE_WAITING is not final. After the other two, there is no session or no room to store
-     * an outcome. */
-    return rc <= LEASE_RC_LAST && rc != LEASE_WAITING && rc != LEASE_NO_SESSION &&
-           rc != LEASE_OUTCOMES_FULL;
+    /* LEASE_WAITING and LEASE_PAUSED are not final. After the other two, there is no session
+     * or no room to store an outcome. */
+    return rc <= LEASE_RC_LAST && rc != LEASE_WAITING && rc != LEASE_PAUSED &&
+           rc != LEASE_NO_SESSION && rc != LEASE_OUTCOMES_FULL;
 }
 
 /* u8 kind | u64 instance | u64 content, lock and ACL generation | u64 checksum | u64 revision |

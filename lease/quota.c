@@ -328,6 +328,11 @@ static struct record_key new_key(struct lease_state *l, const struct node *direc
                : (struct record_key){RECORD_QUOTA, number, 1};
 }
 
+void quota_import(struct lease_state *l, struct node *directory, struct usage most)
+{
+    add_quota(l, new_key(l, directory), directory, /* owner= */ bytes_of(NULL, 0), most);
+}
+
 enum lease_rc machine_set_quota(struct lease_state *l, const struct lease_at *at,
                                 const struct lease_command *c, struct session *session,
                                 struct lease_result *ret_result)

@@ -78,6 +78,9 @@ void quota_plan_end(struct lease_state *l);
 /* The quota of a directory or a principal; NULL: it has none. */
 struct quota *quota_of(const struct lease_state *l, const struct node *directory);
 
+/* Limits a directory that has come from another cell. */
+void quota_import(struct lease_state *l, struct node *directory, struct usage most);
+
 /* Call before the directory is deleted. */
 void quota_remove(struct lease_state *l, struct quota *quota);
 void quota_release(struct lease_state *l, struct quota *quota);

@@ -14,6 +14,7 @@
  */
 #include "lease/record.h"
 
+#include "lease/group/internal.h"
 #include "lease/history.h"
 #include "lease/lock.h"
 #include "lease/opener.h"
@@ -141,6 +142,12 @@ void record_encode(const struct record *record, struct writer *w, struct bytes *
     case RECORD_QUOTA:
         quota_encode(tree_entry(record, const struct quota, record), w);
         break;
+    case RECORD_GROUP:
+    case RECORD_MARK:
+    case RECORD_BINDING:
+    case RECORD_PIECE:
+        group_record_encode(record, w, ret_tail);
+        break;
     }
     assert(!w->failed);
 }
@@ -264,6 +271,12 @@ static void release(struct lease_state *l, struct record *record)
         break;
     case RECORD_QUOTA:
         quota_release(l, quota_of_record(record));
+        break;
+    case RECORD_GROUP:
+    case RECORD_MARK:
+    case RECORD_BINDING:
+    case RECORD_PIECE:
+        memory_release(l, record, group_record_size(record));
         break;
     }
 }

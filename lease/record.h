@@ -23,7 +23,11 @@ enum record_kind {
     RECORD_HISTORY = 7,
     RECORD_TIMER = 8, /* This and those below: from PAXOS_LEVEL_TRANSACTIONS on. */
     RECORD_QUOTA = 9,
-    RECORD_KIND_LAST = RECORD_QUOTA,
+    RECORD_GROUP = 10, /* This and those below: from PAXOS_LEVEL_GROUPS on; see group/. */
+    RECORD_MARK = 11,
+    RECORD_BINDING = 12,
+    RECORD_PIECE = 13,
+    RECORD_KIND_LAST = RECORD_PIECE,
 };
 
 enum {
@@ -52,7 +56,7 @@ struct record_key {
                    * struct quota. */
     uint64_t sub; /* Claim, opener: its number. Outcome: the request id. History: how many
                    * chunks before it have events of that revision. Timer, quota: see their
-                   * structs. Others: 0. */
+                   * structs. Node: see node_instance(). Others: 0. */
 };
 
 /* Embedded in every struct that is replicated. */

@@ -15,6 +15,8 @@
  *     record.c                    what is stored and digested, and what has changed since
  *     tree.c  memory.c
  *
+ * group/ has all that only a cell of a group needs.
+ *
  * effects.c finds what a command may change, before it is applied. query*.c read the state.
  * load*.c fill an empty one from rows, and new_cell.c turns it into that of a new cell.
  * invariants*.c check it. keeper.c has the master's deadlines, which are not part of the state.
@@ -48,6 +50,7 @@ struct lock_order {
 struct node;  /* In node.h. */
 struct chunk; /* In history.h. */
 struct quota; /* In quota.h. */
+struct group; /* In group/internal.h. */
 
 struct lease_state {
     struct lease_allocator allocator;
@@ -69,6 +72,7 @@ struct lease_state {
     struct hash_table sessions;                /* By id: each command looks for its session. */
     struct lock_order held;                    /* The locks that are held. */
     struct lock_order awaited;                 /* The locks with waiters. */
+    struct group *group;                       /* NULL: the cell was never part of a group. */
 
     unsigned version;                   /* Of the current command. */
     uint8_t cause[LEASE_PRINCIPAL_MAX]; /* See machine_set_cause(). */

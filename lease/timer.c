@@ -88,6 +88,25 @@ void timers_renew(struct lease_state *l)
     }
 }
 
+uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer)
+{
+    /* See timer.h for the step that is left out. */
+    const uint64_t counted_ms = l->counters.clock_ms - timer->written_ms;
+    return counted_ms > LEASE_CLOCK_STEP_MS ? counted_ms - LEASE_CLOCK_STEP_MS : 0;
+}
+
+void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
+                  bool expired)
+{
+    const struct record_key key = {RECORD_TIMER, node->record.key.id, node->content_generation};
+    const uint64_t clock_ms = l->counters.clock_ms;
+    node->expired = expired;
+    add_timer(l, key, node, ttl_ms, clock_ms > passed_ms ? clock_ms - passed_ms : 0);
+    if (!expired) {
+        note(l, node, passed_ms < ttl_ms ? ttl_ms - passed_ms : 1);
+    }
+}
+
 void timer_remove(struct lease_state *l, struct node *node)
 {
     struct timer *timer = timer_of(l, node);
@@ -193,10 +212,7 @@ uint64_t lease_clock_ms(const struct lease_state *l)
 
 static struct lease_timer view(const struct lease_state *l, const struct timer *timer)
 {
-    /* See timer.h for the step that is left out. */
-    const uint64_t counted_ms = l->counters.clock_ms - timer->written_ms;
-    const uint64_t passed_ms =
-        counted_ms > LEASE_CLOCK_STEP_MS ? counted_ms - LEASE_CLOCK_STEP_MS : 0;
+    const uint64_t passed_ms = timer_passed_ms(l, timer);
     return (struct lease_timer){
         .instance = timer->record.key.id,
         .generation = timer->node->content_generation,

@@ -37,6 +37,12 @@ void timer_written(struct lease_state *l, struct node *node, uint64_t ttl_ms);
  * written any of these files later than this state shows. */
 void timers_renew(struct lease_state *l);
 
+/* For a file that moves between cells: how much of its time has certainly passed, and a timer
+ * that goes on from there. */
+uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer);
+void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
+                  bool expired);
+
 /* Call before a node that is `timed` is deleted. */
 void timer_remove(struct lease_state *l, struct node *node);
 void timer_release(struct lease_state *l, struct timer *timer);

@@ -126,8 +126,8 @@ enum lease_change {
     LEASE_RELEASED = 6,  /* The lock lost a holder: by release, deletion or session end. */
     LEASE_CONTENDED = 7, /* A claim began to wait for the lock. */
     /* In a group: this top-level name has arrived or left, with all below it. With an empty
-     * path: a new map is in force, so any missing name may have. Only this event may be more
-     * than one revision above the one before it. */
+     * path: a new map is in force, so any missing name may have. Its instance is the
+     * highest so far. Only this event may be more than one revision above the one before. */
     LEASE_RELOCATED = 8,
 };
 

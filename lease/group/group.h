@@ -25,7 +25,7 @@ const struct group_map *lease_group_map(const struct lease_state *l);
 enum lease_pause {
     LEASE_PAUSE_NONE = 0,
     LEASE_PAUSE_MOVING,   /* The directory is frozen, or an earlier request of the session was
-                           * paused and must come first. */
+                           * paused or moved, and is neither repeated nor acknowledged. */
     LEASE_PAUSE_UNBOUND,  /* The session must be bound to `cell` first. */
     LEASE_PAUSE_SEALED,   /* The top-level name doesn't exist, and the map is being changed. */
     LEASE_PAUSE_RESTORED, /* No map names this cell yet. */

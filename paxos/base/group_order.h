@@ -37,9 +37,12 @@ enum group_step {
 
     /* A change of the map. */
     GROUP_SEAL,   /* `data`: the next map.  `amount`: the epoch of the newest map in force that
-                   * the mover has seen.  `number`: random, to recognise a repeated order. */
+                   * the mover has seen.  `number`: random, to recognise a repeated order.
+                   * `adopt`: the parcels whose other cell is lost. */
     GROUP_ASSIGN, /* `number`: the seal.  `data`: for each name, u64 the cell that has it | u8
-                   * length, name.  If that is another cell, a copy here is deleted. */
+                   * length, name.  If that is another cell, a copy here is deleted:
+                   * in a restored cell or, with `amount` 1, in one whose backup is from before
+                   * it joined. */
     GROUP_OPEN,   /* `number`: the seal.  `amount`: the highest `highest` of all cells, read
                    * with their last page of names.  `adopt`: see enum group_adopt. */
 
@@ -51,11 +54,12 @@ enum group_step {
                    * O's map.  `ticket.secret`: random. */
     GROUP_PIECE,  /* N: `data` is piece `amount` for `ticket`. */
     GROUP_FULL,   /* N: all pieces for `ticket` are there.  N can't refuse after this. */
-    GROUP_GIVE,   /* O: gives the frozen `number` to the cell that has issued `ticket`. */
+    GROUP_GIVE,   /* O: gives the frozen `number` to `peer`, which has issued `ticket`. */
     GROUP_TAKE,   /* N: O has given it.  `ticket` is the proof, so any client may send this. */
     GROUP_ACK,    /* O: N has taken `number`. */
     GROUP_THAW,   /* O: the frozen `number` stays. */
-    GROUP_DROP,   /* N: `ticket` isn't full, or O has neither frozen nor given its number. */
+    GROUP_DROP,   /* N: drops `ticket` unless it is full. With `amount` 1 also then: O has
+                   * neither frozen nor given its number. */
     GROUP_STEP_LAST = GROUP_DROP,
 };
 
@@ -150,6 +154,15 @@ struct group_report {
 static inline bool group_is_query(enum group_step step)
 {
     return step <= GROUP_READ;
+}
+
+static inline const char *group_step_text(enum group_step step)
+{
+    static const char *const texts[GROUP_STEP_LAST + 1] = {
+        "",       "look", "maps",     "names",    "probe",  "read",   "seal",
+        "assign", "open", "announce", "withdraw", "freeze", "expect", "piece",
+        "full",   "give", "take",     "ack",      "thaw",   "drop"};
+    return texts[step];
 }
 
 static inline const char *group_verdict_text(enum group_verdict verdict)

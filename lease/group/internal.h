@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- the records of a group, and what the rest of lease/ calls.
+ *
+ *     place.c     who serves a name; bindings of sessions
+ *     order.c     LEASE_CMD_GROUP: finds the function for an order
+ *     change.c    orders that change the map; the conversion of a restored cell
+ *     move.c      orders that move a directory
+ *     pack.c      a directory leaves: it is packed into a parcel, and removed
+ *     unpack.c    a parcel is checked, and becomes a directory
+ *     report.c    reports and queries
+ *     records.c   marks, bindings and pieces
+ *     rows.c      their rows and invariants
+ *
+ * `lease.group` is NULL in a cell that was never sealed, and that is all that it pays.
+ */
+#ifndef LEASE_GROUP_INTERNAL_H
+#define LEASE_GROUP_INTERNAL_H
+
+#include "lease/group/group.h"
+#include "lease/lock.h"
+#include "lease/machine.h"
+
+enum {
+    /* A cell goes on counting revisions while a directory is frozen.  The new cell leaves so
+     * many out, so that it continues above all that clients have seen at the old one. */
+    GROUP_REVISIONS_SPARED = 1 << 20,
+    GROUP_PIECES_MAX = GROUP_PARCEL_MAX / GROUP_PIECE_MAX,
+};
+
+/* Numbers from another cell must be below this, so that the counters here can go on. */
+#define GROUP_NUMBER_MAX (LEASE_NUMBER_MAX - (UINT64_C(1) << 40))
+
+struct top_name {
+    uint8_t size;
+    uint8_t text[GROUP_TOP_MAX];
+};
+
+/* As struct group_move.  The key of its pieces is the number that this cell gave. */
+struct move {
+    enum group_phase phase;
+    uint64_t peer;
+    uint64_t number;
+    struct group_ticket ticket;
+    uint32_t pieces;
+    struct top_name name;
+};
+
+/* Key: 0, 0.  It is never deleted. */
+struct group {
+    struct record record;
+    enum group_standing standing;
+    uint64_t cell;    /* This cell's id, as of the last seal. */
+    uint64_t numbers; /* The last number given to a seal, a move, a ticket or a mark. */
+    uint64_t sealed_epoch;
+    uint64_t seal;  /* 0: not sealed.  The next map is the piece with this number. */
+    uint64_t nonce; /* Of the order that sealed. */
+    uint64_t moves;
+    uint64_t relocated;    /* The revision of the last LEASE_RELOCATED. */
+    uint64_t announced_to; /* 0 if nothing is announced. */
+    uint32_t freeze_ms;
+    struct move outgoing, incoming;
+
+    /* Derived from other records. */
+    struct tree marks;     /* By name. */
+    struct tree announced; /* The same. */
+    uint32_t announced_count;
+    struct group_map map; /* Borrows the content of GROUP_FILE, unless the cell is ALONE. */
+
+    struct lease_place refusal; /* Of the last command; not replicated. */
+};
+
+/* Where a top-level name is, against the map; or that it is announced.  Key: its number, 0. */
+struct mark {
+    struct record record;
+    struct tree_link by_name;
+    uint64_t cell; /* This cell or another; 0: the mark is an announcement. */
+    uint64_t seal; /* The seal under which it was assigned; 0: it comes from a move. */
+    uint8_t name_size;
+    uint8_t name[];
+};
+
+/* What a session has in a group.  Key: the session's id, 0.  It ends with the session. */
+struct binding {
+    struct record record;
+    uint64_t cell, partner; /* Both 0: it isn't bound. */
+    uint64_t deferred;      /* The last request that was paused or moved; 0: none. */
+};
+
+/* A part of a parcel, or the next map.  Key: a number of the group, the index. */
+struct piece {
+    struct record record;
+    uint64_t checksum;
+    uint32_t size;
+    uint8_t data[];
+};
+
+static inline struct bytes top_text(const struct top_name *name)
+{
+    return bytes_of(name->text, name->size);
+}
+
+static inline struct group_move move_view(const struct move *move)
+{
+    return (struct group_move){.phase = move->phase,
+                               .peer = move->peer,
+                               .number = move->number,
+                               .ticket = move->ticket,
+                               .pieces = move->pieces,
+                               .name = top_text(&move->name)};
+}
+
+static inline struct bytes mark_name(const struct mark *mark)
+{
+    return bytes_of(mark->name, mark->name_size);
+}
+
+static inline struct mark *mark_by_name(struct tree_link *link)
+{
+    return link == NULL ? NULL : tree_entry(link, struct mark, by_name);
+}
+
+/* Can a placed top-level node have this name? */
+static inline bool top_valid(struct bytes name)
+{
+    return path_component_valid(name) && group_is_placed(name);
+}
+
+static inline struct bytes group_file_name(void)
+{
+    return bytes_of(GROUP_FILE, sizeof GROUP_FILE - 1);
+}
+
+static inline bool group_is_frozen(const struct group *g, struct bytes top)
+{
+    return g->outgoing.phase == GROUP_PENDING && bytes_equal(top_text(&g->outgoing.name), top);
+}
+
+/* ------------------------------------------------- for the rest of lease/ */
+
+/* All but the commands need `l->group`. */
+
+/* LEASE_OK if this cell may execute the command.  `session` is NULL for one-shot commands. */
+enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
+                          const struct session *session);
+
+/* Call for each event.  A parcel must equal its directory, so any change thaws that. */
+void group_path_changed(struct lease_state *l, struct bytes path);
+void group_session_ended(struct lease_state *l, const struct session *session);
+
+/* Call first when the state becomes that of a new cell. */
+void group_restored(struct lease_state *l);
+
+machine_execute machine_group, machine_bind;
+machine_effects effects_group;
+
+/* For records of the kinds from RECORD_GROUP on. */
+void group_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail);
+size_t group_record_size(const struct record *record);
+bool group_record_load(struct lease_state *l, struct record_key key, struct reader *r);
+
+/* Do the records fit each other and the nodes?  For the end of a load, and for lease_check().
+ */
+bool group_consistent(const struct lease_state *l);
+
+/* --------------------------------------------------------------- records.c */
+
+void group_create(struct lease_state *l);
+uint64_t group_next_number(struct lease_state *l);
+void top_set(struct top_name *name, struct bytes text);
+
+/* `tree` is `marks` or `announced`.  NULL: there is none. */
+struct mark *mark_find(const struct tree *tree, struct bytes name);
+
+/* Adds a mark under this key, or an announcement if `cell` is 0.  The name must have none. */
+struct mark *mark_add(struct lease_state *l, uint64_t number, struct bytes name, uint64_t cell,
+                      uint64_t seal);
+void mark_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal);
+void mark_remove(struct lease_state *l, struct mark *mark); /* Takes NULL. */
+
+struct binding *binding_find(const struct lease_state *l, uint64_t session);
+struct binding *binding_ensure(struct lease_state *l, uint64_t session);
+
+/* The session's partner at this cell; 0: it isn't bound to it. */
+uint64_t binding_partner(const struct lease_state *l, uint64_t session, uint64_t cell);
+
+struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index,
+                        struct bytes data);
+struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t index);
+void pieces_remove(struct lease_state *l, uint64_t number);
+
+/* Ends the outgoing or the incoming move, and removes its pieces. */
+void move_end(struct lease_state *l, struct move *move);
+uint64_t move_key(const struct group *g, const struct move *move);
+
+/* ------------------------------------------------------------------ orders */
+
+/* Executes an order that is meant for this cell.  All but SEAL need `l->group`. */
+typedef enum group_verdict group_execute(struct lease_state *l, const struct lease_at *at,
+                                         const struct group_order *order);
+group_execute order_seal, order_assign, order_open;
+group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
+group_execute order_expect, order_piece, order_full, order_take, order_drop;
+
+/* move.c: the verdict that FREEZE would get.  With GROUP_UNBOUND, `ret_label` is a holder's. */
+enum group_verdict move_probe(const struct lease_state *l, struct bytes name,
+                              struct bytes *ret_label);
+void move_withdraw_all(struct lease_state *l);
+
+/* order.c: appends LEASE_RELOCATED, at a revision above `revision`.  New nodes then get
+ * instances above `instances`. */
+void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
+                     uint64_t revision, uint64_t instances);
+
+/* report.c */
+uint64_t group_acls_digest(const struct lease_state *l);
+uint64_t group_names_count(const struct lease_state *l);
+
+/* ----------------------------------------------------------------- parcels */
+
+/* A parcel is a head, and the nodes of one top-level name: each before its children, and these
+ * in the order of their names.
+ *
+ *     head     u8 PARCEL_FORMAT | u64 O's number | u64 revision | u64 instances | u64 ACLs'
+ * digest node     u8 depth, from 0 | u8 length, name | u8 kind | u8 ephemeral | u64 instance |
+ *              u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
+ *              u8 length, name of each ACL and of the owner | u32 size, content |
+ *              u64 ttl_ms, 0: no timer | u64 how much of it has passed | u8 expired |
+ *              u64 nodes, u64 bytes of its quota | u32 count, claims | u32 count, openers
+ *     claim    u8 mode | u32 places | u64 token | u64 since_wall_ms | u32 delay_ms |
+ *              u8 length, label | holder
+ *     opener   holder
+ *     holder   u64 partner session, 0: it has failed | u64 handle | u8 length, principal
+ *
+ * The old cell gives the parcel only while its revision is below that of the head. */
+enum { PARCEL_FORMAT = 1 };
+
+struct parcel_head {
+    uint64_t number, revision, instances, acls;
+};
+
+/* pack.c: can the directory be packed for the cell `peer`?  DONE, TOO_LARGE or UNBOUND. */
+enum group_verdict parcel_measure(const struct lease_state *l, const struct node *top,
+                                  uint64_t peer, size_t *ret_size, struct bytes *ret_label);
+
+/* Packs it into the pieces of the outgoing move, which has its number and peer. */
+void parcel_pack(struct lease_state *l, const struct node *top);
+
+/* Deletes the directory without any event.  Its waiters end with LEASE_MOVED. */
+void directory_remove(struct lease_state *l, const struct lease_at *at, struct node *top);
+
+/* The next node of a walk over `top` and all below it, parents first; NULL: the end. */
+const struct node *directory_next(const struct node *top, const struct node *node);
+
+/* unpack.c */
+bool parcel_read_head(struct reader *r, struct parcel_head *ret_head);
+
+/* Is the parcel well formed?  With `must_fit`, the limits, ACLs and sessions of this cell must
+ * also allow it. */
+enum group_verdict parcel_check(const struct lease_state *l, const struct move *move,
+                                bool must_fit);
+
+/* Creates the directory from a parcel that was checked, and reports that in history.  `orphan`:
+ * a cell that is lost may have changed it since. */
+void parcel_unpack(struct lease_state *l, const struct lease_at *at, const struct move *move,
+                   bool orphan);
+
+#endif

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * move.c -- the orders that move a top-level name from one cell to another.
+ *
+ *     old cell   ANNOUNCE --> FREEZE m ---------------------------> GIVE m ------------> ACK m
+ *     new cell                       EXPECT t --> PIECE t --> FULL t       --> TAKE t
+ *
+ * GIVE decides.  Before it, the old cell may THAW.  After FULL, the new cell can't refuse.  A
+ * repeated order gets the same answer, and a late one finds its number used up.
+ */
+#include "lease/group/internal.h"
+#include "paxos/base/pure.h"
+
+/* May this cell begin a move with that one? */
+static enum group_verdict check_peer(const struct lease_state *l, uint64_t peer)
+{
+    const struct group *g = l->group;
+    if (g->standing != GROUP_MEMBER) {
+        return GROUP_NO_MEMBER;
+    }
+    if (g->seal != 0) {
+        return GROUP_SEALED;
+    }
+    return peer != g->cell && group_cell_by_id(&g->map, peer) != NULL ? GROUP_DONE
+                                                                      : GROUP_OUTDATED;
+}
+
+/* ---------------------------------------------------------------- old cell */
+
+enum group_verdict order_announce(struct lease_state *l, const struct lease_at *at,
+                                  const struct group_order *order)
+{
+    (void)at;
+    struct group *g = l->group;
+    const enum group_verdict verdict =
+        top_valid(order->name) ? check_peer(l, order->peer) : GROUP_MALFORMED;
+    if (verdict != GROUP_DONE) {
+        return verdict;
+    }
+    if (node_child(l->root, order->name) == NULL) {
+        return GROUP_MISSING;
+    }
+    /* A session has one binding. */
+    if (g->announced_count > 0 && g->announced_to != order->peer) {
+        return GROUP_BUSY;
+    }
+    if (mark_find(&g->announced, order->name) == NULL) {
+        if (g->announced_count == GROUP_ANNOUNCED_MAX) {
+            return GROUP_BUSY;
+        }
+        mark_add(l, group_next_number(l), order->name, /* cell= */ 0, /* seal= */ 0);
+        g->announced_to = order->peer;
+    }
+    return GROUP_DONE;
+}
+
+static void withdraw(struct lease_state *l, struct mark *announcement)
+{
+    if (announcement != NULL) {
+        group_path_changed(l, mark_name(announcement));
+        mark_remove(l, announcement);
+    }
+}
+
+void move_withdraw_all(struct lease_state *l)
+{
+    while (l->group->announced_count > 0) {
+        withdraw(l, mark_by_name(tree_first(&l->group->announced)));
+    }
+}
+
+enum group_verdict order_withdraw(struct lease_state *l, const struct lease_at *at,
+                                  const struct group_order *order)
+{
+    (void)at;
+    if (order->name.size == 0) {
+        move_withdraw_all(l);
+    } else {
+        withdraw(l, mark_find(&l->group->announced, order->name));
+    }
+    return GROUP_DONE;
+}
+
+enum group_verdict move_probe(const struct lease_state *l, struct bytes name,
+                              struct bytes *ret_label)
+{
+    const struct group *g = l->group;
+    const struct node *top = top_valid(name) ? node_child(l->root, name) : NULL;
+    if (top == NULL) {
+        return GROUP_MISSING;
+    }
+    if (mark_find(&g->announced, name) == NULL) {
+        return g->seal != 0 ? GROUP_SEALED : GROUP_OUTDATED;
+    }
+    if (g->outgoing.phase != GROUP_IDLE) {
+        return group_is_frozen(g, name) ? GROUP_DONE : GROUP_BUSY;
+    }
+    size_t size;
+    return parcel_measure(l, top, g->announced_to, &size, ret_label);
+}
+
+enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at,
+                                const struct group_order *order)
+{
+    (void)at;
+    struct group *g = l->group;
+    struct bytes label;
+    const enum group_verdict verdict = order->amount > GROUP_FREEZE_MS_MAX
+                                           ? GROUP_MALFORMED
+                                           : move_probe(l, order->name, &label);
+    if (verdict != GROUP_DONE || g->outgoing.phase != GROUP_IDLE) {
+        return verdict;
+    }
+    g->freeze_ms =
+        order->amount == 0 ? (uint32_t)GROUP_FREEZE_MS_DEFAULT : (uint32_t)order->amount;
+    g->outgoing = (struct move){
+        .phase = GROUP_PENDING, .peer = g->announced_to, .number = group_next_number(l)};
+    top_set(&g->outgoing.name, order->name);
+    parcel_pack(l, node_child(l->root, order->name));
+    return GROUP_DONE;
+}
+
+static bool same_ticket(struct group_ticket a, struct group_ticket b)
+{
+    return a.number == b.number && a.secret == b.secret;
+}
+
+enum group_verdict order_give(struct lease_state *l, const struct lease_at *at,
+                              const struct group_order *order)
+{
+    struct group *g = l->group;
+    struct move *move = &g->outgoing;
+    if (order->ticket.number == 0) {
+        return GROUP_MALFORMED;
+    }
+    if (move->phase == GROUP_IDLE || move->number != order->number ||
+        move->peer != order->peer) {
+        return GROUP_OUTDATED;
+    }
+    if (move->phase == GROUP_COMMITTED) {
+        return same_ticket(move->ticket, order->ticket) ? GROUP_DONE : GROUP_OUTDATED;
+    }
+    struct reader r = reader_over(piece_data(l, move->number, 0));
+    struct parcel_head head;
+    if (!parcel_read_head(&r, &head) || l->counters.revision >= head.revision) {
+        return GROUP_OUTDATED;
+    }
+    const struct bytes name = top_text(&move->name);
+    move->phase = GROUP_COMMITTED;
+    move->ticket = order->ticket;
+    directory_remove(l, at, node_child(l->root, name));
+    mark_remove(l, mark_find(&g->announced, name));
+    mark_set(l, name, move->peer, /* seal= */ 0);
+    group_relocated(l, at, name, /* revision= */ 0, /* instances= */ 0);
+    return GROUP_DONE;
+}
+
+enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
+                             const struct group_order *order)
+{
+    (void)at;
+    struct group *g = l->group;
+    struct move *move = &g->outgoing;
+    if (move->phase == GROUP_IDLE || move->number != order->number) {
+        return GROUP_DONE;
+    }
+    if (move->phase == GROUP_PENDING || g->standing != GROUP_MEMBER || g->seal != 0) {
+        return g->seal != 0 ? GROUP_SEALED : GROUP_OUTDATED;
+    }
+    /* Other cells may forward clients to this one.  So the mark stays, unless the map says the
+     * same. */
+    struct mark *mark = mark_find(&g->marks, top_text(&move->name));
+    if (mark != NULL && mark->cell == group_place(&g->map, mark_name(mark))->id) {
+        mark_remove(l, mark);
+    }
+    move_end(l, move);
+    return GROUP_DONE;
+}
+
+enum group_verdict order_thaw(struct lease_state *l, const struct lease_at *at,
+                              const struct group_order *order)
+{
+    (void)at;
+    struct move *move = &l->group->outgoing;
+    if (move->phase == GROUP_IDLE || move->number != order->number) {
+        return GROUP_DONE;
+    }
+    if (move->phase == GROUP_COMMITTED) {
+        return GROUP_OUTDATED;
+    }
+    move_end(l, move);
+    return GROUP_DONE;
+}
+
+/* ---------------------------------------------------------------- new cell */
+
+enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at,
+                                const struct group_order *order)
+{
+    (void)at;
+    struct group *g = l->group;
+    struct move *move = &g->incoming;
+    const enum group_verdict verdict =
+        top_valid(order->name) ? check_peer(l, order->peer) : GROUP_MALFORMED;
+    if (verdict != GROUP_DONE) {
+        return verdict;
+    }
+    if (move->phase != GROUP_IDLE) {
+        return move->peer == order->peer && move->number == order->number ? GROUP_DONE
+                                                                          : GROUP_BUSY;
+    }
+    if (order->amount != g->map.epoch) {
+        return GROUP_OUTDATED;
+    }
+    if (lease_group_place(l, order->name).rc != LEASE_MOVED) {
+        return GROUP_OWNED;
+    }
+    *move = (struct move){.phase = GROUP_PENDING,
+                          .peer = order->peer,
+                          .number = order->number,
+                          .ticket = {group_next_number(l), order->ticket.secret}};
+    top_set(&move->name, order->name);
+    return GROUP_DONE;
+}
+
+static bool is_incoming(const struct group *g, struct group_ticket ticket)
+{
+    return g->incoming.phase != GROUP_IDLE && same_ticket(g->incoming.ticket, ticket);
+}
+
+enum group_verdict order_piece(struct lease_state *l, const struct lease_at *at,
+                               const struct group_order *order)
+{
+    (void)at;
+    struct move *move = &l->group->incoming;
+    if (!is_incoming(l->group, order->ticket)) {
+        return GROUP_OUTDATED;
+    }
+    if (order->amount < move->pieces) {
+        return GROUP_DONE;
+    }
+    if (move->phase != GROUP_PENDING || order->amount > move->pieces || order->data.size == 0 ||
+        move->pieces == GROUP_PIECES_MAX) {
+        return GROUP_MALFORMED;
+    }
+    piece_add(l, move->ticket.number, move->pieces++, order->data);
+    return GROUP_DONE;
+}
+
+enum group_verdict order_full(struct lease_state *l, const struct lease_at *at,
+                              const struct group_order *order)
+{
+    (void)at;
+    struct move *move = &l->group->incoming;
+    if (!is_incoming(l->group, order->ticket)) {
+        return GROUP_OUTDATED;
+    }
+    const enum group_verdict verdict = move->phase == GROUP_COMMITTED
+                                           ? GROUP_DONE
+                                           : parcel_check(l, move, /* must_fit= */ true);
+    if (verdict == GROUP_DONE) {
+        move->phase = GROUP_COMMITTED;
+    }
+    return verdict;
+}
+
+enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
+                              const struct group_order *order)
+{
+    struct group *g = l->group;
+    struct move *move = &g->incoming;
+    if (g->standing != GROUP_MEMBER) {
+        return GROUP_NO_MEMBER;
+    }
+    if (move->phase == GROUP_IDLE || move->ticket.number != order->ticket.number) {
+        return GROUP_DONE; /* It was given, so it wasn't dropped: it was taken before. */
+    }
+    if (move->phase != GROUP_COMMITTED || !is_incoming(g, order->ticket)) {
+        return GROUP_OUTDATED;
+    }
+    if (g->seal != 0) {
+        return GROUP_SEALED; /* The old cell is lost, and the mover decides who has the name. */
+    }
+    const struct bytes name = top_text(&move->name);
+    parcel_unpack(l, at, move, /* orphan= */ false);
+    if (group_place(&g->map, name)->id == g->cell) {
+        mark_remove(l, mark_find(&g->marks, name));
+    } else {
+        mark_set(l, name, g->cell, /* seal= */ 0);
+    }
+    move_end(l, move);
+    return GROUP_DONE;
+}
+
+enum group_verdict order_drop(struct lease_state *l, const struct lease_at *at,
+                              const struct group_order *order)
+{
+    (void)at;
+    struct group *g = l->group;
+    if (!is_incoming(g, order->ticket)) {
+        return GROUP_DONE;
+    }
+    /* It may have become full, and been given, since the mover has looked. */
+    if (g->incoming.phase == GROUP_COMMITTED && order->amount == 0) {
+        return GROUP_OUTDATED;
+    }
+    move_end(l, &g->incoming);
+    return GROUP_DONE;
+}

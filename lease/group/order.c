@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * order.c -- LEASE_CMD_GROUP: finds the function that executes an order.
+ *
+ * The command always ends with LEASE_OK.  Its verdict is the `token` of the result.  Like all
+ * commands, an order makes all checks first, and only then changes the state.
+ */
+#include "lease/group/internal.h"
+#include "lease/history.h"
+#include "paxos/base/pure.h"
+
+static const struct {
+    group_execute *execute;
+    bool drops_caches; /* GIVE doesn't, because nothing in a frozen directory is cached. */
+} steps[GROUP_STEP_LAST + 1] = {
+    [GROUP_SEAL] = {order_seal, true},          [GROUP_ASSIGN] = {order_assign, true},
+    [GROUP_OPEN] = {order_open, true},          [GROUP_ANNOUNCE] = {order_announce, false},
+    [GROUP_WITHDRAW] = {order_withdraw, false}, [GROUP_FREEZE] = {order_freeze, true},
+    [GROUP_EXPECT] = {order_expect, false},     [GROUP_PIECE] = {order_piece, false},
+    [GROUP_FULL] = {order_full, false},         [GROUP_GIVE] = {order_give, false},
+    [GROUP_TAKE] = {order_take, false},         [GROUP_ACK] = {order_ack, false},
+    [GROUP_THAW] = {order_thaw, false},         [GROUP_DROP] = {order_drop, false},
+};
+
+static enum group_verdict execute(struct lease_state *l, const struct lease_at *at,
+                                  const struct lease_command *c)
+{
+    struct group_order order;
+    if (!group_order_decode(c->content, &order) || group_is_query(order.step)) {
+        return GROUP_MALFORMED;
+    }
+    /* A restored cell must not answer for the one whose state it has. */
+    if (order.cell != c->subject || order.cell == 0) {
+        return GROUP_OTHER_CELL;
+    }
+    if (l->group == NULL && order.step != GROUP_SEAL) {
+        return GROUP_NO_MEMBER;
+    }
+    return steps[order.step].execute(l, at, &order);
+}
+
+enum lease_rc machine_group(struct lease_state *l, const struct lease_at *at,
+                            const struct lease_command *c, struct session *session,
+                            struct lease_result *ret_result)
+{
+    (void)session;
+    ret_result->token = execute(l, at, c);
+    if (ret_result->token == GROUP_DONE) {
+        record_changed(l, &l->group->record);
+    }
+    return LEASE_OK;
+}
+
+bool effects_group(const struct forecast *f, const struct lease_command *c)
+{
+    struct group_order order;
+    if (group_order_decode(c->content, &order) && steps[order.step].drops_caches) {
+        f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE |
+                                                       LEASE_CHANGES_EXISTENCE |
+                                                       LEASE_CHANGES_VISIBILITY);
+    }
+    return true;
+}
+
+void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
+                     uint64_t revision, uint64_t instances)
+{
+    struct counters *counters = &l->counters;
+    if (!l->revision_raised && counters->revision < revision) {
+        counters->revision = revision;
+    }
+    counters->instances = counters->instances > instances ? counters->instances : instances;
+    machine_raise_revision(l);
+    assert(counters->revision > revision);
+    history_append_relocated(l, at, name);
+    l->group->relocated = counters->revision;
+    l->group->moves++;
+}

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * pack.c -- a directory leaves its cell: it is packed into a parcel, and later removed.
+ *
+ * internal.h describes the parcel.  Waiters are not in it.
+ */
+#include "lease/group/internal.h"
+#include "lease/opener.h"
+#include "lease/outcome.h"
+#include "lease/quota.h"
+#include "lease/timer.h"
+#include "paxos/base/pure.h"
+
+/* Bytes without those of names and content. */
+enum {
+    HEAD_SIZE = 1 + 4 * 8,
+    NODE_SIZE = 4 + 6 * 8 + LEASE_RIGHTS + 1 + 4 + 2 * 8 + 1 + 2 * 8 + 2 * 4,
+    HOLDER_SIZE = 8 + 8 + 1,
+    CLAIM_SIZE = 1 + 4 + 8 + 8 + 4 + 1 + HOLDER_SIZE,
+};
+
+const struct node *directory_next(const struct node *top, const struct node *node)
+{
+    if (node->children_count > 0) {
+        return node_first_after(node, bytes_of(NULL, 0));
+    }
+    while (node != top && node_next(node) == NULL) {
+        node = node->parent;
+    }
+    return node == top ? NULL : node_next(node);
+}
+
+/* Holders and delayed claims are at the front of the list. */
+static const struct claim *unless_waiting(const struct claim *claim)
+{
+    return claim == NULL || claim->state == CLAIM_WAITS ? NULL : claim;
+}
+
+static const struct claim *first_claim(const struct node *node)
+{
+    return node->lock == NULL ? NULL : unless_waiting(node->lock->first);
+}
+
+/* ----------------------------------------------------------------- measure */
+
+struct measure {
+    const struct lease_state *l;
+    uint64_t peer;
+    size_t size;
+    const struct session *unbound; /* One of them; NULL: all are bound. */
+};
+
+static void measure_holder(struct measure *m, const struct session *session)
+{
+    m->size += session_principal(session).size;
+    if (binding_partner(m->l, session->record.key.id, m->peer) == 0) {
+        m->unbound = session;
+    }
+}
+
+static void measure_node(struct measure *m, const struct node *node)
+{
+    m->size += (size_t)NODE_SIZE + node->name_size + owner_of(node).size + node->content_size;
+    for (int right = 0; right < LEASE_RIGHTS; right++) {
+        m->size += acls_name(node->acls, (enum lease_right)right).size;
+    }
+    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiting(c->next)) {
+        m->size += CLAIM_SIZE + claim_text_size(c);
+        if (c->state == CLAIM_HELD) {
+            const struct session *session = session_find(m->l, c->session);
+            m->size += session_label(session).size;
+            measure_holder(m, session);
+        }
+    }
+    for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
+        m->size += HOLDER_SIZE;
+        measure_holder(m, opener->session);
+    }
+}
+
+enum group_verdict parcel_measure(const struct lease_state *l, const struct node *top,
+                                  uint64_t peer, size_t *ret_size, struct bytes *ret_label)
+{
+    struct measure m = {.l = l, .peer = peer, .size = HEAD_SIZE};
+    uint32_t nodes = 0;
+    for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
+        measure_node(&m, node);
+        if (++nodes > GROUP_PARCEL_NODES_MAX || m.size > GROUP_PARCEL_MAX) {
+            return GROUP_TOO_LARGE;
+        }
+    }
+    *ret_size = m.size;
+    *ret_label = m.unbound == NULL ? bytes_of(NULL, 0) : session_label(m.unbound);
+    return m.unbound == NULL ? GROUP_DONE : GROUP_UNBOUND;
+}
+
+/* -------------------------------------------------------------------- pack */
+
+static void pack_holder(const struct lease_state *l, const struct session *session,
+                        uint64_t handle, struct writer *w)
+{
+    write_u64(w, binding_partner(l, session->record.key.id, l->group->outgoing.peer));
+    write_u64(w, handle);
+    write_short(w, session_principal(session));
+}
+
+static void pack_claims(const struct lease_state *l, const struct node *node, struct writer *w)
+{
+    write_u32(w, node->lock == NULL ? 0 : node->lock->held_count + node->lock->delayed_count);
+    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiting(c->next)) {
+        write_u8(w, c->mode);
+        write_u32(w, c->places);
+        write_u64(w, claim_token(c));
+        write_u64(w, c->since_wall_ms);
+        write_u32(w, c->delay_ms);
+        if (c->state == CLAIM_HELD) {
+            const struct session *session = session_find(l, c->session);
+            write_short(w, session_label(session));
+            pack_holder(l, session, c->handle, w);
+        } else {
+            write_short(w, claim_label(c));
+            write_u64(w, 0);
+            write_u64(w, c->handle);
+            write_short(w, claim_principal(c));
+        }
+    }
+}
+
+static void pack_openers(const struct lease_state *l, const struct node *node, struct writer *w)
+{
+    uint32_t count = 0;
+    for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
+        count++;
+    }
+    write_u32(w, count);
+    for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
+        pack_holder(l, opener->session, opener->handle, w);
+    }
+}
+
+static void pack_node(const struct lease_state *l, const struct node *node, struct writer *w)
+{
+    uint8_t depth = 0;
+    for (const struct node *up = node->parent; up != l->root; up = up->parent) {
+        depth++;
+    }
+    write_u8(w, depth);
+    write_short(w, node_name(node));
+    write_u8(w, node->kind);
+    write_u8(w, node->ephemeral);
+    write_u64(w, node_instance(node));
+    write_u64(w, node->content_generation);
+    write_u64(w, node->lock_generation);
+    write_u64(w, node->acl_generation);
+    write_u64(w, node->revision);
+    write_u64(w, node->modified_wall_ms);
+    for (int right = 0; right < LEASE_RIGHTS; right++) {
+        write_short(w, acls_name(node->acls, (enum lease_right)right));
+    }
+    write_short(w, owner_of(node));
+    write_bytes(w, node_content(node));
+
+    const struct timer *timer = node->timed ? timer_of(l, node) : NULL;
+    write_u64(w, timer == NULL ? 0 : timer->ttl_ms);
+    write_u64(w, timer == NULL ? 0 : timer_passed_ms(l, timer));
+    write_u8(w, node->expired);
+    const struct quota *quota = quota_of(l, node);
+    write_u64(w, quota == NULL ? LEASE_QUOTA_NONE : quota->most.nodes);
+    write_u64(w, quota == NULL ? LEASE_QUOTA_NONE : quota->most.bytes);
+    pack_claims(l, node, w);
+    pack_openers(l, node, w);
+}
+
+void parcel_pack(struct lease_state *l, const struct node *top)
+{
+    struct move *move = &l->group->outgoing;
+    size_t size = 0;
+    struct bytes label;
+    const enum group_verdict verdict = parcel_measure(l, top, move->peer, &size, &label);
+    assert(verdict == GROUP_DONE);
+
+    uint8_t *parcel = memory_allocate(l, size);
+    struct writer w = writer_over(parcel, size);
+    write_u8(&w, PARCEL_FORMAT);
+    write_u64(&w, move->number);
+    write_u64(&w, l->counters.revision + GROUP_REVISIONS_SPARED);
+    write_u64(&w, l->counters.instances);
+    write_u64(&w, group_acls_digest(l));
+    for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
+        pack_node(l, node, &w);
+    }
+    assert(!w.failed && w.size == size);
+
+    for (size_t at = 0; at < size; at += GROUP_PIECE_MAX) {
+        const size_t left = size - at;
+        piece_add(l, move->number, move->pieces++,
+                  bytes_of(parcel + at, left < GROUP_PIECE_MAX ? left : GROUP_PIECE_MAX));
+    }
+    memory_release(l, parcel, size);
+}
+
+/* ------------------------------------------------------------------ remove */
+
+static void remove_node(struct lease_state *l, const struct lease_at *at, struct node *node)
+{
+    while (node->lock != NULL) {
+        struct claim *claim = node->lock->first;
+        if (claim->state == CLAIM_WAITS) {
+            outcome_settle(l, at, claim, LEASE_MOVED);
+        }
+        lock_export_claim(l, claim);
+    }
+    while (node->openers != NULL) {
+        opener_close(l, node->openers);
+    }
+    node_remove(l, node);
+}
+
+void directory_remove(struct lease_state *l, const struct lease_at *at, struct node *top)
+{
+    struct node *node = top;
+    while (node != l->root) {
+        while (node->children_count > 0) {
+            node = node_first_after(node, bytes_of(NULL, 0));
+        }
+        struct node *parent = node->parent;
+        remove_node(l, at, node);
+        node = parent;
+    }
+}

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * place.c -- decides whether this cell serves a name, and keeps the bindings of sessions.
+ *
+ * A cell serves a top-level name that exists here.  It serves a missing one, and so may create
+ * it, only if a mark or the map gives it the name and it isn't sealed.  docs/groups-protocol.md
+ * shows why no two cells do so at the same time.
+ */
+#include "lease/group/internal.h"
+#include "lease/opener.h"
+#include "lease/outcome.h"
+#include "paxos/base/pure.h"
+
+bool lease_in_group(const struct lease_state *l)
+{
+    return l->group != NULL && (l->group->standing != GROUP_ALONE || l->group->seal != 0);
+}
+
+const struct group_map *lease_group_map(const struct lease_state *l)
+{
+    return l->group == NULL || l->group->standing == GROUP_ALONE ? NULL : &l->group->map;
+}
+
+/* ------------------------------------------------------------------- names */
+
+static struct lease_place place_with(const struct group *g, enum lease_rc rc, uint64_t cell)
+{
+    return (struct lease_place){
+        .rc = rc, .cell = cell, .epoch = g->standing == GROUP_ALONE ? 0 : g->map.epoch};
+}
+
+static struct lease_place paused(const struct group *g, enum lease_pause why)
+{
+    struct lease_place place =
+        place_with(g, LEASE_PAUSED, why == LEASE_PAUSE_UNBOUND ? g->announced_to : 0);
+    place.pause = why;
+    return place;
+}
+
+static struct lease_place place_missing(const struct group *g, struct bytes top)
+{
+    const struct mark *mark = mark_find(&g->marks, top);
+    const uint64_t cell = g->standing == GROUP_ALONE ? g->cell
+                          : mark != NULL             ? mark->cell
+                                                     : group_place(&g->map, top)->id;
+    if (cell == g->cell) {
+        return g->seal != 0 ? paused(g, LEASE_PAUSE_SEALED) : place_with(g, LEASE_OK, cell);
+    }
+    struct lease_place place = place_with(g, LEASE_MOVED, cell);
+    if (g->outgoing.phase == GROUP_COMMITTED && g->outgoing.peer == cell &&
+        bytes_equal(top_text(&g->outgoing.name), top)) {
+        place.ticket = g->outgoing.ticket;
+    }
+    return place;
+}
+
+struct lease_place lease_group_place(const struct lease_state *l, struct bytes path)
+{
+    if (!lease_in_group(l)) {
+        return (struct lease_place){.rc = LEASE_OK, .cacheable = true};
+    }
+    const struct group *g = l->group;
+    const struct bytes top = group_top(path);
+    struct lease_place place = place_with(g, LEASE_OK, g->cell);
+    if (group_is_placed(top) && g->standing == GROUP_RESTORED) {
+        place = paused(g, LEASE_PAUSE_RESTORED);
+    } else if (group_is_placed(top) && node_child(l->root, top) == NULL && top_valid(top)) {
+        place = place_missing(g, top);
+    }
+    /* GIVE and TAKE don't wait for caches, and change the number of the root's children. */
+    place.cacheable = place.rc == LEASE_OK && path.size > 0 && !group_is_frozen(g, top);
+    return place;
+}
+
+/* ---------------------------------------------------------------- commands */
+
+/* The first component of all names in a command. */
+struct subject {
+    bool named;
+    bool spans;      /* They have several, or one that isn't known yet. */
+    bool writes_map; /* It would change or lock GROUP_FILE. */
+    struct bytes top;
+};
+
+static void add_path(struct subject *subject, struct bytes path)
+{
+    const struct bytes top = group_top(path);
+    subject->spans = subject->spans || (subject->named && !bytes_equal(subject->top, top));
+    subject->named = true;
+    subject->top = top;
+}
+
+static void add_operation(struct subject *subject, const struct lease_command *c)
+{
+    add_path(subject, c->path);
+    subject->spans = subject->spans || (c->sequential && subject->top.size == c->path.size);
+    const bool reads = c->type == LEASE_CMD_GET || (c->type == LEASE_CMD_OPEN && c->kind == 0);
+    subject->writes_map =
+        subject->writes_map || (!reads && group_is_word(subject->top, GROUP_FILE));
+    if (c->guard.path.data != NULL) {
+        add_path(subject, c->guard.path);
+    }
+}
+
+static void add_transaction(struct subject *subject, const struct lease_command *txn)
+{
+    struct lease_parts parts = lease_parts_of(txn);
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        struct lease_condition condition;
+        lease_next_condition(&parts, &condition);
+        add_path(subject,
+                 condition.test == LEASE_IF_HELD ? condition.guard.path : condition.path);
+    }
+    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+        struct lease_command operation;
+        lease_next_operation(&parts, &operation);
+        add_operation(subject, &operation);
+    }
+}
+
+static struct subject subject_of(const struct lease_command *c)
+{
+    struct subject subject = {0};
+    const enum lease_command_type type = c->type;
+    if (type == LEASE_CMD_TXN) {
+        add_transaction(&subject, c);
+    } else if (type == LEASE_CMD_PUT || type == LEASE_CMD_CREATE || type == LEASE_CMD_DELETE ||
+               type == LEASE_CMD_SET_ACL || type == LEASE_CMD_OPEN || type == LEASE_CMD_CLOSE ||
+               type == LEASE_CMD_ACQUIRE || type == LEASE_CMD_RELEASE ||
+               (type == LEASE_CMD_SET_QUOTA && c->owner.data == NULL)) {
+        add_operation(&subject, c);
+    }
+    return subject;
+}
+
+/* Would the command overtake an earlier one of its session, which was paused or moved?  The
+ * rest of a pipeline may arrive when the directory is thawed, given or taken.  `rc` is what the
+ * command would get by itself. */
+static bool overtakes(const struct lease_state *l, const struct session *session,
+                      uint64_t request, enum lease_rc rc)
+{
+    const struct binding *binding = binding_find(l, session->record.key.id);
+    if (binding == NULL || request <= binding->deferred ||
+        session_acknowledged(session, binding->deferred)) {
+        return false;
+    }
+    const struct outcome *outcome = outcome_find(l, session, binding->deferred);
+    if (outcome != NULL) {
+        return outcome->rc == LEASE_MOVED && rc != LEASE_MOVED;
+    }
+    return claim_waiting(session, binding->deferred) == NULL;
+}
+
+/* New holders must be bound at once, or a busy lock could never be frozen. */
+static bool must_bind(const struct lease_state *l, const struct lease_command *c,
+                      struct bytes top)
+{
+    const struct group *g = l->group;
+    return g->announced_count > 0 &&
+           (c->type == LEASE_CMD_ACQUIRE || c->type == LEASE_CMD_OPEN) &&
+           mark_find(&g->announced, top) != NULL &&
+           binding_partner(l, c->session, g->announced_to) == 0;
+}
+
+static struct lease_place place_command(struct lease_state *l, const struct lease_command *c,
+                                        const struct session *session, struct bytes top)
+{
+    const struct group *g = l->group;
+    const struct lease_place place = must_bind(l, c, top)      ? paused(g, LEASE_PAUSE_UNBOUND)
+                                     : group_is_frozen(g, top) ? paused(g, LEASE_PAUSE_MOVING)
+                                                               : lease_group_place(l, top);
+    if (session == NULL) {
+        return place;
+    }
+    if (overtakes(l, session, c->request, place.rc)) {
+        return place.rc == LEASE_PAUSED ? place : paused(g, LEASE_PAUSE_MOVING);
+    }
+    if (place.rc != LEASE_OK) {
+        struct binding *binding = binding_ensure(l, c->session);
+        binding->deferred = c->request;
+        record_changed(l, &binding->record);
+    }
+    return place;
+}
+
+enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
+                          const struct session *session)
+{
+    const struct subject subject = subject_of(c);
+    if (!subject.named || !lease_in_group(l)) {
+        return LEASE_OK;
+    }
+    if (subject.spans || subject.writes_map) {
+        return subject.spans ? LEASE_SPANS : LEASE_DENIED;
+    }
+    l->group->refusal = place_command(l, c, session, subject.top);
+    return l->group->refusal.rc;
+}
+
+struct lease_place lease_group_refusal(const struct lease_state *l,
+                                       const struct lease_command *command)
+{
+    const struct group *g = l->group;
+    if (g->refusal.rc != LEASE_OK) {
+        return g->refusal;
+    }
+    /* A stored outcome, so the name may be anywhere by now. */
+    const struct subject subject = subject_of(command);
+    const struct lease_place now = lease_group_place(l, subject.top);
+    return now.rc == LEASE_MOVED ? now
+                                 : place_with(g, LEASE_MOVED, subject.named ? g->cell : 0);
+}
+
+void group_path_changed(struct lease_state *l, struct bytes path)
+{
+    if (group_is_frozen(l->group, group_top(path))) {
+        move_end(l, &l->group->outgoing);
+    }
+}
+
+/* ---------------------------------------------------------------- bindings */
+
+static struct bytes top_of(const struct node *node)
+{
+    while (node->parent != NULL && node->parent->parent != NULL) {
+        node = node->parent;
+    }
+    return node_name(node);
+}
+
+static bool is_announced(const struct group *g, struct bytes top)
+{
+    return mark_find(&g->announced, top) != NULL;
+}
+
+/* Has the session a claim or an opener below a top-level name for which `matches` is true? */
+static bool has_part_in(const struct group *g, const struct session *session,
+                        bool (*matches)(const struct group *g, struct bytes top))
+{
+    for (struct tree_link *at = tree_first(&session->claims); at != NULL; at = tree_next(at)) {
+        if (matches(g, top_of(claim_by_handle(at)->node))) {
+            return true;
+        }
+    }
+    for (struct tree_link *at = tree_first(&session->openers); at != NULL; at = tree_next(at)) {
+        if (matches(g, top_of(opener_by_handle(at)->node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t lease_group_wanted(const struct lease_state *l, uint64_t id)
+{
+    const struct group *g = l->group;
+    if (g == NULL || g->announced_count == 0) {
+        return 0;
+    }
+    const struct session *session = session_find(l, id);
+    /* A binding stays as long as directories leave, so that it is made only once. */
+    const bool wanted = session != NULL && (binding_partner(l, id, g->announced_to) != 0 ||
+                                            has_part_in(g, session, is_announced));
+    return wanted ? g->announced_to : 0;
+}
+
+enum lease_rc machine_bind(struct lease_state *l, const struct lease_at *at,
+                           const struct lease_command *c, struct session *session,
+                           struct lease_result *ret_result)
+{
+    (void)at;
+    (void)ret_result;
+    if (l->group == NULL) {
+        return LEASE_OK; /* Nothing can move. */
+    }
+    const uint64_t partner = c->subject == 0 ? 0 : c->subject_request;
+    const uint64_t cell = partner == 0 ? 0 : c->subject;
+    struct binding *binding = binding_ensure(l, c->session);
+    if (binding->cell == cell && binding->partner == partner) {
+        return LEASE_OK;
+    }
+    /* The parcel names the former partner. */
+    if (l->group->outgoing.phase == GROUP_PENDING &&
+        has_part_in(l->group, session, group_is_frozen)) {
+        move_end(l, &l->group->outgoing);
+    }
+    binding->cell = cell;
+    binding->partner = partner;
+    record_changed(l, &binding->record);
+    return LEASE_OK;
+}
+
+void group_session_ended(struct lease_state *l, const struct session *session)
+{
+    struct binding *binding = binding_find(l, session->record.key.id);
+    if (binding != NULL) {
+        record_removed(l, &binding->record);
+    }
+}

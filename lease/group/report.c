@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * report.c -- what the mover, the master and clients read of a group's state.
+ */
+#include "lease/group/internal.h"
+#include "paxos/base/hash.h"
+#include "paxos/base/pure.h"
+
+enum { NAMES_PAGE_BYTES = 64 * 1024 };
+
+static const struct node *acl_directory(const struct lease_state *l)
+{
+    return node_child(l->root, bytes_of("acl", 3));
+}
+
+static uint64_t hash_acl_names(const struct node *node, uint64_t seed)
+{
+    return hash64_seeded(node->acls->text, node->acls->names_size, seed);
+}
+
+uint64_t group_acls_digest(const struct lease_state *l)
+{
+    uint64_t digest = hash_acl_names(l->root, 0);
+    const struct node *top = acl_directory(l);
+    for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
+        uint8_t path[LEASE_PATH_MAX];
+        const uint64_t content = node->content_size == 0 ? 0 : node->checksum;
+        digest = hash_acl_names(node, digest + content + node->kind);
+        digest = hash64_seeded(path, node_path(node, path), digest);
+    }
+    return digest;
+}
+
+uint64_t group_names_count(const struct lease_state *l)
+{
+    return l->root->children_count - (acl_directory(l) != NULL ? 1u : 0u) -
+           (node_child(l->root, group_file_name()) != NULL ? 1u : 0u);
+}
+
+struct lease_moves lease_group_moves(const struct lease_state *l)
+{
+    const struct group *g = l->group;
+    if (g == NULL) {
+        return (struct lease_moves){0};
+    }
+    const bool given = g->outgoing.phase == GROUP_COMMITTED;
+    return (struct lease_moves){
+        .count = g->moves, .given = given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0)};
+}
+
+struct lease_group_waits lease_group_waits(const struct lease_state *l)
+{
+    const struct group *g = l->group;
+    if (g == NULL) {
+        return (struct lease_group_waits){0};
+    }
+    return (struct lease_group_waits){
+        .frozen = g->outgoing.phase == GROUP_PENDING ? g->outgoing.number : 0,
+        .freeze_ms = g->freeze_ms,
+        .announced = g->announced_count > 0,
+    };
+}
+
+/* ----------------------------------------------------------------- reports */
+
+static struct group_report report_of(const struct lease_state *l, uint64_t cell)
+{
+    const struct counters *counters = &l->counters;
+    struct group_report report = {
+        .cell = cell,
+        .locks_closed = locks_closed(l),
+        .highest =
+            counters->revision > counters->instances ? counters->revision : counters->instances,
+        .names = group_names_count(l),
+    };
+    const struct group *g = l->group;
+    if (g != NULL) {
+        report.standing = g->standing;
+        report.epoch = g->standing == GROUP_ALONE ? 0 : g->map.epoch;
+        report.sealed_epoch = g->sealed_epoch;
+        report.seal = g->seal;
+        report.announced_to = g->announced_to;
+        report.announced = g->announced_count;
+        report.outgoing = move_view(&g->outgoing);
+        report.incoming = move_view(&g->incoming);
+    }
+    return report;
+}
+
+void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_verdict verdict,
+                        struct writer *w)
+{
+    struct group_report report = report_of(l, cell);
+    report.verdict = verdict;
+    group_report_encode(&report, w);
+    assert(!w->failed);
+}
+
+/* Appends the names as the data of a report that was written without any. */
+static void append_names(const struct lease_state *l, struct bytes after, struct writer *w)
+{
+    const size_t begin = w->size;
+    for (const struct node *node = node_first_after(l->root, after);
+         node != NULL && w->size - begin < NAMES_PAGE_BYTES; node = node_next(node)) {
+        if (group_is_placed(node_name(node))) {
+            write_raw(w, node->name, node->name_size);
+            write_u8(w, '\n');
+        }
+    }
+    struct writer length = writer_over(w->data + begin - sizeof(uint32_t), sizeof(uint32_t));
+    write_u32(&length, (uint32_t)(w->size - begin));
+}
+
+static struct bytes map_text(const struct lease_state *l, bool next)
+{
+    if (next) {
+        return l->group->seal == 0 ? bytes_of(NULL, 0) : piece_data(l, l->group->seal, 0);
+    }
+    return l->group->standing == GROUP_ALONE
+               ? bytes_of(NULL, 0)
+               : node_content(node_child(l->root, group_file_name()));
+}
+
+/* For queries that only a cell with a group can answer. */
+static enum group_verdict answer(const struct lease_state *l, const struct group_order *query,
+                                 struct bytes *ret_data)
+{
+    if (l->group == NULL) {
+        return query->step == GROUP_MAPS ? GROUP_DONE : GROUP_NO_MEMBER;
+    }
+    if (query->step == GROUP_MAPS) {
+        *ret_data = map_text(l, query->amount != 0);
+        return GROUP_DONE;
+    }
+    if (query->step == GROUP_PROBE) {
+        return move_probe(l, query->name, ret_data);
+    }
+    const struct move *move = &l->group->outgoing;
+    if (move->phase == GROUP_IDLE || move->number != query->number) {
+        return GROUP_OUTDATED;
+    }
+    *ret_data = piece_data(l, move->number, query->amount);
+    return ret_data->size > 0 ? GROUP_DONE : GROUP_MALFORMED;
+}
+
+void lease_group_query(const struct lease_state *l, uint64_t cell,
+                       const struct group_order *query, struct writer *w)
+{
+    struct group_report report = report_of(l, cell);
+    if (!group_is_query(query->step)) {
+        report.verdict = GROUP_MALFORMED;
+    } else if (query->cell != 0 && query->cell != cell) {
+        report.verdict = GROUP_OTHER_CELL;
+    } else if (query->step == GROUP_LOOK) {
+        report.acls = group_acls_digest(l);
+    } else if (query->step != GROUP_NAMES) {
+        report.verdict = answer(l, query, &report.data);
+    }
+    group_report_encode(&report, w);
+    if (query->step == GROUP_NAMES && report.verdict == GROUP_DONE) {
+        append_names(l, query->name, w);
+    }
+    assert(!w->failed);
+}

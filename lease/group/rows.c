@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * rows.c -- the records of a group as rows, and what holds between them.
+ *
+ *     group     u8 standing | u64 cell, numbers, sealed_epoch, seal, nonce, moves, relocated,
+ *               announced_to | u32 freeze_ms | the outgoing and the incoming move, as in a
+ * report mark      u64 cell | u64 seal | u8 length, name binding   u64 cell | u64 partner | u64
+ * deferred piece     u64 checksum | u32 size | the data
+ *
+ * Each begins with RECORD_VERSION.
+ */
+#include "lease/group/internal.h"
+#include "paxos/base/pure.h"
+
+#define RECORD_AS(type, record) tree_entry(record, const struct type, record)
+
+static void encode_group(const struct group *g, struct writer *w)
+{
+    const uint64_t numbers[] = {g->cell,  g->numbers, g->sealed_epoch, g->seal,
+                                g->nonce, g->moves,   g->relocated,    g->announced_to};
+    write_u8(w, (uint8_t)g->standing);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        write_u64(w, numbers[i]);
+    }
+    write_u32(w, g->freeze_ms);
+    const struct group_move outgoing = move_view(&g->outgoing);
+    const struct group_move incoming = move_view(&g->incoming);
+    group_move_encode(&outgoing, w);
+    group_move_encode(&incoming, w);
+}
+
+void group_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail)
+{
+    write_u8(w, RECORD_VERSION);
+    if (record->key.kind == RECORD_GROUP) {
+        encode_group(RECORD_AS(group, record), w);
+    } else if (record->key.kind == RECORD_MARK) {
+        const struct mark *mark = RECORD_AS(mark, record);
+        write_u64(w, mark->cell);
+        write_u64(w, mark->seal);
+        write_short(w, mark_name(mark));
+    } else if (record->key.kind == RECORD_BINDING) {
+        const struct binding *binding = RECORD_AS(binding, record);
+        write_u64(w, binding->cell);
+        write_u64(w, binding->partner);
+        write_u64(w, binding->deferred);
+    } else {
+        const struct piece *piece = RECORD_AS(piece, record);
+        write_u64(w, piece->checksum);
+        write_u32(w, piece->size);
+        *ret_tail = bytes_of(piece->data, piece->size);
+    }
+}
+
+size_t group_record_size(const struct record *record)
+{
+    if (record->key.kind == RECORD_MARK) {
+        return sizeof(struct mark) + RECORD_AS(mark, record)->name_size;
+    }
+    if (record->key.kind == RECORD_PIECE) {
+        return sizeof(struct piece) + RECORD_AS(piece, record)->size;
+    }
+    return record->key.kind == RECORD_GROUP ? sizeof(struct group) : sizeof(struct binding);
+}
+
+/* -------------------------------------------------------------------- load */
+
+static bool load_move(struct reader *r, struct move *ret_move)
+{
+    struct group_move row;
+    if (!group_move_decode(r, &row) || row.pieces > GROUP_PIECES_MAX) {
+        return false;
+    }
+    *ret_move = (struct move){.phase = row.phase,
+                              .peer = row.peer,
+                              .number = row.number,
+                              .ticket = row.ticket,
+                              .pieces = row.pieces};
+    top_set(&ret_move->name, row.name);
+    return row.phase == GROUP_IDLE ? row.pieces == 0 : top_valid(row.name);
+}
+
+/* The state is freed after a row was refused, so this may leave the record half filled. */
+static struct record *load_group(struct lease_state *l, struct record_key key, struct reader *r)
+{
+    const uint8_t standing = read_u8(r);
+    if (key.id != 0 || standing > GROUP_RESTORED || !l->root->record.stored) {
+        return NULL;
+    }
+    group_create(l);
+    struct group *g = l->group;
+    uint64_t *const numbers[] = {&g->cell,  &g->numbers, &g->sealed_epoch, &g->seal,
+                                 &g->nonce, &g->moves,   &g->relocated,    &g->announced_to};
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        *numbers[i] = read_u64(r);
+    }
+    g->freeze_ms = read_u32(r);
+    const struct node *file = node_child(l->root, group_file_name());
+    const bool valid = load_move(r, &g->outgoing) && load_move(r, &g->incoming) &&
+                       read_done(r) &&
+                       (standing == GROUP_ALONE ||
+                        (file != NULL && group_map_parse(node_content(file), &g->map)));
+    g->standing = valid ? (enum group_standing)standing : GROUP_ALONE;
+    record_changed(l, &g->record);
+    return valid ? &g->record : NULL;
+}
+
+static struct record *load_mark(struct lease_state *l, struct record_key key, struct reader *r)
+{
+    const struct group *g = l->group;
+    const uint64_t cell = read_u64(r);
+    const uint64_t seal = read_u64(r);
+    const struct bytes name = read_short(r);
+    const bool valid = read_done(r) && key.id >= 1 && key.id <= g->numbers && top_valid(name) &&
+                       seal <= g->numbers &&
+                       mark_find(cell == 0 ? &g->announced : &g->marks, name) == NULL;
+    return valid ? &mark_add(l, key.id, name, cell, seal)->record : NULL;
+}
+
+static struct record *load_binding(struct lease_state *l, struct record_key key,
+                                   struct reader *r)
+{
+    const uint64_t cell = read_u64(r);
+    const uint64_t partner = read_u64(r);
+    const uint64_t deferred = read_u64(r);
+    if (!read_done(r) || session_find(l, key.id) == NULL || (cell == 0) != (partner == 0)) {
+        return NULL;
+    }
+    struct binding *binding = binding_ensure(l, key.id);
+    binding->cell = cell;
+    binding->partner = partner;
+    binding->deferred = deferred;
+    return &binding->record;
+}
+
+static struct record *load_piece(struct lease_state *l, struct record_key key, struct reader *r)
+{
+    const uint64_t checksum = read_u64(r);
+    const struct bytes data = read_bytes(r);
+    const bool valid = read_done(r) && key.sub < GROUP_PIECES_MAX && data.size > 0 &&
+                       data.size <= GROUP_PIECE_MAX && checksum == content_checksum(data);
+    return valid ? &piece_add(l, key.id, (uint32_t)key.sub, data)->record : NULL;
+}
+
+bool group_record_load(struct lease_state *l, struct record_key key, struct reader *r)
+{
+    if ((key.kind == RECORD_GROUP) != (l->group == NULL) ||
+        (key.kind != RECORD_PIECE && key.sub != 0)) {
+        return false;
+    }
+    struct record *record = key.kind == RECORD_GROUP     ? load_group(l, key, r)
+                            : key.kind == RECORD_MARK    ? load_mark(l, key, r)
+                            : key.kind == RECORD_BINDING ? load_binding(l, key, r)
+                                                         : load_piece(l, key, r);
+    if (record != NULL) {
+        record_loaded(l, record);
+    }
+    return record != NULL;
+}
+
+/* -------------------------------------------------------------- invariants */
+
+/* L24  The pieces are those of the two moves and of the seal.  A parcel that may still be
+ *      unpacked is well formed. */
+static bool pieces_consistent(const struct lease_state *l)
+{
+    const struct group *g = l->group;
+    uint64_t count = 0;
+    for (const struct record *record =
+             record_from(l, (struct record_key){.kind = RECORD_PIECE});
+         record != NULL; record = record_next(record)) {
+        const struct record_key key = record->key;
+        const bool used = (key.id == g->seal && key.sub == 0) ||
+                          (key.id == g->outgoing.number && key.sub < g->outgoing.pieces) ||
+                          (key.id == g->incoming.ticket.number && key.sub < g->incoming.pieces);
+        if (!used || key.id == 0 || key.id > g->numbers) {
+            return false;
+        }
+        count++;
+    }
+    struct group_map next;
+    return count == (uint64_t)(g->seal != 0) + g->outgoing.pieces + g->incoming.pieces &&
+           (g->seal == 0 || group_map_parse(piece_data(l, g->seal, 0), &next)) &&
+           (g->outgoing.phase == GROUP_IDLE ||
+            parcel_check(l, &g->outgoing, /* must_fit= */ false) == GROUP_DONE) &&
+           (g->incoming.phase != GROUP_COMMITTED ||
+            parcel_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
+}
+
+/* L25  Only a member that isn't sealed has announced a directory.  A frozen one exists, and is
+ *      announced.  One that is on its way here doesn't exist. */
+static bool moves_consistent(const struct lease_state *l)
+{
+    const struct group *g = l->group;
+    const struct bytes leaving = top_text(&g->outgoing.name);
+    return (g->announced_count == 0) == (g->announced_to == 0) &&
+           (g->announced_count == 0 || (g->standing == GROUP_MEMBER && g->seal == 0)) &&
+           (g->outgoing.phase != GROUP_PENDING ||
+            (node_child(l->root, leaving) != NULL &&
+             mark_find(&g->announced, leaving) != NULL)) &&
+           (g->incoming.phase == GROUP_IDLE ||
+            node_child(l->root, top_text(&g->incoming.name)) == NULL);
+}
+
+bool group_consistent(const struct lease_state *l)
+{
+    return l->group->numbers < LEASE_NUMBER_MAX &&
+           l->group->relocated <= l->counters.revision && moves_consistent(l) &&
+           pieces_consistent(l);
+}
