@@ -93,11 +93,11 @@ static void log_session(enum service_ownership_kind kind, const char *session,
     }
 }
 
-static void log_lock(const struct loop *l, const struct service_ownership *ownership,
+static void log_lock(const char *cell, const struct service_ownership *ownership,
                      const char *session, const char *label)
 {
-    char path[sizeof "/ls//" + sizeof l->config->cell + LEASE_PATH_MAX];
-    snprintf(path, sizeof path, "/ls/%s/%.*s", l->config->cell, (int)ownership->path.size,
+    char path[sizeof "/ls//" + SERVICE_CELL_MAX + LEASE_PATH_MAX];
+    snprintf(path, sizeof path, "/ls/%s/%.*s", cell, (int)ownership->path.size,
              (const char *)ownership->path.data);
     const struct trace_field name = trace_text("name", path);
     const struct trace_field token = trace_number("token", ownership->token);
@@ -118,7 +118,7 @@ static void log_lock(const struct loop *l, const struct service_ownership *owner
     }
 }
 
-static void log_owner(const struct loop *l, const struct service_ownership *ownership)
+static void log_owner(const char *cell, const struct service_ownership *ownership)
 {
     char session[17], label[LEASE_LABEL_MAX + 1];
     const bool is_loss =
@@ -133,7 +133,7 @@ static void log_owner(const struct loop *l, const struct service_ownership *owne
     snprintf(label, sizeof label, "%.*s", (int)ownership->label.size,
              (const char *)ownership->label.data);
     if (ownership->kind >= SERVICE_OWNER_GRANTED) {
-        log_lock(l, ownership, session, label);
+        log_lock(cell, ownership, session, label);
     } else {
         log_session(ownership->kind, session, label);
     }
@@ -145,6 +145,7 @@ void loop_log(struct loop *l, uint64_t now_ms, const struct service_output *outp
         log_note(l, now_ms, &output->notes[i]);
     }
     for (uint32_t i = 0; i < output->ownership_count; i++) {
-        log_owner(l, &output->ownership[i]);
+        log_owner(output->group[0] != '\0' ? output->group : l->config->cell,
+                  &output->ownership[i]);
     }
 }

@@ -95,6 +95,7 @@ void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *out)
         l->end = out->end;
         l->end_ticket = out->store != NULL ? out->store->ticket : 0;
     }
+    audit_set_group(l->audit, out->group);
     send_events(l, out->events, out->events_count);
     for (uint32_t i = 0; i < out->replies_count; i++) {
         reply(l, now_ms, &out->replies[i]);

@@ -1,13 +1,14 @@
 # One replica as a pure machine.
 service_sources = files(
   'core/access.c', 'core/cell_clock.c', 'core/commands.c', 'core/credentials.c', 'core/limits.c', 'core/locks.c',
+  'core/group.c', 'core/group_orders.c',
   'core/members.c', 'core/memory.c', 'core/ownership.c', 'core/overview.c', 'core/queue.c',
   'core/read_levels.c',
   'core/reads.c', 'core/replies.c', 'core/service.c', 'core/sessions.c', 'core/shutdown.c',
   'core/snapshots.c', 'core/start.c', 'core/stretch.c', 'core/tables.c', 'core/txn.c', 'core/waiting.c',
   'core/cache/grants.c', 'core/cache/held.c', 'core/cache/index.c', 'core/cache/lease.c',
   'core/cache/marks.c', 'core/cache/sweep.c', 'core/watch/index.c', 'core/watch/notify.c',
-  'core/watch/watches.c',
+  'core/watch/moved.c', 'core/watch/watches.c',
 )
 service_lib = static_library('service', service_sources,
   include_directories: root, link_with: [lease_lib, paxos_lib])
@@ -45,6 +46,7 @@ shell_lib = static_library('shell',
   'clients/conn_heard.c', 'clients/conn_input.c', 'clients/conn_output.c', 'clients/conn_print.c',
   'clients/conn_read.c', 'clients/conn_tls.c', 'clients/gateway.c', 'clients/gateway_lock.c',
   'clients/gateway_member.c', 'clients/gateway_overview.c', 'clients/gateway_status.c', 'clients/gateway_txn.c',
+  'clients/gateway_group.c',
   'clients/gateway_watch.c', 'clients/identities.c', 'clients/parcel.c', 'clients/siphash.c',
   'clients/tags.c', 'http/host.c', 'http/server.c', 'metrics/meter.c', 'metrics/text.c',
   'peers/hello.c', 'peers/inbound.c', 'peers/peer.c', 'peers/peer_link.c',

@@ -64,6 +64,8 @@ static const char *const part_names[] = {[IF] = "if", [THEN] = "then", [ELSE] = 
 
 struct audit {
     const struct config *config;
+    char cell[STORE_CELL_MAX]; /* Follows "/ls/" in names: the cell's name, or its group's. */
+    bool in_group;
     struct audit_writer *writer;
     struct hash_table clients, requests;
     size_t outstanding; /* Bytes of all requests. */
@@ -193,12 +195,13 @@ static void write_line(struct audit *a, const struct client *from, struct audit_
     entry->time = a->time;
     entry->replica = a->config->replica;
     entry->from = from->from;
+    entry->any_cell = a->in_group && strcmp(entry->result, wire_error_name(WIRE_BAD_NAME)) != 0;
     entry->dropped = a->dropped;
     a->lines_dropped += a->dropped;
     a->dropped = 0;
     a->lines_count++;
     const size_t before = a->lines.size;
-    audit_print(&a->lines, a->config->cell, entry);
+    audit_print(&a->lines, a->cell, entry);
     assert(a->lines.size - before <= AUDIT_LINE_MAX);
     if (a->lines.size >= BATCH) {
         audit_flush(a);
@@ -223,7 +226,7 @@ static void add_operations(struct audit *a, uint8_t list, const struct wire_requ
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct wire_request *r = &operations[i];
-        audit_print_details(&a->details, a->config->cell, r);
+        audit_print_details(&a->details, a->cell, r);
         add_part(a,
                  (struct part){.list = list,
                                .place = (uint8_t)i,
@@ -238,7 +241,7 @@ static void add_parts(struct audit *a, const struct wire_request *txn)
 {
     for (uint32_t i = 0; i < txn->conditions_count; i++) {
         const struct wire_condition *c = &txn->conditions[i];
-        audit_print_guard(&a->details, a->config->cell, &c->guard);
+        audit_print_guard(&a->details, a->cell, &c->guard);
         add_part(a,
                  (struct part){.list = IF,
                                .place = (uint8_t)i,
@@ -430,7 +433,7 @@ void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *p
     if (request->method == OP_NODE_TXN) {
         add_parts(a, request);
     } else {
-        audit_print_details(&a->details, a->config->cell, request);
+        audit_print_details(&a->details, a->cell, request);
     }
     if (a->details.failed || a->parts.failed) { /* Out of memory: the line is less detailed. */
         a->details.size = a->parts.size = 0;
@@ -462,6 +465,8 @@ static void add_result(struct audit_entry *entry, const struct wire_reply *reply
         entry->session = reply->session;
     } else if (reply->method == OP_LOCK_ACQUIRE) {
         entry->token = reply->token;
+    } else if (reply->method == OP_GROUP_ORDER) {
+        entry->verdict = audit_verdict(reply->content);
     } else if (operation_is(reply->method, OP_IS_COMMAND) &&
                (operation_is(reply->method, OP_NAMES_NODE) || reply->method == OP_NODE_TXN)) {
         entry->revision = reply->revision;
@@ -536,6 +541,7 @@ struct audit *audit_new(const struct config *config, char ret_error[CONFIG_ERROR
     struct audit *a = calloc(1, sizeof *a);
     if (a != NULL) {
         a->config = config;
+        audit_set_group(a, "");
         a->writer =
             audit_writer_new(config->audit.file, (uint64_t)config->audit.max_mib << 20, reason);
     }
@@ -568,6 +574,18 @@ void audit_free(struct audit *a)
     free(a->clients.first);
     free(a->requests.first);
     free(a);
+}
+
+void audit_set_group(struct audit *a, const char *group)
+{
+    if (a == NULL) {
+        return;
+    }
+    a->in_group = group[0] != '\0';
+    const char *cell = a->in_group ? group : a->config->cell;
+    if (strcmp(a->cell, cell) != 0) {
+        snprintf(a->cell, sizeof a->cell, "%s", cell);
+    }
 }
 
 void audit_reopen(struct audit *a)

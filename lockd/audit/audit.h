@@ -41,6 +41,9 @@ void audit_free(struct audit *a);
 /* Ends a turn of the loop: its lines go to the thread that writes them. */
 void audit_flush(struct audit *a);
 
+/* From now on all names are logged as /ls/<group>/...  "": the cell is in no group. */
+void audit_set_group(struct audit *a, const char *group);
+
 /* Opens the file again, which may have been renamed. */
 void audit_reopen(struct audit *a);
 

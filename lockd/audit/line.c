@@ -5,6 +5,7 @@
 #include "lockd/audit/line.h"
 
 #include "libclient/wire/text.h"
+#include "paxos/base/group_order.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -12,18 +13,20 @@
 
 /* Each node has one name in the log, so that a search for it finds everything.  A name that is
  * longer than any valid one is cut off. */
-static struct wire_text only_name(const char *cell, struct wire_text name,
+static struct wire_text only_name(const char *cell, struct wire_text name, bool any_cell,
                                   char ret_name[AUDIT_NAME_MAX])
 {
-    static const char alias[] = "/ls/local";
-    const size_t alias_size = sizeof alias - 1;
-    if (name.size >= alias_size && memcmp(name.data, alias, alias_size) == 0 &&
-        (name.size == alias_size || name.data[alias_size] == '/')) {
-        const size_t head = sizeof "/ls/" - 1, cell_size = strlen(cell);
+    static const char names[] = "/ls/";
+    const size_t head = sizeof names - 1;
+    const bool is_full = name.size > head && memcmp(name.data, names, head) == 0;
+    const struct bytes alias =
+        group_top(is_full ? bytes_of(name.data + head, name.size - head) : bytes_of(NULL, 0));
+    if (alias.size > 0 && (any_cell || group_is_word(alias, "local"))) {
+        const size_t cell_size = strlen(cell);
         const struct wire_text path =
-            wire_text_of(name.data + alias_size, name.size - alias_size);
+            wire_text_of(name.data + head + alias.size, name.size - head - alias.size);
         const size_t path_size = wire_clip(path, AUDIT_NAME_MAX - head - cell_size);
-        memcpy(ret_name, alias, head);
+        memcpy(ret_name, names, head);
         memcpy(ret_name + head, cell, cell_size);
         memcpy(ret_name + head + cell_size, path.data, path_size);
         name = wire_text_of(ret_name, head + cell_size + path_size);
@@ -53,7 +56,7 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     }
     if (e->name.size > 0) {
         char name[AUDIT_NAME_MAX];
-        PUT_STRING(b, "name", only_name(cell, e->name, name));
+        PUT_STRING(b, "name", only_name(cell, e->name, e->any_cell, name));
     }
     PUT_STRING(b, "result", wire_word(e->result));
     if (e->session != 0) {
@@ -85,6 +88,9 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
         PUT_STRING(b, "op", wire_word(operation_name(e->op) + sizeof "node." - 1));
     }
     wire_append(b, e->details.data, e->details.size);
+    if (e->verdict != NULL) {
+        PUT_STRING(b, "verdict", wire_word(e->verdict));
+    }
     if (e->dropped != 0) {
         PUT_NUMBER(b, "dropped", e->dropped);
     }
@@ -110,7 +116,7 @@ void audit_print_guard(struct wire_buffer *b, const char *cell, const struct wir
     if (guard->name.data == NULL) {
         return;
     }
-    const struct wire_text lock = only_name(cell, guard->name, name);
+    const struct wire_text lock = only_name(cell, guard->name, /* any_cell= */ false, name);
     if (guard->token == 0) {
         PUT_STRING(b, "if_lock", lock);
         return;
@@ -133,6 +139,40 @@ static void print_quota(struct wire_buffer *b, const struct wire_request *reques
     if (request->quota_bytes != WIRE_ANY) {
         PUT_NUMBER(b, "bytes", request->quota_bytes);
     }
+}
+
+/* The rest of an order may contain the secret of a ticket, or the contents of files. */
+static void print_order(struct wire_buffer *b, const char *cell, struct wire_text encoded)
+{
+    static const char *const steps[GROUP_STEP_LAST + 1] = {
+        [GROUP_LOOK] = "look",         [GROUP_MAPS] = "maps",     [GROUP_NAMES] = "names",
+        [GROUP_PROBE] = "probe",       [GROUP_READ] = "read",     [GROUP_SEAL] = "seal",
+        [GROUP_ASSIGN] = "assign",     [GROUP_OPEN] = "open",     [GROUP_ANNOUNCE] = "announce",
+        [GROUP_WITHDRAW] = "withdraw", [GROUP_FREEZE] = "freeze", [GROUP_EXPECT] = "expect",
+        [GROUP_PIECE] = "piece",       [GROUP_FULL] = "full",     [GROUP_GIVE] = "give",
+        [GROUP_TAKE] = "take",         [GROUP_ACK] = "ack",       [GROUP_THAW] = "thaw",
+        [GROUP_DROP] = "drop",
+    };
+    struct group_order order;
+    if (!group_order_decode(bytes_of(encoded.data, encoded.size), &order)) {
+        return;
+    }
+    PUT_STRING(b, "step", wire_word(steps[order.step]));
+    const struct wire_text top = wire_text_of((const char *)order.name.data, order.name.size);
+    if (top.size > 0 && wire_is_text(top)) {
+        char name[AUDIT_NAME_MAX];
+        snprintf(name, sizeof name, "/ls/%s/%.*s", cell, (int)top.size, top.data);
+        PUT_STRING(b, "name", wire_word(name));
+    }
+}
+
+const char *audit_verdict(struct wire_text report)
+{
+    struct group_report decoded;
+    return group_report_decode(bytes_of(report.data, report.size), &decoded) &&
+                   decoded.verdict != GROUP_DONE
+               ? group_verdict_text(decoded.verdict)
+               : NULL;
 }
 
 void audit_print_details(struct wire_buffer *b, const char *cell,
@@ -158,5 +198,12 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
         print_quota(b, request);
     } else if (request->method == OP_CELL_CONFIGURE) {
         PUT_NUMBER(b, "history_bytes", request->history_bytes);
+    } else if (request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY) {
+        print_order(b, cell, request->content);
+    } else if (request->method == OP_SESSION_BIND && request->cell != 0) {
+        WIRE_PUT(b, ",\"cell\":");
+        wire_put_hex(b, request->cell);
+        WIRE_PUT(b, ",\"partner\":");
+        wire_put_hex(b, request->partner);
     }
 }

@@ -27,6 +27,7 @@ struct audit_entry {
     const char *from, *principal;
     enum operation method;
     struct wire_text name; /* As the client wrote it. */
+    bool any_cell;         /* Its cell is replaced even if it isn't "local", as in a group. */
     const char *result;    /* "ok", or the name of an error. */
     uint64_t session;      /* Its public id. */
     enum wire_mode mode;
@@ -39,6 +40,7 @@ struct audit_entry {
     uint32_t place;
     enum operation op;
     struct wire_text details; /* From audit_print_details(). */
+    const char *verdict;      /* GROUP_ORDER: why the cell didn't execute it; NULL: it did. */
     uint64_t dropped;         /* So many lines are missing before this one. */
 };
 
@@ -52,5 +54,8 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
 
 /* The same for a condition of a transaction. */
 void audit_print_guard(struct wire_buffer *b, const char *cell, const struct wire_guard *guard);
+
+/* For `verdict` of an entry. */
+const char *audit_verdict(struct wire_text report);
 
 #endif

@@ -94,6 +94,7 @@ void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t 
         .if_instance = in->if_instance,
         .after = gateway_bytes(in->after),
         .limit = in->limit,
+        .ticket = {.number = in->ticket.number, .secret = in->ticket.secret},
     };
     gateway_take_write(in, ret_request);
     gateway_take_session(g, in, ret_request);
@@ -128,6 +129,7 @@ enum wire_error gateway_refusal(enum lease_rc rc)
         return WIRE_STALE_HANDLE;
     case LEASE_IS_ROOT:
     case LEASE_BAD_PATH:
+    case LEASE_SPANS:
         return WIRE_BAD_NAME;
     case LEASE_LIMIT:
     case LEASE_OUTCOMES_FULL:
@@ -156,6 +158,10 @@ enum wire_error gateway_refusal(enum lease_rc rc)
         return WIRE_LOCK_DELAY;
     case LEASE_NO_ACL:
         return WIRE_NO_ACL;
+    case LEASE_MOVED:
+        return WIRE_MOVED;
+    case LEASE_PAUSED:
+        return WIRE_PAUSED;
     case LEASE_WAITING:
         break; /* Not a refusal: the service replies when the wait is over. */
     }
@@ -173,6 +179,15 @@ static bool needs_message(enum lease_rc rc)
            rc == LEASE_QUOTA;
 }
 
+static const char *spans_text(enum operation op)
+{
+    return op == OP_WATCH_ADD
+               ? "the children of a group's root directory are in several cells; watch each "
+                 "top-level directory by itself"
+               : "in a group, all names of a request must have the same first component, and a "
+                 "numbered name can't be top-level; put them into one directory";
+}
+
 static void put_refused(struct gateway *g, const struct service_reply *in,
                         struct wire_reply *out)
 {
@@ -180,6 +195,10 @@ static void put_refused(struct gateway *g, const struct service_reply *in,
     out->error = gateway_refusal(in->rc);
     if (in->detail != NULL) {
         out->message = gateway_text(in->detail);
+    } else if (in->rc == LEASE_SPANS) {
+        out->message = gateway_text(spans_text(in->op));
+    } else if (in->directions != NULL) {
+        gateway_put_detour(g, in, out);
     } else if (needs_message(in->rc)) {
         out->message = gateway_text(lease_rc_text(in->rc));
     }
@@ -336,6 +355,13 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     case OP_CLIENT_IDENTIFY:
         reply->principal = gateway_wire_text(in->principal);
         break;
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
+        reply->has_content = true;
+        reply->content = gateway_wire_text(in->content);
+        break;
+    case OP_SESSION_BIND:
+    case OP_GROUP_TAKE:
     case OP_CELL_TRANSFER:
     case OP_CELL_STATUS:
     case OP_NODE_DELETE:
@@ -395,6 +421,10 @@ void gateway_reply(struct gateway *g, const struct service_reply *in, const char
         .cached = in->cached,
         .cache_number = in->cache_number,
     };
+    gateway_set_cell(g, in->group);
+    if (in->directions != NULL) {
+        gateway_put_directions(in->directions, reply);
+    }
     switch (in->outcome) {
     case SERVICE_DONE:
         if (in->op == OP_CELL_STATUS) {
@@ -431,7 +461,16 @@ void gateway_reply(struct gateway *g, const struct service_reply *in, const char
         reply->error = WIRE_TOO_OLD;
         break;
     case SERVICE_NOT_POSSIBLE:
-        gateway_put_not_possible(in->members_rc, reply);
+        if (in->detail != NULL) {
+            reply->error = WIRE_NOT_POSSIBLE;
+            reply->message = gateway_text(in->detail);
+        } else {
+            gateway_put_not_possible(in->members_rc, reply);
+        }
+        break;
+    case SERVICE_BAD_ORDER:
+        reply->error = WIRE_INVALID_PARAMS;
+        reply->message = gateway_text(service_outcome_text(in->outcome));
         break;
     case SERVICE_NO_STATE: /* Another replica has one. */
         reply->error = WIRE_UNAVAILABLE;

@@ -9,6 +9,7 @@
  *     gateway_txn.c      transactions, conditions on locks, quotas
  *     gateway_watch.c    watches and events
  *     gateway_member.c   members, transfers, backups
+ *     gateway_group.c    directions to other cells of a group
  *     gateway_status.c   cell.status
  *     gateway_overview.c cell.overview
  */
@@ -41,6 +42,7 @@ struct gateway {
     struct service_request operations[LEASE_TXN_MAX];
 
     /* For the last reply or event.  Untouched pages take up no memory. */
+    const char *cell; /* Follows "/ls/" in full names: the cell's name, or its group's. */
     struct wire_status status;
     struct wire_member members[PAXOS_MEMBERS_MAX];
     struct wire_text warnings[GATEWAY_WARNINGS_MAX];
@@ -78,6 +80,12 @@ static inline struct wire_text gateway_wire_text(struct bytes bytes)
 static inline struct bytes gateway_bytes(struct wire_text text)
 {
     return bytes_of(text.data, text.size);
+}
+
+/* `group` is that of a reply or an event. */
+static inline void gateway_set_cell(struct gateway *g, const char *group)
+{
+    g->cell = group != NULL && group[0] != '\0' ? group : g->config.cell;
 }
 
 /* ----------------------------------------------------------- gateway_lock.c */
@@ -141,6 +149,14 @@ void gateway_take_watches(struct gateway *g, const struct wire_request *in,
 void gateway_take_member(const struct wire_request *in, struct service_request *out);
 void gateway_put_part(struct gateway *g, const struct paxos_part *part, struct wire_reply *out);
 void gateway_put_not_possible(enum paxos_rc rc, struct wire_reply *out);
+
+/* ---------------------------------------------------------- gateway_group.c */
+
+void gateway_put_directions(const struct service_directions *in, struct wire_reply *out);
+
+/* Explains LEASE_MOVED or LEASE_PAUSED of a reply that has directions. */
+void gateway_put_detour(struct gateway *g, const struct service_reply *in,
+                        struct wire_reply *out);
 
 /* --------------------------------------------------------- gateway_status.c */
 

@@ -110,6 +110,8 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
     out->cancel = in->cancel;
     out->after_instance = in->after_instance;
     out->skip = in->skip;
+    out->cell = in->cell;
+    out->partner = in->partner;
 }
 
 /* -------------------------------------------------------------------- locks */
@@ -119,8 +121,8 @@ struct wire_text gateway_name(const struct gateway *g, struct bytes path,
 {
     assert(path.size <= LEASE_PATH_MAX);
     const int size = path.size == 0
-                         ? snprintf(ret_name, GATEWAY_NAME_MAX, "/ls/%s", g->config.cell)
-                         : snprintf(ret_name, GATEWAY_NAME_MAX, "/ls/%s/%.*s", g->config.cell,
+                         ? snprintf(ret_name, GATEWAY_NAME_MAX, "/ls/%s", g->cell)
+                         : snprintf(ret_name, GATEWAY_NAME_MAX, "/ls/%s/%.*s", g->cell,
                                     (int)path.size, (const char *)path.data);
     assert(size > 0 && size < GATEWAY_NAME_MAX);
     return (struct wire_text){.data = ret_name, .size = (size_t)size};

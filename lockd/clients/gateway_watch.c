@@ -69,8 +69,10 @@ static enum wire_change change_of(enum lease_change change)
         return WIRE_RELEASED;
     case LEASE_CONTENDED:
         return WIRE_CONTENDED;
+    case LEASE_RELOCATED:
+        break;
     }
-    assert(false && "history has no other change");
+    assert(false && "watches report no other change");
     return WIRE_NO_CHANGE;
 }
 
@@ -140,7 +142,13 @@ void gateway_event(struct gateway *g, const struct service_event *in, const char
 {
     struct wire_notification *n = ret_notification;
     *n = (struct wire_notification){.notice = WIRE_NO_NOTICE};
+    gateway_set_cell(g, in->group);
     switch (in->kind) {
+    case SERVICE_EVENT_MOVED:
+        n->notice = WIRE_WATCH_EVENT;
+        n->watch = in->watch;
+        n->event = (struct wire_event){.change = WIRE_MOVED_AWAY, .revision = in->revision};
+        break;
     case SERVICE_EVENT_GAP:
         n->notice = WIRE_WATCH_EVENT;
         n->watch = in->watch;

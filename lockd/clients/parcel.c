@@ -184,6 +184,7 @@ static void walk_status(const struct walk *w, const struct wire_status *s)
     walk_text(w, &s->version);
     walk_text(w, &s->cell);
     walk_text(w, &s->cell_id);
+    walk_text(w, &s->group);
     walk_text(w, &s->role);
     walk_text(w, &s->master_address);
     walk_text(w, &s->digest);
@@ -289,6 +290,7 @@ static void walk_reply(const struct walk *w, const struct wire_reply *r)
     walk_text(w, &r->name);
     walk_text(w, &r->owner);
     walk_text(w, &r->refused_part);
+    walk_text(w, &r->given);
     walk_claims(w, (void *)&r->holder, r->holder != NULL);
     walk_quotas(w, (void *)&r->quota, r->quota != NULL);
     walk_quotas(w, (void *)&r->owner_quota, r->owner_quota != NULL);

@@ -22,6 +22,7 @@
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
+#include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/ownership.h"
 #include "lockd/core/overview.h"
@@ -79,6 +80,21 @@ static bool is_missing(const struct service *s, struct bytes path)
     return lease_get(s->state, path, &stat, &content) == LEASE_NO_NODE;
 }
 
+/* Will the log only send the client to another cell of the group?  A full cell must do that
+ * too, or its clients would never find the names that were moved away from it. */
+static bool is_elsewhere(const struct service *s, const struct service_request *request,
+                         struct bytes path)
+{
+    if (request->op == OP_NODE_TXN) {
+        const struct service_txn *txn = request->txn;
+        const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
+        if (!name_path(s, first->name, first->sequential, &path)) {
+            return false;
+        }
+    }
+    return !group_serves(s, path);
+}
+
 /* Which shortages forbid the request?  None forbids one that frees space, or that clients need
  * to keep their sessions, locks and open nodes. */
 static unsigned forbidden_by(const struct service *s, const struct service_request *request,
@@ -88,6 +104,9 @@ static unsigned forbidden_by(const struct service *s, const struct service_reque
     if (operation_is(request->op, OP_GROWS) ||
         (request->op == OP_NODE_TXN && txn_grows(request)) ||
         (creates && operation_is(request->op, OP_MAY_GROW) && is_missing(s, path))) {
+        return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
+    }
+    if (request->op == OP_GROUP_ORDER && order_grows(s, request->content)) {
         return PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
     return operation_is(request->op, OP_NEEDS_RESERVE)
@@ -136,7 +155,8 @@ static bool has_impossible_ttl(const struct service_request *request)
 
 bool commands_too_large(const struct service_request *request)
 {
-    return has_impossible_ttl(request) || request->content.size > LEASE_CONTENT_MAX ||
+    return has_impossible_ttl(request) ||
+           (request->content.size > LEASE_CONTENT_MAX && request->op != OP_GROUP_ORDER) ||
            request->principal.size > LEASE_PRINCIPAL_MAX ||
            request->label.size > LEASE_LABEL_MAX || request->secret.size > LEASE_SECRET_MAX ||
            request->acks_count > LEASE_ACK_RANGES_MAX ||
@@ -182,7 +202,8 @@ void commands_make(const struct service_request *request, struct bytes path,
         .content = request->content,
         .if_generation = request->if_generation,
         .if_instance = request->if_instance,
-        .subject_request = request->cancel,
+        .subject = request->cell,
+        .subject_request = request->op == OP_SESSION_BIND ? request->partner : request->cancel,
         .mode = request->mode,
         .handle = request->handle,
         .wait = request->wait,
@@ -288,6 +309,9 @@ void commands_request(struct service *s, const struct service_request *request,
     struct lease_command command;
     commands_make(request, path, &command);
     command.versions_back = s->versions_back;
+    if (command.type == LEASE_CMD_GROUP) {
+        command.subject = s->cell_id;
+    }
     enum service_outcome outcome = SERVICE_DONE;
     struct bytes refused = request->guard.path;
     if (!guard_path(s, &request->guard, &command.guard)) {
@@ -402,6 +426,11 @@ static void answer_command(struct service *s, const struct lease_at *at,
         reply->session = command->session;
     }
     txn_explain(s, command, result, reply);
+    if (command->type == LEASE_CMD_GROUP) {
+        order_answer(s, result, reply);
+    } else if (s->in_group) {
+        group_direct_command(s, command, reply);
+    }
     if (command->type == LEASE_CMD_SESSION_OPEN && command->cache && result->rc == LEASE_OK) {
         reply->cache_ms = cache_opened(s, p.client, result->session, result->lease_ms);
     }
@@ -470,10 +499,16 @@ static void on_applied(void *context, const struct lease_at *at,
         answer_command(s, at, command, result);
     }
     credentials_applied(s, command, result);
+    if (command->type == LEASE_CMD_GROUP) {
+        group_update(s);
+    }
     if (s->epoch != 0) {
         sessions_applied(s, at, command, result);
         locks_settled(s, at);
         ownership_applied(s, command, result);
+        if (s->in_group || command->type == LEASE_CMD_GROUP) {
+            orders_applied(s, command);
+        }
     }
 }
 

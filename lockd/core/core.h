@@ -19,6 +19,7 @@
  *     credentials.h    which principal a credential stands for
  *     ownership.h      sessions and locks in the log
  *     overview.h       what an operator looks at first
+ *     group.h          the cell as a part of a group
  *     members.h        changes of the members and of the master
  *     snapshots.h      snapshot pieces, trimming of the log
  *     tables.h         changed rows for the tables
@@ -54,12 +55,18 @@ struct service {
     paxos_id master;         /* The replica to ask instead; 0: unknown. */
     bool stateless;          /* This replica has no state yet and waits for a snapshot. */
     uint8_t versions_back;   /* For new commands; see struct lease_command. */
+    uint32_t level;          /* The feature level that all members support. */
+    uint64_t cell_id;        /* 0: not known yet. */
     unsigned shortages;      /* Of this replica: bits of enum paxos_shortage. */
     unsigned cell_shortages; /* What limits the whole cell. */
     bool closing;            /* A clean shutdown has begun. */
     bool final_set;          /* In a shutdown: the last set was taken, or none was needed. */
     bool released;           /* In a shutdown: paxos was asked to hand the mastership over. */
     uint64_t release_by_ms;
+
+    /* Of the applied state; see group_update(). */
+    bool in_group;                     /* A map is in force, or the cell is sealed. */
+    char group_name[SERVICE_CELL_MAX]; /* Of the map in force; "": there is none. */
 
     /* The keeper has the deadlines of sessions while `epoch` is not 0. */
     struct keeper *keeper;
@@ -73,6 +80,8 @@ struct service {
     struct caches *caches;
     struct commands *commands;
     struct credentials *credentials;
+    struct group *group;
+    struct orders *orders;
     struct locks *locks;
     struct members *members;
     struct levels *levels;

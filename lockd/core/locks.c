@@ -11,6 +11,7 @@
 #include "lockd/core/access.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
+#include "lockd/core/group.h"
 #include "lockd/core/waiting.h"
 
 #include "paxos/base/pure.h"
@@ -66,10 +67,17 @@ void locks_settled(struct service *s, const struct lease_at *at)
         reply->path = wait.path;
         reply->mode = wait.mode;
         reply->session = one->session;
+        if (reply->rc == LEASE_MOVED) {
+            group_direct(s, wait.path, reply);
+        }
     }
     const struct lease_delay *begun = lease_delays_begun(s->state, &count);
     for (uint32_t i = 0; i < count; i++) {
-        keeper_delay_begun(s->keeper, &begun[i], s->now_ms);
+        if (begun[i].delay_ms == 0) { /* It has moved to another cell. */
+            keeper_delay_ended(s->keeper, begun[i].instance, begun[i].number);
+        } else {
+            keeper_delay_begun(s->keeper, &begun[i], s->now_ms);
+        }
     }
 }
 

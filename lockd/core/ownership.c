@@ -109,18 +109,21 @@ static void add_locks(struct service *s, const struct lease_command *command)
             continue;
         }
         const bool granted = event.change == LEASE_GRANTED;
-        add(s, &(struct service_ownership){
-                   .kind = granted        ? SERVICE_OWNER_GRANTED
-                           : event.failed ? SERVICE_OWNER_LOST
-                                          : SERVICE_OWNER_RELEASED,
-                   .session = event.session,
-                   .label = label_of(s, event.session),
-                   .path = event.path,
-                   .mode = event.mode,
-                   .token = event.token,
-                   .delay_ms = event.delay_ms,
-                   .closed = command->type == LEASE_CMD_SESSION_CLOSE,
-               });
+        add(s,
+            &(struct service_ownership){
+                .kind = granted        ? SERVICE_OWNER_GRANTED
+                        : event.failed ? SERVICE_OWNER_LOST
+                                       : SERVICE_OWNER_RELEASED,
+                .session = event.session,
+                .label = command->type == LEASE_CMD_GROUP && event.failed
+                             ? bytes_of(NULL, 0) /* The session ended before its lock came. */
+                             : label_of(s, event.session),
+                .path = event.path,
+                .mode = event.mode,
+                .token = event.token,
+                .delay_ms = event.delay_ms,
+                .closed = command->type == LEASE_CMD_SESSION_CLOSE,
+            });
     }
 }
 

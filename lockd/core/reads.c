@@ -14,6 +14,7 @@
 #include "lockd/core/access.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
+#include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/queue.h"
 #include "lockd/core/sessions.h"
@@ -49,7 +50,8 @@ static bool is_this_cell(const struct service *s, struct bytes word)
 {
     static const char local[] = "local";
     return bytes_equal(word, bytes_of(local, sizeof local - 1)) ||
-           bytes_equal(word, bytes_of(s->config.cell, strlen(s->config.cell)));
+           bytes_equal(word, bytes_of(s->config.cell, strlen(s->config.cell))) ||
+           (s->in_group && group_has_alias(s, word));
 }
 
 /* The name of a numbered node may end with a slash, before its number. */
@@ -61,29 +63,39 @@ static bool is_path(struct bytes path, bool prefix)
     return path.size == 0 ? prefix : lease_path_check(path) == LEASE_OK;
 }
 
-bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path)
+/* Splits /ls/<cell>/<path>.  `ret_path->data` is NULL for the root.  False: it is invalid. */
+static inline bool split_name(struct bytes name, bool prefix, struct bytes *ret_cell,
+                              struct bytes *ret_path)
 {
     static const char names[] = "/ls/";
     const size_t names_size = sizeof names - 1;
     if (name.size < names_size || memcmp(name.data, names, names_size) != 0) {
         return false;
     }
-    const struct bytes rest = bytes_of(name.data + names_size, name.size - names_size);
-    const uint8_t *slash = rest.size == 0 ? NULL : memchr(rest.data, '/', rest.size);
-    const size_t cell_size = slash == NULL ? rest.size : (size_t)(slash - rest.data);
-    if (!is_this_cell(s, bytes_of(rest.data, cell_size))) {
-        return false;
-    }
-    if (slash == NULL) {
-        *ret_path = bytes_of(NULL, 0); /* The root. */
-        return true;
-    }
-    const struct bytes path = bytes_of(slash + 1, rest.size - cell_size - 1);
-    if (!is_path(path, prefix)) {
+    *ret_path = bytes_of(name.data + names_size, name.size - names_size);
+    *ret_cell = group_cut(ret_path, '/');
+    return ret_path->data == NULL || is_path(*ret_path, prefix);
+}
+
+bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path)
+{
+    struct bytes cell, path;
+    if (!split_name(name, prefix, &cell, &path) || !is_this_cell(s, cell)) {
         return false;
     }
     *ret_path = path;
     return true;
+}
+
+/* A replica that lags, or has no state yet, may not know the name of its group.  So only the
+ * master refuses a name for its cell. */
+enum service_outcome name_refusal(const struct service *s, struct bytes name)
+{
+    struct bytes cell, path;
+    return s->epoch == 0 && split_name(name, /* prefix= */ true, &cell, &path) &&
+                   group_name_valid(cell) && !is_this_cell(s, cell)
+               ? SERVICE_NOT_MASTER
+               : SERVICE_BAD_NAME;
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -247,6 +259,9 @@ static enum lease_rc answer_list(struct service *s, const struct pending_read *r
         reply->children = children;
         reply->children_count = count;
         s->reads->children_used += count;
+        if (s->in_group && path.size == 0) {
+            group_count_moves(s, reply);
+        }
     }
     return rc;
 }
@@ -283,7 +298,7 @@ static bool is_stale(const struct service *s, const struct pending_read *read,
 }
 
 /* The right to read is checked first, so that a denied client learns nothing else about the
- * node. */
+ * node.  In a group, only the cell that serves the name knows that right. */
 static enum lease_rc answer_op(struct service *s, const struct pending_read *read,
                                struct bytes path, struct bytes after,
                                struct service_reply *reply)
@@ -294,6 +309,15 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
     if (read->op == OP_LOCK_LIST && !read->named) {
         locks_list_all(s, read->principal, read->after_instance, read->limit, reply);
         return LEASE_OK;
+    }
+    if (read->op == OP_GROUP_QUERY) {
+        query_answer(s, path, reply);
+        s->reads->content_bytes += GROUP_MESSAGE_MAX;
+        return LEASE_OK;
+    }
+    const enum lease_rc here = s->in_group ? group_direct(s, path, reply) : LEASE_OK;
+    if (here != LEASE_OK) {
+        return here;
     }
     const enum lease_rc may = read->op == OP_NODE_GET_ACL
                                   ? access_acl(s, read->principal, path)
@@ -331,7 +355,8 @@ struct service_reply *read_answer(struct service *s, const struct pending_read *
     if (reply->rc != LEASE_OK) {
         reply->outcome = SERVICE_REFUSED;
     }
-    if (read->caching_session != 0 && (reply->rc == LEASE_OK || reply->rc == LEASE_NO_NODE)) {
+    if (read->caching_session != 0 && (reply->rc == LEASE_OK || reply->rc == LEASE_NO_NODE) &&
+        (!s->in_group || group_may_cache(s, path))) {
         reply->cached =
             cache_grant(s, read->client, read->caching_session, path, &reply->cache_number);
     }
@@ -342,6 +367,7 @@ bool read_fits(const struct service *s, const struct pending_read *read)
 {
     switch (read->op) {
     case OP_NODE_GET:
+    case OP_GROUP_QUERY:
         return s->reads->content_bytes < READ_TURN_BYTES;
     case OP_NODE_LIST:
         return READ_TURN_CHILDREN - s->reads->children_used >= read->limit;

@@ -34,6 +34,10 @@ struct pending_read {
  * with a slash.  False: the name is invalid, or belongs to another cell. */
 bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path);
 
+/* The outcome for a name that name_path() has refused. */
+enum service_outcome name_refusal(const struct service *s, struct bytes name);
+
+/* For a GROUP_QUERY, `path` is the encoded query. */
 void read_request(struct service *s, uint64_t now_ms, const struct service_request *request,
                   struct bytes path);
 

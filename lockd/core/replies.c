@@ -18,6 +18,7 @@ struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag
         .op = (enum operation)op,
         .outcome = outcome,
         .master = outcome == SERVICE_NOT_MASTER ? s->master : 0,
+        .group = s->group_name,
     };
     return reply;
 }

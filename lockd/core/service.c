@@ -12,6 +12,7 @@
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
+#include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/members.h"
 #include "lockd/core/ownership.h"
@@ -51,6 +52,8 @@ void service_update_mastership(struct service *s)
     s->stateless = status.stateless;
     s->cell_shortages = members_shortages(s, &status);
     s->versions_back = versions_back(status.members->level);
+    s->level = status.members->level;
+    s->cell_id = status.cell;
 
     const uint64_t epoch = status.serving ? status.epoch : 0;
     if (epoch == s->epoch) {
@@ -69,6 +72,7 @@ void service_update_mastership(struct service *s)
     if (epoch != 0) {
         ownership_begin(s);
         sessions_begin(s);
+        orders_begin(s);
         watches_begin(s);
         caches_begin(s);
     }
@@ -156,7 +160,7 @@ static void request_write(struct service *s, const struct service_request *reque
     }
 }
 
-/* Takes all requests but reads and numbered commands. */
+/* Takes all requests but reads of nodes and locks, and numbered commands. */
 static void request_other(struct service *s, uint64_t now_ms,
                           const struct service_request *request)
 {
@@ -173,6 +177,11 @@ static void request_other(struct service *s, uint64_t now_ms,
         return;
     case OP_CELL_CONFIGURE:
         members_configure(s, request);
+        return;
+    case OP_GROUP_TAKE:
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
+        orders_request(s, request);
         return;
     case OP_SESSION_KEEPALIVE:
     case OP_CACHE_BEGIN:
@@ -205,7 +214,7 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
     service_set_time(s, now_ms);
     struct bytes path = bytes_of(NULL, 0);
     if (is_named(request) && !name_path(s, request->name, request->sequential, &path)) {
-        reply_to(s, request, SERVICE_BAD_NAME);
+        reply_to(s, request, name_refusal(s, request->name));
         return;
     }
     if (operation_is(request->op, OP_IS_NUMBERED)) {
@@ -213,7 +222,7 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
     } else if (operation_is(request->op, OP_HAS_LEVEL) &&
                request->level != SERVICE_LINEARIZABLE) {
         level_request(s, now_ms, request, path);
-    } else if (operation_is(request->op, OP_IS_READ)) {
+    } else if (operation_is(request->op, OP_IS_READ) && request->op != OP_GROUP_QUERY) {
         read_request(s, now_ms, request, path);
     } else {
         request_other(s, now_ms, request);
@@ -328,6 +337,7 @@ void service_status(const struct service *s, uint64_t now_ms, struct service_sta
     };
     tables_status(s, ret_status);
     caches_status(s, ret_status);
+    group_status(s, ret_status);
     ret_status->has_age = levels_age(s, now_ms, &ret_status->age_ms);
     paxos_status(s->paxos, now_ms, &ret_status->paxos);
     ret_status->survives = members_survives(s, now_ms, &ret_status->paxos);
@@ -519,6 +529,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
         .replies_count = s->replies_count,
         .notes = ready->notes,
         .notes_count = ready->notes_count,
+        .group = s->group_name,
         .more = reads_left || overviews_left || room || events_left(s) || caches_ready(s),
     };
     s->output.parts = snapshots_wanted(s, &s->output.parts_count);

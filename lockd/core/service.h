@@ -16,6 +16,7 @@
 #ifndef LOCKD_CORE_SERVICE_H
 #define LOCKD_CORE_SERVICE_H
 
+#include "lease/group/group.h"
 #include "lease/lease.h"
 #include "lockd/store/store.h"
 #include "paxos/base/operation.h"
@@ -216,6 +217,9 @@ struct service_request {
     struct paxos_cursor part_at;     /* BACKUP: where the piece begins. */
     const uint64_t *removed_watches; /* WATCH_REMOVE. */
     uint32_t unwatch_count;          /* At most SERVICE_WATCHES_PAGE. */
+    uint64_t cell, partner;          /* SESSION_BIND: another cell, and a session there. */
+    struct group_ticket ticket;      /* GROUP_TAKE.  GROUP_ORDER, GROUP_QUERY: `content` is the
+                                      * order. */
 };
 
 /* Conditions, and the operations to execute if all of them hold, or otherwise.  Names are full
@@ -260,7 +264,10 @@ struct service_lock {
     X(SERVICE_NO_STATE, "this replica has no state yet, or none to be copied now")             \
     X(SERVICE_UNKNOWN,                                                                         \
       "mastership was lost, or a retry took its place; it may or may not have "                \
-      "been executed, or still wait")
+      "been executed, or still wait")                                                          \
+    X(SERVICE_BAD_ORDER,                                                                       \
+      "the content must be an order for group.order, and a query for group.query; use the "    \
+      "lockctl of this release")
 
 enum service_outcome {
 #define SERVICE_OUTCOME_ENUM(name, text) name,
@@ -295,6 +302,9 @@ struct service_status {
     uint32_t closed_ms;     /* After a restore all locks stay closed for this long.  The
                              * master reports the time that is left, other replicas the whole
                              * period. */
+    const char *group;      /* The group whose map is in force; "" or NULL: none. */
+    uint64_t group_epoch;   /* Of that map. */
+    bool sealed;            /* A change of the map is under way. */
     uint64_t now_ms;
 };
 
@@ -327,6 +337,18 @@ struct service_overview {
     uint64_t wall_ms;
 };
 
+/* What a reply has only in a group.  Members that don't apply are 0. */
+struct service_directions {
+    uint64_t epoch;             /* Of this cell's map. */
+    uint64_t cell;              /* LEASE_MOVED: the cell to ask... */
+    struct group_ticket ticket; /* ...after a GROUP_TAKE with this ticket. */
+    uint64_t bind;            /* LEASE_PAUSED, SESSION_KEEPALIVE: the cell to which the session
+                               * is to be bound. */
+    enum lease_pause pause;   /* LEASE_PAUSED. */
+    struct lease_moves moves; /* LIST of the root directory. */
+    char cell_name[SERVICE_CELL_MAX]; /* Of `cell`; "": not known. */
+};
+
 struct service_reply {
     uint64_t client;
     uint64_t tag;
@@ -343,7 +365,8 @@ struct service_reply {
     struct lease_stat stat;             /* PUT, CREATE, GET, STAT, NODE_OPEN; also with
                                          * LEASE_CONFLICT. */
     bool created;                       /* PUT, LOCK_ACQUIRE, NODE_OPEN. */
-    struct bytes content;               /* GET.  Borrowed until service_advance(). */
+    struct bytes content;               /* GET; the report for GROUP_ORDER and GROUP_QUERY.
+                                         * Borrowed until service_advance(). */
     const struct lease_child *children; /* LIST. */
     uint32_t children_count;
     bool more;                           /* LIST, LOCK_LIST. */
@@ -380,8 +403,8 @@ struct service_reply {
                                        * page. */
     bool valid;                       /* LOCK_CHECK: the lock is held in this mode under this
                                        * token. */
-    uint64_t retry_ms;                /* SERVICE_OVERLOADED: retry after this time; 0: a
-                                       * limit was reached. */
+    uint64_t retry_ms; /* SERVICE_OVERLOADED, LEASE_PAUSED: retry after this time;
+                        * 0: a limit was reached. */
     uint64_t left_ms;                 /* LOCK_ACQUIRE refused with LEASE_LOCK_DELAY: the time
                                        * left until the lock opens. */
     const struct lease_claim *holder; /* With `left_ms`: the holder that failed.  NULL:
@@ -397,7 +420,9 @@ struct service_reply {
     uint32_t places;                 /* Refused with LEASE_OTHER_PLACES: those of the lock. */
     struct bytes refused_path;       /* TXN, BAD_NAME: the name that isn't valid. */
     struct bytes principal;           /* CLIENT_IDENTIFY. */
-    const char *detail;               /* CLIENT_IDENTIFY refused: the reason. */
+    const char *detail;               /* REFUSED, NOT_POSSIBLE: the reason; NULL: the usual. */
+    const char *group; /* Stands for the cell in full names, unless "" or NULL. */
+    const struct service_directions *directions; /* NULL: there are none. */
 };
 
 /* A notification that no request asked for.  The events of an output come before its
@@ -414,12 +439,14 @@ enum service_event_kind {
     SERVICE_EVENT_INVALIDATE, /* The session must drop the cached `names`, or all names if the
                                * list is empty, and then send CACHE_ACK.  Comes before all other
                                * events of the output. */
+    SERVICE_EVENT_MOVED,      /* The watch has ended, because this cell of a group doesn't serve
+                               * its name. */
 };
 
 struct service_event {
     uint64_t client;
     enum service_event_kind kind;
-    uint64_t watch;                   /* CHANGE, GAP. */
+    uint64_t watch;                   /* CHANGE, GAP, MOVED. */
     uint64_t revision;                /* CHANGE: of the newest change that the event reports. */
     uint64_t first_revision;          /* CHANGE: of the oldest change.  Several changes of a
                                        * node are coalesced when the client reads too slowly. */
@@ -434,6 +461,7 @@ struct service_event {
     uint64_t number;                  /* INVALIDATE: ascending during a mastership. */
     const struct bytes *names;        /* INVALIDATE: paths below /ls/<cell>/; the root is "". */
     uint32_t names_count;             /* INVALIDATE: 0: drop all cached names. */
+    const char *group;                /* As in a reply. */
 };
 
 /* Takes one request.  A later service_output has its reply, exactly once, unless
@@ -572,6 +600,7 @@ struct service_output {
     uint32_t ownership_count;
     const uint64_t *revoked; /* The ids of credentials that were changed or deleted. */
     uint32_t revoked_count;  /* More than SERVICE_REVOKED_MAX: any may have been. */
+    const char *group;       /* As in a reply. */
     uint64_t wake_at_ms; /* Call service_turn() no later than this. */
     bool more;           /* Work is left over: call service_turn() again at once. */
 };

@@ -25,6 +25,7 @@
 #include "lockd/core/cell_clock.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
+#include "lockd/core/group.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/stretch.h"
 #include "lockd/core/waiting.h"
@@ -32,9 +33,9 @@
 #include "paxos/base/pure.h"
 
 enum {
-    KEEPALIVES_FIRST = 256,           /* Initial size of the queue of KeepAlives. */
-    KEEPER_BYTES = 64 * KEEPER_BATCH, /* Size of the keeper's commands in one turn. */
-    DUE_MAX = KEEPER_BATCH + 2, /* With one for stretched leases, and one for the clock. */
+    KEEPALIVES_FIRST = 256,                 /* Initial size of the queue of KeepAlives. */
+    KEEPER_BYTES = 64 * KEEPER_BATCH + 256, /* Size of the due commands of one turn. */
+    DUE_MAX = KEEPER_BATCH + 3, /* With one each for stretched leases, clock and group. */
     POSTPONED_MS = 20,          /* Retry delay for postponed commands of the keeper. */
     AWAY_MS = 20,               /* A turn that comes this much later than requested
                                  * extends all deadlines. */
@@ -204,6 +205,9 @@ static void renew_lease(struct service *s, const struct pending_keepalive *k,
     struct service_reply *reply = reply_from_state(s, k->client, k->tag, k->op, LEASE_OK);
     reply->lease_ms = lease_ms;
     reply->cache_ms = cache_lease(s, k->client, session->id);
+    if (s->in_group) {
+        group_direct_session(s, session->id, reply);
+    }
 }
 
 static void answer_keepalive(struct service *s, const struct pending_keepalive *k)
@@ -372,6 +376,8 @@ void sessions_applied(struct service *s, const struct lease_at *at,
     case LEASE_CMD_TXN:
     case LEASE_CMD_GET:
     case LEASE_CMD_SET_QUOTA:
+    case LEASE_CMD_GROUP:
+    case LEASE_CMD_BIND:
         return;
     }
     assert(false && "a command of lease/");
@@ -395,14 +401,17 @@ static bool window_open(const struct service *s)
     return status.last < status.chosen + PAXOS_WINDOW;
 }
 
-/* When the keeper has a command, or the ceiling for leases or the clock must change. */
+/* When the keeper has a command, the ceiling for leases or the clock must change, or a move is
+ * overdue. */
 static uint64_t due_at_ms(const struct service *s)
 {
     const uint64_t keeper_ms = keeper_next_ms(s->keeper);
     const uint64_t stretch_ms = stretch_wake_ms(s);
     const uint64_t clock_ms = clock_wake_ms(s);
-    const uint64_t at_ms = keeper_ms < stretch_ms ? keeper_ms : stretch_ms;
-    return at_ms < clock_ms ? at_ms : clock_ms;
+    const uint64_t orders_ms = s->in_group ? orders_wake_ms(s) : UINT64_MAX;
+    uint64_t at_ms = keeper_ms < stretch_ms ? keeper_ms : stretch_ms;
+    at_ms = at_ms < clock_ms ? at_ms : clock_ms;
+    return at_ms < orders_ms ? at_ms : orders_ms;
 }
 
 /* Sessions are judged as of this time. */
@@ -473,6 +482,7 @@ static void ask_keeper(struct service *s)
     due->count = keeper_due(s->keeper, judged_ms(s), s->epoch, due->commands);
     due->count += stretch_due(s, &due->commands[due->count]);
     due->count += clock_due(s, &due->commands[due->count]);
+    due->count += orders_due(s, &due->commands[due->count]);
     for (uint32_t i = 0; i < due->count; i++) {
         due->commands[i].versions_back = s->versions_back;
     }

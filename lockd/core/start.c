@@ -10,6 +10,7 @@
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
+#include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/members.h"
 #include "lockd/core/ownership.h"
@@ -32,7 +33,7 @@
 static void (*const inits[])(struct service *s) = {
     access_init,   commands_init,  reads_init,       levels_init,    locks_init,  stretch_init,
     sessions_init, waiting_init,   members_init,     snapshots_init, tables_init, watchers_init,
-    caches_init,   ownership_init, credentials_init, overview_init,
+    caches_init,   ownership_init, credentials_init, overview_init,  group_init,  orders_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -69,6 +70,8 @@ void service_free(struct service *s)
         return;
     }
     txn_free(s);
+    orders_free(s);
+    group_free(s);
     overview_free(s);
     credentials_free(s);
     ownership_free(s);
@@ -110,6 +113,7 @@ bool service_loaded(struct service *s, uint64_t applied_slot, uint32_t applied_p
         return false;
     }
     tables_loaded(s, applied_slot);
+    group_update(s);
     return true;
 }
 

@@ -55,6 +55,9 @@ bool guard_path(const struct service *s, const struct lease_guard *named,
 
 bool needs_newer_members(const struct service *s, const struct service_request *request)
 {
+    if (request->op == OP_SESSION_BIND) {
+        return s->level < PAXOS_LEVEL_GROUPS;
+    }
     return LEASE_COMMAND_VERSION - s->versions_back < LEASE_VERSION_TRANSACTIONS &&
            (request->op == OP_NODE_TXN || request->guard.path.data != NULL ||
             request->ttl_ms != 0 || request->sequential || request->places != 0 ||

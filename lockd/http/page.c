@@ -139,6 +139,12 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
     html_text(b, wire_word(health->summary));
     HTML(b, "</p>\n");
     put_master_link(b, page);
+    if (page->status->group.size > 0) {
+        HTML(b, "<p class=\"source\">Group ");
+        html_name(b, page->status->group);
+        wire_printf(b, ", map %" PRIu64 ". This page shows only the names in this cell.</p>\n",
+                    page->status->group_epoch);
+    }
     wire_printf(b, "<p class=\"source\">Replica %" PRIu64 ", ", page->status->replica);
     html_clock(b, page->now_ms);
     HTML(b, ". ");

@@ -19,6 +19,10 @@ static void print_cell(const struct wire_status *status)
 {
     printf("cell       %.*s, id %.*s, level %" PRIu64 "\n", width(status->cell),
            status->cell.data, width(status->cell_id), status->cell_id.data, status->level);
+    if (status->group.size > 0) {
+        printf("group      %.*s, map %" PRIu64 "\n", width(status->group), status->group.data,
+               status->group_epoch);
+    }
     printf("master     replica %" PRIu64, status->replica);
     if (status->master_address.size > 0) {
         printf(" at %.*s", width(status->master_address), status->master_address.data);

@@ -177,7 +177,9 @@ struct caches {
     uint64_t missing_sessions;
     uint64_t missing_until_ms;
 
-    /* Commands that came before the first cache was declared.  They have no marks. */
+    /* Commands that came before the first cache was declared.  They have no marks.  The same
+     * goes for those that were checked before a directory arrived from another cell. */
+    bool arrived;           /* One has in the entry that is being applied. */
     uint32_t unmarked;      /* Those in the queue. */
     uint64_t unmarked_slot; /* The last slot with such commands of the keeper. */
 

@@ -32,6 +32,10 @@ void cache_acknowledged(struct service *s, const struct service_request *request
  * any read is answered. */
 void caches_notify(struct service *s);
 
+/* Names may have arrived from another cell of the group.  Commands under way were checked
+ * without them, so nothing is granted until those are applied. */
+void caches_names_arrived(struct service *s);
+
 void caches_applied(struct service *s, uint64_t slot);
 void cache_session_over(struct service *s, uint64_t session);
 void caches_begin(struct service *s); /* Call when this replica begins to serve as master. */

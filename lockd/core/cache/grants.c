@@ -55,6 +55,11 @@
  *     So cache.begin frees only the names that were granted over the same connection.
  *     Commands wait for the others until the old cache lease is over.
  *
+ *  7. W was written in another cell of the group.  Then the node's directory was frozen here
+ *     before, or the cell was sealed.  Both commands mark all names.  From then on nothing is
+ *     granted that may leave.  So the later steps of a move wait for no cache.  Commands that
+ *     were checked before a directory arrived count as not checked, as in 2.
+ *
  * A turn invalidates and frees only a limited number of names (sweep.c).  That doesn't affect
  * the argument.  A session that still has a marked name counts as one that has not acknowledged
  * yet.  So does a session that has cached an absence in a directory whose rights may change
@@ -177,7 +182,8 @@ bool cache_grant(struct service *s, uint64_t client, uint64_t session, struct by
 
 /* ----------------------------------------------------------------------- life */
 
-/* From now on commands are checked against client caches.  Those already under way were not. */
+/* From now on commands are checked against client caches.  Those already under way were not, or
+ * not against all names. */
 static void activate(struct service *s)
 {
     struct caches *all = s->caches;
@@ -232,6 +238,11 @@ void caches_lost(struct service *s)
     s->caches->unmarked_slot = 0;
 }
 
+void caches_names_arrived(struct service *s)
+{
+    s->caches->arrived = s->caches->active;
+}
+
 void caches_applied(struct service *s, uint64_t slot)
 {
     struct caches *all = s->caches;
@@ -241,7 +252,9 @@ void caches_applied(struct service *s, uint64_t slot)
         intents_try_admit_all(s);
     }
     const bool declared = is_declared(s);
-    if (declared && !all->active) {
+    const bool arrived = all->arrived;
+    all->arrived = false;
+    if (declared && (!all->active || arrived)) {
         activate(s);
     } else if (!declared && all->active && all->held == 0 && all->keeper_postponed == NULL) {
         drop_caches(s);

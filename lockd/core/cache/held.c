@@ -23,6 +23,7 @@
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
+#include "lockd/core/group.h"
 #include "lockd/core/sessions.h"
 
 #include "paxos/base/pure.h"
@@ -251,6 +252,9 @@ bool cache_admit(struct service *s, struct pending *asker, const struct lease_co
 {
     if (!s->caches->active) {
         return true;
+    }
+    if (command->type == LEASE_CMD_GROUP && !order_concerns_caches(command->content)) {
+        return true; /* Not even a new master waits; see case 7 in grants.c. */
     }
     if (asker == NULL) {
         return admit_due_command(s, command);

@@ -212,6 +212,8 @@ static uint32_t kinds_of_node(const struct lease_event *event)
         return SERVICE_WATCH_LOCK;
     case LEASE_CONTENDED:
         return SERVICE_WATCH_CONFLICT;
+    case LEASE_RELOCATED: /* It concerns no single node. */
+        break;
     }
     return 0;
 }

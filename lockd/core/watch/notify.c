@@ -39,6 +39,7 @@ uint32_t event_add(struct service *s, const struct service_event *event)
     all->ranges = table_grow(s, all->ranges, all->events_count, &all->ranges_capacity, wanted,
                              sizeof *all->ranges);
     all->events[all->events_count] = *event;
+    all->events[all->events_count].group = s->group_name;
     all->ranges[all->events_count] = (struct change_range){0};
     return all->events_count++;
 }
@@ -55,6 +56,10 @@ static uint32_t change_add(struct service *s, const struct lease_event *event)
 
 void notify_gap(struct service *s, struct watch *w, uint64_t revision)
 {
+    if (s->in_group && watch_is_stray(s, w)) {
+        notify_moved(s, w, revision);
+        return;
+    }
     w->start = revision;
     w->last = event_add(s, &(struct service_event){
                                .client = w->watcher->client,
@@ -321,6 +326,41 @@ static void match(void *context, struct watch *w, uint32_t kinds, bool is_child)
     w->ended = ends_watch(w, walk->event, is_child);
 }
 
+/* Sends a gap, or MOVED, to those watches of the client that the event concerns. */
+static void relocate_watcher(struct walk *walk, struct watcher *c)
+{
+    struct service *s = walk->s;
+    for (struct watch *w = c->watches; w != NULL; w = w->client_next) {
+        if (!is_new_to(walk, w) || !watch_is_relocated(s, w, walk->event)) {
+            continue;
+        }
+        if (!may_notify(walk, w)) {
+            postpone_event(walk, w);
+            continue;
+        }
+        c->sent_revision = walk->event->revision;
+        use_credit(s, c, /* bytes= */ 0);
+        notify_gap(s, w, walk->event->revision);
+    }
+}
+
+/* Moves are too rare for an index by top-level name, so all watches of the walk are visited. */
+static void relocate(struct walk *walk)
+{
+    struct watches *all = walk->s->watches;
+    if (walk->kind != WALK_CURRENT) {
+        for (struct watcher *c = all->behind; c != NULL; c = c->behind_next) {
+            all->comparisons += c->count;
+            relocate_watcher(walk, c);
+        }
+        return;
+    }
+    struct hash_walk watchers = {.table = &all->watchers};
+    for (struct hash_link *link; (link = hash_table_next(&watchers)) != NULL;) {
+        relocate_watcher(walk, HASH_ELEMENT(link, struct watcher, by_client));
+    }
+}
+
 /* Sends the events after revision `after`.  Stops after `limit` events, or earlier if many
  * watches match, but always at the end of a revision.  Returns the last revision that was
  * visited. */
@@ -339,7 +379,11 @@ static uint64_t walk_from(struct service *s, enum walk_kind kind, uint64_t after
         }
         revision = event.revision;
         struct walk walk = {.s = s, .kind = kind, .event = &event};
-        watch_match(s, &event, match, &walk);
+        if (event.change == LEASE_RELOCATED) {
+            relocate(&walk);
+        } else {
+            watch_match(s, &event, match, &walk);
+        }
     }
     return lease_position(s->state).revision;
 }
@@ -519,7 +563,7 @@ static void notify_sweep(struct service *s)
 
 bool events_left(const struct service *s)
 {
-    if (s->watches->gone != NULL) {
+    if (s->watches->gone != NULL || s->watches->strays_count > 0) {
         return true;
     }
     for (const struct watcher *c = s->watches->behind; c != NULL; c = c->behind_next) {
@@ -581,6 +625,9 @@ void events_notify(struct service *s)
     notify_current(s);
     notify_urgent(s);
     notify_sweep(s);
+    if (all->has_moved) {
+        moved_watches_remove(s);
+    }
     notify_progress(s);
     point_events(s);
 }

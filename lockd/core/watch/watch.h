@@ -5,6 +5,7 @@
  *     watches.c   sets and removes watches
  *     index.c     finds the watches that a change concerns
  *     notify.c    sends them events
+ *     moved.c     ends the watches of names that another cell of the group has
  */
 #ifndef LOCKD_CORE_WATCH_WATCH_H
 #define LOCKD_CORE_WATCH_WATCH_H
@@ -50,7 +51,9 @@ struct watch {
     uint8_t watched;
     bool content;
     bool old;
-    bool ended; /* The expected instance is gone. */
+    bool ended; /* The expected instance is gone, or one of the following holds. */
+    bool stray; /* Its name was elsewhere when it was set. */
+    bool moved; /* It was sent MOVED, and is removed at the end of the turn. */
 };
 
 /* A client that has watches or is slow.  It is *behind* if it must still be sent events up to
@@ -130,6 +133,11 @@ struct watches {
     struct sweep sweep;
     struct list quiet; /* All watchers, by `quiet_ms`. */
 
+    struct stray_watch *strays; /* Watches that must be sent MOVED after their replies. */
+    size_t strays_capacity;
+    uint32_t strays_count;
+    bool has_moved; /* An event of this turn is MOVED. */
+
     /* The events of this turn. */
     struct service_event *events;
     struct change_range *ranges; /* One for each event. */
@@ -153,6 +161,9 @@ void watcher_set_behind(struct service *s, struct watcher *c, uint64_t cursor);
 
 /* The revision up to which a watcher that is behind has received all events. */
 uint64_t watcher_cursor(const struct service *s, const struct watcher *c);
+
+/* Frees the watch, and its watcher if that is no longer needed. */
+void watch_remove(struct service *s, struct watch *w);
 
 /* Frees the watches of disconnected clients, as far as this turn has time. */
 void watchers_free_gone(struct service *s);
@@ -187,8 +198,30 @@ void watch_index_free(struct service *s);
 
 /* ---------------------------------------------------------- notify.c */
 
-/* Reports to the watch that changes up to `revision` are left out. */
+/* Reports to the watch that changes up to `revision` are left out.  If its name has left this
+ * cell, which may be one of them, the watch is sent MOVED instead. */
 void notify_gap(struct service *s, struct watch *w, uint64_t revision);
 void notify_end(struct service *s, const struct watcher *c);
+
+/* ----------------------------------------------------------- moved.c */
+
+/* Would the watch cover names in several cells? */
+bool watch_spans_cells(const struct service *s, struct bytes path, uint8_t scope);
+
+/* Is this cell unable to serve the watch now? */
+bool watch_is_stray(const struct service *s, const struct watch *w);
+
+/* May this LEASE_RELOCATED event have moved the name of the watch? */
+bool watch_is_relocated(const struct service *s, const struct watch *w,
+                        const struct lease_event *event);
+
+/* Ends the watch.  moved_watches_remove() frees it, after the turn's last walk. */
+void notify_moved(struct service *s, struct watch *w, uint64_t revision);
+void moved_watches_remove(struct service *s);
+
+/* Ends a watch that was just set.  strays_notify() of the next turn sends its event. */
+void strays_add(struct service *s, struct watch *w);
+void strays_notify(struct service *s);
+void strays_free(struct service *s);
 
 #endif

@@ -21,6 +21,7 @@
 #include "lockd/core/access.h"
 #include "lockd/core/chain.h"
 #include "lockd/core/core.h"
+#include "lockd/core/group.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/watch/watches.h"
 
@@ -53,20 +54,20 @@ struct watch_page {
 
 /* ------------------------------------------------------------------ requests */
 
-/* Are all names valid?  Returns the size of their paths. */
-static bool page_paths(const struct service *s, const struct service_request *request,
-                       size_t *ret_bytes)
+/* SERVICE_DONE if all names are valid.  Returns the size of their paths. */
+static enum service_outcome page_paths(const struct service *s,
+                                       const struct service_request *request, size_t *ret_bytes)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < request->watches_count; i++) {
         struct bytes path;
         if (!name_path(s, request->watches[i].name, /* prefix= */ false, &path)) {
-            return false;
+            return name_refusal(s, request->watches[i].name);
         }
         bytes += path.size;
     }
     *ret_bytes = bytes;
-    return true;
+    return SERVICE_DONE;
 }
 
 static void page_fill(const struct service *s, struct watch_page *page,
@@ -118,8 +119,9 @@ static void page_drop(struct service *s)
 void watch_request(struct service *s, uint64_t now_ms, const struct service_request *request)
 {
     size_t bytes = 0;
-    if (!page_paths(s, request, &bytes)) {
-        reply_to(s, request, SERVICE_BAD_NAME);
+    const enum service_outcome named = page_paths(s, request, &bytes);
+    if (named != SERVICE_DONE) {
+        reply_to(s, request, named);
         return;
     }
     if (request->watches_count > SERVICE_WATCHES_PAGE) {
@@ -177,7 +179,7 @@ static void free_unused_watcher(struct service *s, struct watcher *c)
     }
 }
 
-static void remove_watch(struct service *s, struct watch *w)
+void watch_remove(struct service *s, struct watch *w)
 {
     struct watcher *c = w->watcher;
     watch_free(s, w);
@@ -206,7 +208,7 @@ void unwatch_request(struct service *s, const struct service_request *request)
     for (uint32_t i = 0; i < request->unwatch_count; i++) {
         struct watch *w = watch_find(s, request->client, request->removed_watches[i]);
         if (w != NULL) {
-            remove_watch(s, w);
+            watch_remove(s, w);
         }
     }
     for (struct watch_page *page = s->watches->pages; page != NULL; page = page->next) {
@@ -325,7 +327,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
 {
     struct watch *w = watch_find(s, page->client, from->watch);
     if (w != NULL) {
-        remove_watch(s, w);
+        watch_remove(s, w);
     }
     w = watch_make(s, watcher_make(s, page->client), from->watch,
                    (enum service_scope)from->scope, path);
@@ -335,23 +337,35 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
     w->content = from->content;
     w->old = from->old;
     w->last = UINT32_MAX;
+    if (!group_serves(s, path)) {
+        w->start = lease_position(s->state).revision;
+        strays_add(s, w);
+        return w->start;
+    }
     w->ended = is_gone(s, from, path);
     return set_start(s, w, from->from);
 }
 
-/* May the client read all names of the page? */
-static bool page_allowed(const struct service *s, const struct watch_page *page)
+/* LEASE_DENIED unless the client may read all names of the page that this cell serves.
+ * LEASE_SPANS: a watch would cover several cells. */
+static enum lease_rc page_check(const struct service *s, const struct watch_page *page)
 {
     const uint8_t *paths = (const uint8_t *)&page->watches[page->count];
     for (uint32_t i = 0; i < page->count; i++) {
         const struct page_watch *from = &page->watches[i];
-        if (from->watched != 0 &&
-            access_read(s, page->principal, bytes_of(paths, from->path_size)) != LEASE_OK) {
-            return false;
-        }
+        const struct bytes path = bytes_of(paths, from->path_size);
         paths += from->path_size;
+        if (from->watched == 0) {
+            continue;
+        }
+        if (watch_spans_cells(s, path, from->scope)) {
+            return LEASE_SPANS;
+        }
+        if (group_serves(s, path) && access_read(s, page->principal, path) != LEASE_OK) {
+            return LEASE_DENIED;
+        }
     }
-    return true;
+    return LEASE_OK;
 }
 
 /* The reply's revision is the one after which events are reported.  If any watch starts from
@@ -363,8 +377,9 @@ static void set_page(struct service *s, const struct watch_page *page)
         reply_add(s, page->client, page->tag, OP_WATCH_ADD, SERVICE_OVERLOADED);
         return;
     }
-    if (!page_allowed(s, page)) {
-        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, LEASE_DENIED);
+    const enum lease_rc rc = page_check(s, page);
+    if (rc != LEASE_OK) {
+        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc);
         return;
     }
     const uint64_t revision = lease_position(s->state).revision;
@@ -386,6 +401,9 @@ static void set_page(struct service *s, const struct watch_page *page)
 
 uint64_t watches_answer(struct service *s, uint64_t confirmed)
 {
+    if (s->watches->strays_count > 0) {
+        strays_notify(s); /* Before a page can replace one of them. */
+    }
     if (s->watches->by_id.count == 0) {
         s->watches->notified = lease_position(s->state).revision;
     }
@@ -498,6 +516,7 @@ void watchers_free(struct service *s)
     }
     watchers_each(s, free_watcher);
     watch_index_free(s);
+    strays_free(s);
     table_free(s, s->watches->events, s->watches->events_capacity, sizeof *s->watches->events);
     table_free(s, s->watches->ranges, s->watches->ranges_capacity, sizeof *s->watches->ranges);
     table_free(s, s->watches->changes, s->watches->changes_capacity,

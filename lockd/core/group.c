@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * group.c -- the group's names, and where replies send clients.
+ */
+#include "lockd/core/group.h"
+
+#include "lockd/core/txn.h"
+
+#include "paxos/base/pure.h"
+
+/* When a client should repeat a paused request. */
+enum {
+    RETRY_MOVING_MS = 10,     /* A move or a binding takes a few log entries. */
+    RETRY_SEALED_MS = 100,    /* A change of the map takes several rounds over all cells. */
+    RETRY_RESTORED_MS = 1000, /* An operator must act. */
+};
+
+static_assert((int)GROUP_NAME_MAX < (int)SERVICE_CELL_MAX,
+              "it stands where a cell's name does");
+
+struct group {
+    uint64_t seal; /* 0: the cell isn't sealed. */
+
+    /* The names of the group and its cells in the map of the seal.  Cells open one after the
+     * other, so clients use these names before this cell has opened. */
+    char next_names[1 + GROUP_CELLS_MAX][SERVICE_CELL_MAX];
+    uint32_t next_count;
+};
+
+/* -------------------------------------------------------------------- names */
+
+static void copy_name(char to[SERVICE_CELL_MAX], struct bytes name)
+{
+    assert(name.size < SERVICE_CELL_MAX);
+    if (name.size > 0) {
+        memcpy(to, name.data, name.size);
+    }
+    to[name.size] = '\0';
+}
+
+/* Writes the report on the map of the seal to `room`, from which it borrows. */
+static struct group_report ask_for_seal(const struct service *s, uint8_t *room)
+{
+    struct writer w = writer_over(room, GROUP_MESSAGE_MAX);
+    lease_group_query(s->state, s->cell_id,
+                      &(struct group_order){.step = GROUP_MAPS, .amount = 1}, &w);
+    struct group_report report;
+    const bool decoded = group_report_decode(bytes_of(w.data, w.size), &report);
+    assert(decoded);
+    (void)decoded;
+    return report;
+}
+
+static void update_next_names(struct service *s)
+{
+    struct group *g = s->group;
+    uint8_t *room = table_new(s, GROUP_MESSAGE_MAX, 1);
+    const struct group_report report = ask_for_seal(s, room);
+    struct group_map next;
+    g->seal = report.seal;
+    if (g->seal != 0 && group_map_parse(report.data, &next)) {
+        copy_name(g->next_names[g->next_count++], next.name);
+        for (uint32_t i = 0; i < next.cells_count; i++) {
+            copy_name(g->next_names[g->next_count++], next.cells[i].name);
+        }
+    }
+    table_free(s, room, GROUP_MESSAGE_MAX, 1);
+}
+
+void group_update(struct service *s)
+{
+    const struct group_map *map = lease_group_map(s->state);
+    s->in_group = lease_in_group(s->state);
+    copy_name(s->group_name, map == NULL ? bytes_of(NULL, 0) : map->name);
+    s->group->seal = 0;
+    s->group->next_count = 0;
+    if (s->in_group) {
+        update_next_names(s);
+    }
+}
+
+bool group_has_alias(const struct service *s, struct bytes word)
+{
+    const struct group_map *map = lease_group_map(s->state);
+    if (map != NULL &&
+        (bytes_equal(word, map->name) || group_cell_by_name(map, word) != NULL)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < s->group->next_count; i++) {
+        if (group_is_word(word, s->group->next_names[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --------------------------------------------------------------- directions */
+
+static struct service_directions *add_directions(struct service *s, struct service_reply *reply)
+{
+    const struct group_map *map = lease_group_map(s->state);
+    struct service_directions *directions = keep_bytes(s, sizeof *directions);
+    *directions = (struct service_directions){.epoch = map == NULL ? 0 : map->epoch};
+    reply->directions = directions;
+    return directions;
+}
+
+static uint32_t retry_ms(enum lease_pause pause)
+{
+    return pause == LEASE_PAUSE_RESTORED ? RETRY_RESTORED_MS
+           : pause == LEASE_PAUSE_SEALED ? RETRY_SEALED_MS
+                                         : RETRY_MOVING_MS;
+}
+
+static void direct(struct service *s, enum lease_rc rc, const struct lease_place *place,
+                   struct service_reply *reply)
+{
+    const struct group_map *map = lease_group_map(s->state);
+    const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, place->cell);
+    struct service_directions *directions = add_directions(s, reply);
+    if (cell != NULL) {
+        copy_name(directions->cell_name, cell->name);
+    }
+    if (rc == LEASE_MOVED) {
+        directions->cell = place->cell;
+        directions->ticket = place->ticket;
+        return;
+    }
+    directions->pause = place->pause;
+    directions->bind = place->pause == LEASE_PAUSE_UNBOUND ? place->cell : 0;
+    reply->retry_ms = retry_ms(place->pause);
+}
+
+bool group_serves(const struct service *s, struct bytes path)
+{
+    return !s->in_group || lease_group_place(s->state, path).rc == LEASE_OK;
+}
+
+enum lease_rc group_direct(struct service *s, struct bytes path, struct service_reply *reply)
+{
+    const struct lease_place place = lease_group_place(s->state, path);
+    if (place.rc != LEASE_OK) {
+        direct(s, place.rc, &place, reply);
+    }
+    return place.rc;
+}
+
+/* A move changes the metadata of the root directory, and doesn't wait for caches. */
+bool group_may_cache(const struct service *s, struct bytes path)
+{
+    return path.size > 0 && lease_group_place(s->state, path).cacheable;
+}
+
+void group_direct_command(struct service *s, const struct lease_command *command,
+                          struct service_reply *reply)
+{
+    if (reply->rc == LEASE_MOVED || reply->rc == LEASE_PAUSED) {
+        const struct lease_place place = lease_group_refusal(s->state, command);
+        direct(s, reply->rc, &place, reply);
+    }
+}
+
+void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply)
+{
+    const uint64_t cell = lease_group_wanted(s->state, session);
+    if (cell != 0) {
+        add_directions(s, reply)->bind = cell;
+    }
+}
+
+void group_count_moves(struct service *s, struct service_reply *reply)
+{
+    add_directions(s, reply)->moves = lease_group_moves(s->state);
+}
+
+/* --------------------------------------------------------------------- life */
+
+void group_status(const struct service *s, struct service_status *status)
+{
+    const struct group_map *map = lease_group_map(s->state);
+    status->group = s->group_name;
+    status->group_epoch = map == NULL ? 0 : map->epoch;
+    status->sealed = s->group->seal != 0;
+}
+
+void group_init(struct service *s)
+{
+    s->group = part_new(s, sizeof *s->group);
+}
+
+void group_free(struct service *s)
+{
+    part_free(s, s->group, sizeof *s->group);
+}

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * moved.c -- ends the watches of names that another cell of the group has.
+ *
+ * A watch ends with the event MOVED when the history shows that its name has left.  One whose
+ * name is elsewhere from the start gets that event in the turn after its reply.  In both cases
+ * the watch is first only marked, because the history is walked with pointers to it.
+ *
+ * A client that has missed a LEASE_RELOCATED event of a name that is here now gets a gap,
+ * because the name may have changed in another cell.
+ */
+#include "lockd/core/watch/watch.h"
+
+#include "lockd/core/core.h"
+#include "lockd/core/group.h"
+#include "lockd/core/watch/watches.h"
+
+#include "paxos/base/pure.h"
+
+/* A watch that was set although its name is elsewhere. */
+struct stray_watch {
+    uint64_t client;
+    uint64_t id;
+};
+
+static struct bytes path_of(const struct watch *w)
+{
+    return bytes_of(w->name->path, w->name->path_size);
+}
+
+bool watch_spans_cells(const struct service *s, struct bytes path, uint8_t scope)
+{
+    return path.size == 0 && scope != SERVICE_SCOPE_NODE && lease_group_map(s->state) != NULL;
+}
+
+bool watch_is_stray(const struct service *s, const struct watch *w)
+{
+    return watch_spans_cells(s, path_of(w), w->scope) || !group_serves(s, path_of(w));
+}
+
+/* A name that exists stays in its cell when the map changes.  If it has arrived since, that has
+ * an event of its own. */
+static bool existed_at(const struct service *s, struct bytes top,
+                       const struct lease_event *event)
+{
+    struct lease_stat stat;
+    struct bytes content;
+    return lease_get(s->state, top, &stat, &content) == LEASE_OK &&
+           (stat.revision <= event->revision || stat.instance <= event->instance);
+}
+
+bool watch_is_relocated(const struct service *s, const struct watch *w,
+                        const struct lease_event *event)
+{
+    const struct bytes top = group_top(path_of(w));
+    if (event->path.size > 0) {
+        return bytes_equal(top, event->path);
+    }
+    return group_is_placed(top) ? !existed_at(s, top, event)
+                                : s->in_group && watch_is_stray(s, w);
+}
+
+void notify_moved(struct service *s, struct watch *w, uint64_t revision)
+{
+    w->ended = true;
+    w->moved = true;
+    s->watches->has_moved = true;
+    w->last = event_add(s, &(struct service_event){
+                               .client = w->watcher->client,
+                               .kind = SERVICE_EVENT_MOVED,
+                               .watch = w->id,
+                               .revision = revision,
+                           });
+}
+
+void strays_add(struct service *s, struct watch *w)
+{
+    struct watches *all = s->watches;
+    w->ended = true;
+    w->stray = true;
+    all->strays = table_grow(s, all->strays, all->strays_count, &all->strays_capacity,
+                             (size_t)all->strays_count + 1, sizeof *all->strays);
+    all->strays[all->strays_count++] =
+        (struct stray_watch){.client = w->watcher->client, .id = w->id};
+}
+
+/* The client may have removed or replaced the watch in the meantime, or have disconnected. */
+void strays_notify(struct service *s)
+{
+    struct watches *all = s->watches;
+    for (uint32_t i = 0; i < all->strays_count; i++) {
+        struct watch *w = watch_find(s, all->strays[i].client, all->strays[i].id);
+        if (w != NULL && w->stray && !w->moved && !w->watcher->gone) {
+            notify_moved(s, w, w->start);
+        }
+    }
+    all->strays_count = 0;
+}
+
+void strays_free(struct service *s)
+{
+    table_free(s, s->watches->strays, s->watches->strays_capacity, sizeof *s->watches->strays);
+}
+
+void moved_watches_remove(struct service *s)
+{
+    struct watches *all = s->watches;
+    all->has_moved = false;
+    for (uint32_t i = 0; i < all->events_count; i++) {
+        const struct service_event *event = &all->events[i];
+        struct watch *w = event->kind == SERVICE_EVENT_MOVED
+                              ? watch_find(s, event->client, event->watch)
+                              : NULL;
+        if (w != NULL && w->moved) {
+            watch_remove(s, w);
+        }
+    }
+}
