@@ -76,15 +76,19 @@ void wire_put_binding(struct wire_buffer *b, const struct wire_request *request)
 void wire_put_directions(struct wire_buffer *b, const struct wire_reply *reply)
 {
     if (reply->cell != 0) {
-        WIRE_PUT(b, ",\"cell\":");
+        wire_put_comma(b);
+        WIRE_PUT(b, "\"cell\":");
         wire_put_hex(b, reply->cell);
     }
     if (reply->bind != 0) {
-        WIRE_PUT(b, ",\"bind\":");
+        wire_put_comma(b);
+        WIRE_PUT(b, "\"bind\":");
         wire_put_hex(b, reply->bind);
     }
     if (reply->group_epoch != 0) {
-        PUT_NUMBER(b, "group_epoch", reply->group_epoch);
+        wire_put_comma(b);
+        WIRE_PUT(b, "\"group_epoch\":");
+        wire_put_number(b, reply->group_epoch);
     }
     if (reply->ticket.number != 0) {
         wire_put_ticket(b, reply->ticket);

@@ -32,7 +32,7 @@ void wire_print_event_head(struct wire_buffer *b, uint64_t watch)
     WIRE_PUT(b, ",");
 }
 
-/* The others have only a revision. */
+/* The others have only a revision, and perhaps a name. */
 static bool has_node(enum wire_change change)
 {
     return change != WIRE_GAP && change != WIRE_MOVED_AWAY;
@@ -120,6 +120,8 @@ void wire_print_event_tail(struct wire_buffer *b, const struct wire_event *event
             PUT_NUMBER(b, "count", event->count);
         }
         put_node(b, event);
+    } else if (event->name.size > 0) {
+        PUT_STRING(b, "name", event->name);
     }
     WIRE_PUT(b, "}}}\n");
 }
@@ -267,7 +269,7 @@ static bool take_event(struct wire_input *in, const struct wire_value *params,
         return true;
     }
     if (!has_node(e->change)) {
-        return true;
+        return wire_maybe_text(in, object, "name", &e->name);
     }
     e->first_revision = e->revision;
     e->count = 1;

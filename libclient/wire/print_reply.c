@@ -291,9 +291,6 @@ static void put_result(struct wire_buffer *b, const struct wire_reply *reply, si
         WIRE_PUT(b, "\"lease_ms\":");
         wire_put_number(b, reply->lease_ms);
         put_cache_ms(b, reply);
-        if (reply->bind != 0) {
-            wire_put_directions(b, reply);
-        }
         break;
     case OP_CACHE_BEGIN:
         WIRE_PUT(b, "\"number\":");
@@ -345,6 +342,9 @@ static void put_result(struct wire_buffer *b, const struct wire_reply *reply, si
     }
     if (reply->has_position) {
         put_position(b, reply);
+    }
+    if (reply->group_epoch != 0 || reply->bind != 0) {
+        wire_put_directions(b, reply);
     }
     if (reply->method == OP_NODE_STAT) {
         put_more_stat(b, reply);

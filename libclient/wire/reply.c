@@ -63,7 +63,8 @@ static bool take_position(struct parse *p, const struct wire_value *object)
     }
     p->reply.has_position = true;
     return wire_take_number(&p->in, object, "epoch", &p->reply.epoch) &&
-           wire_take_number(&p->in, object, "revision", &p->reply.revision);
+           wire_take_number(&p->in, object, "revision", &p->reply.revision) &&
+           wire_maybe_number(&p->in, object, "group_epoch", &p->reply.group_epoch);
 }
 
 /* Parses what put_level() of print_reply.c prints.  Without a level the read was

@@ -575,7 +575,7 @@ struct wire_reply {
     /* In a group.  Ids of cells are 16 hexadecimal digits.  What is 0 or empty isn't printed.
      * The report of GROUP_ORDER and GROUP_QUERY is in `content`. */
     uint64_t cell;             /* MOVED: the cell to ask. */
-    uint64_t group_epoch;      /* MOVED, PAUSED, and with `bind`: of this cell's map. */
+    uint64_t group_epoch;      /* With every position: of this cell's map. */
     struct wire_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
     uint64_t bind; /* SESSION_KEEPALIVE, PAUSED: the cell to which the session is to be bound. */
     /* NODE_LIST of the root: a number that grows whenever a name arrives or leaves, and a name
@@ -612,7 +612,9 @@ struct wire_event {
     uint64_t revision;
     uint64_t first_revision; /* Printed, with `count`, if `count` is above 1. */
     uint64_t count;          /* How many changes the event stands for. */
-    struct wire_text name;   /* A gap has neither this nor any of the following. */
+    /* A gap has a name only if a move within a group has caused it: the top-level name.  A gap
+     * and MOVED_AWAY have none of the following. */
+    struct wire_text name;
     enum wire_kind kind;     /* In JSON `node_kind`. */
     uint64_t instance;
     uint64_t modified_ms; /* Unix time, for information only. */

@@ -420,6 +420,7 @@ void gateway_reply(struct gateway *g, const struct service_reply *in, const char
         .age_ms = in->age_ms,
         .cached = in->cached,
         .cache_number = in->cache_number,
+        .group_epoch = has_position(in) ? in->group_epoch : 0,
     };
     gateway_set_cell(g, in->group);
     if (in->directions != NULL) {

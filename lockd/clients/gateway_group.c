@@ -9,7 +9,6 @@
 void gateway_put_directions(const struct service_directions *in, struct wire_reply *out)
 {
     out->cell = in->cell;
-    out->group_epoch = in->epoch;
     out->ticket =
         (struct wire_ticket){.number = in->ticket.number, .secret = in->ticket.secret};
     out->bind = in->bind;

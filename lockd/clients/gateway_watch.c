@@ -153,6 +153,9 @@ void gateway_event(struct gateway *g, const struct service_event *in, const char
         n->notice = WIRE_WATCH_EVENT;
         n->watch = in->watch;
         n->event = (struct wire_event){.change = WIRE_GAP, .revision = in->revision};
+        if (in->top.size > 0) {
+            n->event.name = gateway_name(g, in->top, g->names[0]);
+        }
         break;
     case SERVICE_EVENT_PROGRESS:
         n->notice = WIRE_WATCH_PROGRESS;

@@ -495,13 +495,13 @@ static void on_applied(void *context, const struct lease_at *at,
 {
     const struct applying *applying = context;
     struct service *s = applying->s;
+    if (command->type == LEASE_CMD_GROUP) {
+        group_update(s);
+    }
     if (applying->ours) {
         answer_command(s, at, command, result);
     }
     credentials_applied(s, command, result);
-    if (command->type == LEASE_CMD_GROUP) {
-        group_update(s);
-    }
     if (s->epoch != 0) {
         sessions_applied(s, at, command, result);
         locks_settled(s, at);

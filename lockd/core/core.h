@@ -66,6 +66,8 @@ struct service {
 
     /* Of the applied state; see group_update(). */
     bool in_group;                     /* A map is in force, or the cell is sealed. */
+    bool sealed;                       /* A change of the map is under way. */
+    uint64_t group_epoch;              /* Of the map in force; 0: there is none. */
     char group_name[SERVICE_CELL_MAX]; /* Of the map in force; "": there is none. */
 
     /* The keeper has the deadlines of sessions while `epoch` is not 0. */

@@ -19,8 +19,6 @@ static_assert((int)GROUP_NAME_MAX < (int)SERVICE_CELL_MAX,
               "it stands where a cell's name does");
 
 struct group {
-    uint64_t seal; /* 0: the cell isn't sealed. */
-
     /* The names of the group and its cells in the map of the seal.  Cells open one after the
      * other, so clients use these names before this cell has opened. */
     char next_names[1 + GROUP_CELLS_MAX][SERVICE_CELL_MAX];
@@ -57,8 +55,8 @@ static void update_next_names(struct service *s)
     uint8_t *room = table_new(s, GROUP_MESSAGE_MAX, 1);
     const struct group_report report = ask_for_seal(s, room);
     struct group_map next;
-    g->seal = report.seal;
-    if (g->seal != 0 && group_map_parse(report.data, &next)) {
+    s->sealed = report.seal != 0;
+    if (s->sealed && group_map_parse(report.data, &next)) {
         copy_name(g->next_names[g->next_count++], next.name);
         for (uint32_t i = 0; i < next.cells_count; i++) {
             copy_name(g->next_names[g->next_count++], next.cells[i].name);
@@ -72,7 +70,8 @@ void group_update(struct service *s)
     const struct group_map *map = lease_group_map(s->state);
     s->in_group = lease_in_group(s->state);
     copy_name(s->group_name, map == NULL ? bytes_of(NULL, 0) : map->name);
-    s->group->seal = 0;
+    s->group_epoch = map == NULL ? 0 : map->epoch;
+    s->sealed = false;
     s->group->next_count = 0;
     if (s->in_group) {
         update_next_names(s);
@@ -98,9 +97,8 @@ bool group_has_alias(const struct service *s, struct bytes word)
 
 static struct service_directions *add_directions(struct service *s, struct service_reply *reply)
 {
-    const struct group_map *map = lease_group_map(s->state);
     struct service_directions *directions = keep_bytes(s, sizeof *directions);
-    *directions = (struct service_directions){.epoch = map == NULL ? 0 : map->epoch};
+    *directions = (struct service_directions){.cell = 0};
     reply->directions = directions;
     return directions;
 }
@@ -174,14 +172,6 @@ void group_count_moves(struct service *s, struct service_reply *reply)
 }
 
 /* --------------------------------------------------------------------- life */
-
-void group_status(const struct service *s, struct service_status *status)
-{
-    const struct group_map *map = lease_group_map(s->state);
-    status->group = s->group_name;
-    status->group_epoch = map == NULL ? 0 : map->epoch;
-    status->sealed = s->group->seal != 0;
-}
 
 void group_init(struct service *s)
 {

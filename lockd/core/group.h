@@ -36,7 +36,6 @@ void group_direct_command(struct service *s, const struct lease_command *command
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply);
 void group_count_moves(struct service *s, struct service_reply *reply);
 
-void group_status(const struct service *s, struct service_status *status);
 void group_init(struct service *s);
 void group_free(struct service *s);
 

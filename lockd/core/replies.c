@@ -19,6 +19,7 @@ struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag
         .outcome = outcome,
         .master = outcome == SERVICE_NOT_MASTER ? s->master : 0,
         .group = s->group_name,
+        .group_epoch = s->group_epoch,
     };
     return reply;
 }

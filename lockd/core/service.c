@@ -333,11 +333,13 @@ void service_status(const struct service *s, uint64_t now_ms, struct service_sta
         .stretch_ms = lease_stretch_ms(s->state),
         .closed_ms = locks_closed_ms(s, now_ms),
         .watches = watches_count(s),
+        .group = s->group_name,
+        .group_epoch = s->group_epoch,
+        .sealed = s->sealed,
         .now_ms = now_ms,
     };
     tables_status(s, ret_status);
     caches_status(s, ret_status);
-    group_status(s, ret_status);
     ret_status->has_age = levels_age(s, now_ms, &ret_status->age_ms);
     paxos_status(s->paxos, now_ms, &ret_status->paxos);
     ret_status->survives = members_survives(s, now_ms, &ret_status->paxos);

@@ -339,7 +339,6 @@ struct service_overview {
 
 /* What a reply has only in a group.  Members that don't apply are 0. */
 struct service_directions {
-    uint64_t epoch;             /* Of this cell's map. */
     uint64_t cell;              /* LEASE_MOVED: the cell to ask... */
     struct group_ticket ticket; /* ...after a GROUP_TAKE with this ticket. */
     uint64_t bind;            /* LEASE_PAUSED, SESSION_KEEPALIVE: the cell to which the session
@@ -422,6 +421,7 @@ struct service_reply {
     struct bytes principal;           /* CLIENT_IDENTIFY. */
     const char *detail;               /* REFUSED, NOT_POSSIBLE: the reason; NULL: the usual. */
     const char *group; /* Stands for the cell in full names, unless "" or NULL. */
+    uint64_t group_epoch; /* Of the map in force; 0: there is none. */
     const struct service_directions *directions; /* NULL: there are none. */
 };
 
@@ -456,6 +456,8 @@ struct service_event {
     const struct lease_event *change; /* CHANGE: the newest change, with the `old` content of
                                        * the oldest.  All events that report the same share
                                        * one pointer. */
+    struct bytes top;                 /* GAP: this top-level name may have been in another cell of
+                                       * the group; empty: the gap has another cause. */
     paxos_id master;                  /* END: the replica to ask instead; 0: unknown. */
     uint64_t session;                 /* INVALIDATE. */
     uint64_t number;                  /* INVALIDATE: ascending during a mastership. */

@@ -22,7 +22,8 @@ from harness.watching import Watcher
 from harness.writers import Writers
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-NEWEST = 6
+NEWEST = 7
+LEVEL_GROUPS = 7
 LEVEL_TRANSACTIONS = 6
 LEVEL_PRINCIPALS = 5  # Events have principals, and access lists can include others.
 LEVEL_SETTINGS = 4
@@ -92,6 +93,24 @@ def check_transactions(cell, possible):
             assert client.read("node.get", name=name)["content"] == "x"
 
 
+def check_groups(cell: Cell, possible: bool) -> None:
+    """What needs LEVEL_GROUPS is refused below it, with what to do."""
+    with cell.client() as client:
+        session = client.read("session.open")["session"]
+        requests = (("session.bind", {"session": session, "request": 1}, None),
+                    ("group.take", {"ticket": "1" * 32}, "in no group"),
+                    ("group.order", {"content": ""}, "must be an order"),
+                    ("group.query", {"content": ""}, "must be an order"))
+        for method, params, refusal in requests:
+            expected = refusal if possible else "older build; upgrade them first"
+            try:
+                client.read(method, **params)
+                assert expected is None, f"{method} was executed"
+            except RpcError as error:
+                assert expected is not None and expected in str(error), (method, error)
+        client.read("session.close", session=session, request=2)
+
+
 def check_features(cell, expected_level):
     """What a cell at this level can do, with a new build as its master."""
     assert level(cell) == expected_level
@@ -102,6 +121,7 @@ def check_features(cell, expected_level):
         assert done.returncode == 65 and b"older build" in done.stderr, done
 
     check_transactions(cell, expected_level >= LEVEL_TRANSACTIONS)
+    check_groups(cell, expected_level >= LEVEL_GROUPS)
     principals = expected_level >= LEVEL_PRINCIPALS
     with cell.client() as client, Watcher(cell.addresses, {"name": "/ls/local/plan"}) as watcher:
         for folder, content in (("acl/admins", "list team"), ("acl/team", "local"), ("plan", "1")):

@@ -143,6 +143,9 @@ void link_watches_event(struct world *w, const struct replica *r, struct link_wa
         sometimes(watch_ended);
         l->count = 0;
         return;
+    case SERVICE_EVENT_MOVED:
+        world_fail(w, "event", "watch %" PRIu64 " has moved, in no group", event->watch);
+        return;
     case SERVICE_EVENT_CHANGE:
     case SERVICE_EVENT_GAP:
     case SERVICE_EVENT_INVALIDATE:

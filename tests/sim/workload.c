@@ -301,6 +301,7 @@ static enum history_outcome outcome_of(enum service_outcome outcome)
     case SERVICE_TOO_OLD:
     case SERVICE_NOT_POSSIBLE:
     case SERVICE_NO_STATE:
+    case SERVICE_BAD_ORDER:
         return HISTORY_FAILED;
     case SERVICE_UNKNOWN:
         return HISTORY_UNKNOWN;

@@ -3,7 +3,7 @@
  * moved.c -- ends the watches of names that another cell of the group has.
  *
  * A watch ends with the event MOVED when the history shows that its name has left.  One whose
- * name is elsewhere from the start gets that event in the turn after its reply.  In both cases
+ * name is elsewhere from the start gets that event before its reply.  In both cases
  * the watch is first only marked, because the history is walked with pointers to it.
  *
  * A client that has missed a LEASE_RELOCATED event of a name that is here now gets a gap,
@@ -16,12 +16,6 @@
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"
-
-/* A watch that was set although its name is elsewhere. */
-struct stray_watch {
-    uint64_t client;
-    uint64_t id;
-};
 
 static struct bytes path_of(const struct watch *w)
 {
@@ -60,6 +54,12 @@ bool watch_is_relocated(const struct service *s, const struct watch *w,
                                 : s->in_group && watch_is_stray(s, w);
 }
 
+void notify_relocated(struct service *s, struct watch *w, uint64_t revision)
+{
+    notify_gap(s, w, revision);
+    s->watches->events[w->last].top = group_top(path_of(w));
+}
+
 void notify_moved(struct service *s, struct watch *w, uint64_t revision)
 {
     w->ended = true;
@@ -73,33 +73,14 @@ void notify_moved(struct service *s, struct watch *w, uint64_t revision)
                            });
 }
 
-void strays_add(struct service *s, struct watch *w)
+/* Progress may be above the revision at which the next map lets another cell create the name. */
+void notify_strays(struct service *s, struct watcher *c)
 {
-    struct watches *all = s->watches;
-    w->ended = true;
-    w->stray = true;
-    all->strays = table_grow(s, all->strays, all->strays_count, &all->strays_capacity,
-                             (size_t)all->strays_count + 1, sizeof *all->strays);
-    all->strays[all->strays_count++] =
-        (struct stray_watch){.client = w->watcher->client, .id = w->id};
-}
-
-/* The client may have removed or replaced the watch in the meantime, or have disconnected. */
-void strays_notify(struct service *s)
-{
-    struct watches *all = s->watches;
-    for (uint32_t i = 0; i < all->strays_count; i++) {
-        struct watch *w = watch_find(s, all->strays[i].client, all->strays[i].id);
-        if (w != NULL && w->stray && !w->moved && !w->watcher->gone) {
-            notify_moved(s, w, w->start);
+    for (struct watch *w = c->watches; w != NULL; w = w->client_next) {
+        if (!w->ended && watch_is_stray(s, w)) {
+            notify_moved(s, w, s->watches->notified);
         }
     }
-    all->strays_count = 0;
-}
-
-void strays_free(struct service *s)
-{
-    table_free(s, s->watches->strays, s->watches->strays_capacity, sizeof *s->watches->strays);
 }
 
 void moved_watches_remove(struct service *s)

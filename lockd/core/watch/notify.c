@@ -340,7 +340,7 @@ static void relocate_watcher(struct walk *walk, struct watcher *c)
         }
         c->sent_revision = walk->event->revision;
         use_credit(s, c, /* bytes= */ 0);
-        notify_gap(s, w, walk->event->revision);
+        notify_relocated(s, w, walk->event->revision);
     }
 }
 
@@ -563,7 +563,7 @@ static void notify_sweep(struct service *s)
 
 bool events_left(const struct service *s)
 {
-    if (s->watches->gone != NULL || s->watches->strays_count > 0) {
+    if (s->watches->gone != NULL) {
         return true;
     }
     for (const struct watcher *c = s->watches->behind; c != NULL; c = c->behind_next) {
@@ -599,6 +599,9 @@ static void notify_progress(struct service *s)
         }
         watcher_not_quiet(s, c);
         if (c->count > 0 && !c->gone && !c->slow && c->behind_link == NULL) {
+            if (s->sealed) {
+                notify_strays(s, c);
+            }
             event_add(s, &(struct service_event){.client = c->client,
                                                  .kind = SERVICE_EVENT_PROGRESS,
                                                  .revision = s->watches->notified});
@@ -625,10 +628,10 @@ void events_notify(struct service *s)
     notify_current(s);
     notify_urgent(s);
     notify_sweep(s);
+    notify_progress(s);
     if (all->has_moved) {
         moved_watches_remove(s);
     }
-    notify_progress(s);
     point_events(s);
 }
 

@@ -51,8 +51,7 @@ struct watch {
     uint8_t watched;
     bool content;
     bool old;
-    bool ended; /* The expected instance is gone, or one of the following holds. */
-    bool stray; /* Its name was elsewhere when it was set. */
+    bool ended; /* The expected instance is gone, or it is `moved`. */
     bool moved; /* It was sent MOVED, and is removed at the end of the turn. */
 };
 
@@ -133,9 +132,6 @@ struct watches {
     struct sweep sweep;
     struct list quiet; /* All watchers, by `quiet_ms`. */
 
-    struct stray_watch *strays; /* Watches that must be sent MOVED after their replies. */
-    size_t strays_capacity;
-    uint32_t strays_count;
     bool has_moved; /* An event of this turn is MOVED. */
 
     /* The events of this turn. */
@@ -219,9 +215,10 @@ bool watch_is_relocated(const struct service *s, const struct watch *w,
 void notify_moved(struct service *s, struct watch *w, uint64_t revision);
 void moved_watches_remove(struct service *s);
 
-/* Ends a watch that was just set.  strays_notify() of the next turn sends its event. */
-void strays_add(struct service *s, struct watch *w);
-void strays_notify(struct service *s);
-void strays_free(struct service *s);
+/* Sends MOVED or, if the name is here now, a gap that names its top-level name. */
+void notify_relocated(struct service *s, struct watch *w, uint64_t revision);
+
+/* Ends the watches of missing names.  Call before a sealed cell reports progress. */
+void notify_strays(struct service *s, struct watcher *c);
 
 #endif

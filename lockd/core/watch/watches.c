@@ -339,7 +339,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
     w->last = UINT32_MAX;
     if (!group_serves(s, path)) {
         w->start = lease_position(s->state).revision;
-        strays_add(s, w);
+        notify_moved(s, w, w->start);
         return w->start;
     }
     w->ended = is_gone(s, from, path);
@@ -401,9 +401,6 @@ static void set_page(struct service *s, const struct watch_page *page)
 
 uint64_t watches_answer(struct service *s, uint64_t confirmed)
 {
-    if (s->watches->strays_count > 0) {
-        strays_notify(s); /* Before a page can replace one of them. */
-    }
     if (s->watches->by_id.count == 0) {
         s->watches->notified = lease_position(s->state).revision;
     }
@@ -516,7 +513,6 @@ void watchers_free(struct service *s)
     }
     watchers_each(s, free_watcher);
     watch_index_free(s);
-    strays_free(s);
     table_free(s, s->watches->events, s->watches->events_capacity, sizeof *s->watches->events);
     table_free(s, s->watches->ranges, s->watches->ranges_capacity, sizeof *s->watches->ranges);
     table_free(s, s->watches->changes, s->watches->changes_capacity,

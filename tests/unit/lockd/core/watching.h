@@ -103,6 +103,8 @@ static inline size_t print_event(const struct watching *w,
     switch (e->kind) {
     case SERVICE_EVENT_GAP:
         return (size_t)snprintf(text, size, "%d+%d gap", watch, revision);
+    case SERVICE_EVENT_MOVED:
+        return (size_t)snprintf(text, size, "%d+%d moved", watch, revision);
     case SERVICE_EVENT_PROGRESS:
         return (size_t)snprintf(text, size, "+%d progress", revision);
     case SERVICE_EVENT_END:
