@@ -671,6 +671,7 @@ static void judge(const struct cell *cell, uint64_t tag, uint32_t seen[SERVICE_U
     case SERVICE_TOO_OLD:
     case SERVICE_NOT_POSSIBLE:
     case SERVICE_NO_STATE:
+    case SERVICE_BAD_ORDER:
         fail_msg("%s", service_outcome_text(answer->reply.outcome));
     }
 }
