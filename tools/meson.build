@@ -1,3 +1,5 @@
+subdir('lockctl/group')
+
 # Commands for operators send requests of the protocol to each replica.
 lockctl_exe = executable('lockctl',
   'lockctl/acl.c', 'lockctl/acl_list.c', 'lockctl/admin_request.c', 'lockctl/backup.c',

@@ -52,10 +52,19 @@ struct mover_goal {
     struct bytes endpoints; /* Its endpoints, for the map. */
     bool has_weight;        /* False: a member keeps its weight, and a new cell gets 1. */
     uint32_t weight;
+    bool restored; /* ADD: the cell replaces the member of its name even if it is in no group,
+                    * because its backup is from before that member joined. */
+    /* ADD, and REMOVE with `lost`: further cells that have failed, since no change is possible
+     * while one is missing.  With id 0 the cell of that name is lost.  Else it is readmitted
+     * with this id and these endpoints, if it is a restored one.  A restored cell that answers
+     * at its endpoints in the map need not be listed. */
+    const struct group_cell *others;
+    uint32_t others_count; /* Less than GROUP_CELLS_MAX. */
 
-    bool lost;        /* REMOVE: the cell has stopped for good, and its names are given up. */
-    uint64_t floor;   /* With `lost`: above every revision and instance that it has issued. */
-    uint32_t lost_ms; /* With `lost`: the wait for its leases.  Default: MOVER_LOST_MS. */
+    bool lost;      /* REMOVE: the cell has stopped for good, and its names are given up. */
+    uint64_t floor; /* With `lost` or `restored`: above every revision and instance that it has
+                       issued. */
+    uint32_t lost_ms; /* With either: the wait for its leases.  Default: MOVER_LOST_MS. */
 
     uint32_t freeze_ms;   /* The longest pause of a directory's writes. */
     uint32_t bind_ms;     /* How long a directory's holders may take to bind. */
@@ -115,6 +124,32 @@ struct mover_totals {
 };
 
 struct mover_totals mover_totals(const struct mover *m);
+
+/* ------------------------------------------- what MOVER_SHOW has found, after MOVER_DONE */
+
+enum mover_presence {
+    MOVER_UNASKED,
+    MOVER_PRESENT,
+    MOVER_SILENT,
+    MOVER_REPLACED, /* A cell with another id answers at its endpoints. */
+    MOVER_FOREIGN,  /* It has the map of another group. */
+};
+
+struct mover_cell {
+    uint64_t id;
+    struct bytes name, endpoints;
+    enum mover_presence presence;
+    struct group_report report; /* The last one, unless it is silent.  Without `data`. */
+    uint64_t misplaced;         /* How many of its names the map places elsewhere. */
+    bool has_name;              /* It has the goal's `name`. */
+};
+
+/* The newest map in force in any cell, and that of a change under way.  NULL: there is none. */
+const struct group_map *mover_map_in_force(const struct mover *m);
+const struct group_map *mover_map_sealed(const struct mover *m);
+
+/* Never NULL for a cell of those maps. */
+const struct mover_cell *mover_cell(const struct mover *m, uint64_t id);
 
 void mover_destroy(struct mover *m);
 
