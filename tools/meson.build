@@ -1,4 +1,10 @@
-subdir('lockctl/group')
+# The mover is pure, so the simulator and unit tests link it too.
+mover_lib = static_library('mover',
+  'lockctl/group/mover.c', 'lockctl/group/mover_carry.c', 'lockctl/group/mover_change.c',
+  'lockctl/group/mover_decide.c', 'lockctl/group/mover_names.c', 'lockctl/group/mover_prepare.c',
+  'lockctl/group/mover_settle.c', 'lockctl/group/mover_survey.c', 'lockctl/group/mover_target.c',
+  'lockctl/group/mover_window.c',
+  include_directories: root)
 
 # Commands for operators send requests of the protocol to each replica.
 lockctl_exe = executable('lockctl',
