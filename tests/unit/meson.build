@@ -11,7 +11,8 @@ engine_libs = [client_engine_lib, wire_lib]
 foreach unit : [
   ['paxos', paxos_lib, ['ballot', 'codec', 'heap_walk', 'memory', 'nearest', 'retired']],
   ['lease', lease_lib,
-   ['acl', 'acl_model', 'acl_names', 'command', 'history', 'keeper', 'lock', 'lock_model',
+   ['acl', 'acl_model', 'acl_names', 'command', 'group_change', 'group_move', 'history',
+    'keeper', 'lock', 'lock_model',
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
     'session', 'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],

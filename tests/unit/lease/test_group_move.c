@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A directory moves from one cell to another: what arrives, and orders that come late or twice.
+ */
+#include "paxos/base/rng.h"
+#include "tests/unit/lease/group_fixture.h"
+#include "tests/unit/lease/simple_txn.h"
+
+/* Sessions of the old cell, and of the new one. */
+enum { A = 11, B = 12, PARTNER_A = 21, PARTNER_B = 22 };
+
+/* Uses request 1. */
+static void open_bound(struct cells *c, uint64_t session, uint64_t partner)
+{
+    must(c->old.l, open_session(session));
+    must(c->new.l, open_session(partner));
+    must(c->old.l, bind_to(session, 1, NEW, partner));
+}
+
+static struct lease_command with_delay(struct lease_command command)
+{
+    command.delay_ms = 5000;
+    return command;
+}
+
+/* Has all that a parcel can have.  Uses requests up to 4. */
+static void furnish(struct cells *c)
+{
+    struct lease_state *l = c->old.l;
+    open_bound(c, A, PARTNER_A);
+    open_bound(c, B, PARTNER_B);
+    must(l, as("builder", create("web/sub", LEASE_DIRECTORY, "about")));
+    struct lease_command timed = put("web/sub/timed", "soon gone");
+    timed.ttl_ms = 60000;
+    must(l, timed);
+    must(l, put("web/sub/places", ""));
+    must(l, (struct lease_command){.type = LEASE_CMD_SET_QUOTA,
+                                   .path = text("web/sub"),
+                                   .quota_nodes = 2,
+                                   .quota_bytes = LEASE_QUOTA_NONE});
+    must(l, with_delay(acquire(A, 2, "web/lock", LEASE_EXCLUSIVE)));
+    must(l, open_ephemeral(A, 3, "web/alive", LEASE_FILE));
+    for (uint64_t session = A; session <= B; session++) {
+        struct lease_command place_of_two = acquire(session, 4, "web/sub/places", LEASE_SHARED);
+        place_of_two.places = 2;
+        must(l, place_of_two);
+    }
+}
+
+static void test_all_arrives(void **state)
+{
+    struct cells *c = *state;
+    static const char *const paths[] = {"web",     "web/alive",      "web/lock",
+                                        "web/sub", "web/sub/places", "web/sub/timed"};
+    enum { COUNT = sizeof paths / sizeof paths[0] };
+    furnish(c);
+    struct lease_stat before[COUNT];
+    for (int i = 0; i < COUNT; i++) {
+        before[i] = stat_of(&c->old, paths[i]);
+    }
+    move(&c->old, &c->new, "web");
+
+    for (int i = 0; i < COUNT; i++) {
+        const struct lease_result a = {.stat = before[i]},
+                                  b = {.stat = stat_of(&c->new, paths[i])};
+        assert_same_result(&a, &b);
+        assert_moved(&c->old, paths[i], NEW);
+    }
+    struct lease_more more;
+    assert_int_equal(lease_get_more(c->new.l, text("web/sub"), &more), LEASE_OK);
+    assert_true(bytes_equal(more.owner, text("builder")));
+    assert_rc(LEASE_QUOTA, &c->new, put("web/sub/third", ""));
+    assert_int_equal(lease_get_more(c->new.l, text("web/sub/timed"), &more), LEASE_OK);
+    assert_int_equal(more.ttl_ms, 60000);
+    const struct lease_counts left = lease_counts(c->old.l);
+    assert_int_equal(left.held + left.opens + left.waiting, 0);
+    assert_int_equal(lease_counts(c->new.l).held, 3);
+
+    /* The partner goes on with the same handles, tokens and instances. */
+    must(c->new.l,
+         put_if("web/lock", "second", before[2].content_generation, before[2].instance));
+    must(c->new.l, release(PARTNER_A, 1, "web/lock", before[2].lock_token));
+    must(c->new.l, close_node(PARTNER_A, 2, "web/alive", before[1].instance));
+    assert_int_equal(stat_of(&c->new, "web/alive").instance, 0);
+}
+
+static void test_numbers_never_fall(void **state)
+{
+    struct cells *c = *state;
+    for (int i = 0; i < 20; i++) {
+        must(c->old.l, create("web/other", LEASE_FILE, ""));
+        must(c->old.l, delete_any("web/other"));
+    }
+    const uint64_t instance = must(c->old.l, put("web/other", "")).stat.instance;
+    must(c->old.l, delete_any("web/other"));
+    const uint64_t number = freeze(&c->old, &c->new, "web");
+    const struct group_ticket ticket = fill(&c->old, &c->new);
+    must(c->old.l, put("elsewhere", "while it is frozen"));
+    assert_done(&c->old, .step = GROUP_GIVE, .number = number, .peer = NEW, .ticket = ticket);
+    assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+
+    assert_true(lease_position(c->new.l).revision > lease_position(c->old.l).revision);
+    assert_true(must(c->new.l, put("web/other", "")).stat.instance > instance);
+}
+
+static void test_holders_bind_first(void **state)
+{
+    struct cells *c = *state;
+    must(c->old.l, open_session(A));
+    must(c->old.l, open_session(B));
+    must(c->old.l, acquire(A, 1, "web/lock", LEASE_SHARED));
+    assert_int_equal(lease_group_wanted(c->old.l, A), 0);
+    assert_done(&c->old, .step = GROUP_ANNOUNCE, .name = text("web"), .peer = NEW);
+    assert_int_equal(lease_group_wanted(c->old.l, A), NEW);
+    assert_int_equal(lease_group_wanted(c->old.l, B), 0);
+    assert_verdict(GROUP_UNBOUND, &c->old, .step = GROUP_PROBE, .name = text("web"));
+    assert_true(bytes_equal(c->old.report.data, text("label")));
+    assert_verdict(GROUP_UNBOUND, &c->old, .step = GROUP_FREEZE, .name = text("web"));
+
+    const struct lease_command second = acquire(B, 1, "web/lock", LEASE_SHARED);
+    assert_rc(LEASE_PAUSED, &c->old, second);
+    assert_int_equal(lease_group_refusal(c->old.l, &second).cell, NEW);
+    must(c->old.l, bind_to(B, 2, NEW, PARTNER_B));
+    must(c->old.l, second);
+    must(c->old.l, bind_to(A, 2, NEW, PARTNER_A));
+    assert_done(&c->old, .step = GROUP_FREEZE, .name = text("web"));
+    assert_done(&c->old, .step = GROUP_WITHDRAW);
+    assert_int_equal(c->old.report.outgoing.phase, GROUP_IDLE);
+    assert_int_equal(lease_group_wanted(c->old.l, A), 0);
+}
+
+static void test_partner_ends_on_the_way(void **state)
+{
+    struct cells *c = *state;
+    furnish(c);
+    const struct group_ticket ticket = give(&c->old, &c->new, "web");
+    must(c->new.l, expire_session(PARTNER_A, 0));
+    c->new.reloads = false;
+    assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+    uint32_t count;
+    const struct lease_delay delay = *lease_delays_begun(c->new.l, &count);
+    assert_int_equal(count, 1);
+    assert_int_equal(delay.delay_ms, 5000);
+    assert_int_equal(stat_of(&c->new, "web/alive").instance, 0);
+    assert_rc(LEASE_LOCK_DELAY, &c->new, try_acquire(PARTNER_B, 1, "web/lock", LEASE_SHARED));
+
+    /* The lock-delay moves back, and the keeper learns that it has left. */
+    assert_done(&c->old, .step = GROUP_ACK, .number = c->old.report.outgoing.number);
+    must(c->new.l, bind_to(PARTNER_B, 2, OLD, B));
+    const struct group_ticket back = give(&c->new, &c->old, "web");
+    assert_int_equal(lease_delays_begun(c->new.l, &count)->number, delay.number);
+    assert_int_equal(lease_delays_begun(c->new.l, &count)->delay_ms, 0);
+    assert_done(&c->old, .step = GROUP_TAKE, .ticket = back);
+    assert_rc(LEASE_LOCK_DELAY, &c->old, try_acquire(A, 5, "web/lock", LEASE_SHARED));
+}
+
+static void test_waiters_are_told(void **state)
+{
+    struct cells *c = *state;
+    furnish(c);
+    const struct lease_command waits = acquire(B, 5, "web/lock", LEASE_EXCLUSIVE);
+    assert_rc(LEASE_WAITING, &c->old, waits);
+    c->old.reloads = false;
+    const struct group_ticket ticket = give(&c->old, &c->new, "web");
+    uint32_t count;
+    assert_int_equal(lease_settled(c->old.l, &count)->result.rc, LEASE_MOVED);
+    assert_int_equal(count, 1);
+    assert_rc(LEASE_MOVED, &c->old, waits);
+    assert_int_equal(lease_group_refusal(c->old.l, &waits).ticket.secret, ticket.secret);
+}
+
+static void test_changes_thaw(void **state)
+{
+    struct cells *c = *state;
+    furnish(c);
+    const struct lease_command changes[] = {bind_to(B, 5, 0, 0), expire_session(A, 0)};
+    for (uint64_t i = 0; i < 2; i++) {
+        must(c->old.l, bind_to(B, 10 + i, NEW, PARTNER_B));
+        const uint64_t number = freeze(&c->old, &c->new, "web");
+        assert_false(place(&c->old, "web/lock").cacheable);
+        must(c->old.l, put("elsewhere", "thaws nothing"));
+        assert_int_equal(lease_group_waits(c->old.l).frozen, number);
+        must(c->old.l, changes[i]);
+        assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number,
+                       .peer = NEW, .ticket = {1, 1});
+        assert_true(place(&c->old, "web/lock").cacheable);
+    }
+}
+
+static void test_requests_once_and_in_order(void **state)
+{
+    struct cells *c = *state;
+    open_bound(c, A, PARTNER_A);
+    const struct lease_command first = by(A, 2, put("web/lock", "1"));
+    const struct lease_command second = by(A, 3, put("web/lock", "2"));
+    const uint64_t number = freeze(&c->old, &c->new, "web");
+    assert_rc(LEASE_PAUSED, &c->old, first);
+    assert_done(&c->old, .step = GROUP_THAW, .number = number);
+    assert_rc(LEASE_PAUSED, &c->old, second);
+    must(c->old.l, first);
+    must(c->old.l, second);
+
+    const struct group_ticket ticket = give(&c->old, &c->new, "web");
+    must(c->old.l, second); /* Its stored outcome, so it doesn't go to the new cell. */
+
+    const struct lease_command early = by(PARTNER_A, 1, put("web/lock", "3"));
+    const struct lease_command next = by(PARTNER_A, 2, put("web/lock", "4"));
+    assert_rc(LEASE_MOVED, &c->new, early);
+    assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+    assert_rc(LEASE_PAUSED, &c->new, next);
+    assert_rc(LEASE_MOVED, &c->new, early);
+    assert_int_equal(lease_group_refusal(c->new.l, &early).cell, NEW);
+    must(c->new.l, with_ack(1, next));
+}
+
+static void test_late_orders(void **state)
+{
+    struct cells *c = *state;
+    const uint64_t number = freeze(&c->old, &c->new, "web");
+    const struct group_ticket ticket = fill(&c->old, &c->new);
+    const struct group_ticket guessed = {ticket.number, SECRET + 1};
+    assert_int_equal(place(&c->old, "web").ticket.number, 0);
+    assert_verdict(GROUP_OUTDATED, &c->new, .step = GROUP_TAKE, .ticket = guessed);
+    assert_verdict(GROUP_OUTDATED, &c->new, .step = GROUP_DROP, .ticket = ticket);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_ACK, .number = number);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number, .peer = 3,
+                   .ticket = ticket);
+    for (int twice = 0; twice < 2; twice++) {
+        assert_done(&c->old, .step = GROUP_GIVE, .number = number, .peer = NEW,
+                    .ticket = ticket);
+    }
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number, .peer = NEW,
+                   .ticket = guessed);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_THAW, .number = number);
+    assert_verdict(GROUP_OTHER_CELL, &c->new, .step = GROUP_TAKE, .cell = 3, .ticket = ticket);
+    assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+    assert_verdict(GROUP_OWNED, &c->new, .step = GROUP_EXPECT, .name = text("web"), .peer = OLD,
+                   .number = number, .amount = c->epoch);
+    assert_done(&c->old, .step = GROUP_ACK, .number = number);
+
+    move(&c->new, &c->old, "web");
+    assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+    assert_moved(&c->new, "web", OLD);
+    assert_served(&c->old, "web");
+}
+
+static void test_deleted_against_the_map(void **state)
+{
+    struct cells *c = *state;
+    move(&c->old, &c->new, "web");
+    must(c->new.l, delete_any("web/lock"));
+    must(c->new.l, delete_any("web"));
+    assert_rc(LEASE_MOVED, &c->old, put("web", ""));
+    assert_rc(LEASE_OK, &c->new, put("web", ""));
+}
+
+static void test_refused_before_give(void **state)
+{
+    struct cells *c = *state;
+    must(c->old.l, open_session(A));
+    must(c->new.l, as("other", open_session(PARTNER_A)));
+    must(c->old.l, bind_to(A, 1, NEW, PARTNER_A));
+    must(c->old.l, acquire(A, 2, "web/lock", LEASE_EXCLUSIVE));
+    freeze(&c->old, &c->new, "web");
+    const struct group_ticket ticket = copy(&c->old, &c->new);
+    must(c->new.l, create("acl", LEASE_DIRECTORY, ""));
+    assert_verdict(GROUP_OTHER_ACLS, &c->new, .step = GROUP_FULL, .ticket = ticket);
+    must(c->new.l, delete_any("acl"));
+    assert_verdict(GROUP_OTHER_PRINCIPAL, &c->new, .step = GROUP_FULL, .ticket = ticket);
+    must(c->new.l, expire_session(PARTNER_A, 0));
+    must(c->new.l, (struct lease_command){.type = LEASE_CMD_SET_QUOTA,
+                                          .path = text(""),
+                                          .quota_nodes = 2,
+                                          .quota_bytes = LEASE_QUOTA_NONE});
+    assert_verdict(GROUP_NO_ROOM, &c->new, .step = GROUP_FULL, .ticket = ticket);
+    assert_done(&c->new, .step = GROUP_DROP, .ticket = ticket);
+    assert_int_equal(c->new.report.incoming.phase, GROUP_IDLE);
+}
+
+static void test_size_limit(void **state)
+{
+    struct cells *c = *state;
+    static uint8_t content[LEASE_CONTENT_MAX];
+    c->old.reloads = c->new.reloads = false;
+    char path[16];
+    for (int i = 0; i < GROUP_PARCEL_MAX / LEASE_CONTENT_MAX; i++) {
+        snprintf(path, sizeof path, "web/%d", i);
+        struct lease_command large = put(path, "");
+        large.content = bytes_of(content, sizeof content);
+        content[i] = 1;
+        must(c->old.l, large);
+    }
+    assert_done(&c->old, .step = GROUP_ANNOUNCE, .name = text("web"), .peer = NEW);
+    assert_verdict(GROUP_TOO_LARGE, &c->old, .step = GROUP_FREEZE, .name = text("web"));
+    must(c->old.l, delete_any("web/0"));
+    const uint64_t checksum = stat_of(&c->old, path).checksum;
+    move(&c->old, &c->new, "web");
+    assert_int_equal(stat_of(&c->new, path).checksum, checksum);
+}
+
+static void test_one_directory_a_request(void **state)
+{
+    struct cells *c = *state;
+    uint8_t space[256];
+    const struct lease_command within[] = {put("web/a", ""), put("web/b", "")};
+    const struct lease_command across[] = {put("web/a", ""), put("other", "")};
+    assert_rc(LEASE_OK, &c->old, simple_txn(within, 2, space, sizeof space));
+    assert_rc(LEASE_MOVED, &c->new, simple_txn(within, 2, space, sizeof space));
+    assert_rc(LEASE_SPANS, &c->old, simple_txn(across, 2, space, sizeof space));
+    struct lease_command guarded = put("other", "");
+    guarded.guard.path = text("web/lock");
+    assert_rc(LEASE_SPANS, &c->old, guarded);
+    struct lease_command numbered = create("job-", LEASE_FILE, "");
+    numbered.sequential = true;
+    assert_rc(LEASE_SPANS, &c->old, numbered);
+    numbered.path = text("web/");
+    assert_rc(LEASE_OK, &c->old, numbered);
+    assert_rc(LEASE_DENIED, &c->old, put(GROUP_FILE, ""));
+    assert_rc(LEASE_DENIED, &c->old, delete_any(GROUP_FILE));
+}
+
+/* Whatever FULL accepts, TAKE turns into a state that holds its invariants and loads again. */
+static void test_damaged_parcels(void **state)
+{
+    struct cells *c = *state;
+    furnish(c);
+    const uint64_t number = freeze(&c->old, &c->new, "web");
+    assert_done(&c->old, .step = GROUP_READ, .number = number);
+    const struct bytes parcel = c->old.report.data;
+    struct lease_state *const before = c->new.l;
+    struct rng rng = {.state = 29};
+    unsigned accepted = 0;
+    for (size_t at = 0; at < 2 * parcel.size; at++) {
+        uint8_t damaged[2048];
+        assert_true(parcel.size <= sizeof damaged);
+        memcpy(damaged, parcel.data, parcel.size);
+        damaged[at / 2] ^= (uint8_t)(at % 2 == 0 ? rng_between(&rng, 1, 3) : rng_next(&rng));
+        c->new.l = loaded(&c->new.heap, before);
+        c->new.reloads = false;
+        assert_done(&c->new, .step = GROUP_EXPECT, .name = text("web"), .peer = OLD,
+                    .number = number, .amount = c->epoch);
+        const struct group_ticket ticket = c->new.report.incoming.ticket;
+        assert_done(&c->new, .step = GROUP_PIECE, .ticket = ticket,
+                    .data = bytes_of(damaged, parcel.size));
+        if (tell(&c->new, ORDER(.step = GROUP_FULL, .ticket = ticket)) == GROUP_DONE) {
+            c->new.reloads = true;
+            assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+            accepted++;
+        }
+        lease_free(c->new.l);
+    }
+    c->new.l = before;
+    assert_in_range(accepted, parcel.size / 4, 3 * parcel.size / 2);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        group_test(test_all_arrives),
+        group_test(test_numbers_never_fall),
+        group_test(test_holders_bind_first),
+        group_test(test_partner_ends_on_the_way),
+        group_test(test_waiters_are_told),
+        group_test(test_changes_thaw),
+        group_test(test_requests_once_and_in_order),
+        group_test(test_late_orders),
+        group_test(test_deleted_against_the_map),
+        group_test(test_refused_before_give),
+        group_test(test_size_limit),
+        group_test(test_one_directory_a_request),
+        group_test(test_damaged_parcels),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
