@@ -196,6 +196,8 @@ static enum lease_rc model_apply(struct model *m, const struct lease_command *c,
     case LEASE_CMD_SET_QUOTA:
     case LEASE_CMD_NODE_OLD:
     case LEASE_CMD_CLOCK:
+    case LEASE_CMD_GROUP:
+    case LEASE_CMD_BIND:
         break; /* See test_lock_model.c and test_txn_model.c. */
     }
     fail_msg("type %d", (int)c->type);
