@@ -104,6 +104,11 @@ static const struct wire_notification notifications[] = {
     {.notice = WIRE_WATCH_EVENT,
      .watch = 1,
      .event = {.change = WIRE_DELETED, AT(27), OF_NODE, .kind = WIRE_FILE, .failed = true}},
+    /* Moves within a group. */
+    {.notice = WIRE_WATCH_EVENT, .watch = 1, .event = {.change = WIRE_MOVED_AWAY, .revision = 28}},
+    {.notice = WIRE_WATCH_EVENT,
+     .watch = 1,
+     .event = {.change = WIRE_GAP, .revision = 29, .name = {"/ls/g/d", 7}}},
     {.notice = WIRE_CACHE_INVALIDATE,
      .session = UINT64_MAX,
      .number = 1,

@@ -396,6 +396,13 @@ static const struct wire_request requests[] = {
      .conditions_count = 1,
      .then = then_operations + 2,
      .then_count = 2},
+
+    /* Groups. */
+    {.method = OP_SESSION_BIND, .id = {"74", 2}, SESSION, .cell = UINT64_MAX, .partner = 1},
+    {.method = OP_SESSION_BIND, .id = {"75", 2}, SESSION},
+    {.method = OP_GROUP_TAKE, .id = {"76", 2}, .ticket = {.number = 1, .secret = UINT64_MAX}},
+    {.method = OP_GROUP_ORDER, .id = {"77", 2}, .has_content = true, .content = {"\1\0\2", 3}},
+    {.method = OP_GROUP_QUERY, .id = {"78", 2}, .has_content = true, .content = {"\1\1", 2}},
 };
 
 #endif

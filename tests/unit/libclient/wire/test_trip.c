@@ -146,6 +146,9 @@ static void assert_request_equal(const struct wire_request *a, const struct wire
     assert_read_equal(a, b);
     assert_int_equal(a->replica, b->replica);
     assert_true(same(a->address, b->address));
+    assert_int_equal(a->cell, b->cell);
+    assert_int_equal(a->partner, b->partner);
+    assert_memory_equal(&a->ticket, &b->ticket, sizeof a->ticket);
     assert_int_equal(a->slot, b->slot);
     assert_int_equal(a->at.size, b->at.size);
     assert_memory_equal(a->at.bytes, b->at.bytes, sizeof a->at.bytes);

@@ -27,6 +27,8 @@ static void assert_status_equal(const struct wire_status *a, const struct wire_s
     assert_true(same(a->version, b->version));
     assert_true(same(a->cell, b->cell));
     assert_true(same(a->cell_id, b->cell_id));
+    assert_true(same(a->group, b->group));
+    assert_int_equal(a->group_epoch, b->group_epoch);
     assert_int_equal(a->replica, b->replica);
     assert_true(same(a->role, b->role));
     assert_int_equal(a->serving, b->serving);
@@ -235,8 +237,19 @@ static void assert_txn_equal(const struct wire_reply *a, const struct wire_reply
     }
 }
 
+static void assert_group_equal(const struct wire_reply *a, const struct wire_reply *b)
+{
+    assert_int_equal(a->cell, b->cell);
+    assert_int_equal(a->group_epoch, b->group_epoch);
+    assert_memory_equal(&a->ticket, &b->ticket, sizeof a->ticket);
+    assert_int_equal(a->bind, b->bind);
+    assert_int_equal(a->moves, b->moves);
+    assert_true(same(a->given, b->given));
+}
+
 static void assert_reply_equal(const struct wire_reply *a, const struct wire_reply *b)
 {
+    assert_group_equal(a, b);
     assert_true(same(a->id, b->id));
     assert_int_equal(a->error, b->error);
     assert_int_equal(a->method, b->method);

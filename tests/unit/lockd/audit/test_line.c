@@ -3,6 +3,7 @@
  * Lines of the audit log are valid JSON of a limited size, whatever clients write.
  */
 #include "lockd/audit/line.h"
+#include "paxos/base/group_order.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -49,6 +50,11 @@ static const struct {
       .result = "ok",
       .scope = WIRE_SCOPE_SUBTREE},
      ",\"method\":\"watch.add\",\"name\":\"/ls/a\",\"result\":\"ok\",\"scope\":\"subtree\"}\n"},
+    /* In a group, the name of any cell means the group. */
+    {{.method = OP_NODE_GET, .name = NAME("/ls/west/d"), .any_cell = true, .result = "moved"},
+     ",\"method\":\"node.get\",\"name\":\"/ls/a/d\",\"result\":\"moved\"}\n"},
+    {{.method = OP_GROUP_ORDER, .result = "ok", .verdict = "why"},
+     ",\"method\":\"group.order\",\"result\":\"ok\",\"verdict\":\"why\"}\n"},
     {{.result = "parse_error"}, ",\"result\":\"parse_error\"}\n"},
 };
 
@@ -181,10 +187,35 @@ static void rare_parameters_are_details(void **state)
     }
 }
 
+static void orders_show_only_step_and_name(void **state)
+{
+    (void)state;
+    uint8_t room[256];
+    struct writer w = writer_over(room, sizeof room);
+    group_order_encode(&(struct group_order){.step = GROUP_EXPECT,
+                                             .ticket = {.number = 1, .secret = 2},
+                                             .name = bytes_of("web", 3),
+                                             .data = bytes_of("private", 7)},
+                       &w);
+    const struct wire_request requests[] = {
+        {.method = OP_GROUP_ORDER, .content = {.data = (const char *)room, .size = w.size}},
+        {.method = OP_GROUP_ORDER, .content = NAME("malformed")},
+        {.method = OP_GROUP_TAKE, .ticket = {.number = 1, .secret = 2}},
+    };
+    struct wire_buffer b = {.data = NULL};
+    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+        audit_print_details(&b, "g", &requests[i]);
+    }
+    wire_append(&b, "", 1);
+    assert_string_equal(b.data, ",\"step\":\"expect\",\"name\":\"/ls/g/web\"");
+    wire_buffer_free(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(text_is_escaped),
+        cmocka_unit_test(orders_show_only_step_and_name),
         cmocka_unit_test(conditions_are_shown),
         cmocka_unit_test(long_names_are_cut_between_characters),
         cmocka_unit_test(the_longest_line_has_a_limit),

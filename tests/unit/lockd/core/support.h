@@ -86,6 +86,7 @@ struct mail {
 struct answer {
     struct service_reply reply; /* Its pointers are no longer valid. */
     char content[256];
+    struct service_directions directions; /* Zero if the reply has none. */
     uint32_t from;
     uint64_t at_ms;
 };
@@ -117,6 +118,8 @@ struct cell {
     uint64_t history_bytes;
     uint64_t bytes_max;
     uint32_t value_max;
+    uint64_t seed;        /* Cells with different seeds get different ids. */
+    uint8_t report[4096]; /* The last one that answered an order or a query. */
     /* Called with each output before service_advance(); NULL: not called. */
     void (*look)(void *context, uint32_t index, const struct service_output *output);
     void *look_context;
@@ -301,7 +304,7 @@ static void replica_start(struct cell *cell, uint32_t index)
         .paxos = {.self = (paxos_id)(index + 1),
                   .identity = 1000 + index,
                   .incarnation = ++r->incarnation,
-                  .seed = index + 100 * r->incarnation,
+                  .seed = cell->seed + index + 100 * r->incarnation,
                   .now_ms = cell->now_ms,
                   .heartbeat_ms = 100,
                   .lease_ms = 500,
@@ -490,6 +493,14 @@ static void store_answers(struct cell *cell, uint32_t from, const struct service
             snprintf(answer->content, sizeof answer->content, "%.*s:%s",
                      (int)answer->reply.path.size, (const char *)answer->reply.path.data,
                      answer->reply.mode == LEASE_SHARED ? "shared" : "exclusive");
+        }
+        if (answer->reply.directions != NULL) {
+            answer->directions = *answer->reply.directions;
+        }
+        if (content.size > 0 &&
+            (answer->reply.op == OP_GROUP_ORDER || answer->reply.op == OP_GROUP_QUERY)) {
+            assert_true(content.size <= sizeof cell->report);
+            memcpy(cell->report, content.data, content.size);
         }
         print_locks(answer);
         record_lease(cell, &answer->reply);
