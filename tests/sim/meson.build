@@ -3,7 +3,7 @@ gateway_sources = files(
   '../../lockd/clients/gateway.c', '../../lockd/clients/gateway_lock.c',
   '../../lockd/clients/gateway_member.c', '../../lockd/clients/gateway_overview.c',
   '../../lockd/clients/gateway_status.c', '../../lockd/clients/gateway_txn.c',
-  '../../lockd/clients/gateway_watch.c',
+  '../../lockd/clients/gateway_watch.c', '../../lockd/clients/gateway_group.c',
   '../../lockd/clients/siphash.c',
 )
 locksim_exe = executable('locksim',

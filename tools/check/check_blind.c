@@ -151,6 +151,9 @@ static bool explains_refusal(const struct history *h, const struct history_op *o
     case LEASE_NO_ACL:
     case LEASE_OTHER_PLACES:
     case LEASE_QUOTA:
+    case LEASE_MOVED:
+    case LEASE_PAUSED:
+    case LEASE_SPANS:
         break;
     }
     return true; /* They don't depend on the state of this name. */

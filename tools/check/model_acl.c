@@ -229,6 +229,8 @@ static bool has_right(const struct model *m, const struct lease_command *c)
     case LEASE_CMD_SET_QUOTA:
     case LEASE_CMD_NODE_OLD:
     case LEASE_CMD_CLOCK:
+    case LEASE_CMD_GROUP:
+    case LEASE_CMD_BIND:
         break;
     }
     return true;

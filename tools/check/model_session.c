@@ -218,6 +218,8 @@ static enum lease_rc execute(struct model_step *step, struct model_session *s,
     case LEASE_CMD_STRETCH:
     case LEASE_CMD_NODE_OLD:
     case LEASE_CMD_CLOCK:
+    case LEASE_CMD_GROUP:
+    case LEASE_CMD_BIND:
         return execute_from_master(step);
     case LEASE_CMD_GET: /* Only a part of a transaction. */
     case LEASE_CMD_CONFIGURE:

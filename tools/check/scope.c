@@ -70,6 +70,8 @@ static unsigned kind_of(const struct lease_event *e)
         return LOCK;
     case LEASE_CONTENDED:
         return CONFLICT;
+    case LEASE_RELOCATED:
+        return 0;
     }
     return 0;
 }

@@ -93,7 +93,7 @@ void moved_watches_remove(struct service *s)
                               ? watch_find(s, event->client, event->watch)
                               : NULL;
         if (w != NULL && w->moved) {
-            watch_remove(s, w);
+            watch_delete(s, w);
         }
     }
 }

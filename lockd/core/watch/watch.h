@@ -159,7 +159,7 @@ void watcher_set_behind(struct service *s, struct watcher *c, uint64_t cursor);
 uint64_t watcher_cursor(const struct service *s, const struct watcher *c);
 
 /* Frees the watch, and its watcher if that is no longer needed. */
-void watch_remove(struct service *s, struct watch *w);
+void watch_delete(struct service *s, struct watch *w);
 
 /* Frees the watches of disconnected clients, as far as this turn has time. */
 void watchers_free_gone(struct service *s);

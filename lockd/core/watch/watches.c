@@ -179,7 +179,7 @@ static void free_unused_watcher(struct service *s, struct watcher *c)
     }
 }
 
-void watch_remove(struct service *s, struct watch *w)
+void watch_delete(struct service *s, struct watch *w)
 {
     struct watcher *c = w->watcher;
     watch_free(s, w);
@@ -208,7 +208,7 @@ void unwatch_request(struct service *s, const struct service_request *request)
     for (uint32_t i = 0; i < request->unwatch_count; i++) {
         struct watch *w = watch_find(s, request->client, request->removed_watches[i]);
         if (w != NULL) {
-            watch_remove(s, w);
+            watch_delete(s, w);
         }
     }
     for (struct watch_page *page = s->watches->pages; page != NULL; page = page->next) {
@@ -327,7 +327,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
 {
     struct watch *w = watch_find(s, page->client, from->watch);
     if (w != NULL) {
-        watch_remove(s, w);
+        watch_delete(s, w);
     }
     w = watch_make(s, watcher_make(s, page->client), from->watch,
                    (enum service_scope)from->scope, path);
