@@ -80,6 +80,8 @@ static uint32_t kind_of(const struct happened *h)
     case LEASE_GRANTED:
     case LEASE_RELEASED:
         return SERVICE_WATCH_LOCK;
+    case LEASE_RELOCATED:
+        break;
     }
     return 0;
 }
