@@ -14,6 +14,7 @@
  *     tree/           ls, rm, export, import, which work on whole directories
  *     look/           history, locks
  *     write/          put, create, mkdir, txn
+ *     group/          group, which makes one namespace of several cells
  *     NAME.c          each of the others
  *
  * output.c and json.c print results and errors.  loop.c waits for the client and for signals.
@@ -351,6 +352,7 @@ enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv);
 enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv);
 enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv);
 enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv);
+enum exit_code cmd_group(struct lockctl *ctl, int argc, char **argv);
 enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv);
 enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv);
 enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv);

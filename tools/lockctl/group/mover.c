@@ -28,7 +28,7 @@ static uint32_t or_default(uint32_t given, uint32_t otherwise)
 
 struct mover *mover_create(const struct mover_goal *goal)
 {
-    assert(goal->others_count < GROUP_CELLS_MAX);
+    assert(goal->others_count <= GROUP_CELLS_MAX);
     struct mover *m = calloc(1, sizeof *m);
     if (m == NULL) {
         return NULL;
@@ -106,6 +106,7 @@ static void send_again(struct mover *m)
     set_action(m, MOVER_SEND, /* then= */ NULL);
     m->action.endpoints = m->asked->cell.endpoints;
     m->action.cell = m->asked->cell.name;
+    m->action.id = m->asked->cell.id;
     m->action.order = m->order;
 }
 
@@ -200,6 +201,8 @@ void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer
     m->action.source = from->cell.endpoints;
     m->action.endpoints = to->cell.endpoints;
     m->action.cell = to->cell.name;
+    m->action.id = to->cell.id;
+    m->action.source_id = from->cell.id;
     m->action.joining = mover_is_joining(to);
 }
 

@@ -27,6 +27,9 @@ enum {
     MOVER_LOST_MS = 60000, /* No lease of a cell that has stopped lasts longer. */
 };
 
+/* The two arguments of "%.*s" for a struct bytes. */
+#define SHOWN(bytes) (int)(bytes).size, (bytes).size == 0 ? "" : (const char *)(bytes).data
+
 /* Every aim but MOVER_SHOW first finishes an interrupted change of the map and interrupted
  * moves, as far as it needs to. */
 enum mover_aim {
@@ -59,7 +62,7 @@ struct mover_goal {
      * with this id and these endpoints, if it is a restored one.  A restored cell that answers
      * at its endpoints in the map need not be listed. */
     const struct group_cell *others;
-    uint32_t others_count; /* Less than GROUP_CELLS_MAX. */
+    uint32_t others_count; /* At most GROUP_CELLS_MAX. */
 
     bool lost;      /* REMOVE: the cell has stopped for good, and its names are given up. */
     uint64_t floor; /* With `lost` or `restored`: above every revision and instance that it has
@@ -95,10 +98,12 @@ struct mover_action {
     enum mover_deed deed;
     struct bytes endpoints;   /* SEND, COPY_ACLS: of the cell. */
     struct bytes cell;        /* SEND, COPY_ACLS: its name; empty if that isn't known yet. */
+    uint64_t id;              /* SEND, COPY_ACLS: its id; 0 if that isn't known yet. */
     struct group_order order; /* SEND.  group_is_query() tells the method. */
     struct bytes source;      /* COPY_ACLS: the endpoints of the cell whose ACLs are right. */
-    bool joining;             /* COPY_ACLS: the cell is no member yet; delete nothing of it. */
-    uint64_t until_ms;        /* WAIT. */
+    uint64_t source_id;
+    bool joining;      /* COPY_ACLS: the cell is no member yet; delete nothing of it. */
+    uint64_t until_ms; /* WAIT. */
     enum mover_outcome outcome; /* END. */
     const char *text;           /* NOTE; END unless DONE.  One line, without its newline. */
 };

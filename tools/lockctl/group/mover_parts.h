@@ -24,8 +24,6 @@ enum {
     MOVER_TEXT_MAX = 1024,
 };
 
-/* The two arguments of "%.*s". */
-#define SHOWN(bytes) (int)(bytes).size, (bytes).size == 0 ? "" : (const char *)(bytes).data
 #define MOVER_PRINTF(at) __attribute__((format(printf, at, (at) + 1)))
 
 typedef void mover_step(struct mover *m);

@@ -29,8 +29,8 @@ static bool has_any(struct bytes text, const char *bytes, size_t count)
 static bool check_name(struct mover *m, const char *kind, struct bytes name)
 {
     if (group_is_word(name, "local")) {
-        return REFUSE(m, "in a group no %s can be named \"local\", which stands for all of it",
-                      kind);
+        return REFUSE(
+            m, "a %s can't be named \"local\" here, since /ls/local is the whole group", kind);
     }
     return group_name_valid(name) ||
            REFUSE(m, "the name of a %s has 1 to %d printable characters, and no space or slash",

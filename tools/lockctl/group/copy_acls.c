@@ -1,0 +1,346 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * copy_acls.c -- copies acl/ and the root directory's ACL names from one cell to another.
+ *
+ * It writes all contents before it sets any ACL name, so no node names a list that is missing,
+ * and the operator's credential is there before the cell requires it.  Every request may be
+ * repeated, so an interrupted copy is finished by the next one.
+ */
+#include "tools/lockctl/group/parts.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define ROOT "/ls/local"
+#define ACLS ROOT "/acl"
+
+/* All is malloc'ed. */
+struct acl_node {
+    char *name;
+    enum wire_kind kind;
+    struct wire_buffer content;
+    char *lists[WIRE_RIGHTS];
+};
+
+/* Sorted by name, so the root directory is first, and a directory before what is in it. */
+struct acl_tree {
+    struct acl_node *nodes;
+    size_t count, capacity;
+};
+
+struct copier {
+    const struct lockctl *ctl;
+    struct remote *to;
+    struct acl_tree wanted, found;
+};
+
+static enum exit_code out_of_memory(const struct lockctl *ctl)
+{
+    print_error(ctl, /* name= */ NULL, "out of memory");
+    return EXIT_OTHER;
+}
+
+static struct wire_request request_for(enum operation method, const char *name)
+{
+    struct wire_request request = remote_request(method);
+    request.name = text_of(name);
+    return request;
+}
+
+/* Clients may change the ACLs meanwhile, so a node that has come or gone is no failure.  The
+ * mover compares the cells again afterwards. */
+static enum exit_code call(struct remote *r, struct wire_request *request,
+                           struct wire_reply *ret_reply)
+{
+    const enum exit_code code = remote_ask(r, request, ret_reply);
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    const enum wire_error error = ret_reply->error;
+    return error == WIRE_OK || error == WIRE_NO_NODE || error == WIRE_EXISTS
+               ? EXIT_DONE
+               : remote_refused(r, ret_reply);
+}
+
+/* ----------------------------------------------------------------- reading */
+
+static void free_node(struct acl_node *node)
+{
+    free(node->name);
+    wire_buffer_free(&node->content);
+    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        free(node->lists[i]);
+    }
+}
+
+static void free_tree(struct acl_tree *tree)
+{
+    for (size_t i = 0; i < tree->count; i++) {
+        free_node(&tree->nodes[i]);
+    }
+    free(tree->nodes);
+}
+
+/* `child` is empty for `directory` itself.  False: out of memory. */
+static bool add_node(struct acl_tree *tree, const char *directory, struct wire_text child)
+{
+    if (tree->count == tree->capacity) {
+        const size_t capacity = 2 * tree->capacity + 16;
+        struct acl_node *nodes = realloc(tree->nodes, capacity * sizeof *nodes);
+        if (nodes == NULL) {
+            return false;
+        }
+        tree->nodes = nodes;
+        tree->capacity = capacity;
+    }
+    char *name = NULL;
+    if (asprintf(&name, "%s%s%.*s", directory, child.size > 0 ? "/" : "", width(child),
+                 child.data) < 0) {
+        return false;
+    }
+    tree->nodes[tree->count++] = (struct acl_node){.name = name};
+    return true;
+}
+
+/* Leaves `kind` 0 if the node is missing. */
+static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
+                                struct acl_node *node)
+{
+    struct wire_request request = request_for(OP_NODE_GET_ACL, node->name);
+    struct wire_reply reply;
+    enum exit_code code = call(r, &request, &reply);
+    if (code != EXIT_DONE || reply.error != WIRE_OK) {
+        return code;
+    }
+    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        node->lists[i] =
+            strndup(reply.acl[i].size == 0 ? "" : reply.acl[i].data, reply.acl[i].size);
+        if (node->lists[i] == NULL) {
+            return out_of_memory(ctl);
+        }
+    }
+    if (strcmp(node->name, ROOT) == 0) {
+        node->kind = WIRE_DIRECTORY;
+        return EXIT_DONE;
+    }
+    request = request_for(OP_NODE_GET, node->name);
+    code = call(r, &request, &reply);
+    if (code == EXIT_DONE && reply.error == WIRE_OK) {
+        node->kind = reply.stat.kind;
+        if (reply.content.size > 0) {
+            wire_append(&node->content, reply.content.data, reply.content.size);
+        }
+    }
+    return node->content.failed ? out_of_memory(ctl) : code;
+}
+
+static enum exit_code add_children(const struct lockctl *ctl, struct remote *r,
+                                   struct acl_tree *tree, const char *directory)
+{
+    struct wire_request request = request_for(OP_NODE_LIST, directory);
+    for (;;) {
+        struct wire_reply reply;
+        const enum exit_code code = call(r, &request, &reply);
+        if (code != EXIT_DONE || reply.error != WIRE_OK) {
+            return code;
+        }
+        for (uint32_t i = 0; i < reply.children_count; i++) {
+            if (!add_node(tree, directory, reply.children[i].name)) {
+                return out_of_memory(ctl);
+            }
+        }
+        if (!reply.more || reply.children_count == 0) {
+            return EXIT_DONE;
+        }
+        request.after = text_of(tree->nodes[tree->count - 1].name + strlen(directory) + 1);
+    }
+}
+
+static int compare_nodes(const void *a, const void *b)
+{
+    return strcmp(((const struct acl_node *)a)->name, ((const struct acl_node *)b)->name);
+}
+
+static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
+                                struct acl_tree *tree)
+{
+    if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
+        return out_of_memory(ctl);
+    }
+    for (size_t i = 0; i < tree->count; i++) {
+        enum exit_code code = read_node(ctl, r, &tree->nodes[i]);
+        if (code == EXIT_DONE && i > 0 && tree->nodes[i].kind == WIRE_DIRECTORY) {
+            code = add_children(ctl, r, tree, tree->nodes[i].name);
+        }
+        if (code != EXIT_DONE) {
+            return code;
+        }
+    }
+    size_t count = 0;
+    for (size_t i = 0; i < tree->count; i++) {
+        if (tree->nodes[i].kind == WIRE_KIND_NONE) {
+            free_node(&tree->nodes[i]);
+        } else {
+            tree->nodes[count++] = tree->nodes[i];
+        }
+    }
+    tree->count = count;
+    qsort(tree->nodes, tree->count, sizeof *tree->nodes, compare_nodes);
+    return EXIT_DONE;
+}
+
+/* ---------------------------------------------------------------- comparing */
+
+/* The node of the same name and kind; NULL: there is none. */
+static const struct acl_node *twin(const struct acl_tree *tree, const struct acl_node *node)
+{
+    const struct acl_node *other =
+        bsearch(node, tree->nodes, tree->count, sizeof *node, compare_nodes);
+    return other != NULL && other->kind == node->kind ? other : NULL;
+}
+
+static bool same_content(const struct acl_node *a, const struct acl_node *b)
+{
+    return bytes_equal(bytes_of(a->content.data, a->content.size),
+                       bytes_of(b->content.data, b->content.size));
+}
+
+static bool same_lists(const struct acl_node *a, const struct acl_node *b)
+{
+    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        if (strcmp(a->lists[i], b->lists[i]) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Its lists decide who may use its data, so the copy doesn't change them unasked. */
+static enum exit_code check_joiner(const struct copier *c)
+{
+    for (size_t i = c->found.count; i-- > 0;) {
+        const struct acl_node *node = &c->found.nodes[i], *wanted = twin(&c->wanted, node);
+        const bool is_empty_top = strcmp(node->name, ACLS) == 0 && node->content.size == 0;
+        if (!is_empty_top && (wanted == NULL || !same_content(node, wanted))) {
+            print_error(
+                c->ctl, /* name= */ NULL,
+                "the cell at %s can't join: it has %s, which %s; all cells have the same "
+                "ACLs, so put it into the group, or remove it from the cell",
+                remote_endpoints(c->to), node->name + sizeof ROOT,
+                wanted == NULL ? "the group doesn't have" : "differs from the group's");
+            return EXIT_CONFLICT;
+        }
+    }
+    return EXIT_DONE;
+}
+
+static bool names_a_list(const struct acl_tree *tree)
+{
+    for (size_t i = 0; i < tree->count; i++) {
+        for (size_t right = 0; right < WIRE_RIGHTS; right++) {
+            if (tree->nodes[i].lists[right][0] != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Once a node names a list, the cell takes orders only from root. */
+static enum exit_code check_principal(const struct copier *c)
+{
+    struct wire_request request = remote_request(OP_CLIENT_IDENTIFY);
+    struct wire_reply reply;
+    if (!names_a_list(&c->wanted) || remote_withholds_credential(c->to)) {
+        return EXIT_DONE;
+    }
+    const enum exit_code code = call(c->to, &request, &reply);
+    if (code != EXIT_DONE || text_equals(reply.principal, text_of("root"))) {
+        return code;
+    }
+    print_error(
+        c->ctl, /* name= */ NULL,
+        "at %s you are %.*s, so the group's ACLs would lock you out; use a certificate or "
+        "a credential of root",
+        remote_endpoints(c->to), width(reply.principal), reply.principal.data);
+    return EXIT_DENIED;
+}
+
+/* ----------------------------------------------------------------- writing */
+
+static enum exit_code delete_others(struct copier *c)
+{
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = c->found.count; i-- > 0 && code == EXIT_DONE;) {
+        if (twin(&c->wanted, &c->found.nodes[i]) == NULL) {
+            struct wire_request request = request_for(OP_NODE_DELETE, c->found.nodes[i].name);
+            struct wire_reply reply;
+            code = call(c->to, &request, &reply);
+        }
+    }
+    return code;
+}
+
+static enum exit_code write_contents(struct copier *c)
+{
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = 0; i < c->wanted.count && code == EXIT_DONE; i++) {
+        const struct acl_node *node = &c->wanted.nodes[i], *found = twin(&c->found, node);
+        if (found == NULL || !same_content(node, found)) {
+            struct wire_request request =
+                request_for(found == NULL ? OP_NODE_CREATE : OP_NODE_PUT, node->name);
+            struct wire_reply reply;
+            request.kind = node->kind;
+            request.has_content = true;
+            request.content = node->content.size == 0
+                                  ? text_of("")
+                                  : (struct wire_text){node->content.data, node->content.size};
+            code = call(c->to, &request, &reply);
+        }
+    }
+    return code;
+}
+
+static enum exit_code resume_credential(struct copier *c)
+{
+    if (!remote_withholds_credential(c->to)) {
+        return EXIT_DONE;
+    }
+    return remote_use_credential(c->to, /* uses= */ true) ? check_principal(c)
+                                                          : out_of_memory(c->ctl);
+}
+
+/* Children come first, and the root directory last. */
+static enum exit_code write_lists(struct copier *c)
+{
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = c->wanted.count; i-- > 0 && code == EXIT_DONE;) {
+        const struct acl_node *node = &c->wanted.nodes[i], *found = twin(&c->found, node);
+        if (found == NULL || !same_lists(node, found)) {
+            struct wire_request request = request_for(OP_NODE_SET_ACL, node->name);
+            struct wire_reply reply;
+            for (size_t right = 0; right < WIRE_RIGHTS; right++) {
+                request.acl[right] = text_of(node->lists[right]);
+            }
+            code = call(c->to, &request, &reply);
+        }
+    }
+    return code;
+}
+
+enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
+                         bool joining)
+{
+    struct copier c = {.ctl = ctl, .to = to};
+    enum exit_code code = read_tree(ctl, from, &c.wanted);
+    code = code != EXIT_DONE ? code : read_tree(ctl, to, &c.found);
+    code = code != EXIT_DONE || !joining ? code : check_joiner(&c);
+    code = code != EXIT_DONE ? code : check_principal(&c);
+    code = code != EXIT_DONE ? code : delete_others(&c);
+    code = code != EXIT_DONE ? code : write_contents(&c);
+    code = code != EXIT_DONE ? code : resume_credential(&c);
+    code = code != EXIT_DONE ? code : write_lists(&c);
+    free_tree(&c.wanted);
+    free_tree(&c.found);
+    return code;
+}

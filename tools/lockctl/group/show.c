@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * show.c -- prints the state of a group, and what its operator should do next.
+ */
+#include "tools/lockctl/group/parts.h"
+
+#include "tools/lockctl/json_parts.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum state { UP, SEALED, JOINING, DOWN, RESTORED, REPLACED };
+
+static const char *const state_texts[] = {
+    [UP] = "up",     [SEALED] = "sealed",     [JOINING] = "joining",
+    [DOWN] = "down", [RESTORED] = "restored", [REPLACED] = "replaced"};
+
+struct row {
+    const struct group_cell *entry; /* In a map. */
+    const struct mover_cell *cell;
+    enum state state;
+    bool other_acls;
+};
+
+/* The members, then the cells that a change under way brings. */
+struct group_view {
+    const struct group_map *map, *sealed; /* `map` is the sealed one if none is in force. */
+    struct row rows[2 * GROUP_CELLS_MAX];
+    uint32_t count;
+    bool changing;
+    uint64_t misplaced;
+    json_t *advice; /* NULL: it is printed. */
+};
+
+static enum state state_of(const struct mover_cell *cell)
+{
+    if (cell->presence == MOVER_SILENT) {
+        return DOWN;
+    }
+    if (cell->presence != MOVER_FOREIGN && cell->report.standing == GROUP_RESTORED) {
+        return RESTORED;
+    }
+    if (cell->presence != MOVER_PRESENT) {
+        return REPLACED;
+    }
+    if (cell->report.standing != GROUP_MEMBER) {
+        return JOINING;
+    }
+    return cell->report.seal != 0 ? SEALED : UP;
+}
+
+static bool serves(const struct row *row)
+{
+    return row->state == UP || row->state == SEALED;
+}
+
+static void add_row(struct group_view *v, const struct mover *m, const struct group_cell *entry)
+{
+    struct row *row = &v->rows[v->count++];
+    row->entry = entry;
+    row->cell = mover_cell(m, entry->id);
+    row->state = state_of(row->cell);
+    row->other_acls =
+        serves(row) && serves(v->rows) && row->cell->report.acls != v->rows->cell->report.acls;
+    v->changing = v->changing || row->state == SEALED || row->state == JOINING;
+    v->misplaced += row->cell->misplaced;
+}
+
+static void make_view(const struct mover *m, struct group_view *ret_view)
+{
+    struct group_view *v = ret_view;
+    *v = (struct group_view){.map = mover_map_in_force(m), .sealed = mover_map_sealed(m)};
+    v->map = v->map != NULL ? v->map : v->sealed;
+    v->changing = v->sealed != NULL;
+    for (uint32_t i = 0; i < v->map->cells_count; i++) {
+        add_row(v, m, &v->map->cells[i]);
+    }
+    for (uint32_t i = 0; v->sealed != NULL && i < v->sealed->cells_count; i++) {
+        if (group_cell_by_name(v->map, v->sealed->cells[i].name) == NULL) {
+            add_row(v, m, &v->sealed->cells[i]);
+        }
+    }
+}
+
+static struct bytes name_of(const struct group_view *v, uint64_t id)
+{
+    const struct group_cell *cell = group_cell_by_id(v->map, id);
+    return cell != NULL ? cell->name : bytes_of_text("a lost cell");
+}
+
+static bool is_moving(const struct row *row)
+{
+    return serves(row) && row->cell->report.outgoing.phase != GROUP_IDLE;
+}
+
+static void set_name(json_t *object, const char *key, struct bytes name)
+{
+    set_bytes(object, key, name.data, name.size);
+}
+
+/* ------------------------------------------------------------------ advice */
+
+__attribute__((format(printf, 2, 3))) static void advise(const struct group_view *v,
+                                                         const char *format, ...)
+{
+    char *text = NULL;
+    va_list arguments;
+    va_start(arguments, format);
+    const int size = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    if (size < 0) {
+        return;
+    }
+    if (v->advice != NULL) {
+        json_array_append_new(v->advice, json_string(text));
+    } else {
+        print_escaped(text, (size_t)size);
+        putchar('\n');
+    }
+    free(text);
+}
+
+static void advise_on_cell(const struct group_view *v, const struct row *row)
+{
+    const struct bytes name = row->entry->name, endpoints = row->entry->endpoints;
+    const struct group_report *report = &row->cell->report;
+    if (row->state == DOWN || row->state == REPLACED) {
+        advise(
+            v,
+            "%.*s %s: start it; or restore it, and run 'lockctl group add ENDPOINTS'; or give "
+            "up its names: lockctl group remove %.*s --lost",
+            SHOWN(name),
+            row->state == DOWN ? "doesn't answer" : "has another cell at its endpoints",
+            SHOWN(name));
+    } else if (row->state == RESTORED) {
+        advise(v, "%.*s was restored, and serves nothing until: lockctl group add %.*s",
+               SHOWN(name), SHOWN(endpoints));
+    } else if (row->other_acls) {
+        advise(v, "%.*s has other ACLs than the root cell; to copy them: lockctl group move",
+               SHOWN(name));
+    }
+    if (is_moving(row)) {
+        advise(v, "%.*s is moving from %.*s to %.*s; if that doesn't end: lockctl group move",
+               SHOWN(report->outgoing.name), SHOWN(name),
+               SHOWN(name_of(v, report->outgoing.peer)));
+    } else if (serves(row) && report->announced > 0) {
+        advise(v, "%" PRIu32 " %s about to move from %.*s to %.*s", report->announced,
+               report->announced == 1 ? "name is" : "names are", SHOWN(name),
+               SHOWN(name_of(v, report->announced_to)));
+    }
+}
+
+static void advise_on_group(const struct group_view *v)
+{
+    for (uint32_t i = 0; i < v->count; i++) {
+        advise_on_cell(v, &v->rows[i]);
+    }
+    if (v->changing) {
+        advise(
+            v,
+            "the map is being changed, and top-level names can't be created; if that doesn't "
+            "end, repeat the command, or run: lockctl group move");
+    } else if (v->misplaced > 0) {
+        advise(v,
+               "%" PRIu64
+               " %s in another cell than the map says; to move %s: lockctl group move",
+               v->misplaced, v->misplaced == 1 ? "name is" : "names are",
+               v->misplaced == 1 ? "it" : "them");
+    }
+}
+
+/* --------------------------------------------------------------- the group */
+
+static json_t *cell_json(const struct group_view *v, const struct row *row)
+{
+    json_t *object = json_object();
+    char id[17];
+    snprintf(id, sizeof id, "%016" PRIx64, row->entry->id);
+    set_name(object, "name", row->entry->name);
+    set_text(object, "id", id);
+    json_object_set_new(object, "root", json_boolean(row == v->rows));
+    set_number(object, "weight", row->entry->weight);
+    set_name(object, "endpoints", row->entry->endpoints);
+    set_text(object, "state", state_texts[row->state]);
+    if (serves(row)) {
+        set_number(object, "names", row->cell->report.names);
+        set_number(object, "misplaced", row->cell->misplaced);
+        set_number(object, "announced", row->cell->report.announced);
+    }
+    if (row->other_acls) {
+        set_true(object, "other_acls");
+    }
+    return object;
+}
+
+static json_t *move_json(const struct group_view *v, const struct row *row)
+{
+    const struct group_move *move = &row->cell->report.outgoing;
+    json_t *object = json_object();
+    set_name(object, "name", move->name);
+    set_name(object, "from", row->entry->name);
+    set_name(object, "to", name_of(v, move->peer));
+    set_text(object, "phase", move->phase == GROUP_PENDING ? "frozen" : "given");
+    return object;
+}
+
+static void print_group_json(struct group_view *v)
+{
+    json_t *object = json_object(), *cells = json_array(), *pins = json_array(),
+           *moves = json_array();
+    for (const struct row *row = v->rows; row < v->rows + v->count; row++) {
+        json_array_append_new(cells, cell_json(v, row));
+        if (is_moving(row)) {
+            json_array_append_new(moves, move_json(v, row));
+        }
+    }
+    for (uint32_t i = 0; i < v->map->pins_count; i++) {
+        json_t *pin = json_object();
+        set_name(pin, "name", v->map->pins[i].name);
+        set_name(pin, "cell", v->map->cells[v->map->pins[i].cell].name);
+        json_array_append_new(pins, pin);
+    }
+    v->advice = json_array();
+    advise_on_group(v);
+    set_name(object, "group", v->map->name);
+    set_number(object, "epoch", v->map->epoch);
+    json_object_set_new(object, "changing", json_boolean(v->changing));
+    set_number(object, "misplaced", v->misplaced);
+    json_object_set_new(object, "cells", cells);
+    json_object_set_new(object, "pins", pins);
+    json_object_set_new(object, "moves", moves);
+    json_object_set_new(object, "advice", v->advice);
+    print_line(object);
+}
+
+static void print_name(struct bytes name)
+{
+    print_escaped((const char *)name.data, name.size);
+}
+
+static void print_table(const struct group_view *v)
+{
+    int name_width = (int)strlen("CELL");
+    for (const struct row *row = v->rows; row < v->rows + v->count; row++) {
+        name_width =
+            (int)row->entry->name.size > name_width ? (int)row->entry->name.size : name_width;
+    }
+    printf("%-*s  %-8s  %6s  %8s  %9s  %s\n", name_width, "CELL", "STATE", "WEIGHT", "NAMES",
+           "MISPLACED", "ENDPOINTS");
+    for (const struct row *row = v->rows; row < v->rows + v->count; row++) {
+        printf("%-*.*s  %-8s  %6" PRIu32 "  ", name_width, SHOWN(row->entry->name),
+               state_texts[row->state], row->entry->weight);
+        if (serves(row)) {
+            printf("%8" PRIu64 "  %9" PRIu64 "  ", row->cell->report.names,
+                   row->cell->misplaced);
+        } else {
+            printf("%8s  %9s  ", "-", "-");
+        }
+        print_name(row->entry->endpoints);
+        putchar('\n');
+    }
+}
+
+void show_group(const struct lockctl *ctl, const struct mover *m)
+{
+    struct group_view v;
+    make_view(m, &v);
+    if (ctl->output == OUTPUT_JSON) {
+        print_group_json(&v);
+        return;
+    }
+    printf("group %.*s, epoch %" PRIu64 ", root cell %.*s\n", SHOWN(v.map->name), v.map->epoch,
+           SHOWN(v.map->cells[0].name));
+    print_table(&v);
+    for (const struct group_pin *pin = v.map->pins; pin < v.map->pins + v.map->pins_count;
+         pin++) {
+        print_name(pin->name);
+        printf(" is pinned to %.*s\n", SHOWN(v.map->cells[pin->cell].name));
+    }
+    advise_on_group(&v);
+}
+
+/* ---------------------------------------------------------------- one name */
+
+struct whereabouts {
+    struct bytes cell; /* Empty: no cell that serves has it. */
+    struct bytes moving_to;
+    bool certain; /* It was found, or all cells serve. */
+};
+
+static struct whereabouts locate(const struct group_view *v, struct bytes name)
+{
+    struct whereabouts w = {.certain = true};
+    for (const struct row *row = v->rows; row < v->rows + v->map->cells_count; row++) {
+        const struct group_move *move = &row->cell->report.outgoing;
+        w.cell = row->cell->has_name ? row->entry->name : w.cell;
+        w.certain = w.certain && (serves(row) || row->state == JOINING);
+        if (is_moving(row) && bytes_equal(move->name, name)) {
+            w.moving_to = name_of(v, move->peer);
+        }
+    }
+    w.cell = group_is_placed(name) ? w.cell : v->map->cells[0].name;
+    w.certain = w.certain || w.cell.size > 0;
+    return w;
+}
+
+void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes name)
+{
+    struct group_view v;
+    make_view(m, &v);
+    const struct whereabouts w = locate(&v, name);
+    const struct bytes place = group_place(v.map, name)->name;
+    const bool pinned = group_find_pin(v.map, name) != NULL;
+    if (ctl->output == OUTPUT_JSON) {
+        json_t *object = json_object();
+        set_name(object, "name", name);
+        json_object_set_new(object, "cell", json_null());
+        if (w.cell.size > 0) {
+            set_name(object, "cell", w.cell);
+        }
+        set_name(object, "place", place);
+        json_object_set_new(object, "pinned", json_boolean(pinned));
+        json_object_set_new(object, "certain", json_boolean(w.certain));
+        if (w.moving_to.size > 0) {
+            set_name(object, "moving_to", w.moving_to);
+        }
+        print_line(object);
+        return;
+    }
+    print_name(name);
+    if (!group_is_placed(name)) {
+        printf(" has a copy in every cell; clients use that of %.*s\n", SHOWN(place));
+        return;
+    }
+    if (w.moving_to.size > 0) {
+        printf(" is moving to %.*s", SHOWN(w.moving_to));
+    } else if (w.cell.size > 0) {
+        printf(" is in %.*s", SHOWN(w.cell));
+    } else {
+        fputs(w.certain ? " doesn't exist" : " is in none of the cells that serve", stdout);
+    }
+    if (w.moving_to.size == 0 && bytes_equal(w.cell, place)) {
+        printf(", where it %s\n", pinned ? "is pinned" : "belongs");
+    } else {
+        printf("; it %s %.*s\n", pinned ? "is pinned to" : "belongs in", SHOWN(place));
+    }
+}
