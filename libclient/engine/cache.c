@@ -36,6 +36,9 @@
 
 uint64_t engine_cache_until_ms(const struct lockd_session *session)
 {
+    if (session->whole.is_whole) {
+        return whole_cache_until_ms(session);
+    }
     const struct cache *cache = &session->cache;
     const uint64_t valid_ms = engine_session_valid_until_ms(session);
     return cache->valid_until_ms < valid_ms ? cache->valid_until_ms : valid_ms;
@@ -297,6 +300,10 @@ static struct answer **find(struct lockd_session *s, const struct wire_request *
 bool engine_cached(struct lockd_session *session, const struct wire_request *arguments,
                    struct lockd_answer **ret_answer)
 {
+    if (session->whole.is_whole &&
+        (session = whole_cache_of(session, arguments->name)) == NULL) {
+        return false;
+    }
     struct answer **entry = find(session, arguments);
     struct lockd_answer *answer =
         entry == NULL ? NULL : answer_share(entry, &session->engine->newest_position);
@@ -309,6 +316,9 @@ bool engine_cached(struct lockd_session *session, const struct wire_request *arg
 struct answer *cache_answer(struct lockd_session *s, uint64_t now_ms,
                             const struct wire_request *arguments)
 {
+    if (s->whole.is_whole && (s = whole_cache_of(s, arguments->name)) == NULL) {
+        return NULL;
+    }
     struct answer **entry = now_ms < engine_cache_until_ms(s) ? find(s, arguments) : NULL;
     struct answer *answer = entry == NULL ? NULL : answer_copy(*entry, /* content= */ true);
     if (answer != NULL) {

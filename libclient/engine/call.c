@@ -80,6 +80,13 @@ static struct call *call_queue_next(const struct call_queue *queue)
     return full && !c->kind->overtakes ? NULL : c;
 }
 
+static void send_if_admitted(struct call *c, uint64_t now_ms)
+{
+    if (c->engine->group == NULL || group_admits(c, now_ms)) {
+        call_send(c, now_ms);
+    }
+}
+
 /* Sends urgent calls first, then watches, then one call of each queue in turn.  The queues
  * wait while ENGINE_OUTPUT_HIGH bytes are unsent. */
 void call_queues_pump(struct engine *e, uint64_t now_ms)
@@ -95,7 +102,7 @@ void call_queues_pump(struct engine *e, uint64_t now_ms)
         list_remove(&queue->runnable);
         c = call_queue_next(queue);
         if (c != NULL) {
-            call_send(c, now_ms);
+            send_if_admitted(c, now_ms);
             call_queue_wake(e, queue);
         }
     }
@@ -106,7 +113,7 @@ void call_queues_pump_replica_reads(struct engine *e, uint64_t now_ms)
     struct call *c;
     while (link_unsent(&e->link) < ENGINE_OUTPUT_HIGH &&
            (c = call_queue_next(&e->replica_reads)) != NULL) {
-        call_send(c, now_ms);
+        send_if_admitted(c, now_ms);
     }
 }
 
@@ -197,13 +204,31 @@ static struct call_queue *queue_of(const struct call *c)
 
 const struct call_kind call_plain = {.upkeep = false};
 
+/* With a slot reserved for each call, sending a call can't fail. */
+static bool reserve(struct engine *e, struct lockd_session *session)
+{
+    return e->calls_count < ENGINE_CALLS_MAX && slots_reserve(&e->slots, e->calls_count + 1) &&
+           (session == NULL || acks_reserve(&session->acks, session->outstanding + 1));
+}
+
+/* Updates the counters when a call comes to its engine, session and queue, or leaves them. */
+static void count_call(struct call *c, bool comes)
+{
+    struct engine *e = c->engine;
+    const size_t one = comes ? 1 : (size_t)-1;
+    e->calls_count += one;
+    e->program_calls += c->kind->upkeep ? 0 : one;
+    e->replica_reads_count += c->queue == &e->replica_reads ? one : 0;
+    if (c->session != NULL) {
+        c->session->outstanding += one;
+    }
+}
+
 struct call *call_new(struct engine *e, const struct call_kind *kind,
                       struct lockd_session *session, const struct wire_request *arguments,
                       struct answer *answer)
 {
-    /* With a slot reserved for each call, sending a call can't fail. */
-    if (e->calls_count >= ENGINE_CALLS_MAX || !slots_reserve(&e->slots, e->calls_count + 1) ||
-        (session != NULL && !acks_reserve(&session->acks, session->outstanding + 1))) {
+    if (!reserve(e, session)) {
         return NULL;
     }
     struct call *c = calloc(1, sizeof *c + request_bytes(arguments));
@@ -215,20 +240,47 @@ struct call *call_new(struct engine *e, const struct call_kind *kind,
     c->kind = kind;
     c->engine = e;
     c->session = session;
-    c->answer = answer;
     c->state = CALL_IDLE;
     c->deadline_ms = TIMER_NEVER;
     c->timer.kind = TIMER_CALL;
     c->queue = queue_of(c);
     list_init(&c->at);
     list_init(&c->watches);
-    e->calls_count++;
-    e->program_calls += kind->upkeep ? 0 : 1;
-    e->replica_reads_count += c->queue == &e->replica_reads ? 1 : 0;
-    if (session != NULL) {
-        session->outstanding++;
+    count_call(c, /* comes= */ true);
+    if (e->group != NULL && session != NULL && !lane_attach(c)) {
+        call_free(c);
+        return NULL;
     }
+    c->answer = answer;
     return c;
+}
+
+bool call_move(struct call *c, struct engine *e, struct lockd_session *session)
+{
+    if (!reserve(e, session) || !timers_reserve(&e->timers)) {
+        return false;
+    }
+    call_detach(c);
+    call_acknowledge(c);
+    count_call(c, /* comes= */ false);
+    timers_forget(&c->engine->timers, &c->timer);
+    c->engine = e;
+    c->session = session;
+    c->queue = queue_of(c);
+    c->wire_id = 0;
+    c->maybe_executed = c->too_old = false;
+    count_call(c, /* comes= */ true);
+    return true;
+}
+
+void call_require_master(struct call *c)
+{
+    call_detach(c);
+    count_call(c, /* comes= */ false);
+    c->request.level = WIRE_LINEARIZABLE;
+    c->request.min_revision = c->request.read_wait_ms = c->request.max_age_ms = 0;
+    c->queue = queue_of(c);
+    count_call(c, /* comes= */ true);
 }
 
 void call_set_timer(struct call *c)
@@ -238,8 +290,7 @@ void call_set_timer(struct call *c)
                retry_ms < c->deadline_ms ? retry_ms : c->deadline_ms);
 }
 
-/* TIMER_NEVER: until its partner has ended. */
-static void pause_until(struct call *c, uint64_t retry_ms)
+void call_pause_until(struct call *c, uint64_t retry_ms)
 {
     call_detach(c);
     c->retry_ms = retry_ms;
@@ -269,21 +320,32 @@ void call_free(struct call *c)
     if (c->partner != NULL) {
         resume_partner(c->partner);
     }
-    if (c->session != NULL) {
-        c->session->outstanding--;
+    if (c->lane != NULL) {
+        lane_detach(c);
     }
-    e->program_calls -= c->kind->upkeep ? 0 : 1;
-    e->replica_reads_count -= c->queue == &e->replica_reads ? 1 : 0;
-    e->calls_count--;
+    count_call(c, /* comes= */ false);
     timers_forget(&e->timers, &c->timer);
     answer_free(c->answer);
     free(c);
 }
 
+/* In a group, the call first goes to the cell that has its name. */
+static void route(struct call *c, bool front)
+{
+    if (c->engine->group != NULL) {
+        group_enqueue(c, front);
+    } else {
+        call_enqueue(c, front);
+    }
+}
+
 void call_begin(struct call *c, uint64_t deadline_ms)
 {
     c->deadline_ms = deadline_ms;
-    call_enqueue(c, /* front= */ c->kind->overtakes);
+    if (c->lane != NULL) {
+        lane_join(c);
+    }
+    route(c, /* front= */ c->kind->overtakes);
 }
 
 /* The front of the queue, but behind calls of the session that were sent before this one.  A
@@ -305,7 +367,7 @@ static struct list *front_for(const struct call *c)
 void call_enqueue(struct call *c, bool front)
 {
     if (c->partner != NULL && !c->kind->overtakes) {
-        pause_until(c, TIMER_NEVER); /* The cancellation must arrive first. */
+        call_pause_until(c, TIMER_NEVER); /* The cancellation must arrive first. */
         return;
     }
     call_detach(c);
@@ -339,6 +401,7 @@ void call_detach(struct call *c)
         call_queue_wake(c->engine, c->queue);
     }
     c->state = CALL_IDLE;
+    c->held = false;
 }
 
 /* Writes a number's digits so that they end at `end`.  Returns their start. */
@@ -429,8 +492,7 @@ bool call_maybe_received(const struct call *c)
     return c->maybe_executed || c->state == CALL_SENT;
 }
 
-/* Lets the cell forget the outcome.  It never executes the request after that. */
-static void acknowledge(struct call *c)
+void call_acknowledge(struct call *c)
 {
     if (is_numbered(c) && c->request.request != 0) {
         acks_add(&c->session->acks, c->request.request);
@@ -458,18 +520,22 @@ void call_become(struct call *c, const struct call_kind *kind,
                  const struct wire_request *request)
 {
     call_detach(c);
-    acknowledge(c);
+    call_acknowledge(c);
     c->kind = kind;
     c->request = *request;
     c->wire_id = 0;
     c->waits = c->maybe_executed = false;
+    c->refusals = c->hops = 0;
+    if (c->lane != NULL) {
+        lane_join(c);
+    }
     call_enqueue(c, /* front= */ false);
 }
 
 void call_end(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
     call_detach(c);
-    acknowledge(c);
+    call_acknowledge(c);
     if (c->kind->ended != NULL) {
         c->kind->ended(c, now_ms, rc);
     }
@@ -500,7 +566,7 @@ void call_retry_after(struct call *c, uint64_t now_ms, uint64_t least_ms)
     const uint64_t usual_ms = (uint64_t)RETRY_MS << doublings;
     const uint64_t pause_ms = usual_ms < 2 * least_ms ? 2 * least_ms : usual_ms;
     c->retries++;
-    pause_until(c, now_ms + random_between(&c->engine->endpoints, pause_ms / 2, pause_ms));
+    call_pause_until(c, now_ms + random_between(&c->engine->endpoints, pause_ms / 2, pause_ms));
 }
 
 void call_tick(struct call *c, uint64_t now_ms)
@@ -510,7 +576,7 @@ void call_tick(struct call *c, uint64_t now_ms)
         if (election_proclaim_too_late(c)) {
             call_end(c, now_ms, call_abandoned_rc(c, LOCKD_E_NOT_HELD));
         } else {
-            call_enqueue(c, /* front= */ true);
+            route(c, /* front= */ true);
         }
     } else if (c->kind->timed_out != NULL) {
         c->kind->timed_out(c, now_ms);

@@ -86,6 +86,9 @@ struct call {
     struct lockd_observer *observer; /* For an observer's GET. */
     struct list watches;             /* For WATCH_ADD: the watches in the page. */
     struct call *partner;            /* Links an ACQUIRE and its cancellation. */
+    struct lane *lane;               /* For a command of a session in a group. */
+    struct list in_lane;
+    uint64_t bindings; /* For the search for a holding: the whole's count when it began. */
     struct answer *answer;           /* NULL: no result to report, or it has been reported. */
     struct wire_request request;     /* What it points at is in `data`. */
     enum call_state state;
@@ -96,6 +99,9 @@ struct call {
     uint64_t deadline_ms; /* When the call times out; TIMER_NEVER. */
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
     uint32_t retries;
+    uint32_t refusals; /* Pauses after `moved` or `paused`. */
+    uint32_t hops;     /* `moved` since it was last paused by a cell. */
+    bool held;         /* While PAUSED: it waits for the group's map, or for its lane. */
     bool maybe_executed;
     bool fixed;                /* In a group: it is for this engine's cell, whatever it names. */
     bool too_old;              /* For a read: a replica refused it because its state was too
@@ -137,6 +143,17 @@ void call_enqueue(struct call *c, bool front);
 void call_send(struct call *c, uint64_t now_ms);
 /* Takes the call out of its list and of the table of sent calls.  It is then IDLE. */
 void call_detach(struct call *c);
+
+/* The call is then PAUSED.  TIMER_NEVER: until another call ends the pause. */
+void call_pause_until(struct call *c, uint64_t retry_ms);
+/* Makes it an IDLE call of another engine or session, which no cell has executed.  False: out
+ * of memory, and nothing has changed. */
+bool call_move(struct call *c, struct engine *e, struct lockd_session *session);
+/* Makes a read linearizable.  It is then IDLE. */
+void call_require_master(struct call *c);
+/* Lets the cell forget the outcome.  It never executes the request after that, and a further
+ * attempt gets a new number. */
+void call_acknowledge(struct call *c);
 
 /* Sends the call again after a pause, which lasts at least `least_ms`. */
 void call_retry(struct call *c, uint64_t now_ms);
@@ -201,6 +218,9 @@ bool content_fits(size_t size);
 enum lockd_rc error_rc(enum wire_error error);
 /* Whether the replica refused the request because it isn't the master. */
 bool error_is_not_master(enum wire_error error);
+/* Treats the reply as the call's outcome. */
+void call_fail(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+               const struct wire_reply *reply);
 void call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 void call_reply_malformed(struct call *c, uint64_t now_ms, const char *detail);
 

@@ -137,7 +137,8 @@ static void list_member(struct endpoints *all, const struct wire_member *member)
     }
     for (uint32_t i = 0; i < all->count; i++) {
         struct endpoint *e = &all->endpoints[i];
-        e->listed |= e->member == member->id && (e->given || i == at || at == NOT_FOUND);
+        e->listed |=
+            e->member == member->id && (e->given || e->offered || i == at || at == NOT_FOUND);
     }
 }
 
@@ -147,13 +148,35 @@ static void forget_unlisted(struct endpoints *all)
     uint32_t remaining = 0;
     for (uint32_t i = 0; i < all->count; i++) {
         const struct endpoint *e = &all->endpoints[i];
-        if (e->given || e->listed || i == current || i == round_at) {
+        if (e->given || e->offered || e->listed || i == current || i == round_at) {
             all->current = i == current ? remaining : all->current;
             all->round_at = i == round_at ? remaining : all->round_at;
             all->endpoints[remaining++] = *e;
         }
     }
     all->count = remaining;
+}
+
+void endpoints_offer(struct endpoints *all, const char *endpoints)
+{
+    for (uint32_t i = 0; i < all->count; i++) {
+        all->endpoints[i].offered = false;
+    }
+    forget_unlisted(all);
+    for (struct wire_text text; next_given(&endpoints, &text);) {
+        const uint32_t i = learn(all, text);
+        if (i != NOT_FOUND) {
+            all->endpoints[i].offered = true;
+        }
+    }
+}
+
+void endpoints_disown(struct endpoints *all)
+{
+    for (uint32_t i = 0; i < all->count; i++) {
+        all->endpoints[i].offered = all->endpoints[i].given;
+        all->endpoints[i].given = false;
+    }
 }
 
 void endpoints_members(struct endpoints *all, const struct wire_status *status)

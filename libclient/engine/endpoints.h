@@ -30,6 +30,7 @@
 struct endpoint {
     char address[ENGINE_ADDRESS_MAX]; /* "host:port" or "unix:/path". */
     bool given;                       /* Configured by the program; never forgotten. */
+    bool offered;                     /* By the group's newest map; not forgotten either. */
     bool listed;                      /* Its replica is on the newest list of members. */
     bool tried;                       /* In this round. */
     uint64_t member;                  /* Id of the replica last known there; 0: unknown. */
@@ -61,6 +62,13 @@ bool endpoints_init(struct endpoints *all, const char *endpoints, bool only_give
 /* What is wrong with such a list, without repeating any of it; NULL: nothing.  `ret_number` is
  * the endpoint's place in the list, from 1 on; 0: it is about all. */
 const char *endpoints_check(const char *endpoints, uint32_t *ret_number);
+
+/* Adds the endpoints that a group's map has for the cell, in place of those of an earlier map.
+ * Does nothing on a local socket. */
+void endpoints_offer(struct endpoints *all, const char *endpoints);
+
+/* The endpoints given so far are those of a map, not of the program. */
+void endpoints_disown(struct endpoints *all);
 
 /* Processes the status of the replica at the current endpoint, including the list of
  * members. */

@@ -84,6 +84,11 @@ enum lockd_rc engine_new(const struct engine_config *config, struct engine **ret
     return LOCKD_OK;
 }
 
+static bool is_group_home(const struct engine *e)
+{
+    return e->group != NULL && e->home == e;
+}
+
 static void end_call_without_session(struct call *c, uint64_t now_ms)
 {
     if (c->kind->lost != NULL) {
@@ -99,6 +104,9 @@ void engine_close(struct engine *e, uint64_t now_ms)
         return;
     }
     e->closed = true;
+    if (is_group_home(e)) {
+        group_close(e, now_ms);
+    }
     watches_close(e);
     for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
         session_end(LIST_ELEMENT(at, struct lockd_session, at), now_ms, LOCKD_CLOSED);
@@ -132,6 +140,9 @@ void engine_free(struct engine *e)
     if (e->link.probe != NULL && e->link.identify != NULL) { /* Or engine_new() has failed. */
         engine_close(e, /* now_ms= */ 0);
     }
+    if (is_group_home(e)) {
+        group_destroy_sessions(e);
+    }
     while (!list_empty(&e->sessions)) {
         session_destroy(LIST_ELEMENT(e->sessions.next, struct lockd_session, at),
                         /* now_ms= */ 0);
@@ -141,6 +152,9 @@ void engine_free(struct engine *e)
                          /* now_ms= */ 0);
     }
     watches_free(e);
+    if (is_group_home(e)) {
+        group_free(e);
+    }
     for (struct event_node *node; (node = next_event(e)) != NULL;) {
         assert(node->kind == EVENT_ANSWER || node->kind == EVENT_LOG);
         if (node->kind == EVENT_ANSWER) {
@@ -211,6 +225,9 @@ void engine_set_credential(struct engine *e, const char *credential)
 {
     assert(strlen(credential) < sizeof e->link.credential);
     memcpy(e->link.credential, credential, strlen(credential) + 1);
+    for (uint32_t i = 0; i < e->siblings_count; i++) {
+        engine_set_credential(e->siblings[i], credential);
+    }
 }
 
 void engine_connected(struct engine *e, uint64_t now_ms, uint64_t link)
@@ -281,6 +298,9 @@ void engine_tick(struct engine *e, uint64_t now_ms)
         case TIMER_LINK:
             link_tick(e, now_ms);
             break;
+        case TIMER_GROUP:
+            group_tick(e, now_ms);
+            break;
         case TIMER_WATCH:
             watch_tick(LIST_ELEMENT(t, struct lockd_watch, timer), now_ms);
             break;
@@ -289,17 +309,28 @@ void engine_tick(struct engine *e, uint64_t now_ms)
     link_update(e, now_ms);
 }
 
+/* Returns whether there are any. */
+static bool pause_sessions(struct engine *e, uint64_t now_ms, uint64_t paused_ms, bool certain)
+{
+    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
+        session_paused(LIST_ELEMENT(at, struct lockd_session, at), now_ms, paused_ms, certain);
+    }
+    return e->live_sessions > 0;
+}
+
 void engine_paused(struct engine *e, uint64_t now_ms, uint64_t paused_ms, bool certain)
 {
-    if (e->live_sessions > 0) {
+    bool has_sessions = e->live_sessions > 0;
+    for (uint32_t i = 0; i < e->siblings_count; i++) {
+        has_sessions |= pause_sessions(e->siblings[i], now_ms, paused_ms, certain);
+    }
+    if (has_sessions) {
         LOG(e, LOCKD_WARNING,
             certain ? "this machine was paused while its clock stood still"
                     : "the time of day was set forward, perhaps because this machine was "
                       "paused while its clock stood still");
     }
-    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
-        session_paused(LIST_ELEMENT(at, struct lockd_session, at), now_ms, paused_ms, certain);
-    }
+    (void)pause_sessions(e, now_ms, paused_ms, certain);
     link_update(e, now_ms); /* Timers wait until the input is read. */
 }
 
@@ -308,7 +339,7 @@ void engine_paused(struct engine *e, uint64_t now_ms, uint64_t paused_ms, bool c
 void event_push(struct engine *e, struct event_node *node)
 {
     if (!list_linked(&node->at)) {
-        list_push_back(&e->events, &node->at);
+        list_push_back(&e->home->events, &node->at);
     }
 }
 
@@ -434,14 +465,15 @@ void engine_note_revision(struct engine *e, uint64_t revision)
 
 const char *engine_last_error(const struct engine *e)
 {
-    return e->trouble;
+    const char *trouble = e->group != NULL ? group_trouble(e) : NULL;
+    return trouble != NULL ? trouble : e->trouble;
 }
 
 /* ---------------------------------------------------------------------- calls */
 
 static bool may_cache(const struct lockd_session *s, const struct wire_request *r)
 {
-    return s != NULL && s->cache.begin != NULL && r->level == WIRE_LINEARIZABLE &&
+    return s != NULL && s->whole.caches && r->level == WIRE_LINEARIZABLE &&
            operation_is(r->method, OP_IS_CACHED);
 }
 
@@ -536,6 +568,9 @@ void engine_check(const struct engine *e)
             assert(list_empty(&s->queue.unsent) && list_empty(&s->queue.paused));
             assert(s->cache.table.names.count == 0 && engine_cache_until_ms(s) == 0);
         }
+    }
+    for (uint32_t i = 0; i < e->siblings_count; i++) {
+        engine_check(e->siblings[i]);
     }
     watches_check(e);
     assert(alive == e->live_sessions);

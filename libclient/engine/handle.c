@@ -42,6 +42,7 @@ void handle_destroy(struct lockd_handle *handle)
     if (handle->call != NULL) {
         handle->call->handle = NULL;
     }
+    holding_clear(handle->session, &handle->holding);
     list_remove(&handle->open_at);
     list_remove(&handle->at);
     free(handle);
@@ -68,6 +69,7 @@ static enum lockd_rc begin(struct lockd_handle *h, const struct call_kind *kind,
     if (c == NULL) {
         return LOCKD_E_NO_MEMORY;
     }
+    holding_guide(h->session, &h->holding, h->name);
     c->handle = h;
     h->call = c;
     h->state = kind == &handle_closing ? HANDLE_CLOSING : HANDLE_OPENING;
@@ -177,6 +179,11 @@ static void set_open(struct call *c, uint64_t now_ms, const struct wire_reply *r
     if (h != NULL) {
         h->instance = reply->stat.instance;
         h->ephemeral = reply->stat.ephemeral;
+        if (!h->ephemeral) {
+            holding_clear(h->session, &h->holding);
+        } else if (h->session->whole.is_whole) {
+            holding_granted(c);
+        }
         h->state = HANDLE_OPEN;
         h->call = NULL;
         c->handle = NULL;
@@ -262,24 +269,27 @@ static void on_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         c->handle = NULL;
         h->call = NULL;
         h->state = HANDLE_IDLE;
+        holding_clear(h->session, &h->holding);
     }
 }
 
 /* Whether the close has failed and the handle is still open. */
 static bool stays_open(const struct call *c, enum lockd_rc rc)
 {
-    return c->handle != NULL && session_usable(c->session) && rc != LOCKD_OK &&
+    return c->handle != NULL && session_usable(c->handle->session) && rc != LOCKD_OK &&
            rc != LOCKD_E_UNKNOWN && rc != LOCKD_E_STALE && rc != LOCKD_E_NO_NODE;
 }
 
 static void on_close_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
     struct lockd_handle *h = c->handle;
-    const bool is_still_open = stays_open(c, rc);
-    on_ended(c, now_ms, rc);
-    if (is_still_open) {
+    if (stays_open(c, rc)) {
+        c->handle = NULL;
+        h->call = NULL;
         h->state = HANDLE_OPEN;
         list_push_back(&h->session->opened, &h->open_at);
+    } else {
+        on_ended(c, now_ms, rc);
     }
 }
 

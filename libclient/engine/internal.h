@@ -19,6 +19,7 @@
  *     watch_pages.c   setting and removing many watches per request
  *     observer.c      the current leader, from a read and the events after it
  *     log.c           log lines
+ *     group/          a group of cells; see group/group.h
  */
 #ifndef LIBCLIENT_ENGINE_INTERNAL_H
 #define LIBCLIENT_ENGINE_INTERNAL_H
@@ -29,6 +30,7 @@
 #include "libclient/engine/endpoints.h"
 #include "libclient/engine/engine.h"
 #include "libclient/engine/group/group.h"
+#include "libclient/engine/group/types.h"
 #include "libclient/engine/link.h"
 #include "libclient/engine/watch.h"
 
@@ -37,7 +39,7 @@ enum {
     ENGINE_LOG_LINES_MAX = 100,  /* Untaken log lines; further ones are dropped. */
 };
 
-enum timer_kind { TIMER_CALL = 1, TIMER_SESSION, TIMER_LINK, TIMER_WATCH };
+enum timer_kind { TIMER_CALL = 1, TIMER_SESSION, TIMER_LINK, TIMER_WATCH, TIMER_GROUP };
 
 /* A session's cache of what it has read; see cache.c. */
 struct cache {
@@ -81,6 +83,8 @@ struct lockd_session {
     uint64_t last_handle;
     size_t outstanding; /* Calls that have a request id or may still get one. */
     struct cache cache;
+    struct whole whole;
+    struct part part;
 
     /* Changes of state not yet reported, oldest first.  `event` links the session itself
      * into the queue of events. */
@@ -109,6 +113,7 @@ struct lockd_lock {
     bool is_campaign; /* The lock counts as held only once the value is written. */
     uint64_t handle;
     uint64_t token;
+    struct holding holding;
     enum wire_mode mode;
     char *sequencer; /* In the same block, after the name. */
     size_t sequencer_size;
@@ -138,6 +143,7 @@ struct lockd_handle {
     enum handle_state state;
     uint64_t number; /* Identifies the opener to the cell. */
     uint64_t instance;
+    struct holding holding;
     bool ephemeral; /* The cell lists this handle among the node's openers. */
     char name[];
 };
@@ -205,6 +211,7 @@ struct engine {
     char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
     struct engine *home;        /* Has the queue of events.  The home's is itself. */
     struct group *group;        /* NULL: in no group. */
+    struct member member;
     struct engine *siblings[ENGINE_SIBLINGS_MAX];
     uint32_t siblings_count;
 };
@@ -212,6 +219,12 @@ struct engine {
 static inline uint64_t deadline_after(uint64_t now_ms, int timeout_ms)
 {
     return timeout_ms < 0 ? TIMER_NEVER : now_ms + (uint64_t)timeout_ms;
+}
+
+/* The session as the program knows it. */
+static inline struct lockd_session *session_whole(struct lockd_session *s)
+{
+    return s->part.whole != NULL ? s->part.whole : s;
 }
 
 /* When a lease ends after a pause that the clock didn't count. */
@@ -242,6 +255,20 @@ void answer_report(struct engine *e, struct answer *a, enum lockd_rc rc);
 void input_received(struct engine *e, uint64_t now_ms, const void *data, size_t size);
 
 /* session.c */
+/* A session in no list and without calls.  NULL: out of memory. */
+struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
+                                    const struct lockd_session_options *options);
+/* A session of the engine, whose `opening` hasn't begun.  NULL: out of memory. */
+struct lockd_session *session_new(struct engine *e, uint32_t lease_ms,
+                                  const struct lockd_session_options *options,
+                                  struct answer *answer);
+/* Sends session.close for an open session.  False: out of memory. */
+bool session_begin_close(struct lockd_session *s, uint64_t now_ms, uint64_t deadline_ms,
+                         struct answer *answer);
+/* `ended` of the calls that open and close a session. */
+void session_open_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc);
+void session_close_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc);
+void session_set_state(struct lockd_session *s, enum lockd_state state);
 /* Neither expired nor closed. */
 bool session_alive(const struct lockd_session *s);
 /* Whether the program may start calls in this session. */

@@ -419,6 +419,12 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         link_leave(e, now_ms, "it belongs to another cell");
         return;
     }
+    const char *why =
+        e->group != NULL || status->group_epoch != 0 ? group_status(e, now_ms, status) : NULL;
+    if (why != NULL) {
+        link_leave(e, now_ms, why);
+        return;
+    }
     endpoints_members(&e->endpoints, status);
     e->link.members_ms = now_ms + random_between(&e->endpoints, MEMBERS_MS / 2, MEMBERS_MS);
     endpoints_note_epoch(&e->endpoints, status->epoch);
@@ -599,6 +605,15 @@ static void pump(struct engine *e, uint64_t now_ms)
 }
 
 void link_update(struct engine *e, uint64_t now_ms)
+{
+    if (e->group != NULL) {
+        group_update(e, now_ms);
+    } else {
+        link_update_alone(e, now_ms);
+    }
+}
+
+void link_update_alone(struct engine *e, uint64_t now_ms)
 {
     struct link *l = &e->link;
     if (l->state == LINK_NONE && is_needed(e)) {

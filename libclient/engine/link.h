@@ -62,6 +62,8 @@ size_t link_unsent(const struct link *l); /* In bytes. */
 /* Connects if there is a reason to, and sends the calls that may be sent.  Call after any
  * change. */
 void link_update(struct engine *e, uint64_t now_ms);
+/* The same, without the other engines of a group. */
+void link_update_alone(struct engine *e, uint64_t now_ms);
 void link_tick(struct engine *e, uint64_t now_ms);
 /* Call after sending a request: the link then detects a silent connection. */
 void link_request_sent(struct engine *e, uint64_t now_ms);

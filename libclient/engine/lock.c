@@ -58,6 +58,7 @@ void lock_destroy(struct lockd_lock *lock)
     if (lock->call != NULL) {
         lock->call->lock = NULL;
     }
+    holding_clear(lock->session, &lock->holding);
     list_remove(&lock->held_at);
     list_remove(&lock->at);
     free(lock);
@@ -217,6 +218,9 @@ static void on_acquired(struct call *c, uint64_t now_ms, const struct wire_reply
                              "the reply to lock.acquire lacks a proper token or sequencer");
         return;
     }
+    if (lock->session->whole.is_whole) {
+        holding_granted(c);
+    }
     if (lock->is_campaign) {
         election_granted(c, now_ms);
     } else {
@@ -246,6 +250,7 @@ void lock_not_acquired(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     c->lock = NULL;
     if (lock != NULL) {
         set_not_held(lock);
+        holding_clear(lock->session, &lock->holding);
         if (!lock->owned) {
             lock_destroy(lock);
         }
@@ -343,6 +348,7 @@ static struct call *release_call(struct lockd_lock *lock, struct answer *answer)
     struct wire_request request = request_for(OP_LOCK_RELEASE, lock->name);
     request.handle = lock->handle;
     request.token = lock->token;
+    holding_guide(lock->session, &lock->holding, lock->name);
     return call_new(lock->session->engine, &lock_releasing, lock->session, &request, answer);
 }
 
@@ -394,6 +400,8 @@ static void on_release_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         if (stays_held(lock, rc)) {
             lock->state = LOCK_HELD;
             list_push_back(&lock->session->held, &lock->held_at);
+        } else {
+            holding_clear(lock->session, &lock->holding);
         }
     }
 }

@@ -69,6 +69,8 @@ static struct meaning meaning_of(enum wire_error error)
         return (struct meaning){OUTCOME, LOCKD_E_DENIED};
     case WIRE_NO_ACL:
         return (struct meaning){OUTCOME, LOCKD_E_NO_ACL};
+    case WIRE_MOVED: /* Only for calls that aren't routed, such as a cancellation. */
+        return (struct meaning){OUTCOME, LOCKD_E_UNAVAILABLE};
     case WIRE_TOO_OLD:
         return (struct meaning){TOO_OLD, LOCKD_E_TOO_OLD};
     case WIRE_TOO_LARGE:
@@ -76,6 +78,7 @@ static struct meaning meaning_of(enum wire_error error)
     case WIRE_OVERLOADED:
         return (struct meaning){REFUSED, LOCKD_E_OVERLOADED};
     case WIRE_OLD_EPOCH:
+    case WIRE_PAUSED:
         return (struct meaning){REFUSED, LOCKD_E_UNAVAILABLE};
     case WIRE_UNKNOWN_OUTCOME:
         return (struct meaning){MAYBE_EXECUTED, LOCKD_E_UNKNOWN};
@@ -117,8 +120,8 @@ static void succeed(struct call *c, uint64_t now_ms, const struct wire_reply *re
     }
 }
 
-static void fail(struct call *c, uint64_t now_ms, enum lockd_rc rc,
-                 const struct wire_reply *reply)
+void call_fail(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+               const struct wire_reply *reply)
 {
     if (c->kind->failed != NULL) {
         c->kind->failed(c, now_ms, rc, reply);
@@ -135,7 +138,11 @@ static void on_session_expired(struct call *c, uint64_t now_ms, const struct wir
         call_end_with(c, now_ms, c->maybe_executed ? LOCKD_OK : LOCKD_E_EXPIRED, reply);
         return;
     }
-    call_end_with(c, now_ms, c->maybe_executed ? LOCKD_E_UNKNOWN : LOCKD_E_EXPIRED, reply);
+    if (s->part.whole != NULL) {
+        call_enqueue(c, /* front= */ true); /* It ends with the part, or goes to the next. */
+    } else {
+        call_end_with(c, now_ms, c->maybe_executed ? LOCKD_E_UNKNOWN : LOCKD_E_EXPIRED, reply);
+    }
     session_end(s, now_ms, LOCKD_EXPIRED);
 }
 
@@ -163,7 +170,7 @@ static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                (in_background(c) && rc == LOCKD_E_OVERLOADED)) {
         call_retry_after(c, now_ms, reply->retry_ms);
     } else {
-        fail(c, now_ms, rc, reply);
+        call_fail(c, now_ms, rc, reply);
     }
 }
 
@@ -176,7 +183,7 @@ static void apply_effect(struct call *c, uint64_t now_ms, const struct wire_repl
         if (m.rc == LOCKD_OK) {
             succeed(c, now_ms, reply);
         } else {
-            fail(c, now_ms, m.rc, reply);
+            call_fail(c, now_ms, m.rc, reply);
         }
         break;
     case REFUSED:
@@ -224,6 +231,9 @@ static void note_position(struct engine *e, const struct wire_reply *reply)
 void call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
+    if ((e->group != NULL || reply_shows_group(reply)) && group_answered(c, now_ms, reply)) {
+        return;
+    }
     if (c->kind->answered != NULL) {
         c->kind->answered(c, now_ms, reply);
         return;

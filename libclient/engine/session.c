@@ -87,11 +87,11 @@ static void report_state(struct lockd_session *s)
     event_push(s->engine, &s->event);
 }
 
-static void set_state(struct lockd_session *s, enum lockd_state state)
+void session_set_state(struct lockd_session *s, enum lockd_state state)
 {
     if (s->state != state) {
         s->state = state;
-        LOG(s->engine, severity_of(state), "session ",
+        LOG(s->engine, s->part.whole != NULL ? LOCKD_DEBUG : severity_of(state), "session ",
             s->id_text[0] != 0 ? s->id_text : "without an id", ": ", lockd_state_text(state));
         report_state(s);
         call_queue_wake(s->engine, &s->queue);
@@ -143,6 +143,9 @@ static uint64_t lesser(uint64_t a, uint64_t b)
 void session_set_timer(struct lockd_session *s)
 {
     uint64_t at_ms = TIMER_NEVER;
+    if (s->part.whole != NULL) {
+        whole_touch(s->part.whole);
+    }
     if (is_open(s)) {
         at_ms = lesser(next_change_ms(s), lesser(keepalive_timer_ms(s), s->doubted_ms));
     }
@@ -166,15 +169,19 @@ static void tick_keepalive(struct lockd_session *s, uint64_t now_ms)
 static void spend_lease(struct lockd_session *s, uint64_t now_ms)
 {
     if (s->state == LOCKD_SAFE && now_ms >= low_ms(s)) {
-        set_state(s, LOCKD_LEASE_LOW);
+        session_set_state(s, LOCKD_LEASE_LOW);
     }
     if (s->state == LOCKD_LEASE_LOW && now_ms >= s->valid_until_ms) {
-        set_state(s, LOCKD_JEOPARDY);
+        session_set_state(s, LOCKD_JEOPARDY);
     }
 }
 
 void session_tick(struct lockd_session *s, uint64_t now_ms)
 {
+    if (s->whole.is_whole) {
+        whole_update(s, now_ms);
+        return;
+    }
     assert(is_open(s));
     if (now_ms >= s->doubted_ms) {
         s->valid_until_ms = lesser(s->valid_until_ms, s->doubted_until_ms);
@@ -221,9 +228,9 @@ static void extend(struct lockd_session *s, uint64_t sent_ms, uint64_t now_ms,
         s->valid_until_ms = until_ms;
     }
     if (s->valid_until_ms > now_ms) {
-        set_state(s, now_ms >= low_ms(s) ? LOCKD_LEASE_LOW : LOCKD_SAFE);
+        session_set_state(s, now_ms >= low_ms(s) ? LOCKD_LEASE_LOW : LOCKD_SAFE);
     } else if (s->state == LOCKD_OPENING) {
-        set_state(s, LOCKD_JEOPARDY);
+        session_set_state(s, LOCKD_JEOPARDY);
     }
     session_set_timer(s);
 }
@@ -246,7 +253,20 @@ static void on_opened(struct call *c, uint64_t now_ms, const struct wire_reply *
     memcpy(s->secret, reply->secret.data, WIRE_SECRET);
     cache_session_opened(s, c->sent_ms, reply->cache_ms);
     extend(s, c->sent_ms, now_ms, reply->lease_ms);
+    if (s->part.whole != NULL) {
+        part_opened(s, now_ms, reply);
+    }
     call_end_with(c, now_ms, LOCKD_OK, reply);
+}
+
+static void on_open_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+                            const struct wire_reply *reply)
+{
+    if (c->session->part.whole != NULL) {
+        part_refused(c->session, now_ms, rc, reply);
+    } else {
+        call_end_with(c, now_ms, rc, reply);
+    }
 }
 
 void session_renewed(struct lockd_session *s, uint64_t now_ms, const struct wire_reply *reply)
@@ -307,7 +327,7 @@ void session_paused(struct lockd_session *s, uint64_t now_ms, uint64_t paused_ms
 
 /* ----------------------------------------------------------------- open, end */
 
-static void on_open_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
+void session_open_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
     c->session->opening = NULL;
     if (rc != LOCKD_OK) {
@@ -315,20 +335,30 @@ static void on_open_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     }
 }
 
-static void on_close_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
+void session_close_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
     c->session->closing = NULL;
+    if (c->session->part.whole != NULL) {
+        part_closed(c->session, rc);
+    }
     session_end(c->session, now_ms, rc == LOCKD_E_EXPIRED ? LOCKD_EXPIRED : LOCKD_CLOSED);
 }
 
 static const struct call_kind session_keepalive = {
     .upkeep = true, .urgent = true, .answered = on_keepalive};
-static const struct call_kind session_open = {.succeeded = on_opened, .ended = on_open_ended};
-static const struct call_kind session_close = {.ended = on_close_ended};
+static const struct call_kind session_open = {
+    .succeeded = on_opened, .failed = on_open_refused, .ended = session_open_ended};
+static const struct call_kind session_close = {.ended = session_close_ended};
 
-static void init(struct lockd_session *s, struct engine *e,
-                 const struct lockd_session_options *options)
+struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
+                                    const struct lockd_session_options *options)
 {
+    struct lockd_session *s = calloc(1, sizeof *s);
+    if (s == NULL || !timers_reserve(&e->timers)) {
+        free(s);
+        return NULL;
+    }
+    s->whole.lease_ms = lease_ms;
     s->engine = e;
     s->state = LOCKD_OPENING;
     s->timer.kind = TIMER_SESSION;
@@ -337,6 +367,7 @@ static void init(struct lockd_session *s, struct engine *e,
     s->grace_ms = GRACE_MS_DEFAULT;
     if (options != NULL) {
         s->grace_ms = options->grace_ms > 0 ? options->grace_ms : GRACE_MS_DEFAULT;
+        s->whole.caches = options->cache;
         s->changed = options->changed;
         s->context = options->context;
     }
@@ -348,6 +379,10 @@ static void init(struct lockd_session *s, struct engine *e,
     list_init(&s->opened);
     list_init(&s->event.at);
     list_init(&s->cache.at);
+    list_init(&s->whole.parts);
+    list_init(&s->whole.touched);
+    list_init(&s->part.at);
+    return s;
 }
 
 /* Allocates the calls that the session needs throughout.  False: out of memory. */
@@ -364,16 +399,14 @@ static bool make_calls(struct lockd_session *s, uint32_t lease_ms, bool cache)
     return s->keepalive != NULL && s->opening != NULL && (!cache || cache_init(s));
 }
 
-static struct lockd_session *session_new(struct engine *e, uint32_t lease_ms,
-                                         const struct lockd_session_options *options,
-                                         struct answer *answer)
+struct lockd_session *session_new(struct engine *e, uint32_t lease_ms,
+                                  const struct lockd_session_options *options,
+                                  struct answer *answer)
 {
-    struct lockd_session *s = calloc(1, sizeof *s);
-    if (s == NULL || !timers_reserve(&e->timers)) {
-        free(s);
+    struct lockd_session *s = session_alloc(e, lease_ms, options);
+    if (s == NULL) {
         return NULL;
     }
-    init(s, e, options);
     if (!make_calls(s, lease_ms, options != NULL && options->cache)) {
         cache_free(s);
         call_free(s->opening);
@@ -403,16 +436,22 @@ enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,
     if (e->closed) {
         return LOCKD_E_CLOSED;
     }
-    if (e->sessions_count >= ENGINE_SESSIONS_MAX) {
+    if ((e->group != NULL ? wholes_count(e) : e->sessions_count) >= ENGINE_SESSIONS_MAX) {
         return LOCKD_E_OVERLOADED;
     }
     struct answer *answer = answer_new(done, context);
-    struct lockd_session *s = answer == NULL ? NULL : session_new(e, lease_ms, options, answer);
+    const uint64_t deadline_ms = deadline_after(now_ms, timeout_ms);
+    struct lockd_session *s = answer == NULL ? NULL
+                              : e->group != NULL
+                                  ? whole_open(e, deadline_ms, options, lease_ms, answer)
+                                  : session_new(e, lease_ms, options, answer);
     if (s == NULL) {
         answer_free(answer);
         return LOCKD_E_NO_MEMORY;
     }
-    call_begin(s->opening, deadline_after(now_ms, timeout_ms));
+    if (e->group == NULL) {
+        call_begin(s->opening, deadline_ms);
+    }
     *ret_session = s;
     link_update(e, now_ms);
     return LOCKD_OK;
@@ -447,12 +486,19 @@ void session_end(struct lockd_session *s, uint64_t now_ms, enum lockd_state stat
         return;
     }
     const enum lockd_rc rc = state == LOCKD_EXPIRED ? LOCKD_E_EXPIRED : LOCKD_E_CLOSED;
-    s->engine->live_sessions--;
     s->valid_until_ms = 0;
     cache_ended(s);
-    set_state(s, state);
+    session_set_state(s, state);
     session_set_timer(s);
-    call_detach(s->keepalive);
+    if (s->whole.is_whole) {
+        whole_ended(s, now_ms);
+    } else {
+        s->engine->live_sessions--;
+        call_detach(s->keepalive);
+    }
+    if (s->part.whole != NULL) {
+        part_ended(s, now_ms);
+    }
     if (s->opening != NULL) {
         call_end(s->opening, now_ms, call_abandoned_rc(s->opening, rc));
     }
@@ -474,6 +520,20 @@ static enum lockd_rc close_unopened(struct lockd_session *s, uint64_t now_ms,
     return LOCKD_OK;
 }
 
+bool session_begin_close(struct lockd_session *s, uint64_t now_ms, uint64_t deadline_ms,
+                         struct answer *answer)
+{
+    const struct wire_request request = request_for(OP_SESSION_CLOSE, /* name= */ NULL);
+    s->closing = call_new(s->engine, &session_close, s, &request, answer);
+    if (s->closing == NULL) {
+        return false;
+    }
+    end_unexecuted(&s->queue.unsent, now_ms);
+    end_unexecuted(&s->queue.paused, now_ms);
+    call_begin(s->closing, deadline_ms);
+    return true;
+}
+
 enum lockd_rc engine_session_close(struct lockd_session *session, uint64_t now_ms,
                                    int timeout_ms, lockd_done *done, void *context)
 {
@@ -489,15 +549,12 @@ enum lockd_rc engine_session_close(struct lockd_session *session, uint64_t now_m
     if (s->state == LOCKD_OPENING) {
         return close_unopened(s, now_ms, answer);
     }
-    const struct wire_request request = request_for(OP_SESSION_CLOSE, /* name= */ NULL);
-    s->closing = call_new(s->engine, &session_close, s, &request, answer);
-    if (s->closing == NULL) {
+    const uint64_t deadline_ms = deadline_after(now_ms, timeout_ms);
+    if (s->whole.is_whole ? !whole_close(s, deadline_ms, answer)
+                          : !session_begin_close(s, now_ms, deadline_ms, answer)) {
         answer_free(answer);
         return LOCKD_E_NO_MEMORY;
     }
-    end_unexecuted(&s->queue.unsent, now_ms);
-    end_unexecuted(&s->queue.paused, now_ms);
-    call_begin(s->closing, deadline_after(now_ms, timeout_ms));
     link_update(s->engine, now_ms);
     return LOCKD_OK;
 }
@@ -522,7 +579,11 @@ void session_destroy(struct lockd_session *s, uint64_t now_ms)
     list_remove(&s->queue.runnable);
     list_remove(&s->at);
     acks_free(&s->acks);
-    e->sessions_count--;
+    if (s->whole.is_whole) {
+        whole_destroyed(s);
+    } else {
+        e->sessions_count--;
+    }
     free(s);
 }
 

@@ -56,4 +56,14 @@ static inline void list_push_front(struct list *head, struct list *node)
     list_push_back(head->next, node);
 }
 
+/* Moves all nodes of `from` to the end of `to`. */
+static inline void list_splice(struct list *to, struct list *from)
+{
+    while (!list_empty(from)) {
+        struct list *node = from->next;
+        list_remove(node);
+        list_push_back(to, node);
+    }
+}
+
 #endif

@@ -5,12 +5,13 @@
  *
  *     group.c       the group's lifetime, the siblings, the update after any change
  *     map.c         reading the map, and reading it again
- *     route.c       which engine has a name; `moved` and `paused`
+ *     route.c       which engine has a name, and how a call gets there
+ *     refusal.c     `moved` and `paused`
  *     lane.c        the order of a session's commands to one top-level name
  *     parts.c       a session as a set of parts, one for each cell
+ *     update.c      the state of such a session, and its end
  *     binding.c     telling a cell which part takes over if a directory moves
  *     holding.c     the cells in which a lock or an opener may be
- *     lock_list.c   the list of all locks, cell by cell
  *
  * `group` of an engine is NULL until a cell shows that it is in a group.  From then on the home
  * and its siblings share it.  Unless it says otherwise, a function takes any of these engines.

@@ -350,6 +350,10 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
     case OP_CELL_CONFIGURE:
     case OP_CELL_BACKUP:
     case OP_CLIENT_IDENTIFY:
+    case OP_SESSION_BIND:
+    case OP_GROUP_TAKE:
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
         break;
     }
     reply(w, to, r);
