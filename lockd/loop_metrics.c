@@ -115,12 +115,10 @@ static void put_cell(struct view *v)
         gauge(v, "lockd_state_age_seconds", v->is_master ? 0 : (double)v->status.age_ms / 1000,
               "This replica has everything that was acknowledged this long ago.");
     }
-    if (v->status.group_epoch != 0 || v->status.sealed) {
-        gauge(v, "lockd_group_epoch", (double)v->status.group_epoch,
-              "Number of the group's map that is in force in this cell.");
-        gauge(v, "lockd_group_sealed", v->status.sealed,
-              "1 while the map is being changed, and no top-level name can be created.");
-    }
+    gauge(v, "lockd_group_epoch", (double)v->status.group_epoch,
+          "Number of the group's map that is in force in this cell; 0: it is in no group.");
+    gauge(v, "lockd_group_sealed", v->status.sealed,
+          "1 while the group's map is being changed, and no top-level name can be created.");
     put_members(v);
     put_peers(v);
 }
