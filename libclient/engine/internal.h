@@ -259,8 +259,8 @@ void input_received(struct engine *e, uint64_t now_ms, const void *data, size_t 
 struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
                                     const struct lockd_session_options *options);
 /* A session of the engine, whose `opening` hasn't begun.  NULL: out of memory. */
-struct lockd_session *session_new(struct engine *e, uint32_t lease_ms,
-                                  const struct lockd_session_options *options,
+struct lockd_session *session_make(struct engine *e, uint32_t lease_ms,
+                                   const struct lockd_session_options *options,
                                   struct answer *answer);
 /* Sends session.close for an open session.  False: out of memory. */
 bool session_begin_close(struct lockd_session *s, uint64_t now_ms, uint64_t deadline_ms,

@@ -399,8 +399,8 @@ static bool make_calls(struct lockd_session *s, uint32_t lease_ms, bool cache)
     return s->keepalive != NULL && s->opening != NULL && (!cache || cache_init(s));
 }
 
-struct lockd_session *session_new(struct engine *e, uint32_t lease_ms,
-                                  const struct lockd_session_options *options,
+struct lockd_session *session_make(struct engine *e, uint32_t lease_ms,
+                                   const struct lockd_session_options *options,
                                   struct answer *answer)
 {
     struct lockd_session *s = session_alloc(e, lease_ms, options);
@@ -444,7 +444,7 @@ enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,
     struct lockd_session *s = answer == NULL ? NULL
                               : e->group != NULL
                                   ? whole_open(e, deadline_ms, options, lease_ms, answer)
-                                  : session_new(e, lease_ms, options, answer);
+                                  : session_make(e, lease_ms, options, answer);
     if (s == NULL) {
         answer_free(answer);
         return LOCKD_E_NO_MEMORY;

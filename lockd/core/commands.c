@@ -496,7 +496,7 @@ static void on_applied(void *context, const struct lease_at *at,
     const struct applying *applying = context;
     struct service *s = applying->s;
     if (command->type == LEASE_CMD_GROUP) {
-        group_update(s);
+        group_refresh(s);
     }
     if (applying->ours) {
         answer_command(s, at, command, result);

@@ -64,7 +64,7 @@ struct service {
     bool released;           /* In a shutdown: paxos was asked to hand the mastership over. */
     uint64_t release_by_ms;
 
-    /* Of the applied state; see group_update(). */
+    /* Of the applied state; see group_refresh(). */
     bool in_group;                     /* A map is in force, or the cell is sealed. */
     bool sealed;                       /* A change of the map is under way. */
     uint64_t group_epoch;              /* Of the map in force; 0: there is none. */

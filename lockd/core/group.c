@@ -65,7 +65,7 @@ static void update_next_names(struct service *s)
     table_free(s, room, GROUP_MESSAGE_MAX, 1);
 }
 
-void group_update(struct service *s)
+void group_refresh(struct service *s)
 {
     const struct group_map *map = lease_group_map(s->state);
     s->in_group = lease_in_group(s->state);
@@ -178,7 +178,7 @@ void group_init(struct service *s)
     s->group = part_new(s, sizeof *s->group);
 }
 
-void group_free(struct service *s)
+void group_destroy(struct service *s)
 {
     part_free(s, s->group, sizeof *s->group);
 }

@@ -16,7 +16,7 @@
 /* ------------------------------------------------------------------ group.c */
 
 /* Call when the state is loaded, and after each LEASE_CMD_GROUP. */
-void group_update(struct service *s);
+void group_refresh(struct service *s);
 
 /* Does /ls/<word> mean the group? */
 bool group_has_alias(const struct service *s, struct bytes word);
@@ -37,7 +37,7 @@ void group_direct_session(struct service *s, uint64_t session, struct service_re
 void group_count_moves(struct service *s, struct service_reply *reply);
 
 void group_init(struct service *s);
-void group_free(struct service *s);
+void group_destroy(struct service *s);
 
 /* ----------------------------------------------------------- group_orders.c */
 

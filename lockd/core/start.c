@@ -71,7 +71,7 @@ void service_free(struct service *s)
     }
     txn_free(s);
     orders_free(s);
-    group_free(s);
+    group_destroy(s);
     overview_free(s);
     credentials_free(s);
     ownership_free(s);
@@ -113,7 +113,7 @@ bool service_loaded(struct service *s, uint64_t applied_slot, uint32_t applied_p
         return false;
     }
     tables_loaded(s, applied_slot);
-    group_update(s);
+    group_refresh(s);
     return true;
 }
 

@@ -42,7 +42,7 @@ struct lockd_session *part_for(struct lockd_session *s, struct engine *e)
     }
     const struct lockd_session_options options = {
         .size = sizeof options, .grace_ms = (uint32_t)s->grace_ms, .cache = s->whole.caches};
-    p = session_new(e, s->whole.lease_ms, &options, /* answer= */ NULL);
+    p = session_make(e, s->whole.lease_ms, &options, /* answer= */ NULL);
     if (p != NULL) {
         add_part(s, p);
         call_begin(p->opening, TIMER_NEVER);
