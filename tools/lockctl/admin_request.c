@@ -5,6 +5,7 @@
 #include "tools/lockctl/admin_request.h"
 
 #include "tools/lockctl/clock.h"
+#include "tools/lockctl/follow.h"
 #include "tools/lockctl/json_memory.h"
 
 #include <inttypes.h>
@@ -13,6 +14,22 @@ enum { PAUSE_MS = 100 };
 
 #define DENIED "not allowed" /* The message of a replica that gives no other reason. */
 
+bool admin_request_use_endpoints(struct admin_request *a, const char *endpoints)
+{
+    const struct lockctl *ctl = a->ctl;
+    const struct link_tls tls = {.context = a->tls,
+                                 .name = ctl->tls_name,
+                                 .credential = ctl->credential != NULL ? a->credential : NULL};
+    struct cell *cell = cell_new(endpoints, &tls, ctl->timeout_ms);
+    if (cell != NULL) {
+        cell_status_free(&a->cell_status);
+        cell_free(a->cell);
+        a->cell = cell;
+        a->first_master = 0;
+    }
+    return cell != NULL;
+}
+
 bool admin_request_begin(struct admin_request *a, const struct lockctl *ctl)
 {
     const struct tls_files files = {.ca = ctl->ca, .cert = ctl->cert, .key = ctl->key};
@@ -20,12 +37,9 @@ bool admin_request_begin(struct admin_request *a, const struct lockctl *ctl)
     json_require_memory();
     *a = (struct admin_request){.ctl = ctl,
                                 .tls = ctl->ca != NULL ? tls_context_new(&files, error) : NULL};
-    const struct link_tls tls = {.context = a->tls,
-                                 .name = ctl->tls_name,
-                                 .credential = ctl->credential != NULL ? a->credential : NULL};
     if ((ctl->ca == NULL || a->tls != NULL) &&
         (ctl->credential == NULL || credential_read(ctl->credential, a->credential, error))) {
-        a->cell = cell_new(ctl->endpoints, &tls, ctl->timeout_ms);
+        (void)admin_request_use_endpoints(a, ctl->endpoints);
     }
     if (a->cell == NULL) {
         print_error(ctl, /* name= */ NULL, "%s", error);
@@ -45,6 +59,10 @@ static void update_status(struct admin_request *a, uint64_t deadline_ms)
 {
     cell_status_free(&a->cell_status);
     cell_status_take(a->cell, deadline_ms, &a->cell_status);
+    const struct wire_status *master = a->cell_status.master;
+    if (a->name != NULL && master != NULL && master->group.size > 0) {
+        follow_name(a, deadline_ms);
+    }
     if (a->first_master == 0 && a->cell_status.master != NULL) {
         a->first_master = a->cell_status.master->replica;
     }
@@ -64,6 +82,13 @@ const struct wire_status *admin_request_find_master(struct admin_request *a)
 
 enum exit_code admin_request_no_master(const struct admin_request *a)
 {
+    if (a->followed[0] != 0) {
+        print_error(a->ctl, a->name,
+                    "the cell %s should have this name, but doesn't serve it; see: lockctl "
+                    "group show",
+                    a->followed);
+        return EXIT_UNAVAILABLE;
+    }
     print_error(a->ctl, /* name= */ NULL,
                 "no master serves at any of these endpoints; see: lockctl health");
     return EXIT_UNAVAILABLE;
@@ -105,7 +130,7 @@ static enum attempt attempt_of(const struct wire_reply *reply)
     /* UNAVAILABLE with the id of a master means that the master has no port for this client, so
      * a retry wouldn't help. */
     const bool temporary = reply->error == WIRE_NOT_MASTER || reply->error == WIRE_OVERLOADED ||
-                           (reply->error == WIRE_UNAVAILABLE && reply->master_id == 0);
+                           reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || (reply->error == WIRE_UNAVAILABLE && reply->master_id == 0);
     return temporary ? RETRY : REFUSED;
 }
 
@@ -133,7 +158,8 @@ static enum exit_code exit_code_of(enum wire_error error)
     if (error == WIRE_OVERLOADED) {
         return EXIT_AGAIN;
     }
-    if (error == WIRE_UNAVAILABLE || error == WIRE_NOT_MASTER) {
+    if (error == WIRE_UNAVAILABLE || error == WIRE_NOT_MASTER || error == WIRE_MOVED ||
+        error == WIRE_PAUSED) {
         return EXIT_UNAVAILABLE;
     }
     return error == WIRE_DENIED           ? EXIT_DENIED
@@ -155,8 +181,8 @@ static enum exit_code refuse(const struct admin_request *a, const struct wire_re
          * principal of that port. */
         print_error(a->ctl, /* name= */ NULL,
                     "only root may, on the machine of the master, replica %" PRIu64
-                    ": lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
-                    a->first_master, a->ctl->command->name);
+                    "%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
+                    a->first_master, a->followed[0] != 0 ? " of the cell " : "", a->followed, a->ctl->command->name);
         return EXIT_DENIED;
     }
     print_error(a->ctl, /* name= */ NULL, "%.*s%s", width(reply->message), reply->message.data,

@@ -10,6 +10,7 @@
 #define TOOLS_LOCKCTL_ADMIN_REQUEST_H
 
 #include "libclient/tls/credential.h"
+#include "paxos/base/group_map.h"
 #include "tools/lockctl/cell_status.h"
 #include "tools/lockctl/lockctl.h"
 
@@ -20,11 +21,18 @@ struct admin_request {
     char credential[CREDENTIAL_TEXT + 1];
     struct cell_status cell_status; /* The latest. */
     uint64_t first_master; /* The id of the first master that was found; 0: none yet. */
+    /* Set it to reach, in a group, the cell that has this full name.  Then each function here
+     * may replace `cell`.  Borrowed; NULL: the cell of --endpoints is meant. */
+    const char *name;
+    char followed[GROUP_NAME_MAX + 1]; /* The cell to which `name` has led; "": none. */
 };
 
 /* False: failed with a message. */
 bool admin_request_begin(struct admin_request *a, const struct lockctl *ctl);
 void admin_request_end(struct admin_request *a);
+
+/* Goes on with another cell.  False: the endpoints are malformed, or out of memory. */
+bool admin_request_use_endpoints(struct admin_request *a, const char *endpoints);
 
 /* Waits until a master serves, and returns its status.  It is valid until the next call of a
  * function here.  NULL: no master serves within --timeout. */

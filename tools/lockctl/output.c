@@ -292,6 +292,9 @@ enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum 
         put_system_error(error);
     } else if (rc == LOCKD_E_UNAVAILABLE) {
         put_no_master(ctl);
+    } else if (rc == LOCKD_E_UNKNOWN && answer != NULL && answer->revision != 0 &&
+               answer->detail[0] != 0) {
+        put_clean(answer->detail); /* One cell of a group has executed it. */
     } else if (rc == LOCKD_E_UNKNOWN) {
         put_unknown(name);
     } else {

@@ -208,6 +208,7 @@ enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
     if (take_line(&q, argc, argv)) {
         code = EXIT_OTHER;
         if (admin_request_begin(&q.request, ctl)) {
+            q.request.name = q.name;
             const bool sets = q.sets_nodes || q.sets_bytes;
             const bool removes = sets && q.nodes == LOCKD_ANY && q.bytes == LOCKD_ANY;
             code = sets ? set(&q) : EXIT_DONE;

@@ -297,6 +297,11 @@ static void print_begin(const struct history *h)
         printf("history begins with the cell, and is complete\n");
         return;
     }
+    if (past->moved) {
+        printf("history begins at revision %llu, when the name came to its cell\n",
+               (unsigned long long)past->floor);
+        return;
+    }
     time_text(past->begins_ms, time);
     printf("history begins at %s%srevision %llu; older changes are gone\n",
            past->begins_ms > 0 ? time : "", past->begins_ms > 0 ? ", " : "",

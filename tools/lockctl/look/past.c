@@ -6,6 +6,8 @@
  * after watch.add marks the end of the past.  If that are too many events at once, a gap takes
  * the place of the rest, or several events are merged.  Then another watch goes on from the
  * last event that came by itself.
+ *
+ * In a group, the history of a name is that of its present cell, since it came there.
  */
 #include "tools/lockctl/look/past.h"
 
@@ -30,6 +32,8 @@ struct search {
     uint64_t watch;  /* The number of the present watch. */
     uint64_t from;   /* All events up to this revision have come. */
     bool incomplete; /* The present watch has left something out after that. */
+    char cell[GROUP_NAME_MAX + 1]; /* Where the events are from, as in `request.followed`. */
+    bool in_group;
     bool wants_time; /* The present watch only finds the time of the oldest event. */
 };
 
@@ -111,6 +115,14 @@ static void add_event(struct search *s, const struct wire_event *event)
     s->from = event->revision;
 }
 
+/* Forgets all events.  The search goes on after `floor`. */
+static void begin_at(struct search *s, uint64_t floor)
+{
+    past_free(s->past);
+    *s->past = (struct past){.floor = floor};
+    s->from = floor;
+}
+
 static void on_event(void *context, const struct wire_notification *notification)
 {
     struct search *s = context;
@@ -122,7 +134,11 @@ static void on_event(void *context, const struct wire_notification *notification
     if (s->wants_time) {
         s->past->begins_ms = event->change == WIRE_GAP ? 0 : event->modified_ms;
         s->incomplete = true;
-    } else if (event->change == WIRE_GAP || event->count > 1) {
+    } else if (event->change == WIRE_GAP && event->name.size > 0) {
+        begin_at(s, event->revision);
+        s->past->moved = true;
+    } else if (event->change == WIRE_GAP || event->change == WIRE_MOVED_AWAY ||
+               event->count > 1) {
         s->incomplete = true;
     } else {
         add_event(s, event);
@@ -198,15 +214,21 @@ static void find_time(struct search *s)
  */
 static bool begin(struct search *s)
 {
-    struct past *past = s->past;
     const struct wire_status *master = admin_request_find_master(&s->request);
-    if (master != NULL && master->history_floor > s->from) {
-        past_free(past);
-        *past = (struct past){.floor = master->history_floor};
-        s->from = past->floor;
+    if (master == NULL) {
+        return false;
+    }
+    cell_set_notified(s->request.cell, on_event, s);
+    s->in_group = master->group.size > 0;
+    if (strcmp(s->cell, s->request.followed) != 0) {
+        memcpy(s->cell, s->request.followed, sizeof s->cell);
+        begin_at(s, /* floor= */ 0);
+    }
+    if (master->history_floor > s->from) {
+        begin_at(s, master->history_floor);
         find_time(s);
     }
-    return master != NULL;
+    return true;
 }
 
 static enum exit_code search(struct search *s, const char *name, enum wire_scope scope)
@@ -215,6 +237,10 @@ static enum exit_code search(struct search *s, const char *name, enum wire_scope
     long pause_ms = 0;
     if (!begin(s)) {
         return admin_request_no_master(&s->request);
+    }
+    if (s->in_group && scope == WIRE_SCOPE_SUBTREE && below_cell(text_of(name)).size == 0) {
+        return usage_error(s->ctl, "each cell of a group has a history of its own; name one "
+                                   "top-level directory, which lockctl ls shows");
     }
     for (;;) {
         const uint64_t from = s->from;
@@ -251,7 +277,7 @@ enum exit_code past_read(const struct lockctl *ctl, const char *name, bool tree,
     if (!admin_request_begin(&s.request, ctl)) {
         return EXIT_OTHER;
     }
-    cell_set_notified(s.request.cell, on_event, &s);
+    s.request.name = name;
     const enum exit_code code = search(&s, name, tree ? WIRE_SCOPE_SUBTREE : WIRE_SCOPE_NODE);
     admin_request_end(&s.request);
     return code;

@@ -16,6 +16,7 @@ struct past {
     size_t count, capacity;
     uint64_t floor; /* History has all changes above this revision; 0: since the cell began. */
     uint64_t begins_ms; /* Unix time of the oldest change that history has; 0: not known. */
+    bool moved;         /* At `floor`, the name came from another cell of the group. */
 };
 
 /* Reads the changes of a node, or of the tree below it, too.  Prints why if that fails.  Free
