@@ -22,6 +22,8 @@ client_engine_sources = files(
   'engine/handle.c', 'engine/input.c', 'engine/link.c', 'engine/lock.c', 'engine/log.c',
   'engine/observer.c', 'engine/reply.c', 'engine/request.c', 'engine/session.c', 'engine/strings.c',
   'engine/timers.c', 'engine/txn.c', 'engine/watch.c', 'engine/watch_pages.c',
+  'engine/group/copier.c', 'engine/group/copies.c', 'engine/group/errand.c', 'engine/group/follow.c',
+  'engine/group/listing.c', 'engine/group/lock_list.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,
   include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')

@@ -85,12 +85,14 @@ struct call {
                                       * for `lock`. */
     struct lockd_observer *observer; /* For an observer's GET. */
     struct list watches;             /* For WATCH_ADD: the watches in the page. */
+    void *owner;                     /* In a group: the errand or watch that has made it. */
+    uint32_t tag;                    /* For the errand. */
     struct call *partner;            /* Links an ACQUIRE and its cancellation. */
     struct lane *lane;               /* For a command of a session in a group. */
     struct list in_lane;
-    uint64_t bindings; /* For the search for a holding: the whole's count when it began. */
-    struct answer *answer;           /* NULL: no result to report, or it has been reported. */
-    struct wire_request request;     /* What it points at is in `data`. */
+    uint64_t bindings;     /* For the search for a holding: the whole's count when it began. */
+    struct answer *answer; /* NULL: no result to report, or it has been reported. */
+    struct wire_request request; /* What it points at is in `data`. */
     enum call_state state;
     uint32_t slot;        /* While SENT: index in engine->slots. */
     uint64_t wire_id;     /* Id on the wire of the last attempt; 0: it was never sent. */
@@ -103,12 +105,12 @@ struct call {
     uint32_t hops;     /* `moved` since it was last paused by a cell. */
     bool held;         /* While PAUSED: it waits for the group's map, or for its lane. */
     bool maybe_executed;
-    bool fixed;                /* In a group: it is for this engine's cell, whatever it names. */
-    bool too_old;              /* For a read: a replica refused it because its state was too
-                                * old. */
-    bool waits;                /* For ACQUIRE: may wait in the lock's queue, so a late reply is
-                                * normal. */
-    bool cancelling;           /* For ACQUIRE: it must not be granted any more. */
+    bool fixed;      /* In a group: it is for this engine's cell, whatever it names. */
+    bool too_old;    /* For a read: a replica refused it because its state was too
+                      * old. */
+    bool waits;      /* For ACQUIRE: may wait in the lock's queue, so a late reply is
+                      * normal. */
+    bool cancelling; /* For ACQUIRE: it must not be granted any more. */
     bool cancelled_by_program; /* Not by the deadline. */
     _Alignas(max_align_t) char data[];
 };

@@ -4,6 +4,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "libclient/engine/group/spread.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -347,7 +349,12 @@ void answer_report(struct engine *e, struct answer *a, enum lockd_rc rc)
 {
     a->public.rc = rc;
     if (rc == LOCKD_E_UNAVAILABLE && a->detail[0] == 0) {
-        answer_detail(a, (struct wire_text){.data = e->trouble, .size = strlen(e->trouble)});
+        const bool names_cell = e->group != NULL && e->trouble[0] != 0;
+        JOIN(a->detail, names_cell ? "the cell " : "", names_cell ? e->cell : "",
+             names_cell ? ": " : "", e->trouble);
+    }
+    if (rc == LOCKD_E_UNAVAILABLE && e != e->home && e->home->link.state == LINK_READY) {
+        JOIN(e->home->trouble, a->detail); /* The sibling may have no reason to search now. */
     }
     event_push(e, &a->event);
 }
@@ -518,6 +525,9 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
     if (c == NULL) {
         answer_free(answer);
         return e->calls_count >= ENGINE_CALLS_MAX ? LOCKD_E_OVERLOADED : LOCKD_E_NO_MEMORY;
+    }
+    if (arguments->after_instance > WIRE_NUMBER_MAX) {
+        lock_list_split_cursor(c);
     }
     call_begin(c, deadline_after(now_ms, timeout_ms));
     link_update(e, now_ms);

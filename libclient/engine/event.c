@@ -35,6 +35,7 @@ static enum lockd_change change_of(enum wire_change change)
         return LOCKD_CONTENDED;
     case WIRE_GAP:
         return LOCKD_GAP;
+    case WIRE_MOVED_AWAY: /* The program gets a gap instead. */
     case WIRE_NO_CHANGE:
         break;
     }

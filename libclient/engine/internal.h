@@ -73,10 +73,10 @@ struct lockd_session {
     char secret[WIRE_SECRET];
     uint64_t lease_ms; /* As last granted. */
     uint64_t grace_ms;
-    uint64_t renewed_ms;     /* When the request was sent that last renewed the lease. */
-    uint64_t valid_until_ms; /* The lease is valid before this time, by the client's count. */
-    uint64_t doubted_ms;     /* The lease then ends at `doubted_until_ms`, unless the cell
-                              * has answered; TIMER_NEVER: there is no doubt. */
+    uint64_t renewed_ms;       /* When the request was sent that last renewed the lease. */
+    uint64_t valid_until_ms;   /* The lease is valid before this time, by the client's count. */
+    uint64_t doubted_ms;       /* The lease then ends at `doubted_until_ms`, unless the cell
+                                * has answered; TIMER_NEVER: there is no doubt. */
     uint64_t doubted_until_ms; /* Its end if this machine was paused. */
     uint64_t next_keepalive_ms;
     uint64_t last_request;
@@ -166,6 +166,8 @@ struct lockd_observer {
     uint64_t granted;          /* The newest token in an event since the last gap; 0: none. */
     uint64_t written;          /* The revision of the newest write in such an event; 0: none. */
     uint64_t searched;         /* The token that `watch` was to find in history; 0: none. */
+    uint64_t known_token;      /* The holder that a read or a write has shown last; 0: none. */
+    uint64_t known_generation; /* Of the file at that time. */
     bool reported_any;
     struct term reported;      /* What the program has taken last. */
     struct lockd_leader *next; /* Not taken yet; NULL: none. */

@@ -207,14 +207,19 @@ static bool take_read(struct lockd_observer *o, const struct wire_reply *reply)
     const struct wire_stat *stat = &reply->stat;
     bool written = false;
     o->holder_token = reply->error == WIRE_OK ? stat->lock_token : 0;
+    if (o->holder_token != 0 && o->holder_token == o->known_token && stat->generation != 0 &&
+        stat->generation == o->known_generation) {
+        return true; /* Whatever a gap hides, it is neither a grant nor a write. */
+    }
     if (!find_written(o, stat, &written)) {
         return false;
     }
-    if (!written) {
-        return report_no_leader(o, reply->revision);
-    }
     const struct term term = {.token = o->holder_token, .written = stat->revision};
-    return report_leader(o, reply->revision, term, reply->content);
+    const bool reported = written ? report_leader(o, reply->revision, term, reply->content)
+                                  : report_no_leader(o, reply->revision);
+    o->known_token = reported ? o->holder_token : 0;
+    o->known_generation = stat->generation;
+    return reported;
 }
 
 /* Whether the reply shows if there is a leader.  A missing file or a directory has none. */
@@ -282,6 +287,7 @@ static const struct call_kind observer_read = {
 
 static void on_no_leader(struct lockd_observer *o, uint64_t revision)
 {
+    o->known_token = 0;
     if (!report_no_leader(o, revision)) {
         read_again(o);
     }
@@ -295,7 +301,11 @@ static void on_written(struct lockd_observer *o, const struct wire_event *event)
     const struct term term = {.token = o->holder_token, .written = event->revision};
     const bool has_value = event->has_content || event->size == 0;
     if (!has_value || !report_leader(o, event->revision, term, event->content)) {
+        o->known_token = 0;
         read_again(o);
+    } else {
+        o->known_token = o->holder_token;
+        o->known_generation = event->generation;
     }
 }
 
@@ -331,6 +341,7 @@ static void on_change(struct lockd_observer *o, const struct wire_event *event)
     case WIRE_ACL_CHANGED:
     case WIRE_CONTENDED:
     case WIRE_GAP:
+    case WIRE_MOVED_AWAY:
     case WIRE_NO_CHANGE:
         break;
     }

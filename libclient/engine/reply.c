@@ -9,6 +9,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "libclient/engine/group/spread.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -115,8 +117,13 @@ static void succeed(struct call *c, uint64_t now_ms, const struct wire_reply *re
 {
     if (c->kind->succeeded != NULL) {
         c->kind->succeeded(c, now_ms, reply);
-    } else {
+    } else if (reply->group_epoch == 0 || c->answer == NULL) {
         call_end_with(c, now_ms, LOCKD_OK, reply);
+    } else if (!listing_take_over(c, now_ms, reply) && !lock_list_take_over(c, now_ms, reply)) {
+        c->answer = answer_fill(c->answer, LOCKD_OK, reply);
+        if (!copies_take_over(c, now_ms, reply)) {
+            call_end(c, now_ms, c->answer->public.rc);
+        }
     }
 }
 

@@ -4,6 +4,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "libclient/engine/group/spread.h"
+
 static void on_committed(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const struct wire_request *r = &c->request;
@@ -21,7 +23,9 @@ static void on_committed(struct call *c, uint64_t now_ms, const struct wire_repl
             result->rc = LOCKD_E_NO_NODE;
         }
     }
-    call_end(c, now_ms, c->answer->public.rc);
+    if (reply->group_epoch == 0 || !copies_take_over(c, now_ms, reply)) {
+        call_end(c, now_ms, c->answer->public.rc);
+    }
 }
 
 const struct call_kind call_txn = {.succeeded = on_committed};

@@ -24,6 +24,8 @@
  * removes the watch from the cell.  Further events stay in the cell's history.  When the
  * program has taken all queued events, the client sets the watch again, and it resumes from
  * there.
+ *
+ * In a group, a watch also changes its engine; see group/follow.c.
  */
 #include "libclient/engine/internal.h"
 
@@ -95,6 +97,9 @@ void watch_remove(struct lockd_watch *w)
         w->wanted = false;
         w->engine->watches.wanted--;
     }
+    if (w->search != NULL) {
+        call_end(w->search, /* now_ms= */ 0, LOCKD_E_CLOSED);
+    }
     if (w->state == WATCH_SET) {
         watch_enter(w, WATCH_REMOVING);
     } else if (w->state == WATCH_IDLE || w->state == WATCH_UNSET) {
@@ -131,6 +136,7 @@ struct lockd_watch *watch_new(struct engine *e, const char *name,
     list_init(&w->queue);
     list_init(&w->event.at);
     memcpy(w->name, name, size);
+    w->home = e->home;
     w->engine = e;
     w->timer.kind = TIMER_WATCH;
     w->event.kind = EVENT_WATCH;
@@ -155,6 +161,9 @@ void watch_begin(struct lockd_watch *w)
     w->wanted = true;
     w->engine->watches.wanted++;
     watch_enter(w, WATCH_UNSET);
+    if (w->engine->group != NULL) {
+        watch_route(w);
+    }
 }
 
 static enum lockd_rc check_watch(const struct engine *e, const char *name,
@@ -220,7 +229,7 @@ void watch_discard(struct lockd_watch *w)
 void engine_watch_free(struct lockd_watch *watch, uint64_t now_ms)
 {
     if (watch != NULL) {
-        struct engine *e = watch->engine;
+        struct engine *e = watch->home;
         watch_discard(watch);
         link_update(e, now_ms);
     }
@@ -259,7 +268,7 @@ static bool enqueue(struct lockd_watch *w, const struct wire_event *event)
     w->queued++;
     w->queued_bytes += copy->bytes;
     if (w->told != NULL || (w->ready != NULL && w->queued == 1)) {
-        event_push(w->engine, &w->event);
+        event_push(w->home, &w->event);
     }
     return true;
 }
@@ -334,28 +343,59 @@ static void note_received(struct lockd_watch *w, const struct wire_event *event)
     }
 }
 
-static void on_event(struct engine *e, const struct wire_notification *n)
+/* Passes an event on.  False: there is no room for it, so the cell must send it again later. */
+static bool receive(struct lockd_watch *w, const struct wire_event *event)
 {
-    struct lockd_watch *w = slots_find(&e->watches.slots, n->watch);
-    const struct wire_event *event = &n->event;
-    if (w == NULL || w->id != n->watch || !w->wanted || w->missed) {
-        return; /* Not wanted, or the cell will send it again. */
-    }
-    if (is_resent(w, event)) {
-        return;
-    }
-    const bool has_room = reserve_hash(w);
-    if (has_room && (w->observer != NULL || enqueue(w, event))) {
-        note_received(w, event);
-        engine_note_revision(e, event->revision);
-        if (w->observer != NULL) {
-            observer_event(w->observer, event);
-        }
-    } else {
+    if (!reserve_hash(w) || (w->observer == NULL && !enqueue(w, event))) {
         w->missed = true;
         if (w->state == WATCH_SET) {
             watch_enter(w, WATCH_REMOVING);
         }
+        return false;
+    }
+    note_received(w, event);
+    engine_note_revision(w->engine, event->revision);
+    if (w->observer != NULL) {
+        observer_event(w->observer, event);
+    }
+    return true;
+}
+
+bool watch_settle(struct lockd_watch *w, uint64_t revision)
+{
+    const struct wire_event gap = {.change = WIRE_GAP, .revision = revision};
+    if (watch_owes_gap(w) && (w->missed || !receive(w, &gap))) {
+        return false;
+    }
+    w->source = w->engine;
+    w->left_source = false;
+    return true;
+}
+
+/* A watch that is being set stays in its page until that is answered. */
+static void on_moved(struct lockd_watch *w, uint64_t now_ms)
+{
+    w->left_source |= w->source == w->engine;
+    if (w->state == WATCH_SET) {
+        watch_follow(w, now_ms);
+    } else {
+        w->moved = true;
+    }
+}
+
+static void on_event(struct engine *e, uint64_t now_ms, const struct wire_notification *n)
+{
+    struct lockd_watch *w = slots_find(&e->watches.slots, n->watch);
+    const struct wire_event *event = &n->event;
+    if (w == NULL || w->id != n->watch || !w->wanted || w->missed || w->moved) {
+        return; /* Not wanted, or the cell will send it again. */
+    }
+    const uint64_t first = event->count > 1 ? event->first_revision : event->revision;
+    if (event->change == WIRE_MOVED_AWAY) {
+        on_moved(w, now_ms);
+    } else if ((w->state == WATCH_SET || watch_settle(w, first > 0 ? first - 1 : 0)) &&
+               !is_resent(w, event)) {
+        (void)receive(w, event);
     }
 }
 
@@ -374,7 +414,7 @@ void watches_notified(struct engine *e, uint64_t now_ms, const struct wire_notif
 {
     switch (n->notice) {
     case WIRE_WATCH_EVENT:
-        on_event(e, n);
+        on_event(e, now_ms, n);
         break;
     case WIRE_WATCH_PROGRESS:
         on_progress(e, n->revision);
@@ -409,7 +449,7 @@ struct lockd_event *engine_watch_next(struct lockd_watch *watch, uint64_t now_ms
     if (watch->told != NULL || list_empty(&watch->queue)) {
         return NULL;
     }
-    struct engine *e = watch->engine;
+    struct engine *e = watch->home;
     struct client_event *event = watch_take(watch);
     if (watch->retry_ms == 0) {
         watch_tick(watch, now_ms);
@@ -423,7 +463,7 @@ void watch_tick(struct lockd_watch *w, uint64_t now_ms)
     if (w->answer != NULL && w->deadline_ms <= now_ms) {
         watch_report(w, LOCKD_E_UNAVAILABLE, w->received_revision);
         watch_remove(w);
-    } else if (w->wanted) {
+    } else if (w->wanted && w->search == NULL) {
         watch_enter(w, WATCH_UNSET);
     } else {
         watch_enter(w, WATCH_IDLE);
@@ -434,7 +474,7 @@ void watch_tick(struct lockd_watch *w, uint64_t now_ms)
 
 struct engine *engine_of_watch(const struct lockd_watch *watch)
 {
-    return watch->engine;
+    return watch->home;
 }
 
 const char *engine_watch_name(const struct lockd_watch *watch)
@@ -472,7 +512,8 @@ void watches_check(const struct engine *e)
         assert((w->id != 0) == (w->state != WATCH_IDLE && w->state != WATCH_UNSET));
         if (w->state == WATCH_IDLE && w->wanted) {
             /* The program or the timer will set it again. */
-            assert((w->missed && !list_empty(&w->queue)) || timer_set(&w->timer));
+            assert((w->missed && !list_empty(&w->queue)) || timer_set(&w->timer) ||
+                   w->search != NULL);
         }
         if (!link_connected(&e->link)) {
             assert(w->state == WATCH_IDLE || w->state == WATCH_UNSET);

@@ -11,6 +11,7 @@
 #include "libclient/engine/timers.h"
 #include "paxos/base/list.h"
 
+struct call;
 struct engine;
 
 enum watch_state {
@@ -22,9 +23,10 @@ enum watch_state {
 };
 
 struct lockd_watch {
-    struct engine *engine;
-    struct list all; /* In watches.all, unless an observer owns it. */
-    struct list at;  /* In the list for its state, or in its page. */
+    struct engine *home;   /* Constant, so it may be read without the client's mutex. */
+    struct engine *engine; /* In a group, that of the cell at which it is set. */
+    struct list all;       /* In the home's watches.all, unless an observer owns it. */
+    struct list at;        /* In the list for its state, or in its page. */
     struct timer timer;
     struct lockd_observer *observer; /* Receives the events; NULL: the program does. */
     struct answer *answer;           /* The result of creating the watch; NULL once reported. */
@@ -36,6 +38,11 @@ struct lockd_watch {
     bool alone;        /* Needs a page of its own, because a page with others was refused. */
     bool has_revision; /* `received_revision` is valid: resume from there. */
     bool was_set;
+    bool moved;            /* While SETTING: the cell has sent the event `moved`. */
+    bool left_source;      /* The name has left the cell of `source`. */
+    uint32_t strays;       /* Events `moved` since it was last set. */
+    struct engine *source; /* Its cell has sent the events so far; NULL: none has yet. */
+    struct call *search;   /* While IDLE: looks for the name's cell; NULL: none does. */
     bool missed; /* An event didn't fit into the queue.  The cell must send it again later. */
     uint32_t refusals; /* In a row; the pause doubles with each. */
     uint32_t slot;
@@ -99,6 +106,26 @@ void watch_enter(struct lockd_watch *w, enum watch_state state);
 void watch_left_cell(struct lockd_watch *w);
 void watch_set_timer(struct lockd_watch *w);
 void watch_tick(struct lockd_watch *w, uint64_t now_ms);
+
+/* Whether the watch can't resume, because its name has changed cells.  It is then set from now
+ * on. */
+static inline bool watch_owes_gap(const struct lockd_watch *w)
+{
+    return w->source != NULL && (w->source != w->engine || w->left_source);
+}
+
+/* The cell reports all changes after `revision`.  Reports the gap, if one is owed.  False:
+ * there is no room for it, so the watch must be set again later. */
+bool watch_settle(struct lockd_watch *w, uint64_t revision);
+
+/* ---------------------------------------------------------- group/follow.c */
+
+/* Passes a watch that is at no cell to the engine of its name. */
+void watch_route(struct lockd_watch *w);
+/* The same for all watches that wait to be set at this engine. */
+void watches_reroute(struct engine *e);
+/* The cell has ended the watch with `moved`.  Finds the next cell, and sets it there. */
+void watch_follow(struct lockd_watch *w, uint64_t now_ms);
 
 /* ----------------------------------------------------------- watch_pages.c */
 

@@ -43,16 +43,20 @@ static uint64_t retry_at_ms(struct engine *e, uint64_t now_ms, const struct wire
 }
 
 /* Until the watch has been set once, a final error ends it.  Other errors lead to a retry: at
- * `retry_ms` if the cell is the cause, otherwise after the watch's own pause.  `stated`: the
- * cell has said when. */
-static void refused(struct lockd_watch *w, enum lockd_rc rc, uint64_t now_ms, uint64_t retry_ms,
-                    bool stated)
+ * `retry_ms` if the cell is the cause, otherwise after the watch's own pause. */
+static void refused(struct lockd_watch *w, const struct wire_reply *reply, uint64_t now_ms,
+                    uint64_t retry_ms)
 {
+    const enum lockd_rc rc = error_rc(reply->error);
+    const bool stated = reply->retry_ms > 0;
     const bool is_final = rc != LOCKD_E_UNAVAILABLE && rc != LOCKD_E_UNKNOWN &&
                           !(stated && retry_ms < w->deadline_ms);
     w->id = 0;
     watch_enter(w, WATCH_IDLE);
     if (w->answer != NULL && is_final) {
+        if (rc == LOCKD_E_BAD_NAME) {
+            answer_detail(w->answer, reply->message);
+        }
         watch_report(w, rc, w->received_revision);
         watch_remove(w);
     } else if (!w->wanted) {
@@ -63,8 +67,15 @@ static void refused(struct lockd_watch *w, enum lockd_rc rc, uint64_t now_ms, ui
     }
 }
 
-static void on_set(struct lockd_watch *w, uint64_t revision)
+static void on_set(struct lockd_watch *w, uint64_t now_ms, uint64_t revision)
 {
+    if (w->moved && w->wanted) {
+        watch_follow(w, now_ms);
+        return;
+    }
+    if (w->wanted) {
+        (void)watch_settle(w, revision);
+    }
     if (!w->has_revision) {
         w->has_revision = true;
         w->received_revision =
@@ -75,7 +86,7 @@ static void on_set(struct lockd_watch *w, uint64_t revision)
     }
     w->was_set = true;
     w->alone = false;
-    w->refusals = 0;
+    w->refusals = w->strays = 0;
     watch_report(w, LOCKD_OK, w->received_revision);
     watch_enter(w, w->wanted && !w->missed ? WATCH_SET : WATCH_REMOVING);
 }
@@ -117,9 +128,9 @@ static void on_answered(struct call *c, uint64_t now_ms, const struct wire_reply
     while (!list_empty(&c->watches)) {
         struct lockd_watch *w = LIST_ELEMENT(c->watches.next, struct lockd_watch, at);
         if (reply->error == WIRE_OK) {
-            on_set(w, reply->revision);
+            on_set(w, now_ms, reply->revision);
         } else if (applies_to_all) {
-            refused(w, rc, now_ms, retry_ms, /* stated= */ reply->retry_ms > 0);
+            refused(w, reply, now_ms, retry_ms);
         } else {
             w->alone = true;
             watch_left_cell(w);
@@ -142,7 +153,7 @@ static size_t entry_bytes(const struct lockd_watch *w)
 /* The request to set a watch, from where it stopped; see watch.c. */
 static struct wire_watch entry_of(struct lockd_watch *w)
 {
-    const bool from_now = !w->has_revision;
+    const bool from_now = !w->has_revision || watch_owes_gap(w);
     const bool is_incomplete = w->hashes_count > 0;
     w->resent_count = w->hashes_count;
     return (struct wire_watch){
@@ -180,7 +191,7 @@ static uint32_t fill_page(struct watches *all, struct call *c, struct wire_watch
         watch_enter(w, WATCH_SETTING);
         list_push_back(&c->watches, &w->at);
         w->id = slots_new_id(&all->slots, w->slot);
-        w->missed = false;
+        w->missed = w->moved = false;
         entries[count++] = entry_of(w);
         if (w->alone) {
             break;
@@ -232,6 +243,9 @@ void watches_pump(struct engine *e, uint64_t now_ms)
 {
     struct watches *all = &e->watches;
     while (!list_empty(&all->removing) && send_removals(e, now_ms)) {
+    }
+    if (e->group != NULL && group_awaits_map(e)) {
+        return;
     }
     while (!list_empty(&all->unset) && all->pages < PAGES_MAX &&
            link_unsent(&e->link) < ENGINE_OUTPUT_HIGH && send_page(e, now_ms)) {

@@ -38,9 +38,10 @@ foreach unit : [
   ['libclient/engine', engine_libs,
    ['cache', 'cache_model', 'election', 'engine', 'handle', 'level', 'link', 'lock', 'model',
     'pause', 'session', 'txn', 'watch', 'watch_model']],
+  ['libclient/engine', engine_libs, ['group_spread', 'group_watch']],
   ['libclient/engine', wire_lib, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs],
-   ['cached', 'callbacks', 'driver', 'fork', 'paused', 'txn']],
+   ['cached', 'callbacks', 'driver', 'fork', 'group', 'paused', 'txn']],
   ['libclient/fence', fence_lib, ['damage', 'fence', 'file']],
   ['tools', [check_lib, lease_lib, paxos_lib],
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',

@@ -130,7 +130,8 @@ static enum attempt attempt_of(const struct wire_reply *reply)
     /* UNAVAILABLE with the id of a master means that the master has no port for this client, so
      * a retry wouldn't help. */
     const bool temporary = reply->error == WIRE_NOT_MASTER || reply->error == WIRE_OVERLOADED ||
-                           reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || (reply->error == WIRE_UNAVAILABLE && reply->master_id == 0);
+                           reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED ||
+                           (reply->error == WIRE_UNAVAILABLE && reply->master_id == 0);
     return temporary ? RETRY : REFUSED;
 }
 
@@ -182,7 +183,8 @@ static enum exit_code refuse(const struct admin_request *a, const struct wire_re
         print_error(a->ctl, /* name= */ NULL,
                     "only root may, on the machine of the master, replica %" PRIu64
                     "%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
-                    a->first_master, a->followed[0] != 0 ? " of the cell " : "", a->followed, a->ctl->command->name);
+                    a->first_master, a->followed[0] != 0 ? " of the cell " : "", a->followed,
+                    a->ctl->command->name);
         return EXIT_DENIED;
     }
     print_error(a->ctl, /* name= */ NULL, "%.*s%s", width(reply->message), reply->message.data,

@@ -17,7 +17,7 @@
 struct admin_request {
     const struct lockctl *ctl;
     struct cell *cell;
-    struct tls_context *tls;        /* NULL: none. */
+    struct tls_context *tls; /* NULL: none. */
     char credential[CREDENTIAL_TEXT + 1];
     struct cell_status cell_status; /* The latest. */
     uint64_t first_master; /* The id of the first master that was found; 0: none yet. */

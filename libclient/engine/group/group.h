@@ -12,6 +12,11 @@
  *     update.c      the state of such a session, and its end
  *     binding.c     telling a cell which part takes over if a directory moves
  *     holding.c     the cells in which a lock or an opener may be
+ *     follow.c      a watch follows its name from cell to cell
+ *     errand.c      work that takes several requests to several cells:
+ *     listing.c       the list of the root directory
+ *     lock_list.c     the list of all locks
+ *     copies.c        the copies of the ACLs; copier.c changes those of one cell
  *
  * `group` of an engine is NULL until a cell shows that it is in a group.  From then on the home
  * and its siblings share it.  Unless it says otherwise, a function takes any of these engines.

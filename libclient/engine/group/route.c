@@ -246,6 +246,7 @@ void group_reroute(struct engine *e, uint64_t now_ms)
     if (e->home->closed) {
         return;
     }
+    watches_reroute(e);
     reroute_queue(&e->common);
     reroute_queue(&e->replica_reads);
     for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {

@@ -74,7 +74,8 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
 
 static inline bool reply_shows_group(const struct wire_reply *reply)
 {
-    return reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || reply->bind != 0;
+    return reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || reply->bind != 0 ||
+           reply->group_epoch != 0;
 }
 
 /* Sees each reply first.  True: it has dealt with the call. */

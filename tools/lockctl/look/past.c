@@ -29,9 +29,9 @@ struct search {
     const struct lockctl *ctl;
     struct admin_request request;
     struct past *past;
-    uint64_t watch;  /* The number of the present watch. */
-    uint64_t from;   /* All events up to this revision have come. */
-    bool incomplete; /* The present watch has left something out after that. */
+    uint64_t watch;                /* The number of the present watch. */
+    uint64_t from;                 /* All events up to this revision have come. */
+    bool incomplete;               /* The present watch has left something out after that. */
     char cell[GROUP_NAME_MAX + 1]; /* Where the events are from, as in `request.followed`. */
     bool in_group;
     bool wants_time; /* The present watch only finds the time of the oldest event. */

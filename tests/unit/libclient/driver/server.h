@@ -38,15 +38,17 @@ struct server {
     pthread_t thread;
     atomic_bool stop;
     atomic_int puts;
-    atomic_int reads; /* Gets and stats. */
+    atomic_int reads;   /* Gets and stats. */
     atomic_int commits; /* Transactions. */
     atomic_uint places; /* Of the last acquire. */
     atomic_int connections;
     atomic_uint cache_ms;
-    atomic_bool mute;        /* Answer no KeepAlives. */
-    atomic_bool hang_up;     /* Close the connection at the next request. */
-    pthread_mutex_t serving; /* Held while a line is served. */
-    uint64_t watch;          /* The last watch that was set; 0: none. */
+    atomic_bool mute;         /* Answer no KeepAlives. */
+    atomic_bool hang_up;      /* Close the connection at the next request. */
+    pthread_mutex_t serving;  /* Held while a line is served. */
+    uint64_t watch;           /* The last watch that was set; 0: none. */
+    const char *_Atomic name; /* Of its cell. */
+    const char *_Atomic map;  /* Of its group; NULL: it is in none. */
 };
 
 /* Each put sends an event to the watch. */
@@ -94,8 +96,15 @@ static inline void print_result(struct server *s, const struct wire_request *r,
                                 struct wire_buffer *out)
 {
     static const char sequencer[] = "/ls/local/l:exclusive:7";
-    const struct wire_status status = {
-        .serving = true, .role = ZERO, .cell_id = ZERO, .digest = ZERO, .epoch = 65537};
+    const char *map = s->map, *name = s->name;
+    const struct wire_status status = {.serving = true,
+                                       .cell = {.data = name, .size = strlen(name)},
+                                       .role = ZERO,
+                                       .cell_id = ZERO,
+                                       .digest = ZERO,
+                                       .epoch = 65537,
+                                       .group = {.data = "prod", .size = map != NULL ? 4 : 0},
+                                       .group_epoch = map != NULL ? 1 : 0};
     struct wire_reply reply = {
         .id = r->id, .method = r->method, .has_position = true, .epoch = 65537, .slot = 3};
     reply.status = &status;
@@ -114,6 +123,9 @@ static inline void print_result(struct server *s, const struct wire_request *r,
     reply.stat.ephemeral = r->ephemeral;
     reply.has_content = r->method == OP_NODE_GET;
     reply.content = (struct wire_text){.data = "hello", .size = 5};
+    if (map != NULL && r->name.size > 0 && memchr(r->name.data, '.', r->name.size) != NULL) {
+        reply.content = (struct wire_text){.data = map, .size = strlen(map)};
+    }
     reply.valid = r->method == OP_LOCK_CHECK && r->token == 7;
     struct wire_result results[WIRE_TXN_MAX];
     if (r->method == OP_NODE_TXN) {
@@ -222,6 +234,8 @@ static inline void server_start(struct server *s)
     s->puts = s->reads = s->commits = s->connections = 0;
     s->places = 0;
     s->watch = 0;
+    s->name = "";
+    s->map = NULL;
     assert_int_equal(pthread_mutex_init(&s->serving, NULL), 0);
     assert_int_equal(pthread_create(&s->thread, NULL, server_run, s), 0);
 }
