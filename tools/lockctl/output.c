@@ -181,10 +181,15 @@ static enum exit_code exit_code_of(enum lockd_rc rc)
     return EXIT_OTHER;
 }
 
-static void put_no_master(const struct lockctl *ctl)
+static void put_no_master(const struct lockctl *ctl, const struct lockd_answer *answer)
 {
     char trouble[TROUBLE_SIZE];
     lockd_client_trouble(ctl->client, trouble, sizeof trouble);
+    if (answer != NULL && answer->detail != NULL && answer->detail[0] != 0 &&
+        strncmp(trouble, answer->detail, strlen(answer->detail)) != 0) {
+        snprintf(trouble, sizeof trouble, "%s",
+                 answer->detail); /* In a group it has the cell. */
+    }
     fputs("no master has answered, so nothing was done", stderr);
     if (trouble[0] != 0) {
         fputs("; ", stderr);
@@ -268,7 +273,9 @@ static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_a
     } else if (rc == LOCKD_E_TOO_OLD) {
         fputs("; allow a larger --max-age, or ask the master with --level linearizable",
               stderr);
-    } else if (rc == LOCKD_E_BAD_NAME) {
+    } else if (rc == LOCKD_E_BAD_NAME &&
+               !(has_detail && strstr(answer->detail, "top-level") != NULL)) {
+        /* Otherwise the name is valid, and a group has said what it doesn't allow. */
         fputs("; after /ls/ comes local, or this cell's own name, which lockctl status shows",
               stderr);
     } else if (rc == LOCKD_E_TOO_LARGE) {
@@ -291,7 +298,7 @@ enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum 
     if (rc == LOCKD_E_SYSTEM) {
         put_system_error(error);
     } else if (rc == LOCKD_E_UNAVAILABLE) {
-        put_no_master(ctl);
+        put_no_master(ctl, answer);
     } else if (rc == LOCKD_E_UNKNOWN && answer != NULL && answer->revision != 0 &&
                answer->detail[0] != 0) {
         put_clean(answer->detail); /* One cell of a group has executed it. */

@@ -98,6 +98,10 @@ def error_of(rc: int, subject: str, detail: str = "") -> Exception:
     if rc == lib.LOCKD_E_SYSTEM:
         return OSError(ffi.errno, f"{subject}: {os.strerror(ffi.errno)}")
     kind, next_step = _NEXT.get(rc, (Error, "see the log"))
+    if "top-level" in detail and rc == lib.LOCKD_E_BAD_NAME:  # A rule of groups, not of names.
+        return kind(f"{subject}: {detail}")
+    if "lockctl group" in detail and rc == lib.LOCKD_E_UNKNOWN:  # It has the next step.
+        return kind(f"{subject}: {detail}")
     if detail and rc == lib.LOCKD_E_CONFLICT:  # `why` lists all reasons, and `detail` the one.
         text = f"{subject}: {detail}"
     elif detail and detail != why and rc != lib.LOCKD_E_TIMEOUT:
