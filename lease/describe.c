@@ -577,7 +577,8 @@ static void describe_group_row(struct line *line, struct record_key key, struct 
     } else if (key.kind == RECORD_BINDING) {
         append(line, "binding of session %016" PRIx64 " cell %016" PRIx64, key.id, read_u64(r));
         append(line, " partner %016" PRIx64, read_u64(r));
-        append(line, " deferred request %" PRIu64, read_u64(r));
+        append(line, " deferred requests %" PRIu64, read_u64(r));
+        append(line, " to %" PRIu64, read_u64(r));
     } else {
         read_u64(r);
         append(line, "piece %" PRIu64 " of %" PRIu64 " %zu bytes", key.sub, key.id,

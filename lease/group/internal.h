@@ -26,6 +26,8 @@ enum {
      * many out, so that it continues above all that clients have seen at the old one. */
     GROUP_REVISIONS_SPARED = 1 << 20,
     GROUP_PIECES_MAX = GROUP_PARCEL_MAX / GROUP_PIECE_MAX,
+    /* Requests that keep their order: as many as a session can have unanswered. */
+    GROUP_DEFERRED_MAX = SESSION_RANGES_MAX,
 };
 
 /* Numbers from another cell must be below this, so that the counters here can go on. */
@@ -84,7 +86,8 @@ struct mark {
 struct binding {
     struct record record;
     uint64_t cell, partner; /* Both 0: it isn't bound. */
-    uint64_t deferred;      /* The last request that was paused or moved; 0: none. */
+    struct lease_range
+        deferred; /* Covers the requests that were paused or moved; 0, 0: none. */
 };
 
 /* A part of a parcel, or the next map.  Key: a number of the group, the index. */
@@ -221,8 +224,9 @@ uint64_t group_names_count(const struct lease_state *l);
 /* A parcel is a head, and the nodes of one top-level name: each before its children, and these
  * in the order of their names.
  *
- *     head     u8 PARCEL_FORMAT | u64 O's number | u64 revision | u64 instances | u64 ACLs'
- * digest node     u8 depth, from 0 | u8 length, name | u8 kind | u8 ephemeral | u64 instance |
+ *     head     u8 PARCEL_FORMAT | u64 O's number | u64 revision | u64 instances |
+ *              u64 digest of the ACLs
+ *     node     u8 depth, from 0 | u8 length, name | u8 kind | u8 ephemeral | u64 instance |
  *              u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
  *              u8 length, name of each ACL and of the owner | u32 size, content |
  *              u64 ttl_ms, 0: no timer | u64 how much of it has passed | u8 expired |

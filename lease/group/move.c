@@ -164,13 +164,14 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
     if (move->phase == GROUP_IDLE || move->number != order->number) {
         return GROUP_DONE;
     }
-    if (move->phase == GROUP_PENDING || g->standing != GROUP_MEMBER || g->seal != 0) {
-        return g->seal != 0 ? GROUP_SEALED : GROUP_OUTDATED;
+    if (move->phase == GROUP_PENDING || g->standing != GROUP_MEMBER) {
+        return GROUP_OUTDATED;
     }
     /* Other cells may forward clients to this one.  So the mark stays, unless the map says the
      * same. */
     struct mark *mark = mark_find(&g->marks, top_text(&move->name));
-    if (mark != NULL && mark->cell == group_place(&g->map, mark_name(mark))->id) {
+    if (g->seal == 0 && mark != NULL &&
+        mark->cell == group_place(&g->map, mark_name(mark))->id) {
         mark_remove(l, mark);
     }
     move_end(l, move);

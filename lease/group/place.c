@@ -133,22 +133,52 @@ static struct subject subject_of(const struct lease_command *c)
     return subject;
 }
 
+/* What keeps later requests back: LEASE_PAUSED if the request is still to come, LEASE_MOVED if
+ * it is to come under another number.  LEASE_OK: nothing. */
+static enum lease_rc deferral_of(const struct lease_state *l, const struct session *session,
+                                 uint64_t request)
+{
+    if (session_acknowledged(session, request) || claim_waiting(session, request) != NULL) {
+        return LEASE_OK;
+    }
+    const struct outcome *outcome = outcome_find(l, session, request);
+    return outcome == NULL ? LEASE_PAUSED : outcome->rc == LEASE_MOVED ? LEASE_MOVED : LEASE_OK;
+}
+
 /* Would the command overtake an earlier one of its session, which was paused or moved?  The
  * rest of a pipeline may arrive when the directory is thawed, given or taken.  `rc` is what the
  * command would get by itself. */
-static bool overtakes(const struct lease_state *l, const struct session *session,
-                      uint64_t request, enum lease_rc rc)
+static bool overtakes(struct lease_state *l, const struct session *session, uint64_t request,
+                      enum lease_rc rc)
 {
-    const struct binding *binding = binding_find(l, session->record.key.id);
-    if (binding == NULL || request <= binding->deferred ||
-        session_acknowledged(session, binding->deferred)) {
+    struct binding *binding = binding_find(l, session->record.key.id);
+    if (binding == NULL || binding->deferred.first == 0) {
         return false;
     }
-    const struct outcome *outcome = outcome_find(l, session, binding->deferred);
-    if (outcome != NULL) {
-        return outcome->rc == LEASE_MOVED && rc != LEASE_MOVED;
+    struct lease_range *range = &binding->deferred;
+    bool blocked = false;
+    for (uint64_t n = range->first; n < request && n <= range->last && !blocked; n++) {
+        const enum lease_rc earlier = deferral_of(l, session, n);
+        range->first += earlier == LEASE_OK && n == range->first;
+        blocked = earlier == LEASE_PAUSED || (earlier == LEASE_MOVED && rc != LEASE_MOVED);
     }
-    return claim_waiting(session, binding->deferred) == NULL;
+    if (range->first > range->last) {
+        *range = (struct lease_range){0};
+    }
+    record_changed(l, &binding->record);
+    return blocked;
+}
+
+static void defer(struct lease_state *l, uint64_t session, uint64_t request)
+{
+    struct binding *binding = binding_ensure(l, session);
+    struct lease_range *range = &binding->deferred;
+    range->first = range->first == 0 || request < range->first ? request : range->first;
+    range->last = request > range->last ? request : range->last;
+    if (range->last - range->first >= GROUP_DEFERRED_MAX) {
+        range->last = range->first + GROUP_DEFERRED_MAX - 1;
+    }
+    record_changed(l, &binding->record);
 }
 
 /* New holders must be bound at once, or a busy lock could never be frozen. */
@@ -166,19 +196,17 @@ static struct lease_place place_command(struct lease_state *l, const struct leas
                                         const struct session *session, struct bytes top)
 {
     const struct group *g = l->group;
-    const struct lease_place place = must_bind(l, c, top)      ? paused(g, LEASE_PAUSE_UNBOUND)
-                                     : group_is_frozen(g, top) ? paused(g, LEASE_PAUSE_MOVING)
-                                                               : lease_group_place(l, top);
+    struct lease_place place = must_bind(l, c, top)      ? paused(g, LEASE_PAUSE_UNBOUND)
+                               : group_is_frozen(g, top) ? paused(g, LEASE_PAUSE_MOVING)
+                                                         : lease_group_place(l, top);
     if (session == NULL) {
         return place;
     }
-    if (overtakes(l, session, c->request, place.rc)) {
-        return place.rc == LEASE_PAUSED ? place : paused(g, LEASE_PAUSE_MOVING);
+    if (overtakes(l, session, c->request, place.rc) && place.rc != LEASE_PAUSED) {
+        place = paused(g, LEASE_PAUSE_MOVING);
     }
     if (place.rc != LEASE_OK) {
-        struct binding *binding = binding_ensure(l, c->session);
-        binding->deferred = c->request;
-        record_changed(l, &binding->record);
+        defer(l, c->session, c->request);
     }
     return place;
 }

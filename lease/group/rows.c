@@ -3,9 +3,10 @@
  * rows.c -- the records of a group as rows, and what holds between them.
  *
  *     group     u8 standing | u64 cell, numbers, sealed_epoch, seal, nonce, moves, relocated,
- *               announced_to | u32 freeze_ms | the outgoing and the incoming move, as in a
- * report mark      u64 cell | u64 seal | u8 length, name binding   u64 cell | u64 partner | u64
- * deferred piece     u64 checksum | u32 size | the data
+ *               announced_to | u32 freeze_ms | both moves, the outgoing first, as in a report
+ *     mark      u64 cell | u64 seal | u8 length, name
+ *     binding   u64 cell | u64 partner | u64 first, u64 last deferred request
+ *     piece     u64 checksum | u32 size | the data
  *
  * Each begins with RECORD_VERSION.
  */
@@ -43,7 +44,8 @@ void group_record_encode(const struct record *record, struct writer *w, struct b
         const struct binding *binding = RECORD_AS(binding, record);
         write_u64(w, binding->cell);
         write_u64(w, binding->partner);
-        write_u64(w, binding->deferred);
+        write_u64(w, binding->deferred.first);
+        write_u64(w, binding->deferred.last);
     } else {
         const struct piece *piece = RECORD_AS(piece, record);
         write_u64(w, piece->checksum);
@@ -122,8 +124,11 @@ static struct record *load_binding(struct lease_state *l, struct record_key key,
 {
     const uint64_t cell = read_u64(r);
     const uint64_t partner = read_u64(r);
-    const uint64_t deferred = read_u64(r);
-    if (!read_done(r) || session_find(l, key.id) == NULL || (cell == 0) != (partner == 0)) {
+    struct lease_range deferred = {.first = read_u64(r)};
+    deferred.last = read_u64(r);
+    if (!read_done(r) || session_find(l, key.id) == NULL || (cell == 0) != (partner == 0) ||
+        (deferred.first == 0) != (deferred.last == 0) ||
+        deferred.last - deferred.first >= GROUP_DEFERRED_MAX) {
         return NULL;
     }
     struct binding *binding = binding_ensure(l, key.id);

@@ -198,7 +198,10 @@ static void test_requests_once_and_in_order(void **state)
     assert_done(&c->old, .step = GROUP_THAW, .number = number);
     assert_rc(LEASE_PAUSED, &c->old, second);
     must(c->old.l, first);
+    const struct lease_command third = by(A, 4, put("web/lock", "3"));
+    assert_rc(LEASE_PAUSED, &c->old, third);
     must(c->old.l, second);
+    must(c->old.l, third);
 
     const struct group_ticket ticket = give(&c->old, &c->new, "web");
     must(c->old.l, second); /* Its stored outcome, so it doesn't go to the new cell. */
