@@ -76,7 +76,7 @@ def _() -> None:
         assert same(group, "acl/inbox")[0] == "alice\ncarol"
         fails(69, group.lockctl("--timeout", "300ms", "ls"), "west")
         group.restart_killed()
-        group.ctl("group", "move")
+        ok(group.root.lockctl(*authority.client("root"), "group", "move"))
         assert same(group, "acl/inbox")[0] == "alice\ncarol"
 
 
