@@ -87,12 +87,12 @@ bool name_path(const struct service *s, struct bytes name, bool prefix, struct b
     return true;
 }
 
-/* A replica that lags, or has no state yet, may not know the name of its group.  So only the
- * master refuses a name for its cell. */
+/* A member that lags may not know the name of a new cell.  So in a group only the master
+ * refuses a name for its cell. */
 enum service_outcome name_refusal(const struct service *s, struct bytes name)
 {
     struct bytes cell, path;
-    return s->epoch == 0 && split_name(name, /* prefix= */ true, &cell, &path) &&
+    return s->in_group && s->epoch == 0 && split_name(name, /* prefix= */ true, &cell, &path) &&
                    group_name_valid(cell) && !is_this_cell(s, cell)
                ? SERVICE_NOT_MASTER
                : SERVICE_BAD_NAME;

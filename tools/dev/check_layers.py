@@ -227,8 +227,9 @@ def check_pure(found):
 
 
 def folder_of(path):
-    """The parts of the core count as one folder: core.h joins them."""
-    return "lockd/core" if path.startswith("lockd/core/") else path.rpartition("/")[0]
+    """The parts of the core count as one folder: core.h joins them.  So do those of lease/."""
+    whole = [folder for folder in ("lockd/core", "lease") if path.startswith(folder + "/")]
+    return whole[0] if whole else path.rpartition("/")[0]
 
 
 def check_circles(found):

@@ -261,6 +261,12 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
         binding_requested(c, now_ms, reply->bind);
     }
     const bool is_routed = route_name(c).size > 0;
+    if (reply->error == WIRE_BAD_NAME && is_routed && call_is_replica_read(c)) {
+        call_detach(c);
+        call_require_master(c); /* A replica that lags may not know the group's name. */
+        group_enqueue(c, /* front= */ false);
+        return true;
+    }
     if (reply->error == WIRE_MOVED && is_routed) {
         refusal_moved(c, now_ms, reply);
         return true;

@@ -55,11 +55,11 @@ static void names_of_the_group(void **state)
     struct pair p = pair_start(3);
     assert_int_equal(try_name(p.west, OP_NODE_STAT, "/ls/g")->reply.outcome, SERVICE_BAD_NAME);
 
-    /* A follower may lag, so it leaves the decision to the master. */
+    /* A follower in no group refuses it, too. */
     const struct service_request early = about(OP_NODE_STAT, "/ls/g");
     submit(p.west, (await_master(p.west) + 1) % 3, &early);
     settle(p.west);
-    assert_int_equal(outcome_of(p.west, early.tag), SERVICE_NOT_MASTER);
+    assert_int_equal(outcome_of(p.west, early.tag), SERVICE_BAD_NAME);
 
     /* East opens first, and sends a client to west. */
     seal_both(&p, "pin west w\n");
@@ -71,6 +71,12 @@ static void names_of_the_group(void **state)
     assert_int_equal(sealed->reply.retry_ms, 100);
     assert_true(status_of(p.west, 0).sealed);
     open_cell(&p, p.west);
+
+    /* A member may lag, so it leaves the decision to the master. */
+    const struct service_request unknown = about(OP_NODE_STAT, "/ls/north");
+    submit(p.west, (await_master(p.west) + 1) % 3, &unknown);
+    settle(p.west);
+    assert_int_equal(outcome_of(p.west, unknown.tag), SERVICE_NOT_MASTER);
 
     /* The state on disk has the names, too. */
     pass(p.west, 2 * (uint64_t)SERVICE_SET_MS);
