@@ -227,8 +227,9 @@ def check_pure(found):
 
 
 def folder_of(path):
-    """The parts of the core count as one folder: core.h joins them.  So do those of lease/."""
-    whole = [folder for folder in ("lockd/core", "lease") if path.startswith(folder + "/")]
+    """The parts of the core count as one folder: core.h joins them.  So do rooms for groups."""
+    whole = [folder for folder in ("lockd/core", "lease", "libclient/engine")
+             if path.startswith(folder + "/")]
     return whole[0] if whole else path.rpartition("/")[0]
 
 
