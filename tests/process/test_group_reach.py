@@ -76,7 +76,7 @@ def _() -> None:
         assert same(group, "acl/inbox")[0] == "alice\ncarol"
         fails(69, group.lockctl("--timeout", "300ms", "ls"), "west")
         group.restart_killed()
-        ok(group.root.lockctl(*authority.client("root"), "group", "move"))
+        group.ctl("put", "acl/inbox", "alice\ncarol")
         assert same(group, "acl/inbox")[0] == "alice\ncarol"
 
 

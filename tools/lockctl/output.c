@@ -276,7 +276,8 @@ static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_a
     } else if (rc == LOCKD_E_BAD_NAME &&
                !(has_detail && strstr(answer->detail, "top-level") != NULL)) {
         /* Otherwise the name is valid, and a group has said what it doesn't allow. */
-        fputs("; after /ls/ comes local, or this cell's own name, which lockctl status shows",
+        fputs("; after /ls/ comes local, or this cell's own name, which lockctl status shows, "
+              "or that of its group",
               stderr);
     } else if (rc == LOCKD_E_TOO_LARGE) {
         fputs("; a file holds up to 256 KiB", stderr);

@@ -90,7 +90,8 @@ static enum exit_code show(struct quota *q)
     if (overview != NULL && count == 0) {
         print_error(q->ctl, q->name != NULL ? q->name : q->principal,
                     "there is no quota that you may see; root sees them, on the machine of the "
-                    "master: lockctl --endpoints unix:DATA_DIR/lockd.sock quota");
+                    "master%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock quota",
+                    q->request.followed[0] != 0 ? " of the cell " : "", q->request.followed);
     } else if (overview != NULL && overview->quotas_count == WIRE_OVERVIEW_MAX) {
         print_error(q->ctl, /* name= */ NULL, "there may be more than the first %d",
                     WIRE_OVERVIEW_MAX);
