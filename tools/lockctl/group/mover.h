@@ -64,10 +64,9 @@ struct mover_goal {
     const struct group_cell *others;
     uint32_t others_count; /* At most GROUP_CELLS_MAX. */
 
-    bool lost;      /* REMOVE: the cell has stopped for good, and its names are given up. */
-    uint64_t floor; /* With `lost` or `restored`: above every revision and instance that it has
-                       issued. */
-    uint32_t lost_ms; /* With either: the wait for its leases.  Default: MOVER_LOST_MS. */
+    bool lost;        /* REMOVE: the cell has stopped for good, and its names are given up. */
+    uint64_t floor;   /* Above every revision and instance that a lost cell has issued. */
+    uint32_t lost_ms; /* The wait for its leases.  Default: MOVER_LOST_MS. */
 
     uint32_t freeze_ms;   /* The longest pause of a directory's writes. */
     uint32_t bind_ms;     /* How long a directory's holders may take to bind. */

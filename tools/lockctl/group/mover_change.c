@@ -284,7 +284,7 @@ static enum open_turn turn_of(const struct mover *m, const struct peer *peer)
     if (!stays(m, peer)) {
         return OPEN_LEAVING;
     }
-    return group_cell_by_id(&m->in_force.map, peer->cell.id) != NULL ? OPEN_STAYING : OPEN_NEW;
+    return peer->member ? OPEN_STAYING : OPEN_NEW;
 }
 
 static void open_next(struct mover *m)

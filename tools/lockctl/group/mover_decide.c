@@ -17,7 +17,8 @@ static void plan_moves(struct mover *m);
 bool mover_is_joining(const struct peer *peer)
 {
     const enum group_standing standing = peer->cell.report.standing;
-    return (standing == GROUP_ALONE && !peer->succeeds) || standing == GROUP_FORMER;
+    return !peer->member &&
+           ((standing == GROUP_ALONE && !peer->succeeds) || standing == GROUP_FORMER);
 }
 
 /* A cell that no map names any more, but that an interrupted change has left sealed.  A member
@@ -32,9 +33,9 @@ bool mover_is_left_sealed(const struct peer *peer)
 static bool change_is_under_way(struct mover *m)
 {
     for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
-        const bool named = group_cell_by_id(&m->in_force.map, peer->cell.id) != NULL;
         if (mover_is_left_sealed(peer) ||
-            (named && peer->cell.presence == MOVER_PRESENT && peer->cell.report.seal != 0)) {
+            (peer->member && peer->cell.presence == MOVER_PRESENT &&
+             peer->cell.report.seal != 0)) {
             return true;
         }
     }
@@ -60,12 +61,14 @@ static void choose_live_members(struct mover *m, const struct group_map *map)
 
 static void end_removal(struct mover *m)
 {
-    if (m->memory.cell_seen || m->totals.changes > 0) {
+    if (m->memory.cell_seen || m->memory.cell_lost || m->totals.changes > 0) {
         mover_done(m);
     } else {
-        mover_end(m, MOVER_NOT_FOUND,
-                  "the group %.*s has no cell %.*s; 'lockctl group show' lists them",
-                  SHOWN(m->in_force.map.name), SHOWN(m->goal.cell));
+        mover_end(
+            m, MOVER_NOT_FOUND,
+            "the group %.*s has no cell %.*s; 'lockctl group show' lists them.  If its removal "
+            "was interrupted at the very end, repeat the command with its --endpoints",
+            SHOWN(m->in_force.map.name), SHOWN(m->goal.cell));
     }
 }
 

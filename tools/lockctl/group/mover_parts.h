@@ -37,6 +37,7 @@ struct peer {
     struct mover_cell cell;
     bool needed;   /* The survey waits for it. */
     bool lost;     /* The goal says so, or a restored cell takes its place. */
+    bool member;   /* The map in force names it.  It may not have opened that map yet. */
     bool succeeds; /* The target gives it the name of a member with another id. */
     uint64_t seal; /* Ours. */
     uint8_t adopt; /* For its OPEN. */
@@ -133,6 +134,7 @@ struct mover {
 
     /* What outlasts a round. */
     struct {
+        bool cell_lost;         /* The goal gives up a cell that a map has named. */
         bool cell_seen;         /* A map has named the goal's cell. */
         uint64_t leases_end_ms; /* Those of the lost cells; 0: the wait hasn't begun. */
         unsigned misses;        /* Rounds that haven't found the goal's name. */

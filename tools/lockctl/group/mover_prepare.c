@@ -104,7 +104,7 @@ static void count_down(struct mover *m)
  * only the operator says that it is restored. */
 static bool wait_for_lost_leases(struct mover *m)
 {
-    bool lost = m->goal.lost && m->memory.cell_seen;
+    bool lost = m->memory.cell_lost;
     for (uint32_t i = 0; i < m->change.count; i++) {
         const struct peer *peer = m->change.peers[i];
         lost = lost || (peer->succeeds && peer->cell.report.standing == GROUP_ALONE);

@@ -262,7 +262,7 @@ static bool lose(struct mover *m, struct group_map *map, struct bytes name)
                           SHOWN(name));
         }
         if (peer != NULL) {
-            peer->lost = m->memory.cell_seen = true;
+            peer->lost = m->memory.cell_lost = true;
         }
     }
     const struct group_cell *cell = group_cell_by_name(map, name);
@@ -451,6 +451,9 @@ bool mover_make_target(struct mover *m)
         *map = *newest;
     } else {
         map->cells_count = map->pins_count = 0;
+    }
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        mover_peer(m, m->in_force.map.cells[i].id)->member = true;
     }
     const bool abandons_own = m->memory.abandoned != 0 && m->memory.abandoned == m->given.id;
     if ((!abandons_own && !apply_goal(m, map)) ||
