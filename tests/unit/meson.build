@@ -9,7 +9,7 @@ draw_samples_exe = executable('draw_samples', 'lockd/http/draw_samples.c',
 # optimised: with sanitizers, that would take four times as long to compile.
 engine_libs = [client_engine_lib, wire_lib]
 foreach unit : [
-  ['paxos', paxos_lib, ['ballot', 'codec', 'heap_walk', 'memory', 'nearest', 'retired']],
+  ['paxos', paxos_lib, ['ballot', 'codec', 'group_map', 'heap_walk', 'memory', 'nearest', 'retired']],
   ['lease', lease_lib,
    ['acl', 'acl_model', 'acl_names', 'command', 'group_change', 'group_move', 'history',
     'keeper', 'lock', 'lock_model',
@@ -47,6 +47,7 @@ foreach unit : [
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',
     'check_session', 'check_txn']],
   ['tools', [], ['lockbench']],
+  ['tools', [mover_lib, lease_lib, paxos_lib], ['mover', 'mover_faults']],
 ]
   foreach name : unit[2]
     test(unit[0] / name,
