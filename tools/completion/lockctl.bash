@@ -99,6 +99,23 @@ _lockctl_offer_members() {
     _lockctl_offer "${ids[@]}"
 }
 
+# Offers the names of the group's cells.  $@ is lockctl with its options.
+_lockctl_offer_cells() {
+    local -a cells
+    mapfile -t cells < <("$@" -o simple --timeout 500ms get .group 2>/dev/null |
+        sed -nE 's/^cell ([^ ]+) .*/\1/p')
+    _lockctl_offer "${cells[@]}"
+}
+
+# Offers the top-level names that a cell of a group may have.  $@ is lockctl with its options.
+_lockctl_offer_tops() {
+    local name
+    while IFS= read -r name; do
+        printf -v name %q "${name%/}"
+        [[ $name == acl || $name == .group ]] || _lockctl_offer "$name"
+    done < <("$@" -o simple --timeout 500ms ls 2>/dev/null)
+}
+
 # Offers arguments for option $1.  The rest is lockctl with its options.
 _lockctl_offer_argument() {
     case $1 in
@@ -126,6 +143,14 @@ _lockctl_offer_operand() {
         credential) _lockctl_offer create list revoke ;;
         'cert revoke'*) _filedir ;;
         'member remove' | 'member replace' | transfer) _lockctl_offer_members "${@:2}" ;;
+        group) _lockctl_offer create add remove move pin show ;;
+        'group move' | 'group pin' | 'group show') _lockctl_offer_tops "${@:2}" ;;
+        'group remove'*) _lockctl_offer_cells "${@:2}" ;;
+        'group move '* | 'group pin '*)
+            if [[ ${#operands[@]} -eq 2 && " ${options[*]} " != *' --remove '* ]]; then
+                _lockctl_offer_cells "${@:2}"
+            fi
+            ;;
         acl) _lockctl_offer get set ls ;;
         'acl ls') _lockctl_offer_acls "${@:2}" ;;
         check | status | health | top | whoami | fence\ * | backup\ * | member\ * | transfer\ * | \
