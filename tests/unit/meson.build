@@ -36,7 +36,8 @@ foreach unit : [
     'wire']],
   ['libclient/health', health_lib, ['health']],
   ['libclient/engine', engine_libs,
-   ['cache', 'cache_model', 'election', 'engine', 'handle', 'level', 'link', 'lock', 'model',
+   ['cache', 'cache_model', 'election', 'engine', 'group_route', 'group_session',
+    'handle', 'level', 'link', 'lock', 'model',
     'pause', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/engine', engine_libs, ['group_spread', 'group_watch']],
   ['libclient/engine', wire_lib, ['cache_table']], # It includes the sources that it tests.

@@ -122,7 +122,7 @@ struct engine *lane_engine(const struct call *c);
 bool lane_admits(struct call *c);
 void lane_answered(struct call *c, const struct wire_reply *reply);
 /* Acknowledges the paused call, and others of its lane, as soon as that keeps their order. */
-void lane_renumber(struct call *c);
+void lane_renumber(struct call *c, uint64_t now_ms);
 
 /* parts.c */
 /* Makes a whole of a session, with its state at the cell as the only part.  If memory runs out,

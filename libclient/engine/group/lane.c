@@ -176,10 +176,29 @@ void lane_answered(struct call *c, const struct wire_reply *reply)
     c->lane->confirmed_link = c->engine->link.number;
 }
 
+/* ------------------------------------------------------------------- `paused` */
+
+/* The first command has left the cell and come back, with a new number.  If `later` is still
+ * unanswered under its old one, each would wait for the other.  So `later` is given up as if it
+ * had timed out.  What goes on in the background loses its place. */
+static void give_up_if_blocking(const struct call *first, struct call *later, uint64_t now_ms)
+{
+    if (!later->held || later->request.request >= first->request.request) {
+        return;
+    }
+    if (later->answer != NULL) {
+        later->deadline_ms = now_ms;
+        call_set_timer(later);
+    } else {
+        list_remove(&later->in_lane);
+        wake(later);
+    }
+}
+
 /* The cell pauses all later requests of the session until the paused one comes again or is
  * acknowledged.  Acknowledging it lets commands to other names pass.  But it also lets those of
  * this lane pass, so none of them may be on its way. */
-void lane_renumber(struct call *c)
+void lane_renumber(struct call *c, uint64_t now_ms)
 {
     if (!is_in_lane(c)) {
         if (!c->maybe_executed) {
@@ -188,16 +207,19 @@ void lane_renumber(struct call *c)
         return;
     }
     const struct lane *lane = c->lane;
-    const struct call *next = call_at(lane, c->in_lane.next);
-    if (next != NULL && call_maybe_received(next)) {
-        return;
-    }
     for (struct list *at = lane->calls.next; at != &lane->calls; at = at->next) {
-        if (call_maybe_received(call_at(lane, at))) {
+        struct call *other = call_at(lane, at);
+        if (other->session == c->session && other != c && call_maybe_received(other)) {
+            if (call_at(lane, lane->calls.next) == c) {
+                give_up_if_blocking(c, other, now_ms);
+            }
             return;
         }
     }
-    for (struct list *at = lane->calls.next; at != &lane->calls; at = at->next) {
-        call_acknowledge(call_at(lane, at));
+    for (struct list *at = lane->calls.next; !c->maybe_executed && at != &lane->calls;
+         at = at->next) {
+        if (call_at(lane, at)->session == c->session) {
+            call_acknowledge(call_at(lane, at));
+        }
     }
 }

@@ -164,6 +164,6 @@ void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *re
             return;
         }
     }
-    lane_renumber(c);
+    lane_renumber(c, now_ms);
     try_later(c, now_ms, reply);
 }
