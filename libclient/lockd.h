@@ -16,6 +16,10 @@
  *     the client.  Callbacks run inside lockd_process().  Synchronous forms return
  *     LOCKD_E_INVALID, because nothing would drive the client while they block.
  *
+ * If the cell is in a *group* (docs/groups.md), the client sends each call to the cell that has
+ * its name, and follows a directory that moves.  Every function works as with one cell, unless
+ * its comment says otherwise.
+ *
  * Every call has a deadline and ends in one of three ways: success, a definite failure (the
  * request was not executed), or LOCKD_E_UNKNOWN (it may have been executed).  The cell executes
  * a call of a session at most once, however often the library has to retry it.
@@ -155,7 +159,8 @@ struct lockd_client_options {
     lockd_logged *log;   /* NULL: nothing is logged. */
     void *log_context;
     /* Connect only to `endpoints`, not to addresses that the cell reports.  For a program that
-     * reaches the cell by other addresses, through tunnels for instance. */
+     * reaches the cell by other addresses, through tunnels for instance.  In a group, a call
+     * for a name of another cell then ends with LOCKD_E_UNAVAILABLE. */
     bool only_given;
     /* TLS.  Paths of PEM files; copied.  With `ca` the client uses TLS for every endpoint but
      * local sockets, and accepts only replicas with a certificate from one of these CAs that is
@@ -365,7 +370,12 @@ typedef void lockd_done(void *context, const struct lockd_answer *answer);
  * A session also becomes EXPIRED, from any state, when the cell reports that it has ended.
  *
  * The local lease counts from when the client *sent* the KeepAlive that was answered, so it
- * expires here before it expires at the cell. */
+ * expires here before it expires at the cell.
+ *
+ * In a group, a session has a lease at each cell that it uses.  Its state is the worst of those
+ * that have its locks or ephemeral nodes, and it expires with any of them.  A lease that guards
+ * nothing is replaced without notice.  So a write may succeed after the session has lost a lock,
+ * unless it has `if_lock`. */
 enum lockd_state {
     LOCKD_OPENING = 1,
     LOCKD_SAFE,
@@ -422,7 +432,9 @@ LOCKD_API const char *lockd_state_text(enum lockd_state state);
 /* For how many milliseconds the session is certain to live, given `drift_ppm`;
  * 0: not certain. */
 LOCKD_API uint64_t lockd_session_valid_for_ms(const struct lockd_session *session);
-/* 16 hexadecimal digits, or "" while the session is being opened. */
+/* 16 hexadecimal digits, or "" while the session is being opened.  The text lasts as long as
+ * the session.  In a group each cell has an id of its own for the session, and this is the one
+ * of a cell that has its locks. */
 LOCKD_API const char *lockd_session_id(const struct lockd_session *session);
 
 /* ------------------------------------------------------------------- locks */
@@ -588,6 +600,9 @@ struct lockd_read_options {
  * has a lower revision than an earlier one.  A client that only reads at LOCKD_SEQUENTIAL
  * and LOCKD_STALE stays with the first replica that it reaches; once a call needs the
  * master, it reads there.
+ *
+ * In a group, revisions belong to a cell: compare only those of one top-level directory.  A
+ * session's writes keep their order within such a directory, also while it moves.
  *
  * `ret_answer` may be NULL.  Otherwise it receives an answer, even after a failure, or NULL if
  * the call could not begin. */

@@ -610,7 +610,7 @@ enum lockd_state engine_session_state(const struct lockd_session *session)
 
 const char *engine_session_id(const struct lockd_session *session)
 {
-    return session->id_text;
+    return session->whole.id != NULL ? session->whole.id : session->id_text;
 }
 
 uint64_t engine_session_valid_until_ms(const struct lockd_session *session)

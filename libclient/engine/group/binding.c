@@ -4,7 +4,7 @@
  *
  * Before a directory moves, its cell requests that each session with something in it be bound
  * to a session at the new cell, its partner.  The client opens that part and sends
- * session.bind. A binding counts from when that request is made until the cell has confirmed
+ * session.bind.  A binding counts from when that request is made until the cell has confirmed
  * another.  In this time, whatever the part holds may pass to the partner without notice.
  *
  * The client ends a binding when the cell no longer requests it.  It also ends it when the

@@ -9,7 +9,7 @@
  * Only a read shrinks the set: a cell that has the name has the holding too, and only bindings
  * from there on can carry it away.  That holds if no binding began or ended during the read,
  * and if no part of the set may have expired.  If one may, the read must show the holding
- * itself. So a lock survives when the cell that it has left is shut down.
+ * itself.  So a lock survives when the cell that it has left is shut down.
  */
 #include "libclient/engine/group/internal.h"
 
@@ -81,6 +81,7 @@ bool holding_requested(struct call *c)
         return false;
     }
     holding_refused(c);
+    part_lend_id(c->session);
     set(c->session->part.whole, h, binding_reach(c->session), /* granted= */ false);
     return true;
 }
@@ -232,7 +233,7 @@ static bool found(const struct call *c, uint64_t now_ms, const struct wire_reply
 {
     const struct owner o = owner_of(c->lock, c->handle);
     struct holding *h = o.holding;
-    const struct lockd_session *p = part_at(o.whole, c->engine);
+    struct lockd_session *p = part_at(o.whole, c->engine);
     const bool is_possible = p != NULL && (h->cells & set_of(c->engine)) != 0;
     if (!h->granted) {
         /* If the name has left, the reply to the request shows whether it has taken a grant. */
@@ -241,6 +242,7 @@ static bool found(const struct call *c, uint64_t now_ms, const struct wire_reply
         }
     } else if (is_possible && (all_valid(&o, now_ms) || shows(&o, p, reply))) {
         set(o.whole, h, h->cells & binding_reach(p), /* granted= */ true);
+        part_lend_id(p);
     } else if (all_valid(&o, now_ms)) {
         set(o.whole, h, /* cells= */ 0, /* granted= */ false); /* Its node was deleted. */
     } else {

@@ -132,6 +132,9 @@ void whole_from_session(struct lockd_session *s, uint64_t now_ms);
 struct lockd_session *part_at(const struct lockd_session *s, const struct engine *e);
 /* Opens the part if there is none.  NULL: out of memory. */
 struct lockd_session *part_for(struct lockd_session *s, struct engine *e);
+/* The part has or requests a holding.  Gives the whole its id, unless the part whose id it has
+ * holds something too. */
+void part_lend_id(struct lockd_session *p);
 /* Whether its lease is renewed in time, and its master is connected. */
 bool part_is_sound(const struct lockd_session *p);
 /* Whether the whole can't go on without the part. */

@@ -9,7 +9,7 @@
  *   - The first command of a lane is sent alone.
  *   - Once a cell has executed one, the lane is *confirmed* for that connection.  Further
  *     commands are pipelined.  If the directory freezes or leaves now, the cell refuses all
- * from some point on.
+ *     from some point on.
  *   - A refusal ends the confirmation.  The commands come again one by one.
  *
  * An acquire that may wait leaves its lane when it is sent, since its reply may never come.

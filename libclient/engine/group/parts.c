@@ -14,6 +14,16 @@
  */
 #include "libclient/engine/group/internal.h"
 
+#include <stdlib.h>
+
+enum { IDS_MAX = 1024 }; /* After so many, a whole keeps its id. */
+
+/* The program may read an id that it has got for as long as the whole exists, on any thread. */
+struct id_copy {
+    struct id_copy *next;
+    char text[WIRE_SESSION_ID + 1];
+};
+
 /* --------------------------------------------------------------------- parts */
 
 struct lockd_session *part_at(const struct lockd_session *s, const struct engine *e)
@@ -59,6 +69,28 @@ bool part_is_sound(const struct lockd_session *p)
 bool part_matters(const struct lockd_session *p)
 {
     return p->part.holdings > 0 || group_map_of(p->engine) == NULL;
+}
+
+void part_lend_id(struct lockd_session *p)
+{
+    struct lockd_session *s = p->part.whole;
+    FOR_EACH_PART(other, s)
+    {
+        const bool has_lent = strcmp(other->id_text, engine_session_id(s)) == 0;
+        if (has_lent && (other == p || other->part.holdings > 0)) {
+            return;
+        }
+    }
+    struct id_copy *copy =
+        p->part.id == NULL && s->whole.ids_count < IDS_MAX ? malloc(sizeof *copy) : NULL;
+    if (copy != NULL) {
+        memcpy(copy->text, p->id_text, sizeof copy->text);
+        copy->next = s->whole.ids;
+        s->whole.ids = copy;
+        s->whole.ids_count++;
+        p->part.id = copy->text;
+    }
+    s->whole.id = p->part.id != NULL ? p->part.id : s->whole.id;
 }
 
 void part_opened(struct lockd_session *p, uint64_t now_ms, const struct wire_reply *reply)
@@ -232,6 +264,10 @@ void whole_ended(struct lockd_session *s, uint64_t now_ms)
 
 void whole_destroyed(struct lockd_session *s)
 {
+    for (struct id_copy *copy = s->whole.ids, *next; copy != NULL; copy = next) {
+        next = copy->next;
+        free(copy);
+    }
     s->engine->group->wholes_count--;
 }
 

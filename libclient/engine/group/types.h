@@ -14,8 +14,8 @@ struct member {
     uint64_t cell_id;       /* As its cell has reported it; 0: not yet. */
     uint64_t group_epoch;   /* Of that cell's map. */
     uint64_t offered;       /* Hash of the endpoints that the map has for the cell. */
-    bool must_confirm;      /* Sequential reads go to the master, until it has answered ... */
-    uint64_t confirm_after; /* ... a request that was sent after so many others. */
+    bool must_confirm;      /* Sequential reads go to the master, until it has answered one. */
+    uint64_t confirm_after; /* Requests sent before that began; their answers don't count. */
     struct call *take;      /* group.take; NULL: none is under way. */
 };
 
@@ -32,6 +32,9 @@ struct whole {
     uint64_t locate_ms;  /* No such call begins before this time. */
     uint64_t anchor_ms;  /* The same for a part that only keeps the session alive. */
     enum lockd_rc close_rc;
+    const char *id;      /* What the program gets as the session's id; NULL: `id_text`. */
+    struct id_copy *ids; /* All that it has got, the newest first. */
+    uint32_t ids_count;
 };
 
 /* A session at one cell, which belongs to a whole. */
@@ -47,6 +50,7 @@ struct part {
     uint64_t bind_ms;            /* After a refusal, no session.bind begins before this time. */
     struct call *bind;           /* session.bind; NULL: none is under way. */
     uint64_t bind_set;           /* The cell that it names, as a set. */
+    const char *id;              /* The whole's copy of its id; NULL: none yet. */
     bool dangling;               /* It may be bound to a part that has ended. */
     bool was_bound;
 };

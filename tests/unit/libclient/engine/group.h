@@ -250,7 +250,8 @@ static inline const struct wire_request *got(struct cells *g, enum cell_index i,
     struct cell *c = &g->of[i];
     settle(g);
     if (c->taken == c->kept_count) {
-        fail_msg("%s has no request (%s); %s was expected", c->name, engine_last_error(g->home), operation_name(method));
+        fail_msg("%s has no request (%s); %s was expected", c->name, engine_last_error(g->home),
+                 operation_name(method));
     }
     const struct wire_request *r = &c->kept[c->taken++].request;
     assert_string_equal(operation_name(r->method), operation_name(method));

@@ -175,6 +175,7 @@ static void test_lock_follows_its_directory(void **state)
     cut(g, EAST, /* down= */ true);
     pass(g, FOR_GOOD_MS);
     assert_never_left_safe(g);
+    assert_string_equal(engine_session_id(s), "000000000000c101");
     assert_int_equal(engine_proclaim(lock, g->now_ms, "v", 1, 1000, NULL, NULL), LOCKD_OK);
     const struct wire_request *r = got(g, WEST, OP_NODE_PUT);
     assert_text(r->guard.name, LOCK);
