@@ -81,6 +81,13 @@ static bool is_protected(const struct lease_state *l, struct bytes path)
            bytes_equal(names[LEASE_WRITE], names[LEASE_CHANGE]);
 }
 
+bool is_administrator(const struct service *s, struct bytes principal)
+{
+    const struct bytes lists = bytes_of("acl", 3);
+    return is_protected(s->state, lists) &&
+           lease_check_right(s->state, lists, principal, LEASE_WRITE) == LEASE_OK;
+}
+
 /* The time doesn't depend on where they differ. */
 static bool same_hash(const uint8_t *a, const uint8_t *b)
 {

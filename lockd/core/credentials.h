@@ -7,6 +7,10 @@
 
 #include "lockd/core/core.h"
 
+/* May the principal write and protect files in acl/, which a list protects?  Then it can give
+ * itself every right. */
+bool is_administrator(const struct service *s, struct bytes principal);
+
 /* Call after each command that is applied. */
 void credentials_applied(struct service *s, const struct lease_command *command,
                          const struct lease_result *result);

@@ -12,6 +12,7 @@
 
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
+#include "lockd/core/credentials.h"
 #include "lockd/core/members.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/txn.h"
@@ -86,7 +87,9 @@ static void request_order(struct service *s, const struct service_request *reque
 
 void orders_request(struct service *s, const struct service_request *request)
 {
-    if (request->op != OP_GROUP_TAKE && !is_operator(s, request->principal)) {
+    /* Root exists only on a replica's own machine, and a mover needs all cells. */
+    if (request->op != OP_GROUP_TAKE && !is_operator(s, request->principal) &&
+        !is_administrator(s, request->principal)) {
         refuse_request(s, request, LEASE_DENIED);
     } else if (s->epoch == 0 || s->closing) {
         reply_to(s, request, SERVICE_NOT_MASTER);

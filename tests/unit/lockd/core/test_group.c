@@ -46,6 +46,19 @@ static void bad_orders_take_no_slot(void **state)
     const struct service_request late = take_of((struct group_ticket){1, 2});
     assert_int_equal(execute(p.east, &late)->reply.outcome, SERVICE_DONE);
     assert_int_equal(reply_to(p.east, late.tag)->content.size, 0);
+
+    /* So may those whose list protects acl/, but no others. */
+    const char *const lists[] = {"/ls/g/acl/all", "all", "none"};
+    struct service_request everyone = about(OP_NODE_PUT, lists[0]);
+    everyone.content = word("*");
+    assert_int_equal(execute(p.east, &everyone)->reply.rc, LEASE_OK);
+    for (int i = 1; i <= 2; i++) {
+        protect = about(OP_NODE_SET_ACL, "/ls/g/acl");
+        protect.acl[LEASE_WRITE] = protect.acl[LEASE_CHANGE] = word(lists[i]);
+        assert_int_equal(execute(p.east, &protect)->reply.rc, LEASE_OK);
+        assert_int_equal(outcome_of_order(p.east, OP_GROUP_QUERY, query),
+                         i == 1 ? SERVICE_DONE : SERVICE_REFUSED);
+    }
     pair_free(&p);
 }
 
