@@ -42,9 +42,9 @@ def _() -> None:
             authority.protect(cell, peers=False)
         group.options = alice = authority.client("alice")
         bob = authority.client("bob")
-        group.form()
-        west = group["west"].endpoints
-        group.ctl("mkdir", "acl", endpoints=west)
+        group.form("west")
+        group.ctl("mkdir", "acl", endpoints=group["west"].endpoints)
+        group.ctl("group", "add", group["north"].endpoints)
         group.ctl("put", "/ls/prod/acl/admins", "alice", "/ls/prod/acl/inbox", "bob\nalice")
         group.ctl("acl", "set", "--read", "admins", "--write", "inbox", "acl/inbox")
         assert same(group, "acl/inbox") == (

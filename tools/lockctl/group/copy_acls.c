@@ -57,7 +57,9 @@ static enum exit_code call(struct remote *r, struct wire_request *request,
         return code;
     }
     const enum wire_error error = ret_reply->error;
-    return error == WIRE_OK || error == WIRE_NO_NODE || error == WIRE_EXISTS
+    const bool is_bare_directory = error == WIRE_WRONG_KIND && request->method == OP_NODE_GET;
+    return error == WIRE_OK || error == WIRE_NO_NODE || error == WIRE_EXISTS ||
+                   is_bare_directory
                ? EXIT_DONE
                : remote_refused(r, ret_reply);
 }
@@ -125,7 +127,9 @@ static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
     }
     request = request_for(OP_NODE_GET, node->name);
     code = call(r, &request, &reply);
-    if (code == EXIT_DONE && reply.error == WIRE_OK) {
+    if (code == EXIT_DONE && reply.error == WIRE_WRONG_KIND) {
+        node->kind = WIRE_DIRECTORY;
+    } else if (code == EXIT_DONE && reply.error == WIRE_OK) {
         node->kind = reply.stat.kind;
         if (reply.content.size > 0) {
             wire_append(&node->content, reply.content.data, reply.content.size);
@@ -291,7 +295,7 @@ static enum exit_code write_contents(struct copier *c)
                 request_for(found == NULL ? OP_NODE_CREATE : OP_NODE_PUT, node->name);
             struct wire_reply reply;
             request.kind = node->kind;
-            request.has_content = true;
+            request.has_content = found != NULL || node->content.size > 0;
             request.content = node->content.size == 0
                                   ? text_of("")
                                   : (struct wire_text){node->content.data, node->content.size};
