@@ -279,15 +279,17 @@ static uint64_t add_to_hash(uint64_t hash, uint64_t value)
     return hash ^ hash >> 32;
 }
 
-/* Distinguishes the events of one revision. */
+/* Distinguishes the events of one revision.  The name of the cell doesn't count, because it
+ * changes when the cell becomes a group. */
 static uint64_t hash_of_event(const struct wire_event *event)
 {
     uint64_t hash = add_to_hash(0, event->change);
     hash = add_to_hash(hash, event->instance);
     hash = add_to_hash(hash, event->session);
     hash = add_to_hash(hash, event->token);
-    for (size_t i = 0; i < event->name.size; i++) {
-        hash = add_to_hash(hash, (unsigned char)event->name.data[i]);
+    for (size_t i = 0, slashes = 0; i < event->name.size; i++) {
+        slashes += event->name.data[i] == '/';
+        hash = slashes < 3 ? hash : add_to_hash(hash, (unsigned char)event->name.data[i]);
     }
     return hash;
 }
