@@ -2,6 +2,11 @@
  *
  * common.h -- what the models share: sets of replicas, majorities.
  */
+#ifndef BROKEN
+#define BROKEN 0
+#endif
+#define IS(variant) (BROKEN == variant)
+
 #define BIT(i) (1 << (i))
 #define IN(i, set) (((set) >> (i)) & 1)
 #define COUNT(set) (IN(0, set) + IN(1, set) + IN(2, set) + IN(3, set) + IN(4, set))
