@@ -7,7 +7,7 @@
  * time.  group_owner.pml shows that the directory has one cell, and session.pml that a client's
  * lease ends before the cell's, so here a lease is one counter for both.
  *
- * The properties: the client never assumes that it holds the lock once the rival has it, and the
+ * The properties: the client never assumes that it holds the lock once the rival has it.  The
  * rival gets it only a lock-delay after the client last did, unless the client gave it up.
  */
 #ifndef LEASE /* In ticks. */
@@ -16,7 +16,7 @@
 #ifndef DELAY
 #define DELAY 2
 #endif
-#ifndef PARTNERS /* Sessions at N, one after the other. */
+#ifndef PARTNERS /* Sessions at N, one after the other: 1 or 2. */
 #define PARTNERS 2
 #endif
 
@@ -181,14 +181,16 @@ end:
 
 /* --------------------------------------------------------------- the client */
 
+#define ACQUIRING (acquire == SENT || acquire == EXECUTED)
+
 /* The lock may move with a binding from the moment at which the acquire is sent. */
 inline add_binding()
 {
     binding = binding | BIT(partner);
     if
-    :: acquire_by == 0 && (acquire == HOLDING ||
-                           (acquire == SENT || acquire == EXECUTED) && !IS(late_grant_is_found)) ->
-        concerned = (IS(new_partner_replaces_old) -> concerned & BIT(0) : concerned) | BIT(partner)
+    :: acquire_by == 0 && (acquire == HOLDING || ACQUIRING && !IS(late_grant_is_found)) ->
+        concerned = (IS(new_partner_replaces_old) -> concerned & BIT(0) : concerned);
+        concerned = concerned | BIT(partner)
     :: else
     fi
 }
@@ -235,12 +237,12 @@ active [PARTNERS + 1] proctype session()
 {
     byte me = _pid - 3;
 #define LIVES (me <= partner && !ended[me])
+#define MAY_CLOSE (IS(partner_closed_early) -> me != 0 && binding == 0 : !IN(me, concerned))
 end:
     do
     :: d_step { LIVES && left[me] < LEASE -> left[me] = LEASE }
     :: d_step { LIVES && left[me] == 0 -> end_session(me, DELAYED) }
-    :: d_step { LIVES && (IS(partner_closed_early) -> me != 0 && binding == 0 : !IN(me, concerned)) ->
-                end_session(me, FREE) }
+    :: d_step { LIVES && MAY_CLOSE -> end_session(me, FREE) }
     od
 }
 

@@ -14,8 +14,8 @@
  *   - That cell's next token is above all that the name has had.
  *   - It has the last write, unless the cell that had the name was lost or restored.  Only a
  *     restore or a loss can bring a deleted name back.
- *   - From every state, one undisturbed mover ends with the name served, and `moved` leads there
- *     from every member.
+ *   - From every state, one undisturbed mover ends with the name served, and `moved` leads
+ *     there from every member.
  */
 #ifndef MOVES /* FREEZE orders that succeed. */
 #define MOVES 1
@@ -225,6 +225,9 @@ inline freeze(o, peer)
     move[moves].high = cell[o].high
 }
 
+#define MAY_ACK(o)                                                                             \
+    (ticket[cell[o].given].order == ACK && move[cell[o].outgoing].from == cell[o].id)
+
 /* THAW and ACK. */
 inline end_outgoing(o)
 {
@@ -237,7 +240,8 @@ inline end_outgoing(o)
     cell[o].given = 0
 }
 
-/* In the broken variant, another mover has announced the name to a different cell. */
+/* In the broken variant, another mover has announced the name to a different cell than this
+ * mover fills, and GIVE doesn't compare them. */
 #define MAY_EXPECT(n, m)                                                                       \
     (tickets < TICKETS && m <= moves && MAY_MOVE(n) && EPOCH(n) == move[m].epoch &&            \
      !cell[n].has && cell[n].incoming == 0 &&                                                  \
@@ -270,8 +274,9 @@ inline end_incoming(at)
 
 /* A mover or a client sends TAKE.  A client doesn't name the cell's id. */
 #define HAS_TICKET(n, t)                                                                       \
-    (cell[n].is_full && (cell[n].incoming == t ||                                                 \
-                      IS(take_without_ticket) && ticket[cell[n].incoming].number == ticket[t].number))
+    (cell[n].is_full &&                                                                        \
+     (IS(take_without_ticket) -> ticket[cell[n].incoming].number == ticket[t].number           \
+                              : cell[n].incoming == t))
 #define TAKE_REFUSED(n, t)                                                                     \
     (cell[n].standing == LOST || cell[n].standing == RESTORED ||                               \
      cell[n].sealed && (HAS_TICKET(n, t) -> !IS(sealed_takes) : IS(sealed_refuses_old_ticket)))
@@ -297,12 +302,13 @@ inline take(at, t)
 
 /* ------------------------------------------------------- a change of the map */
 
-#define OLD_CELLS(k) CELLS(change[change[k].base].ids)
+#define OLD_IDS(k) change[change[k].base].ids
+#define OLD_CELLS(k) CELLS(OLD_IDS(k) & change[k].cells)
 #define FIRST(set) (IN(0, set) -> 0 : (IN(1, set) -> 1 : 2))
 #define PREFER(set) c = ((c & (set)) != 0 -> c & (set) : c)
 
-/* Sets `c` to the cell that gets the next order.  Old members come first, and at OPEN those that
- * stay come before one that leaves. */
+/* Sets `c` to the cell that gets the next order.  Old members come before joining and restored
+ * cells, and at OPEN those that stay come before one that leaves. */
 inline next_cell()
 {
     n = change[k].step == OPEN;
@@ -321,7 +327,7 @@ inline begin_change(seen, members, placed)
     change[k].holder = NOBODY;
     for (c : 0 .. 2) {
         if
-        :: IN(c, members | OLD_CELLS(k)) && cell[c].standing != LOST ->
+        :: IN(c, members | CELLS(OLD_IDS(k))) && cell[c].standing != LOST ->
             change[k].cells = change[k].cells | BIT(cell[c].id);
             change[k].ids = change[k].ids | IN(c, members) << cell[c].id;
             n = change[cell[c].seal].epoch;
@@ -438,7 +444,7 @@ inline send_order()
             cell[c].sealed = 1;
             cell[c].assigned = 0;
             if
-            :: IS(open_before_all_seals) && !cell[c].has && cell[c].id == change[k].place ->
+            :: IS(open_before_all_seals) && k != LAST && cell[c].id == change[k].place ->
                 cell[c].high = 1;
                 open()
             :: else
@@ -494,11 +500,12 @@ inline copy(to, from)
     cell[to].is_full = cell[from].is_full
 }
 
-/* A restore keeps no seal, no frozen directory and no parcel with pieces missing. */
+/* A restore keeps no seal, no mark, no frozen directory and no parcel with pieces missing. */
 inline back_up(from)
 {
     backed_up = 1;
     copy(BACKUP, from);
+    cell[BACKUP].mark = NOBODY;
     cell[BACKUP].outgoing = (cell[from].given != 0 -> cell[from].outgoing : 0);
     cell[BACKUP].incoming = (cell[from].is_full -> cell[from].incoming : 0)
 }
@@ -578,7 +585,8 @@ inline finish_change()
         if
         :: IN(c, CELLS(change[newest].ids)) ->
             members = members | (cell[c].standing != LOST && !cell[c].has_own) << c;
-            unfinished = unfinished || cell[c].sealed || cell[c].standing != MEMBER
+            unfinished = unfinished || cell[c].sealed || cell[c].standing != MEMBER ||
+                         !IN(cell[c].id, change[newest].ids)
         :: else
         fi
     }
@@ -624,8 +632,7 @@ end:
     :: d_step { SERVES(me) && !FROZEN(me) && cell[me].has -> write(me, 0) }
     :: d_step { MAY_FREEZE(me, (me + 1) % 3) -> freeze(me, (me + 1) % 3) }
     :: d_step { MAY_FREEZE(me, (me + 2) % 3) -> freeze(me, (me + 2) % 3) }
-    :: d_step { FROZEN(me) || ticket[cell[me].given].order == ACK && cell[me].id < 3 ->
-                end_outgoing(me) }
+    :: d_step { FROZEN(me) || MAY_ACK(me) -> end_outgoing(me) }
     :: d_step { MAY_DROP(me) -> end_incoming(me) }
 #if FAILURES
     :: d_step { !backed_up && !failed -> back_up(me) }
@@ -663,13 +670,13 @@ end:
 #endif
 
 #if CHANGES > 0
-/* The mover may have looked so long ago that any earlier map is the newest that it has seen.  It
- * adds or removes at most one cell, and keeps two. */
+/* The mover may have looked so long ago that any earlier map is the newest that it has seen.
+ * It adds or removes at most one cell, and keeps two. */
 #define PLANS(seen, members, placed)                                                           \
     (seen < me && change[seen].opened && IN(placed, members) && COUNT(members) >= 2 &&         \
      COUNT(members ^ CELLS(change[seen].ids)) <= 1 && (members & LOST_CELLS) == 0)
-#define LOST_CELLS                                                                             \
-    ((cell[0].standing == LOST) | (cell[1].standing == LOST) << 1 | (cell[2].standing == LOST) << 2)
+#define LOST_CELLS (IS_LOST(0) | IS_LOST(1) << 1 | IS_LOST(2) << 2)
+#define IS_LOST(c) (cell[c].standing == LOST)
 
 active [CHANGES] proctype mover() provided (!ended)
 {
@@ -700,7 +707,7 @@ end:
 }
 #endif
 
-/* The first map places the name at cell 0 or 1.  Cell 2 may be ALONE, with a node of that name. */
+/* The first map places the name at cell 0 or 1.  Cell 2 may be ALONE, and have such a node. */
 inline found(placed, own)
 {
     change[0].epoch = 1;
