@@ -407,7 +407,7 @@ inline open()
     :: cell[c].id == change[k].holder && change[k].rank == FULL_PARCEL && cell[c].is_full ->
         cell[c].has = 1;
         cell[c].current = COMING(c).current
-    :: cell[c].has_own && IN(cell[c].id, change[k].ids) -> /* To the group, it is created now. */
+    :: cell[c].has_own && IN(cell[c].id, change[k].ids) -> /* As if it were created now. */
         assert(!exists || may_lose);
         cell[c].has_own = 0;
         cell[c].has = 1;
@@ -571,7 +571,8 @@ inline settle()
 }
 
 /* Sets `newest` to the newest map in force, and changes the map if one of its cells is sealed,
- * lost or restored.  The next map keeps all cells but a lost one and a joiner that may clash. */
+ * lost or restored.  The next map keeps all cells but a lost one, and a joiner that may
+ * clash. */
 hidden byte newest, members, unfinished;
 inline finish_change()
 {
