@@ -363,6 +363,9 @@ def _():
     assert completions("lockctl get --level ") == ["linearizable", "lease", "sequential", "stale"]
     assert completions("lockctl acl ") == ["get", "set", "ls"]
     assert completions("lockctl member re") == ["remove", "replace"]
+    assert completions("lockctl group ") == ["create", "add", "remove", "move", "pin", "show"]
+    assert "--lost" in completions("lockctl group remove --")
+    assert "--lost" not in completions("lockctl group add --")
     assert "--endpoints" in completions("lockctl get --")
     assert completions("lockctl get f -o ") == ["simple", "json", "table"]
     assert completions("lockctl get --level=s") == ["sequential", "stale"]
@@ -415,6 +418,11 @@ def _():
         offers("transfer ", ["1", "2", "3"])
         offers("member remove ", ["1", "2", "3"])
         offers("member add 4 ", [])
+        ok(cell.lockctl("group", "create", "prod"))
+        offers("group move ", ["conf", "motd"])
+        offers("group pin motd ", [cell.name])
+        offers("group pin --remove motd ", [])
+        offers("group remove ", [cell.name])
         line = f"lockctl get --endpoints {cell.addresses[0]} mo"
         wait_for("a name", lambda: completions(line) == ["motd"])
     assert completions(before + "get mo") == []

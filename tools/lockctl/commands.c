@@ -364,7 +364,8 @@ const struct command commands[] = {
      "  --max-pause D   how long a move may pause a directory's writes (default 800ms)\n"
      "  --max-wait D    how long its holders may take to reach the new cell (default 60s)\n"
      "\n"
-     "In cells with ACLs only root may do this: use a certificate or credential of root.\n"
+     "With ACLs you must be on the list that the directory acl has for both write and\n"
+     "change, and have the same principal in all cells.\n"
      "\n"
      "Exit: 65 refused; 66 no such group, cell or name; 69 a cell doesn't answer; 75 some\n"
      "names could not move, or another lockctl group is in the way.\n"},

@@ -3,22 +3,27 @@
  * copy_acls.c -- copies acl/ and the root directory's ACL names from one cell to another.
  *
  * It writes all contents before it sets any ACL name, so no node names a list that is missing,
- * and the operator's credential is there before the cell requires it.  Every request may be
- * repeated, so an interrupted copy is finished by the next one.
+ * and the operator's credential is there before the cell requires it.  It deletes lists last.
+ * Every request may be repeated, so the next copy finishes an interrupted one.
  */
 #include "tools/lockctl/group/parts.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define ROOT "/ls/local"
 #define ACLS ROOT "/acl"
+#define CREDENTIALS ACLS "/credentials/"
+
+enum { PRINCIPAL_SIZE = 65 };
 
 /* All is malloc'ed. */
 struct acl_node {
     char *name;
     enum wire_kind kind;
     struct wire_buffer content;
+    uint64_t ttl_ms; /* 0: it doesn't expire. */
     char *lists[WIRE_RIGHTS];
 };
 
@@ -30,7 +35,8 @@ struct acl_tree {
 
 struct copier {
     const struct lockctl *ctl;
-    struct remote *to;
+    struct remote *from, *to;
+    bool joining;
     struct acl_tree wanted, found;
 };
 
@@ -49,19 +55,25 @@ static struct wire_request request_for(enum operation method, const char *name)
 
 /* Clients may change the ACLs meanwhile, so a node that has come or gone is no failure.  The
  * mover compares the cells again afterwards. */
-static enum exit_code call(struct remote *r, struct wire_request *request,
-                           struct wire_reply *ret_reply)
+static enum exit_code call(const struct lockctl *ctl, struct remote *r,
+                           struct wire_request *request, struct wire_reply *ret_reply)
 {
     const enum exit_code code = remote_ask(r, request, ret_reply);
     if (code != EXIT_DONE) {
         return code;
     }
     const enum wire_error error = ret_reply->error;
-    const bool is_bare_directory = error == WIRE_WRONG_KIND && request->method == OP_NODE_GET;
-    return error == WIRE_OK || error == WIRE_NO_NODE || error == WIRE_EXISTS ||
-                   is_bare_directory
-               ? EXIT_DONE
-               : remote_refused(r, ret_reply);
+    if (error == WIRE_OK || error == WIRE_NO_NODE || error == WIRE_EXISTS) {
+        return EXIT_DONE;
+    }
+    const bool denied = error == WIRE_DENIED;
+    print_error(ctl, /* name= */ NULL, "copying %.*s: the cell at %s refuses: %.*s%s",
+                width(request->name), request->name.data, remote_endpoints(r),
+                width(ret_reply->message), ret_reply->message.data,
+                denied ? "; you need all three rights on each node that differs, and must be "
+                         "able to read all of acl"
+                       : "");
+    return denied ? EXIT_DENIED : error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
 }
 
 /* ----------------------------------------------------------------- reading */
@@ -104,14 +116,14 @@ static bool add_node(struct acl_tree *tree, const char *directory, struct wire_t
     return true;
 }
 
-/* Leaves `kind` 0 if the node is missing. */
-static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
-                                struct acl_node *node)
+static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
+                                 struct acl_node *node)
 {
     struct wire_request request = request_for(OP_NODE_GET_ACL, node->name);
     struct wire_reply reply;
-    enum exit_code code = call(r, &request, &reply);
+    const enum exit_code code = call(ctl, r, &request, &reply);
     if (code != EXIT_DONE || reply.error != WIRE_OK) {
+        node->kind = WIRE_KIND_NONE;
         return code;
     }
     for (size_t i = 0; i < WIRE_RIGHTS; i++) {
@@ -121,21 +133,39 @@ static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
             return out_of_memory(ctl);
         }
     }
-    if (strcmp(node->name, ROOT) == 0) {
-        node->kind = WIRE_DIRECTORY;
-        return EXIT_DONE;
+    return EXIT_DONE;
+}
+
+/* Leaves `kind` 0 if the node is missing. */
+static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
+                                struct acl_node *node)
+{
+    struct wire_request request = request_for(OP_NODE_STAT, node->name);
+    struct wire_reply reply;
+    enum exit_code code = call(ctl, r, &request, &reply);
+    if (code != EXIT_DONE || reply.error != WIRE_OK) {
+        return code;
     }
-    request = request_for(OP_NODE_GET, node->name);
-    code = call(r, &request, &reply);
-    if (code == EXIT_DONE && reply.error == WIRE_WRONG_KIND) {
-        node->kind = WIRE_DIRECTORY;
-    } else if (code == EXIT_DONE && reply.error == WIRE_OK) {
-        node->kind = reply.stat.kind;
-        if (reply.content.size > 0) {
+    if (reply.stat.ephemeral) {
+        print_error(ctl, /* name= */ NULL,
+                    "%s in the cell at %s is ephemeral, so a copy would outlast it; close it, "
+                    "and repeat the command",
+                    node->name + sizeof ROOT, remote_endpoints(r));
+        return EXIT_CONFLICT;
+    }
+    node->kind = reply.stat.kind;
+    node->ttl_ms = reply.ttl_ms;
+    if (reply.stat.size > 0) {
+        request = request_for(OP_NODE_GET, node->name);
+        code = call(ctl, r, &request, &reply);
+        if (code == EXIT_DONE && reply.error == WIRE_OK && reply.content.size > 0) {
             wire_append(&node->content, reply.content.data, reply.content.size);
         }
     }
-    return node->content.failed ? out_of_memory(ctl) : code;
+    if (code != EXIT_DONE || node->content.failed) {
+        return code != EXIT_DONE ? code : out_of_memory(ctl);
+    }
+    return read_lists(ctl, r, node);
 }
 
 static enum exit_code add_children(const struct lockctl *ctl, struct remote *r,
@@ -144,7 +174,7 @@ static enum exit_code add_children(const struct lockctl *ctl, struct remote *r,
     struct wire_request request = request_for(OP_NODE_LIST, directory);
     for (;;) {
         struct wire_reply reply;
-        const enum exit_code code = call(r, &request, &reply);
+        const enum exit_code code = call(ctl, r, &request, &reply);
         if (code != EXIT_DONE || reply.error != WIRE_OK) {
             return code;
         }
@@ -171,8 +201,9 @@ static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
     if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
         return out_of_memory(ctl);
     }
+    tree->nodes[0].kind = WIRE_DIRECTORY; /* Of the root, only the lists count. */
     for (size_t i = 0; i < tree->count; i++) {
-        enum exit_code code = read_node(ctl, r, &tree->nodes[i]);
+        enum exit_code code = (i == 0 ? read_lists : read_node)(ctl, r, &tree->nodes[i]);
         if (code == EXIT_DONE && i > 0 && tree->nodes[i].kind == WIRE_DIRECTORY) {
             code = add_children(ctl, r, tree, tree->nodes[i].name);
         }
@@ -250,36 +281,66 @@ static bool names_a_list(const struct acl_tree *tree)
     return false;
 }
 
-/* Once a node names a list, the cell takes orders only from root. */
-static enum exit_code check_principal(const struct copier *c)
+static enum exit_code ask_principal(struct remote *r, char ret_principal[PRINCIPAL_SIZE])
 {
     struct wire_request request = remote_request(OP_CLIENT_IDENTIFY);
     struct wire_reply reply;
-    if (!names_a_list(&c->wanted) || remote_withholds_credential(c->to)) {
+    const enum exit_code code = remote_ask(r, &request, &reply);
+    if (code != EXIT_DONE || reply.error != WIRE_OK) {
+        return code != EXIT_DONE ? code : remote_refused(r, &reply);
+    }
+    snprintf(ret_principal, PRINCIPAL_SIZE, "%.*s", width(reply.principal),
+             reply.principal.data);
+    return EXIT_DONE;
+}
+
+/* Under these ACLs the operator may give orders as the principal that the source has accepted.
+ */
+static enum exit_code check_principal(const struct copier *c)
+{
+    char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
+    if (!c->joining || !names_a_list(&c->wanted) || remote_withholds_credential(c->to)) {
         return EXIT_DONE;
     }
-    const enum exit_code code = call(c->to, &request, &reply);
-    if (code != EXIT_DONE || text_equals(reply.principal, text_of("root"))) {
+    enum exit_code code = ask_principal(c->from, here);
+    code = code != EXIT_DONE ? code : ask_principal(c->to, there);
+    if (code != EXIT_DONE || strcmp(here, there) == 0 || strcmp(there, "root") == 0) {
         return code;
     }
-    print_error(
-        c->ctl, /* name= */ NULL,
-        "at %s you are %.*s, so the group's ACLs would lock you out; use a certificate or "
-        "a credential of root",
-        remote_endpoints(c->to), width(reply.principal), reply.principal.data);
+    print_error(c->ctl, /* name= */ NULL,
+                "you are %s at %s, but %s at %s, so the group's ACLs could lock you out; use "
+                "ports of both cells, with the certificate or credential of an administrator",
+                here, remote_endpoints(c->from), there, remote_endpoints(c->to));
     return EXIT_DENIED;
 }
 
 /* ----------------------------------------------------------------- writing */
 
-static enum exit_code delete_others(struct copier *c)
+/* Is the node, or one of its directories, of another kind than the source's of that name? */
+static bool is_in_the_way(const struct copier *c, const struct acl_node *node)
+{
+    const struct acl_tree *wanted = &c->wanted;
+    for (size_t i = 0; i < wanted->count; i++) {
+        const size_t size = strlen(wanted->nodes[i].name);
+        if (strncmp(node->name, wanted->nodes[i].name, size) == 0 &&
+            (node->name[size] == 0 ||
+             (node->name[size] == '/' && wanted->nodes[i].kind == WIRE_FILE))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Deletes the nodes that the source doesn't have: those that are in the way, or the others. */
+static enum exit_code delete_nodes(struct copier *c, bool in_the_way)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = c->found.count; i-- > 0 && code == EXIT_DONE;) {
-        if (twin(&c->wanted, &c->found.nodes[i]) == NULL) {
-            struct wire_request request = request_for(OP_NODE_DELETE, c->found.nodes[i].name);
+        const struct acl_node *node = &c->found.nodes[i];
+        if (twin(&c->wanted, node) == NULL && is_in_the_way(c, node) == in_the_way) {
+            struct wire_request request = request_for(OP_NODE_DELETE, node->name);
             struct wire_reply reply;
-            code = call(c->to, &request, &reply);
+            code = call(c->ctl, c->to, &request, &reply);
         }
     }
     return code;
@@ -295,38 +356,70 @@ static enum exit_code write_contents(struct copier *c)
                 request_for(found == NULL ? OP_NODE_CREATE : OP_NODE_PUT, node->name);
             struct wire_reply reply;
             request.kind = node->kind;
+            request.ttl_ms = node->ttl_ms;
             request.has_content = found != NULL || node->content.size > 0;
             request.content = node->content.size == 0
                                   ? text_of("")
                                   : (struct wire_text){node->content.data, node->content.size};
-            code = call(c->to, &request, &reply);
+            code = call(c->ctl, c->to, &request, &reply);
         }
     }
     return code;
 }
 
+static struct wire_request set_lists(const struct acl_node *node)
+{
+    struct wire_request request = request_for(OP_NODE_SET_ACL, node->name);
+    for (size_t right = 0; right < WIRE_RIGHTS; right++) {
+        request.acl[right] = text_of(node->lists[right]);
+    }
+    return request;
+}
+
+/* A credential counts only when its file is protected, and from then on the cell takes orders
+ * only if acl/ is.  So both get their lists at one moment. */
 static enum exit_code resume_credential(struct copier *c)
 {
     if (!remote_withholds_credential(c->to)) {
         return EXIT_DONE;
     }
+    char top[] = ACLS, file[sizeof CREDENTIALS + CREDENTIAL_ID];
+    snprintf(file, sizeof file, CREDENTIALS "%016" PRIx64, remote_credential_id(c->to));
+    const struct acl_node *directory =
+        twin(&c->wanted, &(struct acl_node){.name = top, .kind = WIRE_DIRECTORY});
+    const struct acl_node *own =
+        twin(&c->wanted, &(struct acl_node){.name = file, .kind = WIRE_FILE});
+    if (directory == NULL || own == NULL) {
+        print_error(c->ctl, /* name= */ NULL, "the cell at %s doesn't have your credential",
+                    remote_endpoints(c->from));
+        return EXIT_DENIED;
+    }
+    const struct wire_request both[] = {set_lists(directory), set_lists(own)};
+    struct wire_request request = remote_request(OP_NODE_TXN);
+    struct wire_reply reply;
+    request.then = both;
+    request.then_count = sizeof both / sizeof both[0];
+    const enum exit_code code = remote_ask(c->to, &request, &reply);
+    if (code != EXIT_DONE || reply.error != WIRE_OK) {
+        return code != EXIT_DONE ? code : remote_refused(c->to, &reply);
+    }
     return remote_use_credential(c->to, /* uses= */ true) ? check_principal(c)
                                                           : out_of_memory(c->ctl);
 }
 
-/* Children come first, and the root directory last. */
+/* acl/ comes first, and the root directory last.  Once any node names a list, a cell takes
+ * orders only from the administrators that acl/ names, so another order would lock out the
+ * operator who repeats an interrupted copy. */
 static enum exit_code write_lists(struct copier *c)
 {
     enum exit_code code = EXIT_DONE;
-    for (size_t i = c->wanted.count; i-- > 0 && code == EXIT_DONE;) {
-        const struct acl_node *node = &c->wanted.nodes[i], *found = twin(&c->found, node);
+    for (size_t i = 1; i <= c->wanted.count && code == EXIT_DONE; i++) {
+        const struct acl_node *node = &c->wanted.nodes[i % c->wanted.count],
+                              *found = twin(&c->found, node);
         if (found == NULL || !same_lists(node, found)) {
-            struct wire_request request = request_for(OP_NODE_SET_ACL, node->name);
+            struct wire_request request = set_lists(node);
             struct wire_reply reply;
-            for (size_t right = 0; right < WIRE_RIGHTS; right++) {
-                request.acl[right] = text_of(node->lists[right]);
-            }
-            code = call(c->to, &request, &reply);
+            code = call(c->ctl, c->to, &request, &reply);
         }
     }
     return code;
@@ -335,15 +428,16 @@ static enum exit_code write_lists(struct copier *c)
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
                          bool joining)
 {
-    struct copier c = {.ctl = ctl, .to = to};
+    struct copier c = {.ctl = ctl, .from = from, .to = to, .joining = joining};
     enum exit_code code = read_tree(ctl, from, &c.wanted);
     code = code != EXIT_DONE ? code : read_tree(ctl, to, &c.found);
     code = code != EXIT_DONE || !joining ? code : check_joiner(&c);
     code = code != EXIT_DONE ? code : check_principal(&c);
-    code = code != EXIT_DONE ? code : delete_others(&c);
+    code = code != EXIT_DONE ? code : delete_nodes(&c, /* in_the_way= */ true);
     code = code != EXIT_DONE ? code : write_contents(&c);
     code = code != EXIT_DONE ? code : resume_credential(&c);
     code = code != EXIT_DONE ? code : write_lists(&c);
+    code = code != EXIT_DONE ? code : delete_nodes(&c, /* in_the_way= */ false);
     free_tree(&c.wanted);
     free_tree(&c.found);
     return code;

@@ -15,6 +15,8 @@ enum {
     /* A master that hangs is given up after this time.  It doubles, for one that is slow. */
     ANSWER_MS = 1500,
     ANSWER_MS_MAX = 48000,
+    /* A new or restored cell begins at a low level, and raises it at once. */
+    LEVEL_MS = 3000,
     NO_MASTER = CELL_ENDPOINTS_MAX,
 };
 
@@ -75,6 +77,13 @@ bool remote_use_credential(struct remote *r, bool uses)
 bool remote_withholds_credential(const struct remote *r)
 {
     return r->withholds_credential;
+}
+
+uint64_t remote_credential_id(const struct remote *r)
+{
+    const char *text = r->all->access.credential;
+    struct credential_mark mark;
+    return credential_parse(text, strlen(text), &mark) ? mark.id : 0;
 }
 
 struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoints)
@@ -152,6 +161,13 @@ static bool find_master(struct remote *r, uint64_t deadline_ms)
     return answered;
 }
 
+static bool is_below_groups(const struct wire_request *request, const struct wire_reply *reply)
+{
+    return reply->error == WIRE_NOT_POSSIBLE ||
+           (request->method == OP_CELL_STATUS && reply->error == WIRE_OK &&
+            reply->status->level < PAXOS_LEVEL_GROUPS);
+}
+
 static bool call_master(struct remote *r, struct wire_request *request,
                         struct wire_reply *ret_reply)
 {
@@ -179,8 +195,8 @@ static bool call_master(struct remote *r, struct wire_request *request,
     return true;
 }
 
-bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_ms,
-                 struct wire_reply *ret_reply)
+static bool follow_master(struct remote *r, struct wire_request *request, uint64_t wait_ms,
+                          struct wire_reply *ret_reply)
 {
     const uint64_t deadline_ms = clock_now_ms() + wait_ms;
     for (bool first = true; first || clock_now_ms() < deadline_ms; first = false) {
@@ -193,6 +209,19 @@ bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_m
         if (r->master != NO_MASTER && call_master(r, request, ret_reply)) {
             return true;
         }
+    }
+    return false;
+}
+
+bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_ms,
+                 struct wire_reply *ret_reply)
+{
+    const uint64_t raised_ms = clock_now_ms() + earlier_ms(LEVEL_MS, r->all->ctl->timeout_ms);
+    while (follow_master(r, request, wait_ms, ret_reply)) {
+        if (!is_below_groups(request, ret_reply) || clock_now_ms() >= raised_ms) {
+            return true;
+        }
+        clock_sleep_ms(PAUSE_MS);
     }
     return false;
 }
@@ -229,9 +258,10 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
     const bool denied = reply->error == WIRE_DENIED;
     print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %.*s%s", r->endpoints,
                 width(reply->message), reply->message.data,
-                denied ? "; with ACLs only root may, in every cell: use a certificate or a "
-                         "credential of root"
-                       : "");
+                denied
+                    ? "; with ACLs only a principal on the list that the directory acl has for "
+                      "both write and change may; see: lockctl whoami, lockctl acl get acl"
+                    : "");
     return denied ? EXIT_DENIED : reply->error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
 }
 

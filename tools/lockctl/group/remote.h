@@ -57,6 +57,7 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
  * the operator has the principal of the certificate or port.  False: out of memory. */
 bool remote_use_credential(struct remote *r, bool uses);
 bool remote_withholds_credential(const struct remote *r);
+uint64_t remote_credential_id(const struct remote *r); /* 0: the operator has none. */
 
 const char *remote_endpoints(const struct remote *r);
 const char *remote_trouble(const struct remote *r); /* Of the last call; empty: none. */
