@@ -20,8 +20,8 @@ static void test_life_of_a_group(void **state)
     assert_int_equal(owner(&w, name), C);
     succeed(&w, goal_of(&w, MOVER_PIN, name, A));
     assert_int_equal(owner(&w, name), A);
-    succeed(&w, goal_of(&w, MOVER_PIN, "future", C));
-    assert_int_equal(owner(&w, "future"), C);
+    succeed(&w, goal_of(&w, MOVER_PIN, "future", B));
+    assert_int_equal(owner(&w, "future"), B);
     succeed(&w, rebalancing(&w));
     assert_int_equal(w.totals.moved + w.totals.changes, 0);
     succeed(&w, goal_of(&w, MOVER_UNPIN, name, A));
@@ -32,7 +32,7 @@ static void test_life_of_a_group(void **state)
     succeed(&w, removing(&w, A));
     assert_int_equal(w.totals.moved, of_root);
     assert_int_equal(look(&w.cells[A]).standing, GROUP_FORMER);
-    assert_int_equal(owner(&w, "future"), C);
+    assert_int_equal(owner(&w, "future"), B);
     assert_balanced(&w, B, 2);
     succeed(&w, adding(&w, A));
     assert_balanced(&w, B, 3);

@@ -7,7 +7,7 @@
 
 enum { NAMES = 6, SEEDS = 60 };
 
-#define FLOOR (UINT64_C(1) << 40)
+#define FLOOR (UINT64_C(1) << 50)
 
 /* Each story leaves the world ready for its goal. */
 static struct mover_goal create_story(struct world *w)
@@ -233,6 +233,30 @@ static void test_one_cell_restored_and_another_lost(void **state)
     world_end(&w);
 }
 
+static void test_numbers_that_have_overtaken_the_clock(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, NAMES);
+    struct lease_state *backup = back_up(&w, B);
+    restore(&w, A, back_up(&w, A));
+    open_locks(&w.cells[A]);
+    succeed(&w, adding(&w, A));
+    /* Only b and c see these moves, and both are restored with the clock that a had. */
+    struct lease_state *other_backup = back_up(&w, C);
+    for (unsigned i = 0; i < 40; i++) {
+        succeed(&w, goal_of(&w, MOVER_MOVE, "n0", B + i % 2));
+    }
+    const uint64_t issued = look(&w.cells[C]).highest;
+    restore(&w, B, backup);
+    restore(&w, C, other_backup);
+    open_locks(&w.cells[B]);
+    open_locks(&w.cells[C]);
+    succeed(&w, adding(&w, B));
+    assert_true(look(&w.cells[B]).highest > issued);
+    world_end(&w);
+}
+
 static void test_backup_from_before_the_cell_joined(void **state)
 {
     (void)state;
@@ -277,6 +301,7 @@ int main(void)
         cmocka_unit_test(test_restore_of_either_or_both_cells_during_a_move),
         cmocka_unit_test(test_loss_of_either_cell_during_a_move),
         cmocka_unit_test(test_one_cell_restored_and_another_lost),
+        cmocka_unit_test(test_numbers_that_have_overtaken_the_clock),
         cmocka_unit_test(test_backup_from_before_the_cell_joined),
         cmocka_unit_test(test_a_copy_does_not_replace_a_cell_that_lives),
     };

@@ -118,7 +118,7 @@ static void print_totals(const struct drive *d)
         printf("; moved %" PRIu64 " %s, longest pause %" PRIu64 " ms", totals.moved,
                totals.moved == 1 ? "name" : "names", totals.longest_pause_ms);
     } else if (totals.changes == 0 && totals.skipped == 0) {
-        printf("; nothing to change or move");
+        printf("; nothing to move");
     }
     putchar('\n');
 }

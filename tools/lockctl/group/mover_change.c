@@ -11,6 +11,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* Months of writes at full speed.  The numbers have room for some thousand such steps. */
+#define LOST_LEAD_MAX (UINT64_C(1) << 40)
+
 static void seal_next(struct mover *m);
 static void assign_next(struct mover *m);
 static void open_next(struct mover *m);
@@ -160,6 +163,27 @@ static void keep(struct mover *m, const struct peer *peer)
     mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
 }
 
+/* No cell has issued a revision or an instance above the floor.
+ *
+ * A lost cell can't be asked.  The wall clock bounds its numbers, unless the group's have
+ * overtaken the clock, as they do when many names move soon after a restore.  Then the lost
+ * cell had the same start as the live ones, and hasn't gone further than LOST_LEAD_MAX. */
+static uint64_t choose_floor(const struct mover *m)
+{
+    bool lost = m->goal.lost;
+    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        lost = lost || peer->lost;
+    }
+    uint64_t floor = m->goal.lost || m->memory.leases_end_ms != 0 ? m->goal.floor : 0;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const struct group_report *report = &m->change.peers[i]->cell.report;
+        const bool leads = lost && report->standing == GROUP_MEMBER;
+        const uint64_t highest = report->highest + (leads ? LOST_LEAD_MAX : 0);
+        floor = highest > floor ? highest : floor;
+    }
+    return floor;
+}
+
 /* Decides which copy of each name stays.  `to` of every copy becomes the cell with that one. */
 static void on_copies(struct mover *m)
 {
@@ -190,11 +214,7 @@ static void on_copies(struct mover *m)
                 copy->rank == COPY_OUTGOING ? GROUP_ADOPT_OUTGOING : GROUP_ADOPT_INCOMING;
         }
     }
-    m->change.floor = m->goal.lost || m->memory.leases_end_ms != 0 ? m->goal.floor : 0;
-    for (uint32_t i = 0; i < m->change.count; i++) {
-        const uint64_t highest = m->change.peers[i]->cell.report.highest;
-        m->change.floor = highest > m->change.floor ? highest : m->change.floor;
-    }
+    m->change.floor = choose_floor(m);
     m->change.next = 0;
     m->change.next_copy = 0;
     assign_next(m);
