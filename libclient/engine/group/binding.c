@@ -146,8 +146,9 @@ static const struct lockd_session *choose_partner(struct lockd_session *p)
     struct engine *e = cell == NULL ? NULL : group_engine_of_cell(p->engine, cell);
     const struct lockd_session *partner =
         e == NULL || e == p->engine ? NULL : part_for(p->part.whole, e);
-    return partner != NULL && part_is_sound(partner) && !binding_dangles(partner) ? partner
-                                                                                  : NULL;
+    const bool is_fit = partner != NULL && part_is_sound(partner) && session_usable(partner) &&
+                        !binding_dangles(partner);
+    return is_fit ? partner : NULL;
 }
 
 bool bindings_update(struct lockd_session *s, uint64_t now_ms)

@@ -125,11 +125,22 @@ struct owner {
     const struct call *call;
 };
 
-static struct owner owner_of(struct lockd_lock *lock, struct lockd_handle *handle)
+static struct owner lock_as_owner(struct lockd_lock *l)
 {
-    return lock != NULL
-               ? (struct owner){lock->session, lock, NULL, &lock->holding, lock->call}
-               : (struct owner){handle->session, NULL, handle, &handle->holding, handle->call};
+    return (struct owner){
+        .whole = l->session, .lock = l, .holding = &l->holding, .call = l->call};
+}
+
+static struct owner handle_as_owner(struct lockd_handle *h)
+{
+    return (struct owner){
+        .whole = h->session, .handle = h, .holding = &h->holding, .call = h->call};
+}
+
+static struct owner owner_of(const struct call *check)
+{
+    return check->request.method == OP_LOCK_LIST ? lock_as_owner(check->lock)
+                                                 : handle_as_owner(check->handle);
 }
 
 typedef void visitor(const struct owner *o, const void *context);
@@ -137,11 +148,11 @@ typedef void visitor(const struct owner *o, const void *context);
 static void walk(struct lockd_session *s, visitor *visit, const void *context)
 {
     for (struct list *at = s->locks.next; at != &s->locks; at = at->next) {
-        const struct owner o = owner_of(LIST_ELEMENT(at, struct lockd_lock, at), NULL);
+        const struct owner o = lock_as_owner(LIST_ELEMENT(at, struct lockd_lock, at));
         visit(&o, context);
     }
     for (struct list *at = s->handles.next; at != &s->handles; at = at->next) {
-        const struct owner o = owner_of(NULL, LIST_ELEMENT(at, struct lockd_handle, at));
+        const struct owner o = handle_as_owner(LIST_ELEMENT(at, struct lockd_handle, at));
         visit(&o, context);
     }
 }
@@ -208,8 +219,8 @@ static bool all_valid(const struct owner *o, uint64_t now_ms)
 static bool shows(const struct owner *o, const struct lockd_session *p,
                   const struct wire_reply *reply)
 {
-    if (o->handle != NULL) {
-        return reply->has_stat && reply->stat.instance == o->handle->instance;
+    if (o->lock == NULL) {
+        return false; /* No read names the openers of a node. */
     }
     for (uint32_t i = 0; reply->locks_count > 0 && i < reply->locks[0].claims_count; i++) {
         const struct wire_claim *claim = &reply->locks[0].claims[i];
@@ -231,7 +242,7 @@ static bool has_more_holders(const struct wire_reply *reply)
 /* The cell of `c` has the name.  False: the next page of claims must show more. */
 static bool found(const struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
-    const struct owner o = owner_of(c->lock, c->handle);
+    const struct owner o = owner_of(c);
     struct holding *h = o.holding;
     struct lockd_session *p = part_at(o.whole, c->engine);
     const bool is_possible = p != NULL && (h->cells & set_of(c->engine)) != 0;
@@ -246,7 +257,7 @@ static bool found(const struct call *c, uint64_t now_ms, const struct wire_reply
     } else if (all_valid(&o, now_ms)) {
         set(o.whole, h, /* cells= */ 0, /* granted= */ false); /* Its node was deleted. */
     } else {
-        return !is_possible || !has_more_holders(reply);
+        return !is_possible || o.lock == NULL || !has_more_holders(reply);
     }
     return true;
 }
@@ -254,7 +265,7 @@ static bool found(const struct call *c, uint64_t now_ms, const struct wire_reply
 static void on_checked(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                        const struct wire_reply *reply)
 {
-    const struct lockd_session *s = owner_of(c->lock, c->handle).whole;
+    const struct lockd_session *s = owner_of(c).whole;
     const bool has_name = rc == LOCKD_OK || rc == LOCKD_E_NO_NODE || rc == LOCKD_E_DENIED ||
                           rc == LOCKD_E_WRONG_KIND || rc == LOCKD_E_STALE;
     if (has_name && c->bindings == s->whole.bindings && !found(c, now_ms, reply)) {
@@ -272,7 +283,7 @@ static void on_check_succeeded(struct call *c, uint64_t now_ms, const struct wir
 
 static void on_check_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
-    const struct owner o = owner_of(c->lock, c->handle);
+    const struct owner o = owner_of(c);
     (void)now_ms;
     (void)rc;
     o.holding->check = NULL;

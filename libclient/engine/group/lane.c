@@ -47,12 +47,16 @@ static bool is_same(const struct hash_link *link, const void *key)
 /* False: there is no table, and no memory for one. */
 static bool reserve(struct hash_table *lanes)
 {
-    const size_t count = lanes->buckets == 0 ? (size_t)BUCKETS_FIRST : 2 * lanes->buckets;
-    struct hash_link **first = hash_table_full(lanes) ? calloc(count, sizeof *first) : NULL;
-    if (first != NULL) {
-        free(hash_table_rehash(lanes, first, count, hash_of_link, /* context= */ NULL));
+    if (!hash_table_full(lanes)) {
+        return true;
     }
-    return lanes->buckets > 0;
+    const size_t count = lanes->buckets == 0 ? (size_t)BUCKETS_FIRST : 2 * lanes->buckets;
+    struct hash_link **first = calloc(count, sizeof *first);
+    if (first == NULL) {
+        return lanes->buckets > 0; /* The chains get longer instead. */
+    }
+    free(hash_table_rehash(lanes, first, count, hash_of_link, /* context= */ NULL));
+    return true;
 }
 
 bool lane_attach(struct call *c)

@@ -37,7 +37,8 @@ static void close_parts(struct lockd_session *s, uint64_t now_ms)
         next = part_after(s, p);
         const bool has_begun =
             p->closing != NULL ||
-            (p->state != LOCKD_OPENING && session_begin_close(p, now_ms, TIMER_NEVER, NULL));
+            (p->state != LOCKD_OPENING &&
+             session_begin_close(p, now_ms, TIMER_NEVER, /* answer= */ NULL));
         if (p->state == LOCKD_OPENING ||
             (has_begun && !part_matters(p) && !part_is_sound(p) && !has_other_calls(p))) {
             session_end(p, now_ms, LOCKD_CLOSED);
@@ -155,9 +156,14 @@ static void drop_spare_parts(struct lockd_session *s, uint64_t now_ms)
 {
     for (struct lockd_session *p = part_after(s, NULL), *next; p != NULL; p = next) {
         next = part_after(s, p);
-        if (!part_matters(p) && !has_calls(p) &&
-            (p->state == LOCKD_OPENING || cell_of_member(p->engine) == NULL) &&
-            !is_partner(p)) {
+        if ((p->state != LOCKD_OPENING && cell_of_member(p->engine) != NULL) ||
+            part_matters(p) || has_calls(p) || is_partner(p)) {
+            continue;
+        }
+        /* If it only expired, a new master there would wait for its cache. */
+        if (!part_is_sound(p) ||
+            !session_begin_close(p, now_ms, now_ms + p->engine->config.connect_ms,
+                                 /* answer= */ NULL)) {
             session_end(p, now_ms, LOCKD_CLOSED);
         }
     }

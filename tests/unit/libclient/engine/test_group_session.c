@@ -256,15 +256,20 @@ static void test_grant_that_arrives_after_the_move(void **state)
     assert_false(engine_lock_held(lock));
 }
 
-static void test_opener_follows_its_directory(void **state)
+static void open_ephemeral(struct cells *g, struct lockd_session *s)
 {
-    struct cells *g = *state;
-    struct lockd_session *s = session_in(g, /* cache= */ false);
     const struct lockd_open_options options = {
         .size = sizeof options, .create = LOCKD_FILE, .ephemeral = true};
     struct lockd_handle *h = NULL;
     assert_int_equal(engine_open(s, g->now_ms, LOCK, &options, 1000, NULL, NULL, &h), LOCKD_OK);
     answer_ok(g, EAST, got(g, EAST, OP_NODE_OPEN));
+}
+
+static void test_opener_follows_its_directory(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    open_ephemeral(g, s);
     answer_ok(g, EAST, request_binding(g, EAST, WEST));
     cut(g, EAST, /* down= */ true);
     answer_ok(g, WEST, awaited(g, WEST, OP_NODE_STAT));
@@ -273,6 +278,33 @@ static void test_opener_follows_its_directory(void **state)
     g->of[WEST].expired = g->of[WEST].session;
     pass(g, LEASE_MS / 2);
     assert_int_equal(engine_session_state(s), LOCKD_EXPIRED);
+}
+
+static void test_node_of_another_opener_proves_nothing(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    open_ephemeral(g, s);
+    answer_ok(g, EAST, request_binding(g, EAST, WEST));
+    cut(g, EAST, /* down= */ true);
+    pass(g, LEASE_MS);
+    g->of[WEST].taken = g->of[WEST].kept_count;
+    answer_ok(g, WEST, awaited(g, WEST, OP_NODE_STAT));
+    assert_int_equal(engine_session_state(s), LOCKD_JEOPARDY);
+}
+
+static void test_part_at_a_removed_cell_is_closed(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    write_to(g, s, "/ls/local/w/f", NULL);
+    const struct wire_request *r = got(g, WEST, OP_NODE_PUT);
+    snprintf(g->map, sizeof g->map, "group prod\nepoch 2\ncell east c0 1 east:7400\n");
+    g->epoch = 2;
+    answer_moved(g, WEST, r, EAST);
+    answer_ok(g, EAST, got(g, EAST, OP_NODE_PUT));
+    answer_ok(g, WEST, awaited(g, WEST, OP_SESSION_CLOSE));
+    assert_never_left_safe(g);
 }
 
 static void test_close_closes_every_part(void **state)
@@ -330,6 +362,8 @@ int main(void)
         GROUP_TEST(test_second_move_before_the_first_is_noticed),
         GROUP_TEST(test_grant_that_arrives_after_the_move),
         GROUP_TEST(test_opener_follows_its_directory),
+        GROUP_TEST(test_node_of_another_opener_proves_nothing),
+        GROUP_TEST(test_part_at_a_removed_cell_is_closed),
         GROUP_TEST(test_close_closes_every_part),
         GROUP_TEST(test_each_part_has_a_cache),
     };
