@@ -124,6 +124,7 @@ _lockctl_offer_argument() {
         --dir) _filedir -d ;;
         --kinds) _lockctl_offer content child acl lock delete conflict ;;
         --also | --if-lock) _lockctl_offer_names any "${@:2}" ;;
+        --remove) [[ $command != group ]] || _lockctl_offer_tops "${@:2}" ;;
         --level) _lockctl_offer linearizable lease sequential stale ;;
         --read | --write | --change)
             _lockctl_offer anyone
@@ -144,12 +145,11 @@ _lockctl_offer_operand() {
         'cert revoke'*) _filedir ;;
         'member remove' | 'member replace' | transfer) _lockctl_offer_members "${@:2}" ;;
         group) _lockctl_offer create add remove move pin show ;;
-        'group move' | 'group pin' | 'group show') _lockctl_offer_tops "${@:2}" ;;
+        'group move' | 'group show') _lockctl_offer_tops "${@:2}" ;;
+        'group pin') [[ ${options[*]} == *--remove* ]] || _lockctl_offer_tops "${@:2}" ;;
         'group remove'*) _lockctl_offer_cells "${@:2}" ;;
         'group move '* | 'group pin '*)
-            if [[ ${#operands[@]} -eq 2 && " ${options[*]} " != *' --remove '* ]]; then
-                _lockctl_offer_cells "${@:2}"
-            fi
+            [[ ${#operands[@]} -ne 2 ]] || _lockctl_offer_cells "${@:2}"
             ;;
         acl) _lockctl_offer get set ls ;;
         'acl ls') _lockctl_offer_acls "${@:2}" ;;

@@ -166,7 +166,8 @@ TABLE = (
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
     (("tools/lockctl/*", "tools/lockbench/*"),
      ["tools/lockctl/*", "tools/lockbench/*", "libclient/lockd.h", "libclient/lockd_fence.h",
-      "libclient/clock/steady.h", "libclient/tls/credential.h", "paxos/base/nearest.h"],
+      "libclient/clock/steady.h", "libclient/tls/credential.h", "paxos/base/nearest.h",
+      "paxos/base/group_map.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
 
     # Tests may include everything; nothing else may include tests.

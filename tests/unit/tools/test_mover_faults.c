@@ -5,7 +5,7 @@
  */
 #include "tests/unit/tools/mover_fixture.h"
 
-enum { NAMES = 6, SEEDS = 60 };
+enum { NAMES = 10, SEEDS = 60 };
 
 #define FLOOR (UINT64_C(1) << 50)
 
@@ -265,6 +265,7 @@ static void test_backup_from_before_the_cell_joined(void **state)
     struct lease_state *backup = back_up(&w, A);
     succeed(&w, goal_of(&w, MOVER_CREATE, "prod", A));
     succeed(&w, adding(&w, B));
+    assert_true(w.totals.moved > 0);
     restore(&w, A, backup);
     open_locks(&w.cells[A]);
     struct mover_goal goal = through(B, adding(&w, A));
