@@ -621,7 +621,7 @@ LOCKD_API enum lockd_rc lockd_stat_node_async(struct lockd_client *client, const
 /* Lists a directory in the byte order of names, from the first name after `after` (NULL:
  * from the start).  `limit` is the largest number of entries; 0: as many as the cell
  * returns at once, at most 1,000.  If answer->more is set, pass the last name as `after`
- * for the next page. */
+ * for the next page.  The root of a group has the names of all cells, so all must be up. */
 LOCKD_API enum lockd_rc lockd_list(struct lockd_client *client, const char *name,
                                    const char *after, uint32_t limit,
                                    const struct lockd_read_options *options, int timeout_ms,

@@ -238,7 +238,8 @@ static void note_position(struct engine *e, const struct wire_reply *reply)
 void call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
-    if ((e->group != NULL || reply_shows_group(reply)) && group_answered(c, now_ms, reply)) {
+    if ((e->group != NULL || reply_shows_group(reply, e->config.only_given)) &&
+        group_answered(c, now_ms, reply)) {
         return;
     }
     if (c->kind->answered != NULL) {

@@ -40,7 +40,7 @@ def _() -> None:
     with Authority() as authority, Group("east", "west", "north") as group:
         for cell in group.cells.values():
             authority.protect(cell, peers=False)
-        group.options = alice = authority.client("alice")
+        group.options = authority.client("alice")
         bob = authority.client("bob")
         group.form("west")
         group.ctl("mkdir", "acl", endpoints=group["west"].endpoints)
@@ -76,7 +76,8 @@ def _() -> None:
         assert same(group, "acl/inbox")[0] == "alice\ncarol"
         fails(69, group.lockctl("--timeout", "300ms", "ls"), "west")
         group.restart_killed()
-        group.ctl("put", "acl/inbox", "alice\ncarol")
+        fails(77, group.root.lockctl(*bob, "group", "move"))
+        group.ctl("group", "move")
         assert same(group, "acl/inbox")[0] == "alice\ncarol"
 
 

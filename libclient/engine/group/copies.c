@@ -13,7 +13,6 @@
 #include <stdlib.h>
 
 #define ROOT "/ls/local"
-#define REPAIR "; lockctl group move repairs that"
 
 enum { WHY_MAX = 112 }; /* With it, a detail has room for a cell's name and the advice. */
 
@@ -148,7 +147,8 @@ static void explain(struct answer *answer, const char *cell, const char *why)
     char reason[WHY_MAX];
     JOIN(reason, why);
     JOIN(answer->detail, "written, but ", cell != NULL ? "the cell " : "the other cells",
-         cell != NULL ? cell : "", " may lack the change (", reason, ")" REPAIR);
+         cell != NULL ? cell : "", " may lack the change (", reason,
+         "); lockctl group move repairs that");
     answer->public.rc = LOCKD_E_UNKNOWN;
 }
 

@@ -76,10 +76,10 @@ const char *group_trouble(const struct engine *home);
  */
 const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_status *status);
 
-static inline bool reply_shows_group(const struct wire_reply *reply)
+static inline bool reply_shows_group(const struct wire_reply *reply, bool only_given)
 {
     return reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || reply->bind != 0 ||
-           reply->group_epoch != 0;
+           (reply->group_epoch != 0 && !only_given);
 }
 
 /* Sees each reply first.  True: it has dealt with the call. */
