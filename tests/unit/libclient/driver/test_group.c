@@ -44,7 +44,7 @@ static enum lockd_rc put_by_hand(struct lockd_client *client, const char *name, 
         LOCKD_OK);
     while (rc == INT32_MAX) {
         struct pollfd ready = {.fd = lockd_fd(client), .events = POLLIN};
-        assert_int_not_equal(lockd_timeout_ms(client), -1);
+        assert_in_range(lockd_timeout_ms(client), 0, timeout_ms);
         assert_int_equal(poll(&ready, 1, 20000), 1);
         lockd_process(client);
     }
