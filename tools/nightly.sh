@@ -32,7 +32,7 @@ readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200 SWEEP_PARTS=64
 # Cheap stages come more often.
 readonly SEEDS=(lite full lite asan sweep lite full full-asan)
 readonly CHECKS=(mutants released chaos clang analyser threads valgrind fuzz models coverage
-    hostile slow-parts browser alerts)
+    group-chaos hostile slow-parts browser alerts)
 
 usage() {
     sed -n '4,24s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
@@ -209,6 +209,8 @@ run_stage() {
     chaos) run_check chaos "${built[@]}" bash -c "tools/dev/chaos.sh --control unfenced &&
         tools/dev/chaos.sh --control lying &&
         tools/dev/chaos.sh --seed $((number + 1)) --minutes 10" ;;
+    group-chaos) run_check group-chaos "${built[@]}" tools/dev/group-chaos.sh --restore \
+        --steps 120 --seed $((number + 1)) ;;
     clang) run_check clang env CC=clang bash -c "build '$dir/clang' --werror \
         -Db_sanitize=address,undefined -Db_lundef=false &&
         meson test -C '$dir/clang' --no-suite process" ;;

@@ -127,6 +127,8 @@ compute_little() {
         env LOCKD_BUILD=build-gcc tools/dev/bench-growth.sh --quick
     named_case "chaos: 20 injections into a cell of real processes" \
         env LOCKD_BUILD=build-gcc tools/dev/chaos.sh --injections 20
+    named_case "chaos: directories move between three real cells while masters are killed" \
+        env LOCKD_BUILD=build-gcc tools/dev/group-chaos.sh
     named_case "slow parts: clients go on while a follower has a slow disk, or catches up" \
         env LOCKD_BUILD=build-gcc tools/dev/slow-parts.sh --no-bounds --pairs 1 --seconds 1 \
         --only syncs,log

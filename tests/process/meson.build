@@ -2,6 +2,7 @@
 # in its arguments and prints TAP; harness/ has what they share.
 subdir('chaos')
 subdir('fairness')
+subdir('group_chaos')
 subdir('hostile')
 
 # lockd as it was one level ago: its own paxos_level comes before that of the library.
@@ -21,6 +22,7 @@ paused_clock_lib = shared_module('paused_clock', 'paused_clock.c', name_prefix: 
 python = find_program('/usr/bin/python3', 'python3')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
 process_tests = [
+  'group',
   'operations', 'job', 'conformance', 'scenarios', 'upgrade', 'identity', 'lock', 'log', 'access',
   'config', 'cache', 'founding', 'lockbench', 'lockctl_acl', 'install', 'lockctl', 'disk',
   'client_page', 'crash', 'trees', 'elect', 'endpoints', 'failover_features', 'fencing', 'fencing_sql',

@@ -11,15 +11,50 @@ Leaving the `with` ends all cells, with the checks of cell.py.
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import json
 import pathlib
+import struct
 import subprocess
-from typing import Any
+from typing import Any, NamedTuple
 
-from harness.cell import LOCKD, Cell, run
+from harness.cell import LOCKD, Cell, Replica, run
+from harness.certificates import Authority
 from harness.outcome import ok
-from harness.rpc import RpcError
+from harness.rpc import SECURE, CellClient, RpcError
+from harness.tap import wait_for
+
+# enum group_phase of paxos/base/group_order.h.
+IDLE, PENDING, COMMITTED = range(3)
+
+
+class Report(NamedTuple):
+    """Of a struct group_report, what shows how far a change or a move has come."""
+
+    cell: int
+    epoch: int
+    sealed: bool
+    names: int
+    announced_to: int  # 0: nothing is announced.
+    outgoing: int      # The phase.
+    outgoing_to: int
+    incoming: int
+    incoming_from: int
+
+
+def look(client: CellClient) -> Report:
+    """Sends the query GROUP_LOOK."""
+    order = base64.b64encode(bytes([1, 1]) + bytes(57)).decode()
+    result = client.read("group.query", content_base64=order)
+    data = (result["content"].encode() if "content" in result
+            else base64.b64decode(result["content_base64"]))
+    head, move = struct.Struct(">4x8QI"), struct.Struct(">BQ28xI")
+    cell, epoch, _, seal, _, _, names, announced_to, announced = head.unpack_from(data)
+    outgoing, outgoing_to, name_size = move.unpack_from(data, head.size)
+    incoming, incoming_from, _ = move.unpack_from(data, head.size + move.size + name_size)
+    return Report(cell, epoch, seal != 0, names, announced_to if announced else 0, outgoing,
+                  outgoing_to, incoming, incoming_from)
 
 
 class Group:
@@ -59,6 +94,14 @@ class Group:
         self.cells[name] = self._ends.enter_context(Cell(self.count, name, **self.settings))
         return self.cells[name]
 
+    def protect(self, authority: Authority) -> None:
+        """Gives the client ports of all cells TLS, before they start.  They share one host, and
+        so the certificates."""
+        authority.protect(self.root, peers=False)
+        for replica in (replica for cell in self.cells.values() for replica in cell.replicas):
+            replica.write_config(tls=authority.files(f"replica-{replica.number}"))
+            SECURE[replica.client] = authority.context("client-test")
+
     def start(self) -> None:
         """Starts all cells that never ran, side by side, and waits for their masters."""
         fresh = [replica for cell in self.cells.values() for replica in cell.replicas
@@ -97,14 +140,27 @@ class Group:
             cell.master()
 
     def restore(self, name: str, backup: pathlib.Path) -> None:
-        """Destroys a cell, and starts its first replica from the backup, as a cell of one."""
+        """Destroys a cell, and restores its first replica from the backup.  New replicas, with
+        new numbers and addresses, replace the others."""
+        cell = self[name]
+        assert not cell.troubles(), cell.troubles()
         self.kill(name)
-        for replica in self[name].replicas:
+        for replica in cell.replicas:
             replica.wipe()
-        first = self[name].replicas[0]
+        first, highest = cell.replicas[0], cell.replicas[-1].number
+        del cell.replicas[1:]
         ok(run(LOCKD, "restore", backup, "--config", first.config_path))
         first.start()
-        self[name].master()
+        cell.master()
+        for number in range(highest + 1, highest + self.count):
+            replica = Replica(cell, number)
+            self.ctl("member", "add", number, replica.peer, endpoints=cell.endpoints)
+            cell.replicas.append(replica)
+            replica.write_config()
+            ok(run(LOCKD, "init", "--join", "--config", replica.config_path))
+            replica.start()
+            wait_for(f"{replica} to vote", lambda: f"{len(cell.replicas)} voters".encode()
+                     in self.lockctl("health", endpoints=cell.endpoints).stdout, 30, every=0.2)
 
     # ----------------------------------------------------------- lockctl
 

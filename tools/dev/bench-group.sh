@@ -1,0 +1,17 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# bench-group.sh -- measures the pause of a move, and the time to add a cell to a group.
+#
+#     tools/dev/bench-group.sh [--moves N] [--directories N]
+#
+# --help lists all options; docs/testing.md describes the measurement.  Build first, without
+# sanitizers; LOCKD_BUILD is the build's folder (default: build).  Nothing else should run on
+# the machine meanwhile.
+set -euo pipefail
+
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=tools/dev/built.sh
+. "$root/tools/dev/built.sh"
+exec /usr/bin/python3 "$root/tests/process/group_chaos/measure.py" "$build/lockd/lockd" \
+    "$build/tools/lockctl" "$@"
