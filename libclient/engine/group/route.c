@@ -150,6 +150,9 @@ void group_enqueue(struct call *c, bool front)
 {
     const struct engine *from = c->engine;
     from->group->changed = true;
+    if (c->answer != NULL) {
+        c->answer->detail[0] = 0; /* The last refusal may not be why the call fails. */
+    }
     if (!must_stay(c)) {
         (void)move_to_its_engine(c); /* If it stays, its cell refuses it, and it comes again. */
     }

@@ -50,12 +50,18 @@ static void test_moved_is_a_new_request_after_the_ticket(void **state)
 static void test_circle_backs_off(void **state)
 {
     struct cells *g = *state;
-    submit(g, NULL, named(OP_NODE_STAT, "/ls/local/e"), NULL);
+    struct outcome o = {.times = 0};
+    submit(g, NULL, named(OP_NODE_STAT, "/ls/local/e"), &o);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_STAT), WEST);
     answer_moved(g, WEST, got(g, WEST, OP_NODE_STAT), EAST);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_STAT), WEST);
     assert_quiet(g);
     awaited(g, WEST, OP_NODE_STAT);
+    cut(g, EAST, /* down= */ true);
+    cut(g, WEST, /* down= */ true);
+    pass(g, 5000);
+    assert_outcome(&o, LOCKD_E_UNAVAILABLE);
+    assert_non_null(strstr(o.detail, "Connection refused"));
 }
 
 static void test_unanswered_command_stays_with_its_cell(void **state)
