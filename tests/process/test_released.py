@@ -4,14 +4,18 @@ with what that release answered about it."""
 
 import json
 import pathlib
+import shutil
 import sys
 import tarfile
 
 sys.dont_write_bytecode = True
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "released"))
 
+import group_sample
 import sample
 from harness.cell import LOCKD, Cell, run
+from harness.group import Group, look
+from harness.holding import claims
 from harness.rpc import RpcError
 from harness.tap import case, main, wait_for
 
@@ -132,6 +136,60 @@ def check_backup(archive):
         with cell.client() as client:
             client.read("node.put", name=f"{sample.ROOT}/new", content="today")
 
+
+def unpack_group(archive, group):
+    """Gives each cell its store and its backup; returns the old release's answers."""
+    answers = unpack(archive, group.root.folder)
+    for name, cell in group.cells.items():
+        shutil.copytree(group.root.folder / name, cell.folder, dirs_exist_ok=True)
+    return answers
+
+
+def check_group(archive):
+    with Group(*group_sample.CELLS) as group:
+        answers = unpack_group(archive, group)
+        for cell in group.cells.values():
+            command(cell.replicas[0], "adopt")
+        group.restart_killed()
+        for name, cell in group.cells.items():
+            compare(answers["cells"][name], group_sample.read_cell(cell), name)
+
+        # A client finishes the move, with the ticket that the old cell shows.
+        west = group["west"]
+        ticket = group_sample.ask(group["east"], "node.get", "flying")["ticket"]
+        with west.client() as client:
+            client.call("group.take", ticket=ticket)
+            for node in group_sample.NODES:
+                compare(answers["flying"][f"node.get flying/{node}"],
+                        group_sample.ask(west, "node.get", f"flying/{node}"), node)
+            for directory, holder in answers["holders"].items():
+                assert claims(west, f"{directory}/closed")[0]["delayed"]
+                client.call("lock.release", session=holder["west"], request=1,
+                            name=f"/ls/prod/{directory}/file", token=holder["token"])
+                client.call("session.close", session=holder["west"], request=2)
+                assert group.answer(west, f"{directory}/alive") == "no_node"
+
+
+def check_group_backups(archive):
+    with Group(*group_sample.CELLS) as group:
+        answers = unpack_group(archive, group)
+        for name, cell in group.cells.items():
+            group.restore(name, cell.folder / "backup")
+            with cell.client() as client:
+                report = look(client)._asdict()
+            old = answers["cells"][name]["report"]
+            assert report.pop("cell") != old.pop("cell")
+            compare(old, report, name)
+            assert group.answer(cell, "stays") == "paused"
+
+
+for _path in sorted(group_sample.FOLDER.glob("*.tar.xz")):
+    _release = _path.name.removesuffix(".tar.xz")
+    for _what, _check in (
+            ("map, marks, holders and an unfinished move are whole", check_group),
+            ("restored cells have their names and parcels, and serve none", check_group_backups)):
+        case(f"group of release {_release}: {_what}", seconds=90)(
+            lambda archive=_path, check=_check: check(archive))
 
 for _path in SAMPLES:
     _release = _path.name.removesuffix(".tar.xz")

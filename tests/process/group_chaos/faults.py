@@ -18,8 +18,9 @@ from harness.group import COMMITTED, PENDING, Group, Report, look
 from harness.holding import lockctl
 from harness.tap import PATIENCE
 
-MOVE_PHASES = ("announced", "frozen", "full", "given")
+MOVE_PHASES = ("announced", "frozen", "full", "given", "taken")
 VICTIMS = ("old master", "new master", "both masters", "lockctl")
+SLICE_S = 0.0003  # About one order.
 
 
 class Fault(NamedTuple):
@@ -43,7 +44,8 @@ def sight(reports: dict[Cell, Report]) -> Sighting | None:
         return Sighting("sealed", sealed[0], sealed[-1])
     for old, report in reports.items():
         if report.outgoing == COMMITTED:
-            return Sighting("given", old, by_id[report.outgoing_to])
+            new = by_id[report.outgoing_to]
+            return Sighting("given" if reports[new].incoming == COMMITTED else "taken", old, new)
         if report.outgoing == PENDING:
             new = by_id[report.outgoing_to]
             return Sighting("full" if reports[new].incoming == COMMITTED else "frozen", old, new)
@@ -71,7 +73,7 @@ def stop_at(group: Group, process: subprocess.Popen[bytes], phase: str) -> Sight
             if seen is not None and has_reached(seen.phase, phase):
                 return seen
             process.send_signal(signal.SIGCONT)
-            time.sleep(0.001)
+            time.sleep(SLICE_S)
     return None
 
 

@@ -25,6 +25,7 @@ from harness.outcome import ok
 from harness.rpc import SECURE, CellClient, RpcError
 from harness.tap import wait_for
 
+LEVEL_GROUPS = 7
 # enum group_phase of paxos/base/group_order.h.
 IDLE, PENDING, COMMITTED = range(3)
 
@@ -55,6 +56,12 @@ def look(client: CellClient) -> Report:
     incoming, incoming_from, _ = move.unpack_from(data, head.size + move.size + name_size)
     return Report(cell, epoch, seal != 0, names, announced_to if announced else 0, outgoing,
                   outgoing_to, incoming, incoming_from)
+
+
+def wait_for_level(cell: Cell) -> None:
+    """A new cell serves a moment before it has found that all its replicas know groups."""
+    wait_for(f"{cell.name} to reach level {LEVEL_GROUPS}",
+             lambda: (cell.master().status() or {}).get("level", 0) >= LEVEL_GROUPS, 20)
 
 
 class Group:
@@ -112,7 +119,7 @@ class Group:
         for replica in fresh:
             replica.wait_ready()
         for cell in {replica.cell for replica in fresh}:
-            cell.master()
+            wait_for_level(cell)
 
     def form(self, *names: str) -> None:
         """Starts the cells, and makes a group of the root and `names`; by default, of all."""
@@ -151,7 +158,7 @@ class Group:
         del cell.replicas[1:]
         ok(run(LOCKD, "restore", backup, "--config", first.config_path))
         first.start()
-        cell.master()
+        wait_for_level(cell)
         for number in range(highest + 1, highest + self.count):
             replica = Replica(cell, number)
             self.ctl("member", "add", number, replica.peer, endpoints=cell.endpoints)

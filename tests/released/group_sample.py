@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: Apache-2.0
+"""group_sample.py -- samples of what the cells of a group have stored; see sample.py.
+
+    build=$(tools/dev/released.sh RELEASE)
+    python3 tests/released/group_sample.py "$build/lockd/lockd" "$build/tools/lockctl" RELEASE
+
+makes tests/released/groups/RELEASE.tar.xz.  It has the stores of two cells of one replica, and a
+backup of each.  The cells were killed in the middle of a move: `flying` is given, and not taken.
+
+The stored map has the addresses of the run that made the sample.  So tests must open it with the
+bare protocol only, which follows no map.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import tarfile
+from typing import Any
+
+sys.dont_write_bytecode = True
+
+import sample
+from group_chaos.faults import stop_at
+from harness.cell import Cell
+from harness.group import COMMITTED, Group, look
+from harness.holding import claims, lockctl
+from harness.rpc import RpcError
+from harness.sessions import Session
+from harness.tap import wait_for
+
+FOLDER = sample.FOLDER / "groups"
+CELLS = ("east", "west")
+DIRECTORIES = ("stays", "pinned", "arrived", "flying")
+NODES = ("file", "closed", "alive", "expires", "missing")
+
+
+def ask(cell: Cell, method: str, name: str) -> dict[str, Any]:
+    """The result about a node, or the error with the cell and ticket that it names."""
+    with cell.client() as client:
+        try:
+            result = client.read(method, name=f"/ls/prod/{name}")
+        except RpcError as error:
+            return {member: error.data[member] for member in ("code", "cell", "ticket")
+                    if member in error.data}
+    return {member: value for member, value in result.items() if member not in sample.PASSING}
+
+
+def read_directory(cell: Cell, directory: str) -> dict[str, Any]:
+    answers = {f"{method} {name}": ask(cell, method, name) for method in ("node.get", "node.stat")
+               for name in (directory, *(f"{directory}/{node}" for node in NODES))}
+    for node in NODES[:2]:
+        locks = answers[f"lock.list {directory}/{node}"] = ask(cell, "lock.list",
+                                                               f"{directory}/{node}")
+        for claim in (claim for lock in locks.get("locks", ()) for claim in lock["claims"]):
+            claim.pop("left_ms", None)
+    return answers
+
+
+def read_cell(cell: Cell) -> dict[str, Any]:
+    with cell.client() as client:
+        answers = {"report": look(client)._asdict(), "map": ask(cell, "node.get", ".group")}
+    for directory in DIRECTORIES:
+        answers.update(read_directory(cell, directory))
+    return answers
+
+
+def fill(east: Cell, directory: str) -> None:
+    """Gives a directory files, a quota, and a lock that is closed by a lock-delay."""
+    top = f"/ls/local/{directory}"
+    with east.client() as client:
+        client.call("node.create", name=top, kind="directory")
+        client.call("node.put", name=f"{top}/file", content=directory)
+        client.call("node.put", name=f"{top}/expires", content="", ttl_ms=sample.DAY_MS)
+        client.call("cell.configure", name=top, nodes=100)
+    failing = Session(east.addresses, lease_ms=1000, label="failing")
+    failing.acquire(f"{top}/closed", lock_delay_ms=60000)
+    failing.close_connection()
+
+
+def hold(group: Group, directory: str) -> dict[str, Any]:
+    """Locks a file and opens an ephemeral one, with a session that is bound to west."""
+    session, partner = (Session(group[name].addresses, lease_ms=60000, label=f"{directory} {name}")
+                        for name in CELLS)
+    token = session.acquire(f"/ls/local/{directory}/file")
+    session.call("node.open", name=f"/ls/local/{directory}/alive", create="file", ephemeral=True)
+    session.call("session.bind", cell=group["west"].master().status()["cell_id"],
+                 partner=partner.id)
+    return {"token": token, "east": session.credential, "west": partner.credential}
+
+
+def make(release: str) -> bool:
+    """False: lockctl was stopped too late, and the move has ended."""
+    with Group(*CELLS) as group:
+        group.start()
+        east, west = group["east"], group["west"]
+        for directory in DIRECTORIES:
+            fill(east, directory)
+        wait_for("the lock-delays", lambda: all(
+            claims(east, f"{directory}/closed")[0].get("delayed") for directory in DIRECTORIES))
+        group.ctl("group", "create", group.name)
+        # With a weight of 0, all that west has besides its pin needs marks.
+        group.ctl("group", "add", west.endpoints, "--weight", "0")
+        group.ctl("group", "pin", "pinned", "west")
+        holders = {directory: hold(group, directory) for directory in ("arrived", "flying")}
+        group.ctl("group", "move", "arrived", "west")
+        flying = read_directory(east, "flying")
+        with lockctl(east, "group", "move", "flying", "west") as mover:
+            stop_at(group, mover, "given")
+        cells = {name: read_cell(group[name]) for name in CELLS}
+        if cells["west"]["report"]["incoming"] != COMMITTED:
+            return False
+
+        for cell in (east, west):
+            group.ctl("backup", cell.folder / "backup", endpoints=cell.endpoints)
+        group.kill()
+        answers = east.folder / "answers.json"
+        answers.write_text(json.dumps({"cells": cells, "holders": holders, "flying": flying}))
+        FOLDER.mkdir(exist_ok=True)
+        target = FOLDER / f"{release}.tar.xz"
+        with tarfile.open(target, "w:xz", preset=9) as archive:
+            archive.add(answers, answers.name, filter=sample.anonymous)
+            for cell in (east, west):
+                for path in ("backup", "1/store.db", "1/store.db-wal"):
+                    archive.add(cell.folder / path, f"{cell.name}/{path}", filter=sample.anonymous)
+    print(f"{target}: {target.stat().st_size} bytes")
+    return True
+
+
+if __name__ == "__main__":
+    wait_for("a move that is stopped in time", lambda: make(sys.argv[3]), 30)
