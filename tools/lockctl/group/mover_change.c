@@ -167,7 +167,8 @@ static void keep(struct mover *m, const struct peer *peer)
  *
  * A lost cell can't be asked.  The wall clock bounds its numbers, unless the group's have
  * overtaken the clock, as they do when many names move soon after a restore.  Then the lost
- * cell had the same start as the live ones, and hasn't gone further than LOST_LEAD_MAX. */
+ * cell had the same start as the others and as its own backup, and hasn't gone further than
+ * LOST_LEAD_MAX. */
 static uint64_t choose_floor(const struct mover *m)
 {
     bool lost = m->goal.lost;
@@ -176,9 +177,8 @@ static uint64_t choose_floor(const struct mover *m)
     }
     uint64_t floor = m->goal.lost || m->memory.leases_end_ms != 0 ? m->goal.floor : 0;
     for (uint32_t i = 0; i < m->change.count; i++) {
-        const struct group_report *report = &m->change.peers[i]->cell.report;
-        const bool leads = lost && report->standing == GROUP_MEMBER;
-        const uint64_t highest = report->highest + (leads ? LOST_LEAD_MAX : 0);
+        const uint64_t highest =
+            m->change.peers[i]->cell.report.highest + (lost ? LOST_LEAD_MAX : 0);
         floor = highest > floor ? highest : floor;
     }
     return floor;

@@ -185,7 +185,9 @@ static struct peer *destination(struct mover *m, const struct copy *copy)
 {
     const struct group_map *map = &m->in_force.map;
     if (m->goal.aim == MOVER_MOVE) {
-        return mover_peer(m, group_cell_by_name(map, m->goal.cell)->id);
+        const struct group_cell *cell = group_cell_by_name(map, m->goal.cell);
+        assert(cell != NULL);
+        return mover_peer(m, cell->id);
     }
     if (m->goal.aim == MOVER_REMOVE && !bytes_equal(copy->at->cell.name, m->goal.cell)) {
         return copy->at;
