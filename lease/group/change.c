@@ -6,6 +6,7 @@
  * the mover lists what each cell has, and marks what lies against the next map (ASSIGN).
  */
 #include "lease/group/internal.h"
+#include "lease/history.h"
 #include "paxos/base/pure.h"
 
 /* -------------------------------------------------------------------- seal */
@@ -225,6 +226,11 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
     const uint64_t floor =
         larger(order->amount + GROUP_REVISIONS_SPARED, larger(outgoing, incoming));
 
+    /* Watchers may have received changes that are lost.  If the group's numbers were ahead of
+     * the clock, the restore has not raised the floor of history above those. */
+    if (g->standing == GROUP_RESTORED) {
+        history_clear(l);
+    }
     /* Any missing name may have been another cell's, with its tokens and instances. */
     group_relocated(l, at, bytes_of(NULL, 0), floor, order->amount);
     write_map(l, at, piece_data(l, g->seal, 0));
