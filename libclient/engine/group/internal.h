@@ -130,7 +130,7 @@ void lane_renumber(struct call *c, uint64_t now_ms);
 void whole_from_session(struct lockd_session *s, uint64_t now_ms);
 /* NULL: the whole has no part at this engine. */
 struct lockd_session *part_at(const struct lockd_session *s, const struct engine *e);
-/* Opens the part if there is none.  NULL: out of memory. */
+/* Opens the part if there is none.  NULL: out of memory, or the part is being closed. */
 struct lockd_session *part_for(struct lockd_session *s, struct engine *e);
 /* The part has or requests a holding.  Gives the whole its id, unless the part whose id it has
  * holds something too. */

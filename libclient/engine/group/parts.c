@@ -48,7 +48,7 @@ struct lockd_session *part_for(struct lockd_session *s, struct engine *e)
 {
     struct lockd_session *p = part_at(s, e);
     if (p != NULL) {
-        return p;
+        return p->closing == NULL ? p : NULL; /* Its cell had left the group, and is back. */
     }
     const struct lockd_session_options options = {
         .size = sizeof options, .grace_ms = (uint32_t)s->grace_ms, .cache = s->whole.caches};
@@ -145,6 +145,35 @@ static bool may_have_strays(const struct lockd_session *p, const struct list *ca
     return false;
 }
 
+static bool frees_holding(const struct list *calls)
+{
+    for (struct list *at = calls->next; at != calls; at = at->next) {
+        const enum operation method = LIST_ELEMENT(at, struct call, at)->request.method;
+        if (method == OP_LOCK_RELEASE || method == OP_NODE_CLOSE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool queue_frees_holding(const struct call_queue *q)
+{
+    return frees_holding(&q->sent) || frees_holding(&q->paused) || frees_holding(&q->unsent);
+}
+
+/* A part that the client gives up may live on in its cell for a lease.  No other part can free
+ * what it holds there, and if it is bound, a move passes that on to its partner. */
+static bool may_strand_release(const struct lockd_session *p)
+{
+    bool is_freeing =
+        queue_frees_holding(&p->queue) || queue_frees_holding(&p->part.whole->queue);
+    FOR_EACH_PART(other, p->part.whole)
+    {
+        is_freeing = is_freeing || queue_frees_holding(&other->queue);
+    }
+    return is_freeing && binding_exists(p);
+}
+
 /* A release or a close may be executed twice, and what it frees may be in another cell. */
 static void rescue(struct list *calls, uint64_t now_ms)
 {
@@ -170,7 +199,7 @@ void part_ended(struct lockd_session *p, uint64_t now_ms)
         return;
     }
     if (part_matters(p) || may_have_strays(p, &q->sent) || may_have_strays(p, &q->paused) ||
-        may_have_strays(p, &q->unsent)) {
+        may_have_strays(p, &q->unsent) || may_strand_release(p)) {
         session_end(s, now_ms, LOCKD_EXPIRED);
         return;
     }
