@@ -157,6 +157,9 @@ void group_enqueue(struct call *c, bool front)
         (void)move_to_its_engine(c); /* If it stays, its cell refuses it, and it comes again. */
     }
     call_enqueue(c, front && c->engine == from);
+    if (c->session != NULL && c->session->whole.is_whole) {
+        whole_touch(c->session);
+    }
 }
 
 void route_rescue(struct call *c, uint64_t now_ms)

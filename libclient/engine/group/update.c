@@ -183,6 +183,9 @@ static bool is_opening_parts(const struct lockd_session *s)
 /* Returns when it must be called again. */
 static uint64_t tend_parts(struct lockd_session *s, uint64_t now_ms)
 {
+    while (!list_empty(&s->queue.unsent)) { /* No part could take them. */
+        call_retry(LIST_ELEMENT(s->queue.unsent.next, struct call, at), now_ms);
+    }
     const bool binds = bindings_update(s, now_ms);
     if (s->whole.spread > 0 && now_ms >= s->whole.locate_ms) {
         s->whole.locate_ms = now_ms + LOCATE_MS;

@@ -303,8 +303,32 @@ static void test_part_at_a_removed_cell_is_closed(void **state)
     g->epoch = 2;
     answer_moved(g, WEST, r, EAST);
     answer_ok(g, EAST, got(g, EAST, OP_NODE_PUT));
-    answer_ok(g, WEST, awaited(g, WEST, OP_SESSION_CLOSE));
+    const struct wire_request *closing = awaited(g, WEST, OP_SESSION_CLOSE);
+
+    /* The cell is back before the part has ended, and the home goes down. */
+    publish_map(g, "east");
+    submit(g, NULL, named(OP_NODE_STAT, "/ls/local/w"), NULL);
+    answer_moved(g, EAST, got(g, EAST, OP_NODE_STAT), WEST);
+    answer_ok(g, WEST, awaited(g, WEST, OP_NODE_STAT));
+    cut(g, EAST, /* down= */ true);
+    write_to(g, s, "/ls/local/w/f", NULL);
+    assert_quiet(g);
+    answer_ok(g, WEST, closing);
+    assert_int_not_equal(awaited(g, WEST, OP_NODE_PUT)->session, closing->session);
     assert_never_left_safe(g);
+}
+
+/* The part may live on at EAST, from where a move would take the lock to its partner. */
+static void test_unfinished_release_of_a_bound_part(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
+    answer_ok(g, EAST, request_binding(g, EAST, WEST));
+    engine_lock_free(lock, g->now_ms);
+    cut(g, EAST, /* down= */ true);
+    pass(g, FOR_GOOD_MS);
+    assert_int_equal(engine_session_state(s), LOCKD_EXPIRED);
 }
 
 static void test_close_closes_every_part(void **state)
@@ -364,6 +388,7 @@ int main(void)
         GROUP_TEST(test_opener_follows_its_directory),
         GROUP_TEST(test_node_of_another_opener_proves_nothing),
         GROUP_TEST(test_part_at_a_removed_cell_is_closed),
+        GROUP_TEST(test_unfinished_release_of_a_bound_part),
         GROUP_TEST(test_close_closes_every_part),
         GROUP_TEST(test_each_part_has_a_cache),
     };
