@@ -57,6 +57,7 @@ uint64_t lease_group_wanted(const struct lease_state *l, uint64_t session);
 struct lease_moves {
     uint64_t count;     /* Grows whenever a name arrives or leaves. */
     struct bytes given; /* A name that has left, and may not have arrived; empty: none. */
+    bool stale;         /* The cell is restored, so its names may be anywhere, or deleted. */
 };
 
 struct lease_moves lease_group_moves(const struct lease_state *l);

@@ -44,8 +44,10 @@ struct lease_moves lease_group_moves(const struct lease_state *l)
         return (struct lease_moves){0};
     }
     const bool given = g->outgoing.phase == GROUP_COMMITTED;
-    return (struct lease_moves){
-        .count = g->moves, .given = given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0)};
+    return (struct lease_moves){.count = g->moves,
+                                .given =
+                                    given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0),
+                                .stale = g->standing == GROUP_RESTORED};
 }
 
 struct lease_group_waits lease_group_waits(const struct lease_state *l)

@@ -166,9 +166,15 @@ void group_direct_session(struct service *s, uint64_t session, struct service_re
     }
 }
 
-void group_count_moves(struct service *s, struct service_reply *reply)
+enum lease_rc group_count_moves(struct service *s, struct service_reply *reply)
 {
-    add_directions(s, reply)->moves = lease_group_moves(s->state);
+    const struct lease_moves moves = lease_group_moves(s->state);
+    if (moves.stale) {
+        direct(s, LEASE_PAUSED, &(struct lease_place){.pause = LEASE_PAUSE_RESTORED}, reply);
+        return LEASE_PAUSED;
+    }
+    add_directions(s, reply)->moves = moves;
+    return LEASE_OK;
 }
 
 /* --------------------------------------------------------------------- life */

@@ -250,6 +250,9 @@ static enum lease_rc answer_list(struct service *s, const struct pending_read *r
                                  struct bytes path, struct bytes after,
                                  struct service_reply *reply)
 {
+    if (s->in_group && path.size == 0 && group_count_moves(s, reply) != LEASE_OK) {
+        return LEASE_PAUSED;
+    }
     struct lease_child *children = s->reads->children + s->reads->children_used;
     uint32_t count = 0;
     const enum lease_rc rc =
@@ -259,9 +262,6 @@ static enum lease_rc answer_list(struct service *s, const struct pending_read *r
         reply->children = children;
         reply->children_count = count;
         s->reads->children_used += count;
-        if (s->in_group && path.size == 0) {
-            group_count_moves(s, reply);
-        }
     }
     return rc;
 }
