@@ -171,7 +171,7 @@ static bool may_strand_release(const struct lockd_session *p)
     {
         is_freeing = is_freeing || queue_frees_holding(&other->queue);
     }
-    return is_freeing && binding_exists(p);
+    return is_freeing && p->state == LOCKD_EXPIRED && binding_exists(p);
 }
 
 /* A release or a close may be executed twice, and what it frees may be in another cell. */
