@@ -238,6 +238,13 @@ static bool apply_add(struct mover *m, struct group_map *map)
     const enum group_standing standing = peer->cell.report.standing;
     const bool restored =
         standing == GROUP_RESTORED || (standing == GROUP_ALONE && m->goal.restored);
+    /* The cell was lost while an unfinished change was to remove it. */
+    const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->given.name);
+    if (cell == NULL && restored && leaver != NULL && leaver->id != m->given.id &&
+        map->cells_count < GROUP_CELLS_MAX) {
+        cell = &map->cells[map->cells_count++];
+        *cell = *leaver;
+    }
     if (same == NULL && (cell == NULL || !restored)) {
         return join(m, map, peer);
     }
