@@ -6,9 +6,9 @@
 #     tools/nightly.sh [--minutes M] [--jobs N] [--dir DIR] [--print]
 #
 # Half of the time goes to new seeds of the simulator: with the store in memory, with real stores
-# on disks that fail, under ASan and UBSan, and to parts of the crash sweep.  The other half goes
-# to the long checks that CHECKS lists, in turn: all of them take about two hours.  No seed is run
-# twice, and the next run goes on with the checks where this one ends.
+# on disks that fail, in groups, under ASan and UBSan, and to parts of the crash sweep.  The other
+# half goes to the long checks that CHECKS lists, in turn: all of them take about two hours.  No seed
+# is run twice, and the next run goes on with the checks where this one ends.
 #
 # At the end, and with --print, it says what it has done, in this run and in all.  DIR
 # (build-nightly/) keeps the numbers.  What fails is written to DIR/failures/, with the commit and
@@ -30,7 +30,7 @@ print_only=false
 # Seeds begin beyond those that tools/test.sh runs.
 readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200 SWEEP_PARTS=64
 # Cheap stages come more often.
-readonly SEEDS=(lite full lite asan sweep lite full full-asan)
+readonly SEEDS=(lite full group lite asan sweep group group-calm lite full full-asan group-asan)
 readonly CHECKS=(mutants released chaos clang analyser threads valgrind fuzz models coverage
     group-chaos hostile slow-parts browser alerts)
 
@@ -203,6 +203,9 @@ run_stage() {
     full) run_seeds full 200 "$plain" --full ;;
     asan) run_seeds asan 60 "$asan" ;;
     full-asan) run_seeds full-asan 30 "$asan" --full ;;
+    group) run_seeds group 500 "$plain" --group --require-sometimes ;;
+    group-calm) run_seeds group-calm 100 "$plain" --group --profile calm ;;
+    group-asan) run_seeds group-asan 30 "$asan" --group ;;
     sweep) run_sweep ;;
     mutants) run_check mutants tools/dev/mutants.py "${on_build[@]}" --jobs "$jobs" ;;
     released) run_check released "${built[@]}" tools/dev/released.sh --tests ;;

@@ -249,6 +249,9 @@ static void check_fresh(struct world *w, const struct replica *r)
 
 void audit_turned(struct world *w, struct replica *r)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     struct audit_replica *me = &w->audit->replicas[r->index];
     const struct paxos_status *status = &r->status;
     if (paxos_ballot_compare(status->promised, me->promised) < 0) {

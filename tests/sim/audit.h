@@ -3,7 +3,8 @@
  * audit.h -- the checks that run at every step of a world.
  *
  * They see what no single replica can see: all disks, all frames and true time.
- * The first check that fails ends the world and is named in the report.
+ * The first check that fails ends the world and is named in the report.  An inner world has no
+ * audit; the functions that replicas and disks call do nothing there.
  *
  * Replicas:
  *

@@ -224,6 +224,9 @@ static void accept_sent(struct world *w, const struct replica *r, const struct p
 
 void audit_sent(struct world *w, struct replica *r, const struct paxos_message *m)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     if (m->from != r->index + 1 || m->from_identity != r->disk.identity ||
         m->incarnation != r->disk.incarnation) {
         world_fail(w, "addressed", "replica %u sends a message with another sender",
@@ -277,6 +280,9 @@ static bool is_member(const struct world *w, paxos_id id, uint64_t identity)
 /* A vote counts when it has reached its master and names the proposed value. */
 void audit_received(struct world *w, struct replica *r, const struct paxos_message *m)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     if (m->type != PAXOS_MSG_VOTE || m->ballot.id != r->index + 1 ||
         !is_member(w, m->from, m->from_identity)) {
         return;
@@ -291,6 +297,9 @@ void audit_received(struct world *w, struct replica *r, const struct paxos_messa
 
 void audit_committed(struct world *w, struct disk *d, const struct store_batch *batch)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     if (batch->hard != NULL &&
         paxos_ballot_compare(batch->hard->promised, d->hard.promised) < 0) {
         world_fail(w, "monotone", "the promise on the disk of replica %u decreases",
@@ -308,6 +317,9 @@ void audit_committed(struct world *w, struct disk *d, const struct store_batch *
 /* The chosen mark on disk passes a slot in the transaction that stores its value, or later. */
 void audit_marked(struct world *w, const struct disk *d)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     const paxos_slot first = d->applied_slot > d->log_base ? d->applied_slot : d->log_base;
     for (paxos_slot slot = first; slot <= d->chosen_mark; slot++) {
         const struct paxos_entry *row = disk_log_at(d, slot);
@@ -428,6 +440,9 @@ void audit_reborn(struct world *w, struct replica *r)
 
 void audit_ended(struct world *w, const struct replica *r)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     if (r->end == PAXOS_END_ROLLED_BACK && !w->audit->replicas[r->index].old_copy) {
         world_fail(w, "healthy", "replica %u ends, although its store is no old copy",
                    r->index + 1);
@@ -436,6 +451,9 @@ void audit_ended(struct world *w, const struct replica *r)
 
 void audit_installed(struct world *w, const struct disk *d)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     struct audit_replica *me = &w->audit->replicas[d->index];
     me->rotten = false;
     me->chosen_ever = d->chosen_mark > me->chosen_ever ? d->chosen_mark : me->chosen_ever;
@@ -444,6 +462,9 @@ void audit_installed(struct world *w, const struct disk *d)
 
 void audit_booting(struct world *w, struct replica *r)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     struct audit_replica *me = &w->audit->replicas[r->index];
     check_remembers(w, r);
     check_progress(w, r);
@@ -456,6 +477,9 @@ void audit_booting(struct world *w, struct replica *r)
 
 void audit_crashed(struct world *w, struct replica *r)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     r->status = (struct paxos_status){.role = PAXOS_FORMING};
     world_mix(w, r->run_id);
 }

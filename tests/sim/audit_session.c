@@ -286,6 +286,9 @@ void audit_execute(struct world *w, const struct history_request *request,
 
 void audit_proposed(struct world *w, const struct replica *r, const struct store_batch *batch)
 {
+    if (w->audit == NULL) {
+        return;
+    }
     for (uint32_t i = 0; r->status.serving && i < batch->entries_count; i++) {
         const struct paxos_value *value = &batch->entries[i].value;
         struct reader reader = reader_over(value->data);

@@ -21,10 +21,12 @@ enum {
 ssize_t getrandom(void *buffer, size_t size, unsigned flags)
 {
     (void)flags;
-    assert(world_current != NULL && world_current->links != NULL);
+    struct world *w = world_current;
+    assert(w != NULL);
+    struct rng *rng = w->links != NULL ? &w->links->rng : &w->chance;
     uint8_t *at = buffer;
     for (size_t i = 0; i < size; i++) {
-        at[i] = (uint8_t)(rng_next(&world_current->links->rng) >> 32);
+        at[i] = (uint8_t)(rng_next(rng) >> 32);
     }
     return (ssize_t)size;
 }

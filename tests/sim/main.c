@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "tests/sim/cases.h"
+#include "tests/sim/group/run.h"
 #include "tests/sim/latencies.h"
 #include "tests/sim/pool.h"
 #include "tests/sim/sweep.h"
@@ -57,6 +58,8 @@ enum option_key {
     OPTION_KIND,
     OPTION_LATER,
     OPTION_LATENCIES,
+    OPTION_GROUP,
+    OPTION_SCALING,
 };
 
 static const struct argp_option option_table[] = {
@@ -67,6 +70,7 @@ static const struct argp_option option_table[] = {
     {"minutes", OPTION_MINUTES, "M", 0,
      "Run as many seeds, from the first on, as M minutes of real time allow", 0},
     {"full", OPTION_FULL, NULL, 0, "Use real stores, on simulated disks that fail", 0},
+    {"group", OPTION_GROUP, NULL, 0, "Simulate groups of cells, whose directories move", 0},
     {"trace", OPTION_TRACE, NULL, 0, "Print one line for each event", 0},
     {"jobs", OPTION_JOBS, "N", 0, "Processes (default: 2)", 0},
     {"profile", OPTION_PROFILE, "NAME", 0,
@@ -98,6 +102,8 @@ static const struct argp_option option_table[] = {
      "With --point, the fault: before, after, torn, unsynced or loss", 1},
     {"latencies", OPTION_LATENCIES, NULL, 0,
      "Measure clients' latencies in cells without faults, and fail if one is too long", 1},
+    {"scaling", OPTION_SCALING, NULL, 0,
+     "Measure the throughput of groups of 1 to 8 cells, and fail if it grows too little", 1},
     {"blind", OPTION_BLIND, NULL, 0,
      "In every seed, also check the history without the indices in replies", 0},
     {"table", OPTION_TABLE, NULL, 0,
@@ -111,7 +117,7 @@ struct options {
     struct sweep_options sweep;
     int (*exhaustive_run)(const struct sweep_options *options); /* NULL: run seeds. */
     bool tap, hash;
-    bool latencies;
+    bool latencies, scaling;
     bool sometimes, require_sometimes;
     bool table;
 };
@@ -199,6 +205,11 @@ static error_t parse_exhaustive(int key, const char *argument, struct options *o
         o->sweep.later = true;
         break;
     case ARGP_KEY_END:
+        if (o->pool.run.group && (o->pool.run.full || o->pool.run.profile == PROFILE_LOSE ||
+                                  o->pool.run.blind || o->table || o->exhaustive_run != NULL)) {
+            argp_error(state, "--group can't be combined with --full, --profile lose, --blind, "
+                              "--table or exhaustive runs");
+        }
         if (o->sweep.one && o->exhaustive_run != digraphs_run && o->sweep.scenario == 0) {
             argp_error(state, "--point needs --scenario");
         }
@@ -272,6 +283,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_LATENCIES:
         o->latencies = true;
         break;
+    case OPTION_GROUP:
+        o->pool.run.group = true;
+        break;
+    case OPTION_SCALING:
+        o->scaling = true;
+        break;
     case OPTION_TAP:
         o->tap = true;
         break;
@@ -309,8 +326,8 @@ static const char *const profile_options[] = {
 static const char *replay_command(const char *program, const struct options *o, char *text,
                                   size_t size)
 {
-    snprintf(text, size, "%s%s%s", program, o->pool.run.full ? " --full" : "",
-             profile_options[o->pool.run.profile]);
+    snprintf(text, size, "%s%s%s%s", program, o->pool.run.group ? " --group" : "",
+             o->pool.run.full ? " --full" : "", profile_options[o->pool.run.profile]);
     return text;
 }
 
@@ -334,6 +351,9 @@ int main(int argc, char **argv)
     if (o.latencies) {
         return latencies_run(o.pool.run.tracing);
     }
+    if (o.scaling) {
+        return scaling_run(o.pool.run.tracing);
+    }
     if (o.tap) {
         return cases_run(&o.pool);
     }
@@ -353,9 +373,11 @@ int main(int argc, char **argv)
         printf("first failure: seed %" PRIu64 ", by %s, after %" PRIu64 " seeds\n",
                result.first_failure, result.check, result.seeds);
     }
-    const uint32_t missed = o.sometimes ? pool_print_sometimes(&result) : 0;
+    const uint32_t missed = o.sometimes ? pool_print_sometimes(&result, o.pool.run.group) : 0;
     if (o.require_sometimes) {
-        printf("%d situations, %u never occurred\n", SOMETIMES_COUNT, missed);
+        printf("%d situations, %u never occurred\n",
+               o.pool.run.group ? SOMETIMES_COUNT - SOMETIMES_OF_GROUPS : SOMETIMES_OF_GROUPS,
+               missed);
     }
     const uint32_t empty = o.table ? table_print(result.table) : 0;
     if (o.table) {

@@ -6,6 +6,12 @@ gateway_sources = files(
   '../../lockd/clients/gateway_watch.c', '../../lockd/clients/gateway_group.c',
   '../../lockd/clients/siphash.c',
 )
+group_sim_sources = files(
+  'group/answers.c', 'group/cells.c', 'group/faults.c', 'group/files.c', 'group/holds.c',
+  'group/ledger.c', 'group/ledger_locks.c', 'group/ledger_moves.c', 'group/movers.c',
+  'group/ops.c', 'group/restore.c', 'group/run.c', 'group/scaling.c', 'group/tcp.c',
+  'group/users.c', 'group/watchers.c',
+)
 locksim_exe = executable('locksim',
   'acls.c', 'agents.c', 'audit.c', 'audit_acceptor.c', 'audit_events.c', 'audit_files.c',
   'audit_session.c', 'blind_check.c', 'build_level.c', 'call_table.c', 'calls.c', 'cases.c',
@@ -17,10 +23,10 @@ locksim_exe = executable('locksim',
   'probes.c', 'quotas.c', 'reads.c', 'replica.c', 'replica_boot.c', 'requests.c', 'resource.c',
   'run.c', 'script.c', 'seats.c', 'sometimes.c', 'stream.c', 'sweep.c', 'sweep_scenarios.c',
   'watches.c', 'workload.c', 'world.c', 'writes.c', 'wrong_server.c',
-  gateway_sources,
+  gateway_sources, group_sim_sources,
   include_directories: root, dependencies: [jansson, sqlite],
   link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc'],
-  link_with: [check_lib, client_engine_lib, fence_lib, wire_lib, service_lib, store_lib,
+  link_with: [check_lib, mover_lib, client_engine_lib, fence_lib, wire_lib, service_lib, store_lib,
               drive_lib, lease_lib, paxos_lib],
   install: true)
 # Meson would let malloc() fill all memory, and the simulator takes three times as long.

@@ -115,6 +115,7 @@ struct plan {
     uint32_t turn_delay_us_max; /* For which the loop gathers events before a turn. */
     bool spurious_wakeups;      /* Loops also take turns without an event or timer. */
     bool tight;                 /* Queues and values have limits small enough to be reached. */
+    bool unchecked;             /* The state is too large to check its invariants often. */
     int32_t rate_ppm[PLAN_REPLICAS_MAX];
     uint64_t clock_base_ms[PLAN_REPLICAS_MAX];
     uint64_t start_us[PLAN_REPLICAS_MAX]; /* When a founder starts for the first time. */

@@ -285,10 +285,12 @@ void pool_print(const struct pool_result *r)
     }
 }
 
-uint32_t pool_print_sometimes(const struct pool_result *r)
+uint32_t pool_print_sometimes(const struct pool_result *r, bool group)
 {
+    const int first = group ? SOMETIMES_OF_GROUPS : 0;
+    const int end = group ? SOMETIMES_COUNT : SOMETIMES_OF_GROUPS;
     uint32_t missed = 0;
-    for (int i = 0; i < SOMETIMES_COUNT; i++) {
+    for (int i = first; i < end; i++) {
         const enum sometimes which = (enum sometimes)i;
         missed += r->sometimes[i] == 0;
         printf("%-24s %6" PRIu64 " seeds%s  %s\n", sometimes_name(which), r->sometimes[i],

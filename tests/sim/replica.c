@@ -76,6 +76,20 @@ static void trace_notes(struct world *w, const struct replica *r,
     }
 }
 
+static void pass_reply(struct world *w, struct replica *r, const struct service_reply *reply)
+{
+    audit_replied(w, r, reply);
+    if (reply->client == OPERATOR_CLIENT) {
+        operator_reply(w, reply);
+    } else if (reply->client >= LINKS_FIRST) {
+        links_reply(w, r, reply);
+    } else if (reply->client >= PROBES_FIRST) {
+        probes_reply(w, r, reply);
+    } else {
+        workload_reply(w, r, reply);
+    }
+}
+
 /* Executes the output of a turn.  Returns false if the process must die meanwhile. */
 static bool execute_output(struct world *w, struct replica *r, const struct service_output *out)
 {
@@ -107,19 +121,10 @@ static bool execute_output(struct world *w, struct replica *r, const struct serv
         r->end_ticket = out->store != NULL ? out->store->ticket : 0;
     }
     for (uint32_t i = 0; i < out->events_count; i++) {
-        links_event(w, r, &out->events[i]);
+        (w->hooks != NULL ? w->hooks->event : links_event)(w, r, &out->events[i]);
     }
     for (uint32_t i = 0; i < out->replies_count; i++) {
-        audit_replied(w, r, &out->replies[i]);
-        if (out->replies[i].client == OPERATOR_CLIENT) {
-            operator_reply(w, &out->replies[i]);
-        } else if (out->replies[i].client >= LINKS_FIRST) {
-            links_reply(w, r, &out->replies[i]);
-        } else if (out->replies[i].client >= PROBES_FIRST) {
-            probes_reply(w, r, &out->replies[i]);
-        } else {
-            workload_reply(w, r, &out->replies[i]);
-        }
+        (w->hooks != NULL ? w->hooks->reply : pass_reply)(w, r, &out->replies[i]);
     }
     return true;
 }
@@ -137,7 +142,7 @@ static void set_timer(struct world *w, struct replica *r, uint64_t wake_at_ms)
 
 static void after_turns(struct world *w, struct replica *r)
 {
-    if (r->turns++ % CHECK_EVERY == 0) {
+    if (r->turns++ % CHECK_EVERY == 0 && !w->plan.unchecked) {
         service_check(r->service); /* Slow, since it checks the whole state. */
     }
     if (r->leaving && (service_idle(r->service) || w->now_us >= r->leave_deadline_us)) {

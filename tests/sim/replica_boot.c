@@ -144,7 +144,10 @@ static void start_service(struct world *w, struct replica *r)
 void replica_load(struct world *w, struct replica *r)
 {
     build_level_set(r->level);
-    const struct service_config config = config_of(w, r);
+    struct service_config config = config_of(w, r);
+    if (w->hooks != NULL) {
+        w->hooks->configure(w, &config);
+    }
     const struct lease_allocator allocator = {
         .allocate = allocate, .release = release, .exhausted = exhausted, .context = r};
     r->service = service_new(&config, &allocator);

@@ -9,6 +9,7 @@
 #include "tests/sim/agents.h"
 #include "tests/sim/audit.h"
 #include "tests/sim/epilogue.h"
+#include "tests/sim/group/run.h"
 #include "tests/sim/nemesis.h"
 #include "tests/sim/net.h"
 #include "tests/sim/operator.h"
@@ -329,6 +330,10 @@ void run_world(uint64_t seed, bool tracing, const struct play *play,
 
 void run_seed(uint64_t seed, const struct run_options *options, struct run_result *ret_result)
 {
+    if (options->group) {
+        group_run_seed(seed, options, ret_result);
+        return;
+    }
     struct run_options copy = *options;
     const struct play play = {.set = draw, .live = live, .context = &copy};
     run_world(seed, options->tracing, &play, ret_result);

@@ -24,6 +24,7 @@ struct run_options {
     uint32_t seconds; /* Virtual seconds of the first two phases. */
     enum plan_profile profile;
     bool full; /* Use real stores. */
+    bool group; /* Simulate a group of cells. */
     bool tracing;
     bool blind; /* Run the blind check (blind_check.h) in every seed, not in one of
                    BLIND_ONE_IN. */

@@ -11,6 +11,8 @@
 
 #include <stdint.h>
 
+#include "tests/sim/group/sometimes.h"
+
 #define SOMETIMES_MAP(X)                                                                       \
     X(line_torn, "a connection breaks in the middle of a line")                                \
     X(bytes_single, "an answer is read byte by byte")                                          \
@@ -102,9 +104,10 @@
 
 enum sometimes {
 #define SOMETIMES_ENUM(name, text) SOMETIMES_##name,
-    SOMETIMES_MAP(SOMETIMES_ENUM)
+    SOMETIMES_MAP(SOMETIMES_ENUM) GROUP_SOMETIMES_MAP(SOMETIMES_ENUM)
 #undef SOMETIMES_ENUM
-        SOMETIMES_COUNT
+        SOMETIMES_COUNT,
+    SOMETIMES_OF_GROUPS = SOMETIMES_group_made_in_place, /* The first of them. */
 };
 
 /* How often each occurred in this process since the current seed began. */

@@ -130,6 +130,7 @@ bool world_step(struct world *w, uint64_t until_us)
 
 void world_fail(struct world *w, const char *check, const char *format, ...)
 {
+    w = w->outer != NULL ? w->outer : w;
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(w->failure, sizeof w->failure, format, arguments);
@@ -138,9 +139,13 @@ void world_fail(struct world *w, const char *check, const char *format, ...)
     longjmp(w->escape, 1);
 }
 
-static void describe_actor(unsigned who, char text[8])
+static void describe_actor(const struct world *w, unsigned who, char text[8])
 {
-    if (who >= WORLD_CLIENT) {
+    if (w->outer != NULL) {
+        snprintf(text, 8, "%c%.0u", w->letter, who % 100);
+    } else if (who >= WORLD_MOVER) {
+        snprintf(text, 8, "m%u", (who - WORLD_MOVER) % 100);
+    } else if (who >= WORLD_CLIENT) {
         snprintf(text, 8, "c%u", (who - WORLD_CLIENT) % 100);
     } else if (who >= WORLD_AGENT) {
         snprintf(text, 8, "a%u", (who - WORLD_AGENT) % 100);
@@ -199,7 +204,7 @@ void world_trace(struct world *w, unsigned who, const char *what, const char *fo
     va_end(arguments);
     snprintf(when, sizeof when, "%u.%06u", (unsigned)(w->now_us / WORLD_SECOND),
              (unsigned)(w->now_us % WORLD_SECOND));
-    describe_actor(who, name);
+    describe_actor(w, who, name);
     describe_status(w, who, status);
     printf(trace_format, when, name, what, status, text);
 }

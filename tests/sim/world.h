@@ -18,6 +18,9 @@
  *     audit     the checks that run at every step
  *     probes    clients that measure latencies, in worlds without faults
  *     run       the phases of a world
+ *
+ * A group of cells (group/) has one world for its clients, and an inner world for each cell.  An
+ * inner world has only a plan, a nemesis, a net and replicas with their disks.
  */
 #ifndef TESTS_SIM_WORLD_H
 #define TESTS_SIM_WORLD_H
@@ -43,6 +46,18 @@ struct event {
     void (*run)(struct world *w, const struct event *event);
     void *data;
     uint64_t a, b;
+};
+
+struct replica;
+struct service_config;
+struct service_event;
+struct service_reply;
+
+/* What connects the replicas of an inner world to the outer one. */
+struct world_hooks {
+    void (*configure)(struct world *w, struct service_config *config); /* At each start. */
+    void (*reply)(struct world *w, struct replica *r, const struct service_reply *reply);
+    void (*event)(struct world *w, struct replica *r, const struct service_event *event);
 };
 
 enum { WORLD_FAILURE_MAX = 768 };
@@ -72,6 +87,10 @@ struct world {
     struct replica *replicas[PLAN_REPLICAS_MAX]; /* plan.replicas of them. */
     struct points *points; /* Where an exhaustive run injects its fault; else NULL. */
 
+    struct world *outer;             /* NULL unless this is an inner world ... */
+    const struct world_hooks *hooks; /* ... like this ... */
+    char letter;                     /* ... which has this name in the trace. */
+
     bool tracing;
     uint64_t trace_hash; /* Over all events; equal worlds have equal hashes. */
 
@@ -89,6 +108,11 @@ void world_at(struct world *w, uint64_t at_us, struct event event);
 /* Runs the next event.  If there is none up to `until_us`, it moves the time there and
  * returns false. */
 bool world_step(struct world *w, uint64_t until_us);
+
+static inline uint64_t world_next_us(const struct world *w)
+{
+    return w->heap_count == 0 ? WORLD_NEVER : w->heap[0].at_us;
+}
 
 static inline bool world_hurt(const struct world *w, uint32_t index)
 {
@@ -113,6 +137,7 @@ enum {
     WORLD_ITSELF = 0,
     WORLD_AGENT = 100,  /* Plus the agent's index. */
     WORLD_CLIENT = 200, /* Plus the client's index. */
+    WORLD_MOVER = 300,  /* Plus the mover's index. */
 };
 
 /* Prints one line of the readable trace: time, who, what, the replica's role, ballot,

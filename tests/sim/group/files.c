@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The writes and reads of clients.
+ */
+#include "tests/sim/group/users.h"
+
+enum { BURST_MAX = 6, NUMBERED_MAX = 40, BALLAST_BYTES = 150 * 1024 };
+
+static struct node *child_of(struct group *g, const struct top *t, const char *name)
+{
+    char path[PATH_SIZE];
+    snprintf(path, sizeof path, "%s/%s", t->name, name);
+    return ledger_node(g, bytes_of_string(path));
+}
+
+struct node *files_node(struct group *g, const char *name)
+{
+    const struct top *focus = g->users->focus;
+    const bool is_directory = focus != NULL && focus < g->ledger->tops + TOP_DIRECTORIES;
+    return child_of(g,
+                    is_directory && draw_percent(g, 90)
+                        ? focus
+                        : &g->ledger->tops[draw_below(g, TOP_DIRECTORIES)],
+                    name);
+}
+
+static struct node *any_file(struct group *g)
+{
+    static const char *const names[] = {"a", "a", "b", "counter", "sub/a"};
+    const struct top *focus = g->users->focus;
+    const uint64_t kind = draw_below(
+        g,
+        focus == &g->ledger->tops[TOP_FILE] || focus == &g->ledger->tops[TOP_SMALL] ? 3 : 10);
+    return kind == 0   ? g->ledger->tops[TOP_FILE].nodes[0]
+           : kind == 1 ? child_of(g, &g->ledger->tops[TOP_SMALL], "a")
+                       : files_node(g, names[draw_below(g, sizeof names / sizeof *names)]);
+}
+
+static struct node *any_node(struct group *g)
+{
+    const struct top *t = ledger_any_top(g);
+    return draw_percent(g, 60) ? any_file(g) : t->nodes[draw_below(g, t->nodes_count)];
+}
+
+static struct wire_request request_of(const struct op *op, enum operation method,
+                                      const struct node *n, char name[NAME_SIZE])
+{
+    const bool writes = method == OP_NODE_PUT;
+    return (struct wire_request){.method = method,
+                                 .name = user_name(op->user, n, name),
+                                 .has_content = writes,
+                                 .content = text_of_string(writes ? op->content : ""),
+                                 .if_generation = WIRE_ANY,
+                                 .if_instance = WIRE_ANY};
+}
+
+static void begin(struct op *op, const struct wire_request *request)
+{
+    op_begun(op, engine_call(op->user->engine, user_now_ms(op->user),
+                             op->seat == NULL ? NULL : op->seat->session, request,
+                             op->timeout_ms, op_done, op));
+}
+
+/* ------------------------------------------------------------------ writes */
+
+static struct op *new_write(struct user *u, struct seat *seat, const char *what, struct node *n)
+{
+    struct op *op = op_new(u, seat, what, n);
+    op->writes = 1;
+    op->ended = answers_check_write;
+    return op;
+}
+
+/* Lets the write depend on a lock of the same directory that the session has held. */
+static void guard(struct op *op, const struct seat *seat, struct wire_request *request,
+                  char name[NAME_SIZE])
+{
+    const struct hold *h = &seat->holds[draw_below(op->user->group, SEAT_HOLDS)];
+    if (h->lock != NULL && h->exclusive && engine_lock_held(h->lock) &&
+        h->node->top == op->node->top) {
+        op->guard = h->node;
+        op->token = engine_lock_token(h->lock);
+        request->guard = (struct wire_guard){.name = user_name(op->user, h->node, name),
+                                             .mode = WIRE_EXCLUSIVE,
+                                             .token = op->token};
+    }
+}
+
+static void put(struct user *u, struct seat *seat, struct node *n, uint64_t ttl_ms)
+{
+    struct group *g = u->group;
+    char name[NAME_SIZE], lock[NAME_SIZE];
+    struct op *op = new_write(u, draw_percent(g, 85) ? seat : NULL, "put", n);
+    struct wire_request request = request_of(op, OP_NODE_PUT, n, name);
+    request.ttl_ms = ttl_ms;
+    if (strstr(n->path, "counter") != NULL) {
+        op->if_generation = request.if_generation = node_now(n)->stat.content_generation;
+    }
+    guard(op, seat, &request, lock);
+    begin(op, &request);
+}
+
+static void put_ballast(struct user *u, struct seat *seat, struct node *n)
+{
+    static char content[BALLAST_BYTES];
+    char name[NAME_SIZE];
+    struct op *op = new_write(u, seat, "put", n);
+    struct wire_request request = request_of(op, OP_NODE_PUT, n, name);
+    memset(content, 'a' + (int)(op->id % 26), sizeof content);
+    memcpy(content, op->content, request.content.size);
+    request.content = (struct wire_text){content, sizeof content};
+    begin(op, &request);
+}
+
+static void on_committed(struct op *op, const struct lockd_answer *answer)
+{
+    sometimes_if(op->spans && answer->rc == LOCKD_E_BAD_NAME, txn_spans);
+    if (answer->rc == LOCKD_OK && !answer->succeeded) {
+        op->writes = 0;
+        answers_check_read(op, answer->results[0]);
+    }
+}
+
+/* Writes two files if the first has the expected generation, else reads that one. */
+static void commit(struct user *u, struct seat *seat)
+{
+    struct group *g = u->group;
+    struct node *first = files_node(g, "a");
+    const struct node *second =
+        draw_percent(g, 10) ? files_node(g, "b") : child_of(g, first->top, "b");
+    char names[2][NAME_SIZE];
+    struct op *op = op_new(u, seat, "commit", first);
+    op->writes = 2;
+    op->spans = first->top != second->top;
+    op->if_generation = node_now(first)->stat.content_generation + draw_percent(g, 20);
+    op->ended = on_committed;
+    const struct wire_request then[] = {request_of(op, OP_NODE_PUT, first, names[0]),
+                                        request_of(op, OP_NODE_PUT, second, names[1])};
+    const struct wire_request otherwise = request_of(op, OP_NODE_GET, first, names[0]);
+    const struct wire_condition condition = {
+        .test = WIRE_IF_GENERATION, .name = then[0].name, .number = op->if_generation};
+    begin(op, &(struct wire_request){.method = OP_NODE_TXN,
+                                     .if_generation = WIRE_ANY,
+                                     .if_instance = WIRE_ANY,
+                                     .conditions = &condition,
+                                     .conditions_count = 1,
+                                     .then = then,
+                                     .then_count = 2,
+                                     .otherwise = &otherwise,
+                                     .otherwise_count = 1});
+}
+
+static void make_directory(struct user *u, struct seat *seat, struct node *n)
+{
+    char name[NAME_SIZE];
+    struct op *op = op_new(u, seat, "mkdir", n);
+    struct wire_request request = request_of(op, OP_NODE_CREATE, n, name);
+    request.kind = WIRE_DIRECTORY;
+    op->ended = answers_check_write;
+    begin(op, &request);
+}
+
+/* Later nodes have higher numbers, in whichever cell they are made. */
+static void on_numbered(struct op *op, const struct lockd_answer *answer)
+{
+    if (answer->rc != LOCKD_OK) {
+        return;
+    }
+    const struct node *made = user_node(op->user, answer->name);
+    const struct top *t = made->top;
+    for (uint32_t i = 0; made->versions_count > 1 && i < t->nodes_count; i++) {
+        const struct node *n = t->nodes[i];
+        if (strstr(n->path, "/n-") != NULL && n->versions_count > 1 &&
+            n->versions[1].at_us < made->versions[1].at_us && strcmp(n->path, made->path) > 0) {
+            op_fail(op, "token", "gets a lower number than an earlier node");
+        }
+    }
+    if (made->versions_count == 1) {
+        op_fail(op, "once", "returns a name that never existed");
+    }
+}
+
+static void create_numbered(struct user *u, struct seat *seat)
+{
+    char name[NAME_SIZE];
+    struct op *op = new_write(u, seat, "create numbered", files_node(u->group, "n-"));
+    struct wire_request request = request_of(op, OP_NODE_PUT, op->node, name);
+    request.method = OP_NODE_CREATE;
+    request.kind = WIRE_FILE;
+    request.sequential = true;
+    op->ended = on_numbered;
+    begin(op, &request);
+}
+
+/* Without a session, which could delete the node of a lock that it holds. */
+static void delete_node(struct user *u, struct seat *seat, struct node *n)
+{
+    char name[NAME_SIZE];
+    struct op *op =
+        op_new(u, n->top - u->group->ledger->tops == TOP_LOCK ? NULL : seat, "delete", n);
+    const struct wire_request request = request_of(op, OP_NODE_DELETE, n, name);
+    op->ended = answers_check_delete;
+    begin(op, &request);
+}
+
+static void change_names(struct user *u, struct seat *seat)
+{
+    struct group *g = u->group;
+    struct top *tops = g->ledger->tops;
+    const struct top *t = &tops[draw_below(g, TOP_DIRECTORIES)];
+    struct node *any = t->nodes[draw_below(g, t->nodes_count)];
+    const uint64_t kind = draw_below(g, 10);
+    if (kind < 2 && t->nodes_count < NUMBERED_MAX) {
+        create_numbered(u, seat);
+    } else if (kind < 3) {
+        make_directory(u, seat, child_of(g, t, "sub"));
+    } else if (kind < 5) {
+        delete_node(u, seat, strstr(any->path, "/n-0") != NULL ? any : any_file(g));
+    } else if (kind < 7) {
+        make_directory(u, seat, tops[TOP_SMALL].nodes[0]);
+    } else if (kind < 8) {
+        delete_node(u, seat, child_of(g, &tops[TOP_SMALL], "a"));
+        delete_node(u, seat, tops[TOP_SMALL].nodes[0]);
+    } else {
+        delete_node(u, seat, tops[draw_percent(g, 50) ? TOP_FILE : TOP_LOCK].nodes[0]);
+    }
+}
+
+static void set_quota(struct user *u)
+{
+    struct group *g = u->group;
+    const struct top *t = &g->ledger->tops[draw_below(g, TOP_DIRECTORIES)];
+    char name[NAME_SIZE];
+    movers_send(g, &g->cells[t->cell],
+                &(struct wire_request){
+                    .method = OP_CELL_CONFIGURE,
+                    .name = user_name(u, t->nodes[0], name),
+                    .sets_quota = true,
+                    .quota_nodes = draw_percent(g, 30) ? WIRE_ANY : draw_between(g, 8, 30),
+                    .quota_bytes = WIRE_ANY,
+                    .if_generation = WIRE_ANY,
+                    .if_instance = WIRE_ANY});
+}
+
+/* ------------------------------------------------------------------- reads */
+
+static void get(struct user *u, struct seat *seat, enum work workload)
+{
+    struct group *g = u->group;
+    char name[NAME_SIZE];
+    const bool cached = workload == WORK_CACHES && seat->caches;
+    struct op *op = op_new(u, cached ? seat : NULL, "get", any_node(g));
+    const bool is_directory = strchr(op->node->path, '/') == NULL
+                                  ? op->node->top - g->ledger->tops <= TOP_SMALL
+                                  : strcmp(strrchr(op->node->path, '/'), "/sub") == 0;
+    struct wire_request request =
+        request_of(op, is_directory ? OP_NODE_STAT : OP_NODE_GET, op->node, name);
+    request.cache = cached;
+    if (workload == WORK_SEQUENTIAL) {
+        request.level = WIRE_SEQUENTIAL;
+        op->what = "get sequential";
+        op->sequential = true;
+        op->known = op->node->known[u->index];
+    } else if (!cached && draw_percent(g, 30)) {
+        request.level = WIRE_LEASE;
+    }
+    op->ended = answers_check_read;
+    begin(op, &request);
+}
+
+static void list_root(struct user *u)
+{
+    char name[NAME_SIZE];
+    struct op *op = op_new(u, /* seat= */ NULL, "list the root", /* n= */ NULL);
+    snprintf(name, sizeof name, "/ls/%s", u->prefix);
+    op->ended = answers_check_root;
+    begin(op, &(struct wire_request){.method = OP_NODE_LIST,
+                                     .name = text_of_string(name),
+                                     .if_generation = WIRE_ANY,
+                                     .if_instance = WIRE_ANY});
+}
+
+void files_act(struct user *u, struct seat *seat, enum work workload)
+{
+    struct group *g = u->group;
+    struct top *t = &g->ledger->tops[draw_below(g, TOP_DIRECTORIES)];
+    struct node *ballast = child_of(g, g->ledger->tops, draw_percent(g, 50) ? "big1" : "big2");
+    if (!node_now(t->nodes[0])->exists) {
+        make_directory(u, seat, t->nodes[0]);
+    } else if (g->plan.ballast && !node_now(ballast)->exists && u->open_ops == 0) {
+        put_ballast(u, seat, ballast);
+    } else if (workload == WORK_WRITES) {
+        for (uint64_t i = draw_percent(g, 30) ? draw_between(g, 2, BURST_MAX) : 1; i > 0; i--) {
+            put(u, seat, any_file(g), /* ttl_ms= */ 0);
+        }
+    } else if (workload == WORK_TXNS) {
+        commit(u, seat);
+    } else if (workload == WORK_NAMES) {
+        change_names(u, seat);
+    } else if (workload == WORK_TIMERS) {
+        put(u, seat,
+            draw_percent(g, 80) ? files_node(g, "ttl") : g->ledger->tops[TOP_FILE].nodes[0],
+            draw_between(g, 1000, 3000));
+    } else if (workload == WORK_QUOTAS && draw_percent(g, 20)) {
+        set_quota(u);
+    } else if (workload == WORK_LISTS) {
+        list_root(u);
+    } else if (workload != WORK_QUOTAS) {
+        get(u, seat, workload);
+    }
+}

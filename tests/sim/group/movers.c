@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Operators, and the processes of `lockctl group` that they run.  A process drives the real
+ * mover, and sends each order over a connection of its own.
+ */
+#include "tests/sim/group/group.h"
+#include "tests/sim/group/ledger.h"
+
+enum {
+    ANSWER_US = 2000000, /* Then the mover is told that none came. */
+    RETRY_US = 50000,
+    LATE_US_MAX = 12000000,
+    FAULTY_ORDER_PERCENT = 2,
+    AGAIN_PERCENT = 40,     /* The next command names the same directory. */
+    LATE_UNDO_PERCENT = 50, /* Of THAW and DROP: so many arrive some steps of a move late. */
+    PATIENCE_MS = 5000,
+    BIND_MS = 8000,
+    ACHIEVED_WITHIN_S = 120,
+    REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
+    ACTIONS_MAX = 1000, /* Without a wait. */
+};
+
+struct mover_process {
+    struct mover *mover; /* NULL: none runs. */
+    struct mover_goal goal;
+    uint64_t step;       /* Grows with each action; events of earlier ones are ignored. */
+    uint64_t connection; /* Of the order that awaits its report; 0: none. */
+    enum operation method;
+    uint64_t stopped_until_us;
+    enum mover_outcome outcome; /* Of the last one. */
+    char text[400];
+};
+
+struct movers {
+    struct mover_process all[MOVERS_MAX];
+    const struct top *last_top; /* Of the last command that named one. */
+    struct wire_buffer line;
+    struct wire_memory memory;
+    uint8_t order[GROUP_MESSAGE_MAX];
+};
+
+static void proceed(struct group *g, uint32_t who);
+
+/* ------------------------------------------------------------------ orders */
+
+static uint64_t blocked_until_us(struct group *g, uint32_t who, uint32_t cell, bool to_client)
+{
+    (void)cell;
+    return to_client ? g->movers->all[who].stopped_until_us : 0;
+}
+
+static void on_connected(struct group *g, uint32_t who, uint64_t what)
+{
+    (void)g;
+    (void)who;
+    (void)what;
+}
+
+static void hang_up(struct group *g, struct mover_process *p)
+{
+    if (p->connection != 0) {
+        tcp_close(g, p->connection);
+    }
+    p->connection = 0;
+    p->step++;
+}
+
+/* `a` is the process, `b` its step. */
+static void on_timer(struct world *w, const struct event *event)
+{
+    struct group *g = group_of(w);
+    struct mover_process *p = &g->movers->all[event->a];
+    if (p->step != event->b) {
+        return;
+    }
+    if (p->stopped_until_us > w->now_us) {
+        world_at(w, p->stopped_until_us, *event);
+        return;
+    }
+    if (p->connection != 0) {
+        mover_receive(p->mover, w->now_us / WORLD_MS, /* report= */ NULL);
+    }
+    proceed(g, (uint32_t)event->a);
+}
+
+static void on_lost(struct group *g, uint32_t who, uint64_t what, const char *why)
+{
+    (void)why;
+    group_after(g, RETRY_US, (struct event){.run = on_timer, .a = who, .b = what});
+}
+
+static void on_received(struct group *g, uint32_t who, uint64_t what, struct wire_text data)
+{
+    struct movers *m = g->movers;
+    struct mover_process *p = &m->all[who];
+    struct wire_reply reply;
+    struct group_report report;
+    char detail[WIRE_DETAIL_MAX];
+    data.size--;
+    if (!wire_parse_reply(&m->memory, p->method, data, &reply, detail)) {
+        world_fail(&g->world, "codec", "the reply to an order is refused: %s", detail);
+    }
+    if (reply.error != WIRE_OK) {
+        on_lost(g, who, what, "");
+        return;
+    }
+    if (!group_report_decode(bytes_of(reply.content.data, reply.content.size), &report)) {
+        world_fail(&g->world, "codec", "a report can't be decoded");
+    }
+    if (g->world.tracing) {
+        world_trace(&g->world, WORLD_MOVER + who, "report",
+                    "%s; standing %d, epoch %" PRIu64 ", seal %" PRIu64 " of epoch %" PRIu64
+                    ", out %d, in %d",
+                    group_verdict_text(report.verdict), (int)report.standing, report.epoch,
+                    report.seal, report.sealed_epoch, (int)report.outgoing.phase,
+                    (int)report.incoming.phase);
+    }
+    mover_receive(p->mover, g->world.now_us / WORLD_MS, &report);
+    wire_memory_reset(&m->memory);
+    proceed(g, who);
+}
+
+static const struct tcp_client client = {.blocked_until_us = blocked_until_us,
+                                         .connected = on_connected,
+                                         .received = on_received,
+                                         .lost = on_lost,
+                                         .principal = LEASE_ROOT,
+                                         .actor = WORLD_MOVER};
+
+/* Returns the connection. */
+static uint64_t send_request(struct group *g, uint32_t who, struct cell *c,
+                             struct wire_request request, uint64_t late_us)
+{
+    struct movers *m = g->movers;
+    const struct replica *master = replica_master(&c->world);
+    const uint64_t connection = tcp_dial(
+        g, &client, who, m->all[who].step, c,
+        master != NULL ? master->index : (uint32_t)draw_below(g, c->world.plan.replicas));
+    request.id = text_of_string("1");
+    m->line.size = 0;
+    wire_print_request(&m->line, &request);
+    tcp_send(g, connection, (struct wire_text){m->line.data, m->line.size}, late_us);
+    return connection;
+}
+
+void movers_send(struct group *g, struct cell *c, const struct wire_request *request)
+{
+    tcp_close(g, send_request(g, /* who= */ 0, c, *request, /* late_us= */ 0));
+}
+
+static bool is_faulty(struct group *g)
+{
+    return g->plan.mover_faults && !g->world.healed && draw_percent(g, FAULTY_ORDER_PERCENT);
+}
+
+static void trace_order(struct group *g, uint32_t who, const struct cell *c,
+                        const struct group_order *o)
+{
+    world_trace(&g->world, WORLD_MOVER + who, "order",
+                "%c  %s %.*s  number %" PRIu64 ", amount %" PRIu64 ", ticket %" PRIu64,
+                c->world.letter, group_step_text(o->step), (int)o->name.size,
+                o->name.size == 0 ? "" : (const char *)o->name.data, o->number, o->amount,
+                o->ticket.number);
+}
+
+static void send_order(struct group *g, uint32_t who, const struct mover_action *action)
+{
+    struct movers *m = g->movers;
+    struct mover_process *p = &m->all[who];
+    struct cell *c = cell_at(g, action->endpoints, /* ret_replica= */ NULL);
+    struct writer w = writer_over(m->order, sizeof m->order);
+    group_order_encode(&action->order, &w);
+    if (g->world.tracing) {
+        trace_order(g, who, c, &action->order);
+    }
+    p->method = group_is_query(action->order.step) ? OP_GROUP_QUERY : OP_GROUP_ORDER;
+    const struct wire_request request = {.method = p->method,
+                                         .has_content = true,
+                                         .content = {(const char *)m->order, w.size},
+                                         .if_generation = WIRE_ANY,
+                                         .if_instance = WIRE_ANY};
+    const bool may_be_late = p->method == OP_GROUP_ORDER;
+    const bool undoes = action->order.step == GROUP_THAW || action->order.step == GROUP_DROP;
+    uint64_t late_us = may_be_late && is_faulty(g) ? draw_below(g, LATE_US_MAX / 2) : 0;
+    if (undoes && g->plan.mover_faults && draw_percent(g, LATE_UNDO_PERCENT)) {
+        late_us += draw_below(g, 15 * (uint64_t)g->plan.delay_us_max);
+    }
+    p->connection = send_request(g, who, c, request, late_us);
+    while (may_be_late && (is_faulty(g) || is_faulty(g) || is_faulty(g))) {
+        tcp_close(g, send_request(g, who, c, request,
+                                  draw_below(g, LATE_US_MAX >> draw_below(g, 8))));
+    }
+    group_after(g, ANSWER_US, (struct event){.run = on_timer, .a = who, .b = p->step});
+}
+
+/* --------------------------------------------------------------- processes */
+
+static void end(struct group *g, struct mover_process *p)
+{
+    hang_up(g, p);
+    mover_destroy(p->mover);
+    p->mover = NULL;
+    p->stopped_until_us = 0;
+}
+
+static void finish(struct group *g, uint32_t who, const struct mover_action *action)
+{
+    struct mover_process *p = &g->movers->all[who];
+    p->outcome = action->outcome;
+    snprintf(p->text, sizeof p->text, "%s",
+             action->outcome == MOVER_DONE ? "done" : action->text);
+    world_trace(&g->world, WORLD_MOVER + who, "ends", "%s", p->text);
+    if (p->goal.lost && p->outcome == MOVER_DONE) {
+        sometimes(cell_given_up);
+        cell_at(g, p->goal.endpoints, /* ret_replica= */ NULL)->fate = CELL_GIVEN_UP;
+    }
+    const bool refused = p->outcome == MOVER_REFUSED || p->outcome == MOVER_NOT_FOUND;
+    if (g->settled && g->plan.operators == 1 && p->outcome != MOVER_DONE && !refused) {
+        world_fail(&g->world, "liveness", "without faults, a mover fails: %s", p->text);
+    }
+    end(g, p);
+}
+
+static void proceed(struct group *g, uint32_t who)
+{
+    struct mover_process *p = &g->movers->all[who];
+    hang_up(g, p);
+    for (uint32_t i = 0; i < ACTIONS_MAX; i++) {
+        const struct mover_action *action =
+            mover_next(p->mover, g->world.now_us / WORLD_MS, rng_next(&g->world.chance));
+        switch (action->deed) {
+        case MOVER_SEND:
+            send_order(g, who, action);
+            return;
+        case MOVER_WAIT:
+            world_at(&g->world, action->until_ms * WORLD_MS,
+                     (struct event){.run = on_timer, .a = who, .b = p->step});
+            return;
+        case MOVER_NOTE:
+            world_trace(&g->world, WORLD_MOVER + who, "note", "%s", action->text);
+            break;
+        case MOVER_COPY_ACLS:
+            world_fail(&g->world, "moved", "the cells' ACLs differ, although they have none");
+        case MOVER_END:
+            finish(g, who, action);
+            return;
+        }
+    }
+    world_fail(&g->world, "bounded", "mover %u never waits", who);
+}
+
+static void launch(struct group *g, uint32_t who, struct mover_goal goal)
+{
+    static const char *const aims[] = {"show", "create", "add",  "remove",
+                                       "pin",  "unpin",  "move", "rebalance"};
+    struct mover_process *p = &g->movers->all[who];
+    world_trace(&g->world, WORLD_MOVER + who, "begins", "%s%s %.*s %.*s, weight %d",
+                aims[goal.aim], goal.lost ? " --lost" : "", (int)goal.name.size,
+                goal.name.size == 0 ? "" : (const char *)goal.name.data, (int)goal.cell.size,
+                goal.cell.size == 0 ? "" : (const char *)goal.cell.data,
+                goal.has_weight ? (int)goal.weight : -1);
+    sometimes_if(movers_running(g) != NULL, movers_overlap);
+    p->goal = goal;
+    p->mover = mover_create(&p->goal);
+    assert(p->mover != NULL);
+    proceed(g, who);
+}
+
+static struct mover_goal goal_of(struct group *g, enum mover_aim aim, const struct cell *c)
+{
+    struct mover_goal goal = {.aim = aim,
+                              .entry = bytes_of_string(cells_any_member(g)->endpoints),
+                              .patience_ms = PATIENCE_MS,
+                              .bind_ms = BIND_MS};
+    if (aim == MOVER_CREATE) {
+        goal.name = bytes_of_string(GROUP_NAME);
+    }
+    if (c != NULL) {
+        goal.cell = bytes_of_string(c->name);
+        goal.id = c->id;
+        goal.endpoints = bytes_of_string(c->endpoints);
+    }
+    if (aim == MOVER_REMOVE && c != NULL && c->fate != CELL_ALIVE) {
+        goal.lost = true;
+        goal.lost_ms = CLOSED_MS;
+        goal.floor = (g->world.now_us / WORLD_SECOND + 1) << REVISION_BITS;
+    }
+    return goal;
+}
+
+const char *movers_running(struct group *g)
+{
+    for (uint32_t i = 0; i < MOVERS_MAX; i++) {
+        if (g->movers->all[i].mover != NULL) {
+            return "a mover still runs";
+        }
+    }
+    return NULL;
+}
+
+void movers_achieve(struct group *g, enum mover_aim aim, const struct cell *cell)
+{
+    const struct mover_process *p = &g->movers->all[0];
+    launch(g, /* who= */ 0, goal_of(g, aim, cell));
+    group_run_until(g, movers_running, ACHIEVED_WITHIN_S);
+    const bool was_removed = p->goal.lost && p->outcome == MOVER_NOT_FOUND;
+    if (p->outcome != MOVER_DONE && !was_removed) {
+        world_fail(&g->world, "liveness", "after the faults, a mover fails: %s", p->text);
+    }
+}
+
+/* --------------------------------------------------------------- operators */
+
+/* False: nothing needs repair, or a restore is still to come. */
+static bool find_repair(struct group *g, enum mover_aim *ret_aim, struct cell **ret_cell)
+{
+    *ret_aim = MOVER_CREATE;
+    *ret_cell = &g->cells[0];
+    if (cells_map(g) == NULL) {
+        return true;
+    }
+    for (uint32_t i = 0; i < g->plan.cells; i++) {
+        struct cell *c = &g->cells[i];
+        if (c->fate == CELL_ALIVE ? c->report.standing == GROUP_RESTORED
+                                  : c->fate == CELL_LOST && c->backup.applied_slot == 0) {
+            *ret_aim = c->fate == CELL_ALIVE ? MOVER_ADD : MOVER_REMOVE;
+            *ret_cell = c;
+            return true;
+        }
+    }
+    return false;
+}
+
+void movers_repair(struct group *g)
+{
+    enum mover_aim aim;
+    struct cell *c;
+    if (find_repair(g, &aim, &c)) {
+        movers_achieve(g, aim, c);
+    }
+}
+
+static struct mover_goal any_goal(struct group *g)
+{
+    static const enum mover_aim aims[] = {MOVER_MOVE,  MOVER_MOVE,  MOVER_MOVE,      MOVER_MOVE,
+                                          MOVER_MOVE,  MOVER_MOVE,  MOVER_MOVE,      MOVER_PIN,
+                                          MOVER_PIN,   MOVER_UNPIN, MOVER_REBALANCE, MOVER_ADD,
+                                          MOVER_REMOVE};
+    struct cell *c = &g->cells[draw_below(g, g->plan.cells)];
+    enum mover_aim aim = aims[draw_below(g, sizeof aims / sizeof *aims)];
+    if (c->fate != CELL_ALIVE || c->id == 0) {
+        aim = MOVER_REBALANCE;
+    } else if (group_cell_by_id(cells_map(g), c->id) == NULL) {
+        aim = MOVER_ADD;
+    }
+    struct mover_goal goal =
+        goal_of(g, aim, aim == MOVER_REBALANCE || aim == MOVER_UNPIN ? NULL : c);
+    if (aim == MOVER_MOVE || aim == MOVER_PIN || aim == MOVER_UNPIN) {
+        const struct top **top = &g->movers->last_top;
+        *top = *top != NULL && draw_percent(g, AGAIN_PERCENT) ? *top : ledger_any_top(g);
+        goal.name = bytes_of_string((*top)->name);
+    }
+    goal.has_weight = aim == MOVER_ADD && draw_percent(g, 50);
+    goal.weight = goal.has_weight ? (uint32_t)draw_between(g, 1, 3) : 0;
+    return goal;
+}
+
+/* `a` is the operator.  `b` is 1 for a command out of turn. */
+static void on_operate(struct world *w, const struct event *event)
+{
+    struct group *g = group_of(w);
+    enum mover_aim aim;
+    struct cell *c;
+    if (w->healed) {
+        return;
+    }
+    if (g->movers->all[event->a].mover == NULL && g->cells[0].id != 0) {
+        launch(g, (uint32_t)event->a,
+               find_repair(g, &aim, &c) ? goal_of(g, aim, c) : any_goal(g));
+    }
+    /* Further operators are less busy, or no change would ever finish. */
+    if (event->b == 0) {
+        group_after(g, draw_below(g, g->plan.operate_us_max * (1 + 4 * event->a)), *event);
+    }
+}
+
+void movers_intrude(struct group *g)
+{
+    if (g->plan.operators > 1) {
+        group_after(g, 0,
+                    (struct event){.run = on_operate, .a = g->plan.operators - 1, .b = 1});
+    }
+}
+
+void movers_operate(struct group *g)
+{
+    for (uint32_t i = 0; i < g->plan.operators; i++) {
+        group_after(g, draw_between(g, WORLD_SECOND, 4 * WORLD_SECOND),
+                    (struct event){.run = on_operate, .a = i});
+    }
+}
+
+/* NULL: none runs. */
+static struct mover_process *any_running(struct group *g)
+{
+    const uint64_t first = draw_below(g, MOVERS_MAX);
+    for (uint32_t i = 0; i < MOVERS_MAX; i++) {
+        struct mover_process *p = &g->movers->all[(first + i) % MOVERS_MAX];
+        if (p->mover != NULL && p->stopped_until_us <= g->world.now_us) {
+            return p;
+        }
+    }
+    return NULL;
+}
+
+void movers_kill_one(struct group *g)
+{
+    struct mover_process *p = any_running(g);
+    if (p != NULL) {
+        world_trace(&g->world, WORLD_MOVER + (unsigned)(p - g->movers->all), "down", "killed");
+        end(g, p);
+    }
+}
+
+void movers_stop_one(struct group *g, uint64_t for_us)
+{
+    struct mover_process *p = any_running(g);
+    if (p != NULL) {
+        world_trace(&g->world, WORLD_MOVER + (unsigned)(p - g->movers->all), "stop",
+                    "for %" PRIu64 " ms", for_us / WORLD_MS);
+        sometimes_if(for_us > 2 * WORLD_SECOND, mover_resumes);
+        p->stopped_until_us = g->world.now_us + for_us;
+    }
+}
+
+void movers_start(struct group *g)
+{
+    g->movers = sim_allocate(sizeof *g->movers);
+    memset(g->movers, 0, sizeof *g->movers);
+}
+
+void movers_stop(struct group *g)
+{
+    assert(movers_running(g) == NULL);
+    wire_buffer_free(&g->movers->line);
+    wire_memory_free(&g->movers->memory);
+    free(g->movers);
+}

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes backups of cells, loses cells, and restores them as `lockd restore` does.
+ */
+#include "tests/sim/disk_internal.h"
+#include "tests/sim/group/group.h"
+#include "tests/sim/group/ledger.h"
+#include "tests/sim/net.h"
+
+enum {
+    REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
+    RESTORED_PERCENT = 70,
+    RECOVERED_PERCENT = 40, /* From the newest state instead of the backup. */
+    RESTORE_US_MIN = 500000,
+    RESTORE_US_MAX = 4000000,
+};
+
+static void put_row(void *context, const struct lease_row *row)
+{
+    platter_put_row(context, row);
+}
+
+static void store_state(const struct lease_state *l, struct disk *d)
+{
+    const struct lease_position position = lease_position(l);
+    lease_rows_all(l, put_row, d);
+    d->applied_slot = d->chosen_mark = position.slot;
+    d->applied_position = position.position;
+    d->digest = lease_digest(l);
+    d->log_base = position.slot + 1;
+}
+
+void restore_slot_done(struct cell *c)
+{
+    if (c->backup_due && c->report.standing == GROUP_MEMBER) {
+        c->backup_due = false;
+        disk_copy_free(&c->backup);
+        store_state(c->state, &c->backup);
+        lease_free(cell_load_state(c, &c->backup)); /* Rows of any step of a move must load. */
+    }
+}
+
+/* All replicas get the same rows, which spares the operator's `member add`. */
+static void make_stores(struct cell *c, uint64_t round)
+{
+    struct world *w = &c->world;
+    struct paxos_members members = w->replicas[0]->disk.hard.members;
+    members.number = 1;
+    for (uint32_t i = 0; i < members.count; i++) {
+        members.member[i].identity = rng_next(&w->chance) | 1;
+    }
+    for (uint32_t i = 0; i < members.count; i++) {
+        struct disk fresh = {.index = i,
+                             .identity = members.member[i].identity,
+                             .hard = {.round_max = round, .cell = c->id, .members = members},
+                             .applied_members = members};
+        store_state(c->state, &fresh);
+        disk_restore(&w->replicas[i]->disk, &fresh);
+        for (uint32_t j = 0; j < members.count; j++) {
+            net_reset(w, i, j);
+        }
+        w->replicas[i]->finished = false;
+        replica_boot_later(w, w->replicas[i], 0);
+    }
+}
+
+static void on_restore(struct world *w, const struct event *event)
+{
+    struct cell *c = &group_of(w)->cells[event->a];
+    const uint64_t round = (lease_position(c->state).epoch >> 16) + 1;
+    struct lease_state *l = cell_load_state(c, &c->backup);
+    lease_convert_to_new_cell(l, w->now_us / WORLD_SECOND << REVISION_BITS,
+                              round << 16 | UINT16_MAX, CLOSED_MS);
+    lease_check(l);
+    c->id = rng_next(&w->chance) | 1;
+    c->fate = CELL_ALIVE;
+    world_trace(&c->world, WORLD_ITSELF, "restore", "from slot %" PRIu64 " as %016" PRIx64,
+                c->backup.applied_slot, c->id);
+    disk_copy_free(&c->backup);
+    cell_set_state(c, l);
+    make_stores(c, round);
+    ledger_cell_restored(c);
+}
+
+/* Another member must be left.  Several cells are missing at a time only if all are restored.
+ */
+static bool can_lose(const struct cell *c, bool restored)
+{
+    const struct group *g = c->group;
+    const struct group_map *map = cells_map(g);
+    bool other = false;
+    if (g->losses == g->plan.losses || map == NULL || c->fate != CELL_ALIVE ||
+        c->report.standing != GROUP_MEMBER || group_cell_by_id(map, c->id) == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < g->plan.cells; i++) {
+        const struct cell *peer = &g->cells[i];
+        const bool is_missing =
+            peer->fate == CELL_LOST || peer->report.standing == GROUP_RESTORED;
+        const bool is_gone = peer->fate == CELL_LOST && peer->backup.applied_slot == 0;
+        if (is_gone || (is_missing && !restored)) {
+            return false;
+        }
+        const struct group_cell *named = group_cell_by_id(map, peer->id);
+        other |= peer != c && peer->fate == CELL_ALIVE && peer->report.epoch == map->epoch &&
+                 named != NULL && named->weight > 0;
+    }
+    return other;
+}
+
+void restore_lose(struct cell *c)
+{
+    struct group *g = c->group;
+    const bool restored = draw_percent(g, RESTORED_PERCENT);
+    if (!can_lose(c, restored)) {
+        return;
+    }
+    g->losses++;
+    world_trace(&c->world, WORLD_ITSELF, "lost", "%s", restored ? "for now" : "for good");
+    sometimes_if(restored && cells_map(g)->cells[0].id == c->id, root_restored);
+    c->backup_due = c->backup.applied_slot == 0 || draw_percent(g, RECOVERED_PERCENT);
+    restore_slot_done(c);
+    cell_crash_all(c);
+    for (uint32_t i = 0; i < c->world.plan.replicas; i++) {
+        c->world.replicas[i]->finished = true;
+    }
+    c->fate = CELL_LOST;
+    ledger_cell_lost(c);
+    if (restored) {
+        group_after(g, draw_between(g, RESTORE_US_MIN, RESTORE_US_MAX),
+                    (struct event){.run = on_restore, .a = c->index});
+    } else {
+        disk_copy_free(&c->backup);
+    }
+}

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The plan of a seed, and its phases.  For two thirds of the time operators change the group
+ * while faults strike.  Then the faults end, and one mover must put everything in its place
+ * while the clients go on.  At the end the clients give up all that they hold.
+ */
+#include "tests/sim/group/run.h"
+
+#include "tests/sim/group/users.h"
+
+enum {
+    POLL_US = 50000,
+    FAULTS_LINGER_S = 13, /* For late orders, restores, closed locks and grace periods. */
+    RECONNECTED_S = 4,    /* After a repair. */
+    SETTLED_S = 4,        /* All calls must succeed. */
+    WITHIN_S = 120,
+};
+
+/* -------------------------------------------------------------------- plan */
+
+static void draw_cell(struct group *g, struct plan *plan, struct rng *rng)
+{
+    /* Those that need no clients of a single cell's world. */
+    static const enum fault faults[] = {FAULT_CUT,   FAULT_CLOG,      FAULT_RESET, FAULT_GRAPH,
+                                        FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_FREEZE,
+                                        FAULT_STALL, FAULT_HAND_OVER, FAULT_COUP};
+    plan_draw(plan, rng, PROFILE_CALM);
+    plan->founders = plan->replicas = chance_percent(rng, 25) ? 1 : CELL_REPLICAS_MAX;
+    plan->delay_us_min = g->plan.delay_us_min;
+    plan->delay_us_max = g->plan.delay_us_max;
+    plan->sync_us_min = 100;
+    plan->sync_us_max = chance_percent(rng, 70) ? 1000 : 10000;
+    memset(plan->start_us, 0, sizeof plan->start_us);
+    plan->spurious_wakeups = plan->few_claims = false;
+    plan->keepalives_busy = 0;
+    plan->history_bytes = rng_between(rng, 3000, 12000);
+    plan->log_bytes = chance_percent(rng, 70) ? 0 : rng_between(rng, 2000, 20000);
+    for (size_t i = 0; g->plan.cell_faults && i < sizeof faults / sizeof *faults; i++) {
+        plan->faults |= chance_percent(rng, 25) ? UINT32_C(1) << faults[i] : 0;
+    }
+    plan->fault_every_us = (uint32_t)rng_between(rng, 5000000, 30000000);
+}
+
+static void draw_faults(struct group *g)
+{
+    struct group_plan *plan = &g->plan;
+    plan->mover_faults = draw_percent(g, 70);
+    plan->user_faults = draw_percent(g, 60);
+    plan->cell_faults = draw_percent(g, 60);
+    plan->losses = draw_percent(g, 70) ? 0 : (uint32_t)draw_between(g, 1, 3);
+    plan->operators = draw_percent(g, 50) ? 1 : (uint32_t)draw_between(g, 2, MOVERS_MAX);
+    plan->fault_every_us = (uint32_t)draw_between(g, 1000000, 6000000);
+    plan->starve_ppm =
+        plan->user_faults && draw_percent(g, 25) ? (uint32_t)draw_below(g, 50000) : 0;
+    plan->aimed_percent = (uint32_t)draw_below(g, 12);
+    plan->break_ppm =
+        plan->user_faults && draw_percent(g, 50) ? (uint32_t)draw_below(g, 20000) : 0;
+}
+
+static void draw(struct group *g, void *context)
+{
+    const struct run_options *options = context;
+    struct group_plan *plan = &g->plan;
+    *plan = (struct group_plan){.cells = (uint32_t)draw_between(g, 2, 4),
+                                .users = (uint32_t)draw_between(g, 2, 5),
+                                .delay_us_min = 100,
+                                .delay_us_max = draw_percent(g, 60) ? 2000 : 12000,
+                                .think_us_max = (uint32_t)draw_between(g, 100000, 600000),
+                                .operate_us_max = (uint32_t)draw_between(g, 200000, 2000000),
+                                .operators = 1,
+                                .rush_percent =
+                                    draw_percent(g, 40) ? 0 : (uint32_t)draw_below(g, 40),
+                                .workloads = 1U << WORK_WRITES,
+                                .ballast = draw_percent(g, 2)};
+    for (uint32_t i = 0; i < WORKLOADS; i++) {
+        plan->workloads |= draw_percent(g, i == WORK_LOCKS ? 85 : 55) ? 1U << i : 0;
+    }
+    if (options->profile == PROFILE_SWARM) {
+        draw_faults(g);
+    }
+    cells_init(g);
+    for (uint32_t i = 0; i < plan->cells; i++) {
+        draw_cell(g, &g->cells[i].world.plan, &g->cells[i].world.chance);
+    }
+}
+
+static void describe(const struct group_plan *plan, char *text, size_t size)
+{
+    static const char *const workloads[] = {
+#define WORKLOAD_TEXT(name, text) text,
+        WORKLOAD_MAP(WORKLOAD_TEXT)
+#undef WORKLOAD_TEXT
+    };
+    size_t length = (size_t)snprintf(
+        text, size,
+        "%u cells, %u clients, %u operators; delay %u-%u us; faults:%s%s%s%s; work:%s",
+        plan->cells, plan->users, plan->operators, plan->delay_us_min, plan->delay_us_max,
+        plan->mover_faults ? " movers" : "", plan->user_faults ? " clients" : "",
+        plan->cell_faults ? " cells" : "", plan->losses > 0 ? " losses" : "",
+        plan->ballast ? " large files" : "");
+    for (uint32_t i = 0; i < WORKLOADS && length < size; i++) {
+        if ((plan->workloads >> i & 1) != 0) {
+            length += (size_t)snprintf(text + length, size - length, " %s", workloads[i]);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ phases */
+
+void group_run_for(struct group *g, uint64_t for_us)
+{
+    const uint64_t until_us = g->world.now_us + for_us;
+    while (cells_step(g, until_us)) {
+    }
+}
+
+void group_run_until(struct group *g, const char *(*missing)(struct group *g),
+                     uint32_t within_s)
+{
+    const uint64_t deadline_us = g->world.now_us + within_s * WORLD_SECOND;
+    for (const char *what; (what = missing(g)) != NULL; group_run_for(g, POLL_US)) {
+        if (g->world.now_us >= deadline_us) {
+            world_fail(&g->world, "liveness", "after %u s %s", within_s, what);
+        }
+    }
+}
+
+static const char *locks_closed(struct group *g)
+{
+    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
+        if (c->fate == CELL_ALIVE && c->report.locks_closed) {
+            return "the locks of a restored cell are still closed";
+        }
+    }
+    return NULL;
+}
+
+static void recover(struct group *g)
+{
+    const bool calm = g->settled;
+    faults_end(g);
+    group_run_for(g, calm ? 0 : FAULTS_LINGER_S * WORLD_SECOND);
+    group_run_until(g, locks_closed, WITHIN_S);
+    group_run_until(g, movers_running, WITHIN_S);
+    movers_repair(g);
+    movers_achieve(g, MOVER_REBALANCE, /* cell= */ NULL);
+    group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
+    g->settled = true;
+    group_run_for(g, SETTLED_S * WORLD_SECOND);
+}
+
+static void conclude(struct group *g)
+{
+    g->users->calm = true;
+    group_run_until(g, watchers_behind, WITHIN_S / 4);
+    group_run_until(g, holds_give_up, WITHIN_S / 2);
+    /* A name that was missing during the last rebalance may have been created out of place. */
+    movers_achieve(g, MOVER_REBALANCE, /* cell= */ NULL);
+    group_run_until(g, ledger_out_of_place, /* within_s= */ 0);
+    group_run_until(g, watchers_behind, WITHIN_S / 4);
+    group_run_until(g, holds_close_sessions, WITHIN_S / 4);
+    cells_check(g);
+}
+
+static void live(struct group *g, void *context)
+{
+    const struct run_options *options = context;
+    group_run_for(g, 2 * WORLD_SECOND); /* The cells are founded. */
+    g->settled = options->profile == PROFILE_CALM;
+    users_work(g);
+    movers_operate(g);
+    faults_start(g);
+    group_run_for(g, options->seconds * WORLD_SECOND * 2 / 3);
+    recover(g);
+    conclude(g);
+}
+
+static void report(const struct group *g, struct run_result *ret_result)
+{
+    ret_result->virtual_us = g->world.now_us;
+    ret_result->trace_hash = g->world.trace_hash;
+    ret_result->events = g->world.events_run;
+    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
+        ret_result->trace_hash ^= c->world.trace_hash;
+        ret_result->events += c->world.events_run;
+        ret_result->slots += lease_position(c->state).slot;
+    }
+    ret_result->ops = (uint32_t)g->users->ops_count;
+    ret_result->answered = g->users->answered;
+    ret_result->failed = g->users->failed;
+    ret_result->unknown = g->users->unknown;
+    ret_result->masters = g->masters;
+    memcpy(ret_result->sometimes, sometimes_met, sizeof ret_result->sometimes);
+}
+
+void group_play(uint64_t seed, bool tracing, const struct group_play *play,
+                struct run_result *ret_result)
+{
+    static struct group group; /* Static, so that it is valid after longjmp(). */
+    struct group *g = &group;
+    *ret_result = (struct run_result){.good = false};
+    memset(sometimes_met, 0, sizeof sometimes_met);
+    memset(g, 0, sizeof *g);
+    world_init(&g->world, seed, tracing);
+    play->set(g, play->context);
+    describe(&g->plan, ret_result->plan, sizeof ret_result->plan);
+    if (tracing) {
+        world_trace_head(&g->world, ret_result->plan);
+    }
+    world_current = &g->world;
+    if (setjmp(g->world.escape) == 0) {
+        ledger_start(g);
+        users_start(g);
+        movers_start(g);
+        tcp_start(g);
+        cells_start(g);
+        play->live(g, play->context);
+        report(g, ret_result);
+        ret_result->good = true;
+        users_stop(g);
+        movers_stop(g);
+        cells_stop(g);
+        tcp_stop(g);
+        ledger_stop(g);
+        world_free(&g->world);
+    } else {
+        /* The process is about to report the failure and exit, so memory isn't freed. */
+        ret_result->good = false;
+        snprintf(ret_result->check, sizeof ret_result->check, "%s", g->world.failed_check);
+        memcpy(ret_result->text, g->world.failure, sizeof ret_result->text);
+    }
+    world_current = NULL;
+}
+
+void group_run_seed(uint64_t seed, const struct run_options *options,
+                    struct run_result *ret_result)
+{
+    struct run_options copy = *options;
+    const struct group_play play = {.set = draw, .live = live, .context = &copy};
+    group_play(seed, options->tracing, &play, ret_result);
+}

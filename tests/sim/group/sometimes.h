@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * sometimes.h -- the rare situations of groups; see tests/sim/sometimes.h.
+ */
+#ifndef TESTS_SIM_GROUP_SOMETIMES_H
+#define TESTS_SIM_GROUP_SOMETIMES_H
+
+#define GROUP_SOMETIMES_MAP(X)                                                                 \
+    X(group_made_in_place, "a cell with data becomes a group")                                 \
+    X(cell_removed, "a cell leaves its group")                                                 \
+    X(cell_rejoins, "a cell that has left is added again")                                     \
+    X(root_changes, "another cell becomes the root")                                           \
+    X(seal_voided, "a change of the map takes the place of an unfinished one")                 \
+    X(name_moved, "a top-level name moves")                                                    \
+    X(name_returns, "... to a cell that had it before")                                        \
+    X(parcel_in_pieces, "... in several pieces")                                               \
+    X(holder_moved, "... with the holder of a lock")                                           \
+    X(holder_moved_twice, "... which has moved before")                                        \
+    X(holder_fails_at_take, "... whose session at the new cell has ended")                     \
+    X(waiter_moved, "... while a session waits for a lock")                                    \
+    X(delay_moved, "... while a lock-delay runs")                                              \
+    X(ephemeral_moved, "... with an ephemeral node")                                           \
+    X(timer_moved, "... with a file that expires")                                             \
+    X(quota_moved, "... with a quota")                                                         \
+    X(ticket_by_client, "a client delivers the ticket of a move")                              \
+    X(thaw_by_master, "the master thaws a directory")                                          \
+    X(thaw_by_mover, "a mover thaws a directory")                                              \
+    X(thaw_by_change, "a change of a frozen directory thaws it")                               \
+    X(failover_while_frozen, "a master begins while a directory is frozen")                    \
+    X(failover_while_sealed, "a master begins while its cell is sealed")                       \
+    X(full_parcel_dropped, "a complete parcel is dropped")                                     \
+    X(order_outdated, "an order is refused as outdated")                                       \
+    X(write_paused, "a command is paused")                                                     \
+    X(write_redirected, "a command is refused because its name has moved")                     \
+    X(txn_spans, "a transaction over two top-level names is refused")                          \
+    X(cached_in_group, "a session answers a read from its cache")                              \
+    X(root_listed_in_move, "the root is listed while a name moves")                            \
+    X(watch_follows, "a watch gets an event after its name has moved")                         \
+    X(observer_follows, "an observer gets a new leader after the election has moved")          \
+    X(movers_overlap, "two movers run at once")                                                \
+    X(mover_resumes, "a mover continues after it was stopped for seconds")                     \
+    X(cell_readmitted, "a restored cell is readmitted")                                        \
+    X(root_restored, "the root cell is lost and restored")                                     \
+    X(cell_given_up, "a lost cell is removed")                                                 \
+    X(restore_loses_writes, "a name comes back in an earlier state")                           \
+    X(stale_copy_deleted, "a restored cell deletes its copy of a name that has moved")         \
+    X(parcel_adopted, "a parcel whose other cell is lost is unpacked")
+
+#endif
