@@ -72,6 +72,8 @@ def stop_at(group: Group, process: subprocess.Popen[bytes], phase: str) -> Sight
             seen = sight({cell: look(client) for cell, client in clients.items()})
             if seen is not None and has_reached(seen.phase, phase):
                 return seen
+            if seen is not None and seen.phase == "announced":
+                time.sleep(0.02)  # Holders may take a second to bind; this saves processor time.
             process.send_signal(signal.SIGCONT)
             time.sleep(SLICE_S)
     return None
