@@ -103,6 +103,7 @@ static void on_command(void *context, const struct lease_at *at,
     }
     const struct group_report before = c->report;
     update_report(c);
+
     if (c->group->plan.measuring) {
         return;
     }

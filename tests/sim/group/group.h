@@ -74,6 +74,8 @@ struct cell {
     char addresses[CELL_REPLICAS_MAX][8];
     uint64_t id; /* 0 until it is founded. */
     enum cell_fate fate;
+    bool outside;       /* It is no member of the newest map. */
+    uint64_t joined_us; /* When that last ended. */
 
     struct lease_state *state;  /* After the newest slot that any replica has applied. */
     struct group_report report; /* Of that state, without `data`. */
@@ -95,6 +97,7 @@ struct group {
     struct ledger *ledger;
     uint32_t losses;  /* So far. */
     uint32_t masters; /* Of all cells together. */
+    bool repaired;    /* A mover has finished after the faults. */
     bool settled;     /* There are no faults, and no effects of earlier ones. */
 };
 

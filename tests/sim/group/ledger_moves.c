@@ -191,6 +191,7 @@ void ledger_applied(const struct applied *a)
         }
     }
     holds_check(g);
+    copies_check(g);
 }
 
 /* ------------------------------------------------------------------ losses */

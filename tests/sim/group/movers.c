@@ -4,7 +4,7 @@
  * mover, and sends each order over a connection of its own.
  */
 #include "tests/sim/group/group.h"
-#include "tests/sim/group/ledger.h"
+#include "tests/sim/group/users.h"
 
 enum {
     ANSWER_US = 2000000, /* Then the mover is told that none came. */
@@ -15,6 +15,7 @@ enum {
     LATE_UNDO_PERCENT = 50, /* Of THAW and DROP: so many arrive some steps of a move late. */
     PATIENCE_MS = 5000,
     BIND_MS = 8000,
+    COPY_STEPS = 2, /* The directory of the ACLs, and the file. */
     ACHIEVED_WITHIN_S = 120,
     REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
     ACTIONS_MAX = 1000, /* Without a wait. */
@@ -26,6 +27,8 @@ struct mover_process {
     uint64_t step;       /* Grows with each action; events of earlier ones are ignored. */
     uint64_t connection; /* Of the order that awaits its report; 0: none. */
     enum operation method;
+    struct cell *copy_from, *copy_to;
+    uint32_t copy_steps; /* That are left. */
     uint64_t stopped_until_us;
     enum mover_outcome outcome; /* Of the last one. */
     char text[400];
@@ -215,10 +218,24 @@ static void finish(struct group *g, uint32_t who, const struct mover_action *act
         cell_at(g, p->goal.endpoints, /* ret_replica= */ NULL)->fate = CELL_GIVEN_UP;
     }
     const bool refused = p->outcome == MOVER_REFUSED || p->outcome == MOVER_NOT_FOUND;
-    if (g->settled && g->plan.operators == 1 && p->outcome != MOVER_DONE && !refused) {
+    if (g->settled && !group_works(g, WORK_ACLS) && p->outcome != MOVER_DONE && !refused) {
         world_fail(&g->world, "liveness", "without faults, a mover fails: %s", p->text);
     }
     end(g, p);
+}
+
+/* `a` is the process, `b` its step. */
+static void on_copy(struct world *w, const struct event *event)
+{
+    struct group *g = group_of(w);
+    struct mover_process *p = &g->movers->all[event->a];
+    if (p->step == event->b) {
+        copies_repair(p->copy_from, p->copy_to);
+        group_after(g, 8 * (uint64_t)g->plan.delay_us_max + RETRY_US,
+                    (struct event){.run = --p->copy_steps > 0 ? on_copy : on_timer,
+                                   .a = event->a,
+                                   .b = event->b});
+    }
 }
 
 static void proceed(struct group *g, uint32_t who)
@@ -240,7 +257,11 @@ static void proceed(struct group *g, uint32_t who)
             world_trace(&g->world, WORLD_MOVER + who, "note", "%s", action->text);
             break;
         case MOVER_COPY_ACLS:
-            world_fail(&g->world, "moved", "the cells' ACLs differ, although they have none");
+            p->copy_from = cell_at(g, action->source, /* ret_replica= */ NULL);
+            p->copy_to = cell_at(g, action->endpoints, /* ret_replica= */ NULL);
+            p->copy_steps = COPY_STEPS;
+            on_copy(&g->world, &(struct event){.a = who, .b = p->step});
+            return;
         case MOVER_END:
             finish(g, who, action);
             return;

@@ -81,16 +81,21 @@ static void check_conditions(const struct cell *c, const struct op *op, const st
     }
 }
 
+struct op *op_of_content(struct group *g, struct bytes content)
+{
+    struct bytes rest = bytes_of(content.data + 1, content.size - 1);
+    uint64_t id = 0;
+    const bool valid = group_parse_number(group_cut(&rest, '.'), 10, &id);
+    return valid && id >= 1 && id <= g->users->ops_count ? g->users->ops[id - 1] : NULL;
+}
+
 void op_took_effect(struct cell *c, struct bytes content, const struct node *n)
 {
     struct group *g = c->group;
-    struct bytes rest = bytes_of(content.data + 1, content.size - 1);
-    uint64_t id = 0;
-    if (!group_parse_number(group_cut(&rest, '.'), 10, &id) || id == 0 ||
-        id > g->users->ops_count) {
+    struct op *op = op_of_content(g, content);
+    if (op == NULL) {
         world_fail(&g->world, "once", "`%s' gets content that no call has written", n->path);
     }
-    struct op *op = g->users->ops[id - 1];
     if (++op->effects > op->writes) {
         op_fail(op, "once", "takes effect twice");
     }
@@ -101,8 +106,8 @@ void op_took_effect(struct cell *c, struct bytes content, const struct node *n)
     /* A campaign writes when its lock is granted, which isn't in the order of calls. */
     if (op->seat != NULL && op->seat->first_op == op->first_op && op->hold == NULL) {
         uint64_t *last = &op->seat->last_effect[n->top - g->ledger->tops];
-        op->overtaken = *last > id;
-        *last = *last > id ? *last : id;
+        op->overtaken = *last > op->id;
+        *last = *last > op->id ? *last : op->id;
     }
 }
 
@@ -147,6 +152,7 @@ void op_done(void *context, const struct lockd_answer *answer)
     }
     op->over = true;
     op->rc = answer->rc;
+    op->ended_us = u->group->world.now_us;
     u->open_ops--;
     all->unknown += op->rc == LOCKD_E_UNKNOWN;
     all->failed += op->rc == LOCKD_E_UNAVAILABLE;

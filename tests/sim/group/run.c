@@ -73,7 +73,11 @@ static void draw(struct group *g, void *context)
                                 .workloads = 1U << WORK_WRITES,
                                 .ballast = draw_percent(g, 2)};
     for (uint32_t i = 0; i < WORKLOADS; i++) {
-        plan->workloads |= draw_percent(g, i == WORK_LOCKS ? 85 : 55) ? 1U << i : 0;
+        plan->workloads |= draw_percent(g, i == WORK_LOCKS  ? 85
+                                           : i == WORK_ACLS ? 20
+                                                            : 55)
+                               ? 1U << i
+                               : 0;
     }
     if (options->profile == PROFILE_SWARM) {
         draw_faults(g);
@@ -145,7 +149,7 @@ static void recover(struct group *g)
     movers_repair(g);
     movers_achieve(g, MOVER_REBALANCE, /* cell= */ NULL);
     group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
-    g->settled = true;
+    g->settled = g->repaired = true;
     group_run_for(g, SETTLED_S * WORLD_SECOND);
 }
 

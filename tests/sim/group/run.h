@@ -20,6 +20,7 @@
  *     timer        no file expires early
  *     event        a watch misses no change without a gap, and gets none twice
  *     leader       an observer gets only values that a leader wrote
+ * copies       each member has an ACL once its write has succeeded
  *     restore      a restore loses only what the lost cell alone had
  *     pause        without faults, no directory is paused for a second
  *     calls        each call ends in time, and with an outcome that is possible

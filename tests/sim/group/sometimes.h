@@ -37,6 +37,7 @@
     X(root_listed_in_move, "the root is listed while a name moves")                            \
     X(watch_follows, "a watch gets an event after its name has moved")                         \
     X(observer_follows, "an observer gets a new leader after the election has moved")          \
+    X(acl_copied, "a client copies its write of an ACL to other cells")                        \
     X(movers_overlap, "two movers run at once")                                                \
     X(mover_resumes, "a mover continues after it was stopped for seconds")                     \
     X(cell_readmitted, "a restored cell is readmitted")                                        \

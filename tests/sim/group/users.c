@@ -285,11 +285,11 @@ void user_cut(struct group *g, uint32_t user, uint32_t cell, uint64_t for_us)
 static void act(struct user *u)
 {
     static const enum work weighted[] = {
-        WORK_WRITES,    WORK_WRITES,     WORK_WRITES,    WORK_TXNS,    WORK_NAMES,
-        WORK_NAMES,     WORK_TIMERS,     WORK_QUOTAS,    WORK_READS,   WORK_READS,
-        WORK_CACHES,    WORK_CACHES,     WORK_LISTS,     WORK_LOCKS,   WORK_LOCKS,
-        WORK_LOCKS,     WORK_ELECTIONS,  WORK_HANDLES,   WORK_HANDLES, WORK_WATCHES,
-        WORK_OBSERVERS, WORK_SEQUENTIAL, WORK_SEQUENTIAL};
+        WORK_WRITES,    WORK_WRITES,    WORK_WRITES,     WORK_TXNS,      WORK_NAMES,
+        WORK_NAMES,     WORK_TIMERS,    WORK_QUOTAS,     WORK_READS,     WORK_READS,
+        WORK_CACHES,    WORK_CACHES,    WORK_LISTS,      WORK_LOCKS,     WORK_LOCKS,
+        WORK_LOCKS,     WORK_ELECTIONS, WORK_HANDLES,    WORK_HANDLES,   WORK_WATCHES,
+        WORK_OBSERVERS, WORK_ACLS,      WORK_SEQUENTIAL, WORK_SEQUENTIAL};
     struct group *g = u->group;
     struct seat *seat = &u->seats[draw_below(g, 1 + u->process % USER_SEATS)];
     enum work workload;
@@ -302,6 +302,8 @@ static void act(struct user *u)
         return;
     } else if (workload >= WORK_LOCKS) {
         holds_act(u, seat, workload);
+    } else if (workload == WORK_ACLS) {
+        copies_act(u, seat);
     } else if (u->open_ops < OPEN_OPS_MAX) {
         files_act(u, seat, workload);
     }

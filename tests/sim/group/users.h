@@ -6,6 +6,7 @@
  *     ops.c       the record of each call; checks that writes take effect once and in order
  *     files.c     begins writes and reads
  *     answers.c   checks answers and caches against the ledger
+ * copies.c    writes an ACL, and checks the cells' copies
  *     holds.c     sessions, locks, elections and handles, and what a client assumes of them
  *     watchers.c  watches and observers
  */
@@ -33,6 +34,7 @@ enum {
     X(WORK_CACHES, "caches")                                                                   \
     X(WORK_SEQUENTIAL, "sequential")                                                           \
     X(WORK_LISTS, "lists")                                                                     \
+    X(WORK_ACLS, "ACLs")                                                                       \
     X(WORK_LOCKS, "locks")                                                                     \
     X(WORK_ELECTIONS, "elections")                                                             \
     X(WORK_HANDLES, "handles")                                                                 \
@@ -118,7 +120,7 @@ struct op {
     void (*ended)(struct op *op, const struct lockd_answer *answer); /* May be NULL. */
     struct node *node;
     struct hold *hold;
-    uint64_t begun_us;
+    uint64_t begun_us, ended_us;
     int timeout_ms;
     bool settled; /* The group was, when it began. */
     bool over;
@@ -143,8 +145,9 @@ struct users {
     struct op **ops; /* By id - 1. */
     uint64_t ops_count;
     uint32_t answered, failed, unknown;
-    struct top *focus; /* Not NULL: the present action prefers this name. */
-    bool calm;         /* They begin nothing more. */
+    const struct op *copied; /* The latest write of the ACL that has succeeded. */
+    struct top *focus;       /* Not NULL: the present action prefers this name. */
+    bool calm;               /* They begin nothing more. */
 };
 
 static inline uint64_t user_now_ms(const struct user *u)
@@ -190,6 +193,9 @@ struct op *op_new(struct user *u, struct seat *seat, const char *what, struct no
 bool op_begun(struct op *op, enum lockd_rc rc);
 void op_done(void *context, const struct lockd_answer *answer);
 
+/* The call that has this content.  NULL: there is none. */
+struct op *op_of_content(struct group *g, struct bytes content);
+
 /* A command has written this content to the node.  Call before the ledger has the new version.
  */
 void op_took_effect(struct cell *c, struct bytes content, const struct node *n);
@@ -214,6 +220,14 @@ void answers_check_write(struct op *op, const struct lockd_answer *answer);
 void answers_check_delete(struct op *op, const struct lockd_answer *answer);
 void answers_check_root(struct op *op, const struct lockd_answer *answer);
 void answers_check_caches(struct group *g, const struct node *n);
+
+/* ---------------------------------------------------------------- copies.c */
+
+void copies_act(struct user *u, struct seat *seat);
+void copies_check(struct group *g);
+
+/* Takes one step of what `lockctl group` does for MOVER_COPY_ACLS. */
+void copies_repair(const struct cell *source, struct cell *c);
 
 /* ----------------------------------------------------------------- holds.c */
 

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes of a file below acl/, of which each cell has a copy.  Once a write has succeeded, no
+ * member may have the content of a write that had succeeded before that one began.
+ */
+#include "tests/sim/group/users.h"
+
+#define COPIED "acl/team"
+
+enum { WRITES_PERCENT = 25 };
+
+static struct wire_request request_of(enum operation method, const char *name)
+{
+    return (struct wire_request){.method = method,
+                                 .name = text_of_string(name),
+                                 .kind = method == OP_NODE_CREATE ? WIRE_DIRECTORY : WIRE_FILE,
+                                 .has_content = method == OP_NODE_PUT,
+                                 .if_generation = WIRE_ANY,
+                                 .if_instance = WIRE_ANY};
+}
+
+/* Returns its generation; 0: it is missing. */
+static uint64_t read_copy(const struct cell *c, struct bytes *ret_content)
+{
+    struct lease_stat stat;
+    return lease_get(c->state, bytes_of_string(COPIED), &stat, ret_content) == LEASE_OK
+               ? stat.content_generation
+               : 0;
+}
+
+static void check_copy(struct cell *c)
+{
+    struct group *g = c->group;
+    const struct op *newest = g->users->copied;
+    const struct group_map *map = cells_map(g);
+    struct bytes content;
+    if (c->report.standing != GROUP_MEMBER || group_cell_by_id(map, c->id) == NULL) {
+        c->outside = true;
+        return;
+    }
+    if (c->outside) {
+        c->outside = false;
+        c->joined_us = g->world.now_us;
+    }
+    if (newest == NULL || (c->joined_us >= newest->begun_us && !g->repaired)) {
+        return; /* The mover copies the ACLs again after a cell has joined. */
+    }
+    const struct op *has = read_copy(c, &content) == 0 ? NULL : op_of_content(g, content);
+    if (has == NULL || (has->over && has->rc == LOCKD_OK && has->ended_us < newest->begun_us)) {
+        world_fail(&g->world, "copies", "%s lacks the ACL that call %" PRIu64 " has written",
+                   c->name, newest->id);
+    }
+}
+
+void copies_check(struct group *g)
+{
+    for (uint32_t i = 0; g->losses == 0 && i < g->plan.cells; i++) {
+        check_copy(&g->cells[i]);
+    }
+}
+
+static void on_written(struct op *op, const struct lockd_answer *answer)
+{
+    struct group *g = op->user->group;
+    if (answer->rc == LOCKD_OK && (g->users->copied == NULL || g->users->copied->id < op->id)) {
+        g->users->copied = op;
+        sometimes_if(cells_map(g) != NULL && cells_map(g)->cells_count > 1, acl_copied);
+        copies_check(g);
+    }
+}
+
+void copies_act(struct user *u, struct seat *seat)
+{
+    struct group *g = u->group;
+    if (g->world.healed || !draw_percent(g, WRITES_PERCENT)) {
+        return;
+    }
+    const bool is_first = g->users->copied == NULL && draw_percent(g, 50);
+    struct op *op = op_new(u, seat, is_first ? "mkdir acl" : "put " COPIED, /* n= */ NULL);
+    struct wire_request request = is_first ? request_of(OP_NODE_CREATE, "/ls/local/acl")
+                                           : request_of(OP_NODE_PUT, "/ls/local/" COPIED);
+    op->settled = false; /* Its outcome is unknown if the root cell is removed meanwhile. */
+    if (!is_first) {
+        request.content = text_of_string(op->content);
+        op->ended = on_written;
+    }
+    op_begun(op, engine_call(u->engine, user_now_ms(u), seat->session, &request, op->timeout_ms,
+                             op_done, op));
+}
+
+void copies_repair(const struct cell *source, struct cell *c)
+{
+    struct lease_stat stat;
+    struct bytes content;
+    struct wire_request request = request_of(OP_NODE_CREATE, "/ls/local/acl");
+    if (lease_get(c->state, bytes_of_string("acl"), &stat, &content) == LEASE_OK) {
+        request = request_of(OP_NODE_PUT, "/ls/local/" COPIED);
+        request.if_generation = read_copy(c, &content);
+        if (read_copy(source, &content) == 0) {
+            return;
+        }
+        request.content = (struct wire_text){(const char *)content.data, content.size};
+    }
+    movers_send(c->group, c, &request);
+}
