@@ -16,7 +16,7 @@
  */
 #include "libclient/engine/group/copier.h"
 
-#include "libclient/engine/internal.h"
+#include "libclient/engine/group/internal.h"
 
 #include <stdlib.h>
 
@@ -55,6 +55,7 @@ struct copier {
     char cell[ENGINE_CELL_MAX];
     enum step next, running;
     uint32_t passes, refusals;
+    uint64_t epoch; /* Of the newest map that either cell has shown. */
     struct node nodes[];
 };
 
@@ -95,6 +96,7 @@ static void take_read(struct copier *k, const struct call *c, const struct wire_
     struct node *n = &k->nodes[c->tag];
     struct seen *seen = k->running == READ_COPIES ? &n->copy : &n->original;
     const bool missing = reply->error == WIRE_NO_NODE || reply->error == WIRE_WRONG_KIND;
+    k->epoch = reply->group_epoch > k->epoch ? reply->group_epoch : k->epoch;
     if (reply->error != WIRE_OK && reply->error != WIRE_DENIED && !missing) {
         errand_refused(&k->errand, c->tag, reply);
     } else if (c->request.method == OP_NODE_GET) {
@@ -272,6 +274,15 @@ static bool check_originals(struct copier *k)
 /* Returns the next step. */
 static enum step write_differences(struct copier *k, uint64_t now_ms)
 {
+    if (!errand_has_map(&k->errand, now_ms, k->target, k->epoch)) {
+        return WRITE;
+    }
+    /* Clients write to the next root cell by now, so the copies may be newer. */
+    if (cell_of_member(k->task->origin) == NULL) {
+        errand_fail(&k->errand, LOCKD_E_CONFLICT, 0,
+                    "the cell that was written has left the group; write it again");
+        return DONE;
+    }
     if (!check_originals(k)) {
         return READ_COPIES;
     }
