@@ -190,10 +190,11 @@ void cells_start(struct group *g)
 {
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         struct cell *c = &g->cells[i];
-        for (uint32_t j = 0, at = 0; j < c->world.plan.replicas; j++) {
+        struct writer all = writer_over(c->endpoints, sizeof c->endpoints - 1);
+        for (uint32_t j = 0; j < c->world.plan.replicas; j++) {
             snprintf(c->addresses[j], sizeof c->addresses[j], "%c%c:1", 'a' + i, '1' + j);
-            at += (uint32_t)snprintf(c->endpoints + at, sizeof c->endpoints - at, "%s%s",
-                                     j == 0 ? "" : ",", c->addresses[j]);
+            write_raw(&all, ",", j > 0);
+            write_raw(&all, c->addresses[j], strlen(c->addresses[j]));
         }
         cell_set_state(c, cell_new_state(c));
         net_start(&c->world);
