@@ -9,6 +9,9 @@
  *
  * The client ends a binding when the cell no longer requests it.  It also ends it when the
  * partner's cell is in trouble, so that the locks that haven't moved don't depend on that cell.
+ *
+ * The program may rely on a lock until the time that it has last read, which came from the old
+ * cell's lease.  So a binding begins only when the partner's lease lasts as long.
  */
 #include "libclient/engine/group/internal.h"
 
@@ -151,9 +154,36 @@ static const struct lockd_session *choose_partner(struct lockd_session *p)
     return is_fit ? partner : NULL;
 }
 
+/* Whether all leases in the partner's reach last as long as the program may rely on what `p`
+ * holds.  Renews those that don't. */
+static bool covers_promise(const struct lockd_session *p, const struct lockd_session *partner)
+{
+    struct whole *whole = &p->part.whole->whole;
+    const uint64_t reach =
+        p->part.holdings > 0 ? binding_reach(partner) & ~set_of(p->engine) : 0;
+    bool covers = true;
+    FOR_EACH_PART(other, p->part.whole)
+    {
+        if ((reach & set_of(other->engine)) == 0 ||
+            other->valid_until_ms >= whole->promised_ms) {
+            continue;
+        }
+        covers = false;
+        if (part_is_sound(other)) {
+            struct call *keepalive = other->keepalive;
+            whole->keeps_promise = true; /* Or a shorter lease would never catch up. */
+            if (keepalive->state == CALL_IDLE && keepalive->sent_ms < whole->promised_at_ms) {
+                call_enqueue(keepalive, /* front= */ false);
+            }
+        }
+    }
+    return covers;
+}
+
 bool bindings_update(struct lockd_session *s, uint64_t now_ms)
 {
     bool is_busy = false;
+    s->whole.keeps_promise = false;
     FOR_EACH_PART(p, s)
     {
         if (p->part.wanted == 0 && !binding_exists(p)) {
@@ -164,7 +194,8 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
         const bool differs = partner == NULL ? p->part.partner != 0
                                              : p->part.partner != partner->id ||
                                                    p->part.partner_cell != p->part.wanted;
-        if (differs && p->part.bind == NULL && now_ms >= p->part.bind_ms) {
+        if (differs && p->part.bind == NULL && now_ms >= p->part.bind_ms &&
+            (partner == NULL || covers_promise(p, partner))) {
             bind(p, partner);
         }
     }

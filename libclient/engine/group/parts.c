@@ -410,6 +410,8 @@ void whole_from_session(struct lockd_session *s, uint64_t now_ms)
         return;
     }
     hand_over(s, p);
+    s->whole.promised_ms = s->valid_until_ms;
+    s->whole.promised_at_ms = now_ms;
     make_whole(s);
     add_part(s, p);
     session_set_timer(p);

@@ -32,6 +32,11 @@ struct whole {
     uint64_t locate_ms;  /* No such call begins before this time. */
     uint64_t anchor_ms;  /* The same for a part that only keeps the session alive. */
     enum lockd_rc close_rc;
+
+    uint64_t promised_ms;    /* The highest `valid_until_ms` that the program may have read. */
+    uint64_t promised_at_ms; /* When that has last grown. */
+    bool keeps_promise;      /* It must not grow, because a binding waits for a lease. */
+
     const char *id;      /* What the program gets as the session's id; NULL: `id_text`. */
     struct id_copy *ids; /* All that it has got, the newest first. */
     uint32_t ids_count;

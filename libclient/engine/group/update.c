@@ -74,13 +74,23 @@ static const struct lockd_session *deciding_part(const struct lockd_session *s,
     return worst != NULL ? worst : best;
 }
 
+static void promise(struct lockd_session *s, uint64_t now_ms, uint64_t until_ms)
+{
+    struct whole *whole = &s->whole;
+    if (until_ms > whole->promised_ms && !whole->keeps_promise) {
+        whole->promised_ms = until_ms;
+        whole->promised_at_ms = now_ms;
+    }
+    s->valid_until_ms = until_ms < whole->promised_ms ? until_ms : whole->promised_ms;
+}
+
 /* Returns when the state changes by itself.  While a part is open, its timer sees to that. */
 static uint64_t update_state(struct lockd_session *s, uint64_t now_ms)
 {
     enum lockd_state state;
     const struct lockd_session *p = deciding_part(s, &state);
     if (p != NULL) {
-        s->valid_until_ms = p->valid_until_ms;
+        promise(s, now_ms, p->valid_until_ms);
     } else if (s->state == LOCKD_OPENING) {
         return TIMER_NEVER;
     } else if (now_ms >= s->valid_until_ms + s->grace_ms) {

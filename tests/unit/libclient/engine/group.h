@@ -28,9 +28,10 @@ struct cell {
     uint64_t id;
     bool down;
     bool refuses_sessions;
-    uint64_t bind;    /* For replies to KeepAlives. */
-    uint64_t expired; /* Id of a session that it no longer has. */
-    uint64_t session; /* Id of the one opened last. */
+    uint64_t lease_ms; /* What it grants. */
+    uint64_t bind;     /* For replies to KeepAlives. */
+    uint64_t expired;  /* Id of a session that it no longer has. */
+    uint64_t session;  /* Id of the one opened last. */
     size_t keepalives;
     struct kept kept[KEPT_MAX];
     size_t kept_count, taken;
@@ -70,6 +71,7 @@ static inline struct cells *cells_new(bool only_given)
     for (size_t i = 0; i < CELLS; i++) {
         g->of[i].name = names[i];
         g->of[i].id = 0xc0 + i;
+        g->of[i].lease_ms = LEASE_MS;
         snprintf(g->of[i].address, sizeof g->of[i].address, "%s:7400", names[i]);
     }
     g->now_ms = 1000000;
@@ -118,7 +120,7 @@ static inline void serve_status(struct cells *g, struct cell *c, const struct wi
 /* False: the request is for the test. */
 static inline bool serve(struct cells *g, struct cell *c, const struct wire_request *r)
 {
-    struct wire_reply answer = {.lease_ms = LEASE_MS, .has_position = true, .epoch = 65537};
+    struct wire_reply answer = {.lease_ms = c->lease_ms, .has_position = true, .epoch = 65537};
     if (r->method == OP_CELL_STATUS) {
         serve_status(g, c, r);
         return true;

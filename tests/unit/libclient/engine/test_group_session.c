@@ -157,6 +157,43 @@ static void test_paused_acquire_binds(void **state)
     assert_false(engine_lock_held(lock));
 }
 
+/* WEST could free the lock before the time until which the program relies on it. */
+static void test_binding_renews_an_older_partner(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
+    pass(g, LEASE_MS / 12);
+    write_to(g, s, "/ls/local/w/f", NULL);
+    answer_ok(g, WEST, got(g, WEST, OP_NODE_PUT));
+    pass(g, LEASE_MS / 4);
+    const uint64_t promised_ms = engine_lock_valid_until_ms(lock);
+    wait_for(g, s, "/ls/local/e/other", 1000, NULL);
+    answer_paused(g, EAST, got(g, EAST, OP_LOCK_ACQUIRE), g->of[WEST].id);
+    pass(g, 0);
+    got(g, EAST, OP_SESSION_BIND);
+    assert_true(engine_lock_valid_until_ms(lock) >= promised_ms);
+}
+
+static void test_binding_waits_for_a_shorter_lease(void **state)
+{
+    struct cells *g = *state;
+    g->of[WEST].lease_ms = LEASE_MS / 4;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
+    g->of[EAST].bind = g->of[WEST].id;
+    uint64_t until_ms = 0;
+    for (int i = 0; i < 2 * LEASE_MS / 100; i++) {
+        assert_true(engine_lock_valid_until_ms(lock) >= until_ms);
+        until_ms = engine_lock_valid_until_ms(lock);
+        assert_true(until_ms > g->now_ms);
+        pass(g, 100);
+    }
+    got(g, EAST, OP_SESSION_BIND);
+    assert_true(g->of[WEST].keepalives < 30);
+    assert_never_left_safe(g);
+}
+
 /* After the binding has ended, the client finds the lock at WEST. */
 static void find_at_west(struct cells *g)
 {
@@ -379,6 +416,8 @@ int main(void)
         GROUP_TEST(test_part_with_a_lock_decides),
         GROUP_TEST(test_binding_counts_before_its_reply),
         GROUP_TEST(test_paused_acquire_binds),
+        GROUP_TEST(test_binding_renews_an_older_partner),
+        GROUP_TEST(test_binding_waits_for_a_shorter_lease),
         GROUP_TEST(test_lock_follows_its_directory),
         GROUP_TEST(test_old_cell_stops_before_the_binding_ends),
         GROUP_TEST(test_lock_of_another_session_proves_nothing),
