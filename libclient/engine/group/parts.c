@@ -182,9 +182,15 @@ static void rescue(struct list *calls, uint64_t now_ms)
         const bool may_repeat =
             c->kind->must_arrive || !operation_is(c->request.method, OP_IS_COMMAND);
         next = at->next;
-        if (route_name(c).size > 0 && (may_repeat || !call_maybe_received(c))) {
-            route_rescue(c, now_ms);
+        if (route_name(c).size == 0 || (!may_repeat && call_maybe_received(c))) {
+            continue;
         }
+        /* The next part doesn't know of this attempt, and would report "not executed".  So the
+         * program learns now that the outcome is unknown, and the call goes on. */
+        if (c->kind->timed_out != NULL && call_abandoned_rc(c, LOCKD_OK) == LOCKD_E_UNKNOWN) {
+            c->kind->timed_out(c, now_ms);
+        }
+        route_rescue(c, now_ms);
     }
 }
 

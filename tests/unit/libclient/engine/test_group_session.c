@@ -368,6 +368,25 @@ static void test_unfinished_release_of_a_bound_part(void **state)
     assert_int_equal(engine_session_state(s), LOCKD_EXPIRED);
 }
 
+static void test_release_that_an_ended_part_may_have_executed(void **state)
+{
+    struct cells *g = *state;
+    struct outcome o = {.times = 0};
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
+    answer_ok(g, EAST, request_binding(g, EAST, WEST));
+    assert_int_equal(engine_release(lock, g->now_ms, 2 * FOR_GOOD_MS, done, &o), LOCKD_OK);
+    got(g, EAST, OP_LOCK_RELEASE);
+    g->of[EAST].bind = 0;
+    const struct wire_request *unbind = awaited(g, EAST, OP_SESSION_BIND);
+    answer_ok(g, EAST, unbind);
+    answer_ok(g, WEST, awaited(g, WEST, OP_LOCK_LIST));
+    cut(g, EAST, /* down= */ true);
+    pass(g, 2 * FOR_GOOD_MS);
+    assert_outcome(&o, LOCKD_E_UNKNOWN);
+    assert_false(engine_lock_held(lock));
+}
+
 static void test_close_closes_every_part(void **state)
 {
     struct cells *g = *state;
@@ -428,6 +447,7 @@ int main(void)
         GROUP_TEST(test_node_of_another_opener_proves_nothing),
         GROUP_TEST(test_part_at_a_removed_cell_is_closed),
         GROUP_TEST(test_unfinished_release_of_a_bound_part),
+        GROUP_TEST(test_release_that_an_ended_part_may_have_executed),
         GROUP_TEST(test_close_closes_every_part),
         GROUP_TEST(test_each_part_has_a_cache),
     };
