@@ -171,6 +171,16 @@ void endpoints_offer(struct endpoints *all, const char *endpoints)
     }
 }
 
+bool endpoints_name_local(const char *endpoints)
+{
+    for (struct wire_text text; next_given(&endpoints, &text);) {
+        if (address_is_local(text)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void endpoints_disown(struct endpoints *all)
 {
     for (uint32_t i = 0; i < all->count; i++) {

@@ -67,6 +67,9 @@ const char *endpoints_check(const char *endpoints, uint32_t *ret_number);
  * Does nothing on a local socket. */
 void endpoints_offer(struct endpoints *all, const char *endpoints);
 
+/* Whether the list has a local socket, to which no map may lead. */
+bool endpoints_name_local(const char *endpoints);
+
 /* The endpoints given so far are those of a map, not of the program. */
 void endpoints_disown(struct endpoints *all);
 

@@ -134,7 +134,8 @@ static const char *add_sibling(struct group *g, const struct group_cell *cell)
     config.endpoints = endpoints;
     config.label = home->label;
     config.seed = group_mix(config.seed + cell->seed);
-    const enum lockd_rc rc = engine_new(&config, &e);
+    const enum lockd_rc rc =
+        endpoints_name_local(endpoints) ? LOCKD_E_INVALID : engine_new(&config, &e);
     if (rc != LOCKD_OK) {
         return rc == LOCKD_E_INVALID ? "the group's map has malformed endpoints for a cell; "
                                        "correct them with lockctl group"

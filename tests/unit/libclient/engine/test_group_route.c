@@ -251,6 +251,17 @@ static void test_close_ends_calls_at_all_cells(void **state)
     assert_outcome(&read, LOCKD_E_CLOSED);
 }
 
+/* The client may have another principal there, and uses no TLS. */
+static void test_map_leads_to_no_local_socket(void **state)
+{
+    struct cells *g = *state;
+    snprintf(g->of[WEST].address, sizeof g->of[WEST].address, "west:7400, unix:/w.sock");
+    publish_map(g, "east");
+    submit(g, NULL, named(OP_NODE_STAT, "/ls/local/w"), NULL);
+    assert_int_equal(engine_siblings_count(g->home), 0);
+    assert_non_null(strstr(engine_last_error(g->home), "malformed endpoints"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -268,6 +279,7 @@ int main(void)
         GROUP_TEST(test_sequential_reads),
         GROUP_TEST(test_only_given_stays),
         GROUP_TEST(test_close_ends_calls_at_all_cells),
+        GROUP_TEST(test_map_leads_to_no_local_socket),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
