@@ -192,8 +192,10 @@ void orders_applied(struct service *s, const struct lease_command *command)
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
-    postpone_withdrawal(s);
     const enum group_step step = step_of(command->content);
+    if (step != GROUP_TAKE) { /* Any client may send that. */
+        postpone_withdrawal(s);
+    }
     const uint64_t moves = lease_group_moves(s->state).count;
     if (step == GROUP_OPEN || (step == GROUP_TAKE && moves != s->orders->moves)) {
         caches_names_arrived(s);

@@ -216,6 +216,8 @@ static void the_master_withdraws(void **state)
     order(p.east,
           (struct group_order){.step = GROUP_PROBE, .peer = id_of(p.west), .name = word("d")});
     pass(p.east, GROUP_ANNOUNCE_MS - 1);
+    const struct service_request take = take_of((struct group_ticket){.number = 1});
+    execute(p.east, &take); /* Any client may send it, so it shows no mover. */
     assert_int_equal(look(p.east).announced, 1);
     pass(p.east, 1);
     assert_int_equal(look(p.east).announced, 0);
