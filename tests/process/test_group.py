@@ -143,6 +143,8 @@ def _() -> None:
                 (USAGE, ("move", "web")), (USAGE, ("move", "web/below", "west")),
                 (USAGE, ("move", "acl", "west")), (USAGE, ("move", "--max-pause", "soon")),
                 (USAGE, ("pin", "web")), (USAGE, ("pin", ".group", "west")),
+                (USAGE, ("create", "..")), (USAGE, ("move", "/ls/staging/web", "west")),
+                (CONFLICT, ("add", west, "--advertise", f"{west},{group.endpoints}")),
                 (CONFLICT, ("create", "other")),
                 (NO_NODE, ("move", "web", "south")), (NO_NODE, ("move", "missing", "west")),
                 (NO_NODE, ("pin", "web", "south")),
@@ -152,6 +154,7 @@ def _() -> None:
         fails(DENIED, group.lockctl("rm", ".group"))
         fails(USAGE, group.lockctl("get", "/ls/south/web"))
         assert group.ctl("get", ".group") == before
+        group.ctl("group", "move", "/ls/prod/web", "west")
         group.ctl("group", "remove", "west")
         fails(CONFLICT, group.lockctl("group", "remove", "east"), "east")
 

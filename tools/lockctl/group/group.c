@@ -129,6 +129,13 @@ static enum exit_code check_advertised(struct group_command *c, struct remote_fa
                     found.name, facts->name);
         return EXIT_CONFLICT;
     }
+    const char *stranger = code == EXIT_DONE ? remote_stranger(r) : NULL;
+    if (stranger != NULL) {
+        print_error(c->ctl, /* name= */ NULL,
+                    "--advertise has %s, which leads to another cell than %s", stranger,
+                    facts->name);
+        return EXIT_CONFLICT;
+    }
     snprintf(facts->endpoints, sizeof facts->endpoints, "%s", c->advertise);
     return code;
 }
@@ -183,6 +190,21 @@ static void aim_at(struct mover_goal *goal, const struct remote_facts *facts)
     goal->endpoints = cell.endpoints;
 }
 
+/* The mover gets only the path, which another group may have too. */
+static enum exit_code check_group_of_name(const struct group_command *c, struct remote *entry)
+{
+    struct wire_request request = remote_request(OP_NODE_STAT);
+    struct wire_reply reply;
+    request.name = text_of(c->full_name);
+    request.name.size -= below_cell(request.name).size;
+    const enum exit_code code = remote_ask(entry, &request, &reply);
+    if (code == EXIT_DONE && reply.error == WIRE_BAD_NAME) {
+        return usage_error(c->ctl, "the cell at %s is no part of %.*s; check --endpoints",
+                           c->ctl->endpoints, width(request.name), request.name.data);
+    }
+    return code;
+}
+
 /* The cell of --endpoints is then reached there, whatever the map says.  It may be a restored
  * cell that the change must readmit. */
 static enum exit_code meet_entry(struct group_command *c)
@@ -193,7 +215,7 @@ static enum exit_code meet_entry(struct group_command *c)
     if (code == EXIT_DONE && c->goal.lost && facts->endpoints[0] != 0) {
         c->others[c->goal.others_count++] = cell_of(facts);
     }
-    return code;
+    return code == EXIT_DONE && c->full_name != NULL ? check_group_of_name(c, r) : code;
 }
 
 static enum exit_code drive(struct group_command *c, enum mover_aim aim)

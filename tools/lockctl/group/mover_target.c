@@ -32,6 +32,10 @@ static bool check_name(struct mover *m, const char *kind, struct bytes name)
         return REFUSE(
             m, "a %s can't be named \"local\" here, since /ls/local is the whole group", kind);
     }
+    if (group_is_word(name, ".") || group_is_word(name, "..")) {
+        return REFUSE(m, "a %s can't be named . or .., since no name may have such a part",
+                      kind);
+    }
     return group_name_valid(name) ||
            REFUSE(m, "the name of a %s has 1 to %d printable characters, and no space or slash",
                   kind, GROUP_NAME_MAX);

@@ -292,3 +292,19 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
     }
     return EXIT_DONE;
 }
+
+const char *remote_stranger(struct remote *r)
+{
+    for (size_t i = 0; i < cell_endpoint_count(r->cell); i++) {
+        const uint64_t deadline_ms = clock_now_ms() + cell_endpoint_timeout_ms(r->cell);
+        struct wire_reply reply;
+        uint64_t id = 0; /* Also that of a replica that hasn't joined yet. */
+        if (cell_get_status(r->cell, i, deadline_ms, &reply) &&
+            group_parse_number(bytes_of(reply.status->cell_id.data, reply.status->cell_id.size),
+                               16, &id) &&
+            id != 0 && id != r->id) {
+            return cell_endpoint(r->cell, i);
+        }
+    }
+    return NULL;
+}
