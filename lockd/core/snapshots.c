@@ -144,8 +144,11 @@ void backup_request(struct service *s, const struct service_request *request)
     backup->busy = true;
     backup->client = request->client;
     backup->tag = request->tag;
-    const struct paxos_part_wanted wanted = {
-        .slot = request->part_slot, .at = request->part_at, .bytes = PAXOS_PART_BYTES};
+    /* A snapshot that is still open for an earlier reader may lack acknowledged writes. */
+    const struct paxos_part_wanted wanted = {.slot = request->part_slot,
+                                             .at_least = tables_slot(s),
+                                             .at = request->part_at,
+                                             .bytes = PAXOS_PART_BYTES};
     request_part(s, &wanted, (uint64_t)(backup - s->snapshots->backups) + 1);
 }
 

@@ -118,6 +118,11 @@ void tables_status(const struct service *s, struct service_status *status)
     status->log_first = s->tables->log_first;
 }
 
+uint64_t tables_slot(const struct service *s)
+{
+    return s->tables->slot;
+}
+
 bool tables_due(const struct service *s)
 {
     if (s->tables->copy.outstanding || !s->tables->dirty) {

@@ -18,8 +18,9 @@ bool tables_due(const struct service *s);
  * Borrowed until the set is durable. */
 const struct store_set *tables_take_set(struct service *s, paxos_slot trim);
 
-bool tables_current(const struct service *s); /* Does the last set contain all changes? */
-bool tables_written(const struct service *s); /* Is the last set durable? */
+bool tables_current(const struct service *s);  /* Does the last set contain all changes? */
+bool tables_written(const struct service *s);  /* Is the last set durable? */
+uint64_t tables_slot(const struct service *s); /* The tables on disk contain all up to it. */
 
 /* Call when the state is restored from the tables, which contain all slots up to this one. */
 void tables_loaded(struct service *s, uint64_t slot);

@@ -233,6 +233,17 @@ def _():
         assert not list(cell.folder.glob("backup.*")), "a temporary file is left"
 
 
+@case("backup: one that follows another at once has the writes between them")
+def _():
+    with Cell(1) as cell:
+        cell.start()
+        path = cell.folder / "backup"
+        for content in (b"1", b"2"):
+            ok(cell.lockctl("put", "a", stdin=content))
+            ok(cell.lockctl("backup", path))
+            assert nodes(path)["a"][2] == content
+
+
 class BreakingProxy(Proxy):
     """Closes each connection after `bytes` bytes of answers."""
 

@@ -172,6 +172,11 @@ static enum step store_piece(struct backup *b, const struct wire_snapshot_piece 
         snprintf(b->why, sizeof b->why, "the replica went on with another snapshot");
         return GONE;
     }
+    if (part->slot < b->slot_min) { /* Replicas before 0.3.0 send whichever one is open. */
+        snprintf(b->why, sizeof b->why,
+                 "the replica still has an older snapshot open; repeat this in a minute");
+        return GONE;
+    }
     if (b->facts.slot == 0) {
         if (!backup_restart(b->file, b->why)) {
             return FAILED;
