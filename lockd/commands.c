@@ -111,7 +111,8 @@ static void print_new_cell(const struct config *config, const char *file,
            "stores.\n"
            "      lockd --config %s\n"
            "      For each further replica, with an empty data_dir: lockd init --join --config "
-           "ITS-FILE, start it, and lockctl member add ID HOST:PORT.\n",
+           "ITS-FILE, start it, and lockctl member add ID HOST:PORT.\n"
+           "      If the cell was in a group: lockctl group add ENDPOINTS\n",
            file);
 }
 

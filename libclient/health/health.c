@@ -256,6 +256,27 @@ static void add_cell(struct health *h, const struct wire_status *master,
     }
 }
 
+/* Adds what the cell's group awaits from the operator. */
+static void add_group(struct health *h, const struct wire_status *master)
+{
+    if (master->group_restored) {
+        health_add_command(h,
+                           "the cell was restored, and serves no name until its group adds it "
+                           "again: ",
+                           "lockctl group add ENDPOINTS");
+    } else if (master->group_sealed) {
+        health_add_command(h,
+                           "the group's map is being changed, so top-level names can't be "
+                           "created; if that lasts, finish the change: ",
+                           "lockctl group move");
+    } else if (master->group_removed) {
+        health_add(h, 0,
+                   "the cell was removed from the group %.*s, and only forwards clients: stop "
+                   "it when all have the endpoints of another cell",
+                   health_width(master->group), master->group.data);
+    }
+}
+
 /* Do all replicas that answer report that the cell is new and has never served? */
 static bool is_forming(const struct health_answer *answers, size_t count)
 {
@@ -301,10 +322,12 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
     const uint64_t voters = health_count_voters(master);
     const uint64_t allowed = health_allowed_failures(master);
     const bool refuses_growth = master->low_space || master->low_memory;
-    const bool healthy =
-        master->survives >= allowed && !refuses_growth && master->closed_ms == 0;
+    const bool healthy = master->survives >= allowed && !refuses_growth &&
+                         master->closed_ms == 0 && !master->group_restored;
     char closed[64] = "";
-    if (master->closed_ms > 0) {
+    if (master->group_restored) {
+        snprintf(closed, sizeof closed, "no name is served; ");
+    } else if (master->closed_ms > 0) {
         snprintf(closed, sizeof closed, "no lock is granted for %" PRIu64 " s yet; ",
                  closed_s(master));
     }
@@ -314,6 +337,7 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
                  closed, refuses_growth ? "writes that need space are refused; " : "", voters,
                  voters == 1 ? "" : "s", master->survives, master->survives == 1 ? "" : "s",
                  allowed);
+    add_group(h, master);
     add_cell(h, master, answers, count);
     for (size_t i = 0; i < count; i++) {
         const struct health_answer *answer = &answers[i];

@@ -26,7 +26,7 @@ enum { HEALTH_TEXT_MAX = 1024 /* Bytes of a summary or a finding, with its NUL. 
 enum health_verdict {
     HEALTH_HEALTHY,   /* The cell survives as many failures as its size allows. */
     HEALTH_WEAK,      /* It works, but survives fewer, refuses writes that need space, or grants
-                       * no locks yet, because it was restored. */
+                       * no locks or serves no names yet, because it was restored. */
     HEALTH_DOWN,      /* No master serves. */
     HEALTH_FORMING,   /* This replica awaits the others of a new cell. */
     HEALTH_FOLLOWER,  /* This replica follows a master, which knows more. */

@@ -86,6 +86,15 @@ void wire_put_status(struct wire_buffer *b, const struct wire_status *s)
         PUT_STRING(b, "group", s->group);
         PUT_NUMBER(b, "group_epoch", s->group_epoch);
     }
+    if (s->group_sealed) {
+        PUT_BOOL(b, "group_sealed", true);
+    }
+    if (s->group_restored) {
+        PUT_BOOL(b, "group_restored", true);
+    }
+    if (s->group_removed) {
+        PUT_BOOL(b, "group_removed", true);
+    }
     PUT_NUMBER(b, "replica", s->replica);
     PUT_STRING(b, "role", s->role);
     PUT_BOOL(b, "serving", s->serving);
@@ -200,6 +209,9 @@ static bool take_state(struct wire_input *in, const struct wire_value *r, struct
            wire_take_text(in, r, "cell_id", &s->cell_id) &&
            wire_maybe_text(in, r, "group", &s->group) &&
            wire_maybe_number(in, r, "group_epoch", &s->group_epoch) &&
+           wire_maybe_bool(in, r, "group_sealed", &s->group_sealed) &&
+           wire_maybe_bool(in, r, "group_restored", &s->group_restored) &&
+           wire_maybe_bool(in, r, "group_removed", &s->group_removed) &&
            wire_take_number(in, r, "replica", &s->replica) &&
            wire_take_text(in, r, "role", &s->role) &&
            wire_take_bool(in, r, "serving", &s->serving) &&

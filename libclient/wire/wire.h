@@ -408,6 +408,10 @@ struct wire_status {
      * printed: none. */
     struct wire_text group;
     uint64_t group_epoch;
+    /* Each is printed if it is true. */
+    bool group_sealed;   /* The map is being changed. */
+    bool group_restored; /* The cell serves no name until the group adds it again. */
+    bool group_removed;  /* The cell only forwards clients. */
 };
 
 /* Is the replica part of a cell that has not been founded yet? */

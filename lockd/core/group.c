@@ -49,13 +49,14 @@ static struct group_report ask_for_seal(const struct service *s, uint8_t *room)
     return report;
 }
 
-static void update_next_names(struct service *s)
+static void update_from_report(struct service *s)
 {
     struct group *g = s->group;
     uint8_t *room = table_new(s, GROUP_MESSAGE_MAX, 1);
     const struct group_report report = ask_for_seal(s, room);
     struct group_map next;
     s->sealed = report.seal != 0;
+    s->standing = report.standing;
     if (s->sealed && group_map_parse(report.data, &next)) {
         copy_name(g->next_names[g->next_count++], next.name);
         for (uint32_t i = 0; i < next.cells_count; i++) {
@@ -72,9 +73,10 @@ void group_refresh(struct service *s)
     copy_name(s->group_name, map == NULL ? bytes_of(NULL, 0) : map->name);
     s->group_epoch = map == NULL ? 0 : map->epoch;
     s->sealed = false;
+    s->standing = GROUP_ALONE;
     s->group->next_count = 0;
     if (s->in_group) {
-        update_next_names(s);
+        update_from_report(s);
     }
 }
 

@@ -305,6 +305,7 @@ struct service_status {
     const char *group;      /* The group whose map is in force; "" or NULL: none. */
     uint64_t group_epoch;   /* Of that map. */
     bool sealed;            /* A change of the map is under way. */
+    enum group_standing standing;
     uint64_t now_ms;
 };
 

@@ -439,6 +439,24 @@ tests:
           - labels: '{job="lockd-slow-watcher", severity="ticket", alertname="LockdWatchGaps"}'
             value: 1
 
+  - name: cells of groups
+    interval: 1m
+    input_series:
+      - series: lockd_group_sealed{job="lockd-interrupted"}
+        values: 0+0x3 1+0x6
+      - series: lockd_group_sealed{job="lockd-changing"}
+        values: 0+0x8 1 1
+      - series: lockd_group_restored{job="lockd-forgotten"}
+        values: 1+0x10
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 10m
+        exp_samples:
+          - labels: '{job="lockd-interrupted", severity="page", alertname="LockdGroupChangeUnfinished"}'
+            value: 1
+          - labels: '{job="lockd-forgotten", severity="page", alertname="LockdGroupCellRestored"}'
+            value: 1
+
   - name: a cell that these rules wouldn't find
     interval: 1m
     input_series:

@@ -341,6 +341,30 @@ groups:
             history reaches, and `lockctl settings` its size.
           runbook: docs/sessions.md#what-clients-see
 
+  - name: lockd-group
+    rules:
+      - alert: LockdGroupChangeUnfinished
+        expr: max by (job) (lockd_group_sealed) == 1
+        for: 5m
+        labels:
+          severity: page
+        annotations:
+          summary: "The cell {{ $labels.job }} creates no top-level names"
+          description: A change of its group's map was begun, and not finished.
+          next_step: Run `lockctl group move`.
+          runbook: docs/groups.md#when-a-cell-is-down
+
+      - alert: LockdGroupCellRestored
+        expr: max by (job) (lockd_group_restored) == 1
+        for: 5m
+        labels:
+          severity: page
+        annotations:
+          summary: "The cell {{ $labels.job }} serves no name of its group"
+          description: It was restored, and the group has not added it again.
+          next_step: Run `lockctl group add` with its endpoints.
+          runbook: docs/groups.md#when-a-cell-is-lost
+
   - name: lockd-monitoring
     rules:
       - alert: LockdNotWatched
