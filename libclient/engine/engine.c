@@ -447,7 +447,9 @@ void engine_note_refusal(struct engine *e, const struct wire_reply *reply)
 {
     char why[ENGINE_ERROR_TEXT_MAX];
     const size_t size = reply->message.size < sizeof why ? reply->message.size : sizeof why - 1;
-    if (reply->error == WIRE_DENIED && size > 0) {
+    /* A watch of the root becomes invalid when its cell enters a group. */
+    const bool invalid_watch = reply->error == WIRE_BAD_NAME && reply->method == OP_WATCH_ADD;
+    if ((reply->error == WIRE_DENIED || invalid_watch) && size > 0) {
         memcpy(why, reply->message.data, size);
         why[size] = 0;
         engine_set_trouble(e, why);

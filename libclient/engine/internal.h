@@ -243,7 +243,7 @@ static inline uint64_t end_after_pause(uint64_t until_ms, uint64_t now_ms, uint6
 void engine_set_trouble(struct engine *e, const char *why);
 /* Records it without logging it: only one call has failed. */
 void engine_note_trouble(struct engine *e, const char *why);
-/* The same if the cell denies what the client goes on trying, or can't do without. */
+/* The same if the cell refuses what the client goes on trying, or can't do without. */
 void engine_note_refusal(struct engine *e, const struct wire_reply *reply);
 /* Record the newest state that an answer, or an event, has shown. */
 void engine_note_position(struct engine *e, const struct position *position);

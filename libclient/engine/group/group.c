@@ -170,7 +170,7 @@ struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *c
 
 static const char superseded_text[] =
     "its cell doesn't have the id that the group's map names; if it was restored, readmit it "
-    "with lockctl group";
+    "with lockctl group add";
 
 /* A removed cell goes on running, and a new one may get its name.  If the cell's map isn't
  * older than the client's, the client's may be the one that is wrong. */

@@ -143,7 +143,8 @@ static void take_silence(struct mover *m)
         mover_end(m, MOVER_UNREACHABLE, "no master answers at %.*s", SHOWN(cell->endpoints));
     } else {
         mover_end(m, MOVER_UNREACHABLE,
-                  "the cell %.*s doesn't answer at %.*s; repeat the command when it is back",
+                  "the cell %.*s doesn't answer at %.*s; repeat the command when it is back, "
+                  "or see: lockctl group show",
                   SHOWN(cell->name), SHOWN(cell->endpoints));
     }
 }

@@ -128,8 +128,8 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
     if (row->state == DOWN || row->state == REPLACED) {
         advise(
             v,
-            "%.*s %s: start it; or restore it, and run 'lockctl group add ENDPOINTS'; or give "
-            "up its names: lockctl group remove %.*s --lost",
+            "%.*s %s: start it; or if it has new replicas or was restored, run 'lockctl group "
+            "add ENDPOINTS'; or give up its names: lockctl group remove %.*s --lost",
             SHOWN(name),
             row->state == DOWN ? "doesn't answer" : "has another cell at its endpoints",
             SHOWN(name));
