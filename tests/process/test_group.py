@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import pathlib
 import sys
 import time
 from collections.abc import Iterator
@@ -12,14 +13,16 @@ from collections.abc import Iterator
 sys.dont_write_bytecode = True
 
 from group_chaos.faults import MOVE_PHASES, stop_at
-from harness.cell import Cell
+from harness.cell import LOCKCTL, Cell, run
 from harness.certificates import Authority
 from harness.group import IDLE, Group, look
 from harness.holding import claims, ended, lockctl, wait_claims
-from harness.outcome import fails
+from harness.outcome import fails, ok
+from harness.page import commands, output_matches, sections
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
 
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "groups.md"
 USAGE, CONFLICT, NO_NODE, UNAVAILABLE, TRY_AGAIN, DENIED = 64, 65, 66, 69, 75, 77
 NAMES = [f"service-{number}" for number in range(12)]
 LEASE_S = 3  # A move waits for the holders' next KeepAlive, a third of this.
@@ -102,10 +105,25 @@ def _() -> None:
         group.ctl("group", "remove", "east")
         assert set(places(group).values()) == {"west"}
         assert group.ctl("get", f"{NAMES[0]}/file") == NAMES[0]
+        assert "only forwards clients" in group.ctl("health")
         group.kill("east", "north")
         after = group.json("stat", f"{NAMES[0]}/file", endpoints=group["west"].endpoints)
         for member in ("instance", "generation", "checksum", "modified_ms"):
             assert after["stat"][member] == stat["stat"][member], (stat, after)
+
+
+@case("the example of docs/groups.md prints what the page shows")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.start()
+        block = dict(sections(PAGE.read_text())["Make a group"])["console"]
+        block = block.replace("10.0.0.1:7400", group["east"].endpoints)
+        block = block.replace("10.0.1.1:7400", group["west"].endpoints)
+        export, *steps = commands(block)
+        for _machine, command, wanted in steps:
+            line = f'exec 2>&1; PATH="{LOCKCTL.parent}:$PATH"; {export[1]}; {command}'
+            printed = ok(run("sh", "-c", line))
+            assert output_matches(wanted, printed.splitlines()), (command, printed)
 
 
 @case("a cell joins with its own names, unless the group has one of them")
@@ -261,6 +279,17 @@ def _() -> None:
                   "top-level")
         fails(NO_NODE, group.lockctl("get", "web/c"))
         fails(USAGE, group.lockctl("create", "--sequential", "job-", ""), "top-level")
+
+
+@case("a watch of the root names the cause when its cell enters a group")
+def _() -> None:
+    with Group("east") as group:
+        group.start()
+        group.ctl("put", "web", "x")
+        with lockctl(group.root, "watch", "-r", "--from", "0", "/") as watch:
+            watch.stdout.readline()
+            group.ctl("group", "create", "prod")
+            assert b"watch each top-level directory" in watch.stderr.readline()
 
 
 @case("a directory that is too large stays, with its cell, until it is smaller")
