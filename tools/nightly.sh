@@ -7,8 +7,8 @@
 #
 # Half of the time goes to new seeds of the simulator: with the store in memory, with real stores
 # on disks that fail, in groups, under ASan and UBSan, and to parts of the crash sweep.  The other
-# half goes to the long checks that CHECKS lists, in turn: all of them take about two hours.  No seed
-# is run twice, and the next run goes on with the checks where this one ends.
+# half goes to the long checks that CHECKS lists, in turn: all of them take about two hours.  No
+# seed is run twice, and the next run goes on with the checks where this one ends.
 #
 # At the end, and with --print, it says what it has done, in this run and in all.  DIR
 # (build-nightly/) keeps the numbers.  What fails is written to DIR/failures/, with the commit and
@@ -203,7 +203,7 @@ run_stage() {
     full) run_seeds full 200 "$plain" --full ;;
     asan) run_seeds asan 60 "$asan" ;;
     full-asan) run_seeds full-asan 30 "$asan" --full ;;
-    group) run_seeds group 500 "$plain" --group --require-sometimes ;;
+    group) run_seeds group 1000 "$plain" --group --require-sometimes ;;
     group-calm) run_seeds group-calm 100 "$plain" --group --profile calm ;;
     group-asan) run_seeds group-asan 30 "$asan" --group ;;
     sweep) run_sweep ;;

@@ -48,8 +48,8 @@ bool pool_good(const struct pool_result *result);
 /* Prints a summary. */
 void pool_print(const struct pool_result *result);
 
-/* Prints how many seeds reached each situation, of groups or of single cells.  Returns the number
- * of unreached situations. */
+/* Prints how many seeds reached each situation, of groups or of single cells.  Returns the
+ * number of unreached situations. */
 uint32_t pool_print_sometimes(const struct pool_result *result, bool group);
 
 #endif

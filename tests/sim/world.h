@@ -19,8 +19,8 @@
  *     probes    clients that measure latencies, in worlds without faults
  *     run       the phases of a world
  *
- * A group of cells (group/) has one world for its clients, and an inner world for each cell.  An
- * inner world has only a plan, a nemesis, a net and replicas with their disks.
+ * A group of cells (group/) has one world for its clients, and an inner world for each cell.
+ * An inner world has only a plan, a nemesis, a net and replicas with their disks.
  */
 #ifndef TESTS_SIM_WORLD_H
 #define TESTS_SIM_WORLD_H
