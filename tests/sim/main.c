@@ -12,7 +12,7 @@
 #include <time.h>
 
 #include "tests/sim/cases.h"
-#include "tests/sim/group/run.h"
+#include "tests/sim/groups.h"
 #include "tests/sim/latencies.h"
 #include "tests/sim/pool.h"
 #include "tests/sim/sweep.h"

@@ -9,7 +9,7 @@
 #include "tests/sim/agents.h"
 #include "tests/sim/audit.h"
 #include "tests/sim/epilogue.h"
-#include "tests/sim/group/run.h"
+#include "tests/sim/groups.h"
 #include "tests/sim/nemesis.h"
 #include "tests/sim/net.h"
 #include "tests/sim/operator.h"

@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-#include "tests/sim/group/sometimes.h"
+#include "tests/sim/sometimes_groups.h"
 
 #define SOMETIMES_MAP(X)                                                                       \
     X(line_torn, "a connection breaks in the middle of a line")                                \

@@ -10,7 +10,8 @@ enum {
     ANSWER_US = 2000000, /* Then the mover is told that none came. */
     RETRY_US = 50000,
     LATE_US_MAX = 12000000,
-    FAULTY_ORDER_PERCENT = 2,
+    LATE_PERCENT = 2, /* Of orders. */
+    REPEATED_PERCENT = 6,
     AGAIN_PERCENT = 40,     /* The next command names the same directory. */
     LATE_UNDO_PERCENT = 50, /* Of THAW and DROP: so many arrive some steps of a move late. */
     PATIENCE_MS = 5000,
@@ -151,9 +152,9 @@ void movers_send(struct group *g, struct cell *c, const struct wire_request *req
     tcp_close(g, send_request(g, /* who= */ 0, c, *request, /* late_us= */ 0));
 }
 
-static bool is_faulty(struct group *g)
+static bool is_faulty(struct group *g, uint32_t percent)
 {
-    return g->plan.mover_faults && !g->world.healed && draw_percent(g, FAULTY_ORDER_PERCENT);
+    return g->plan.mover_faults && !g->world.healed && draw_percent(g, percent);
 }
 
 static void trace_order(struct group *g, uint32_t who, const struct cell *c,
@@ -184,12 +185,13 @@ static void send_order(struct group *g, uint32_t who, const struct mover_action 
                                          .if_instance = WIRE_ANY};
     const bool may_be_late = p->method == OP_GROUP_ORDER;
     const bool undoes = action->order.step == GROUP_THAW || action->order.step == GROUP_DROP;
-    uint64_t late_us = may_be_late && is_faulty(g) ? draw_below(g, LATE_US_MAX / 2) : 0;
+    uint64_t late_us =
+        may_be_late && is_faulty(g, LATE_PERCENT) ? draw_below(g, LATE_US_MAX / 2) : 0;
     if (undoes && g->plan.mover_faults && draw_percent(g, LATE_UNDO_PERCENT)) {
         late_us += draw_below(g, 15 * (uint64_t)g->plan.delay_us_max);
     }
     p->connection = send_request(g, who, c, request, late_us);
-    while (may_be_late && (is_faulty(g) || is_faulty(g) || is_faulty(g))) {
+    while (may_be_late && is_faulty(g, REPEATED_PERCENT)) {
         tcp_close(g, send_request(g, who, c, request,
                                   draw_below(g, LATE_US_MAX >> draw_below(g, 8))));
     }

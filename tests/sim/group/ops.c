@@ -95,6 +95,7 @@ void op_took_effect(struct cell *c, struct bytes content, const struct node *n)
     struct op *op = op_of_content(g, content);
     if (op == NULL) {
         world_fail(&g->world, "once", "`%s' gets content that no call has written", n->path);
+        return;
     }
     if (++op->effects > op->writes) {
         op_fail(op, "once", "takes effect twice");

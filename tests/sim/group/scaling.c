@@ -7,7 +7,7 @@
  * Clients cost no time.  Each keeps the same number of writes outstanding, to random top-level
  * names that the real engine places by the real map.
  */
-#include "tests/sim/group/run.h"
+#include "tests/sim/groups.h"
 #include "tests/sim/group/users.h"
 
 enum {

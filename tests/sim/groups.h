@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * run.h -- simulates a group of cells, whose map changes and whose directories move.
+ * groups.h -- simulates a group of cells, whose map changes and whose directories move.
+ *
+ * The code is in group/; group/group.h lists its parts.
  *
  * The checks, by the names that a failure reports:
  *
@@ -28,8 +30,8 @@
  *                  session or parcel is left behind
  *     digest       replicas have equal states at equal slots
  */
-#ifndef TESTS_SIM_GROUP_RUN_H
-#define TESTS_SIM_GROUP_RUN_H
+#ifndef TESTS_SIM_GROUPS_H
+#define TESTS_SIM_GROUPS_H
 
 #include "tests/sim/run.h"
 

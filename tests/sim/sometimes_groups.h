@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sometimes.h -- the rare situations of groups; see tests/sim/sometimes.h.
+ * sometimes_groups.h -- the rare situations of groups; see sometimes.h.
  */
-#ifndef TESTS_SIM_GROUP_SOMETIMES_H
-#define TESTS_SIM_GROUP_SOMETIMES_H
+#ifndef TESTS_SIM_SOMETIMES_GROUPS_H
+#define TESTS_SIM_SOMETIMES_GROUPS_H
 
 #define GROUP_SOMETIMES_MAP(X)                                                                 \
     X(group_made_in_place, "a cell with data becomes a group")                                 \
