@@ -161,7 +161,7 @@ static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
     if (outcome == MOVER_DONE && goal->aim == MOVER_SHOW && goal->name.size > 0) {
         show_name(d->ctl, d->mover, goal->name);
     } else if (outcome == MOVER_DONE && goal->aim == MOVER_SHOW) {
-        show_group(d->ctl, d->mover);
+        show_group(d->all, d->mover);
     } else if (outcome == MOVER_DONE || outcome == MOVER_INCOMPLETE) {
         print_totals(d);
         fflush(stdout);

@@ -21,7 +21,7 @@ enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct 
                          bool joining);
 
 /* For a mover that has finished MOVER_SHOW. */
-void show_group(const struct lockctl *ctl, const struct mover *m);
+void show_group(struct remotes *all, const struct mover *m);
 void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes name);
 
 #endif

@@ -25,6 +25,7 @@ struct row {
 
 /* The members, then the cells that a change under way brings. */
 struct group_view {
+    struct remotes *all;                  /* Only for advice. */
     const struct group_map *map, *sealed; /* `map` is the sealed one if none is in force. */
     struct row rows[2 * GROUP_CELLS_MAX];
     uint32_t count;
@@ -121,6 +122,39 @@ __attribute__((format(printf, 2, 3))) static void advise(const struct group_view
     free(text);
 }
 
+/* Counts the endpoints of `list` that are also in `other`.  Both have commas between them. */
+static uint32_t count_shared(const char *list, struct bytes other)
+{
+    uint32_t count = 0;
+    while (*list != 0) {
+        const size_t size = strcspn(list, ",");
+        for (size_t start = 0, end = 0; end <= other.size; end++) {
+            if (end == other.size || other.data[end] == ',') {
+                count += end - start == size && memcmp(other.data + start, list, size) == 0;
+                start = end + 1;
+            }
+        }
+        list += size + (list[size] == ',');
+    }
+    return count;
+}
+
+/* New clients lose a cell when its last replica in the map is replaced.  Endpoints that share
+ * no address with the replicas are those of --advertise, which can't be compared. */
+static void advise_on_endpoints(const struct group_view *v, const struct group_cell *entry)
+{
+    struct remote_facts facts;
+    struct remote *r = remote_find(v->all, entry->id, entry->endpoints);
+    if (r == NULL || remote_describe(r, &facts) != EXIT_DONE) {
+        return;
+    }
+    const uint32_t shared = count_shared(facts.endpoints, entry->endpoints);
+    if (shared > 0 && shared < count_shared(facts.endpoints, bytes_of_text(facts.endpoints))) {
+        advise(v, "%.*s has replicas that the map lacks; to update it: lockctl group add %s",
+               SHOWN(entry->name), facts.endpoints);
+    }
+}
+
 static void advise_on_cell(const struct group_view *v, const struct row *row)
 {
     const struct bytes name = row->entry->name, endpoints = row->entry->endpoints;
@@ -139,6 +173,9 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
     } else if (row->other_acls) {
         advise(v, "%.*s has other ACLs than the root cell; to copy them: lockctl group move",
                SHOWN(name));
+    }
+    if (row->state == UP) {
+        advise_on_endpoints(v, row->entry);
     }
     if (is_moving(row)) {
         advise(v, "%.*s is moving from %.*s to %.*s; if that doesn't end: lockctl group move",
@@ -262,11 +299,12 @@ static void print_table(const struct group_view *v)
     }
 }
 
-void show_group(const struct lockctl *ctl, const struct mover *m)
+void show_group(struct remotes *all, const struct mover *m)
 {
     struct group_view v;
     make_view(m, &v);
-    if (ctl->output == OUTPUT_JSON) {
+    v.all = all;
+    if (all->ctl->output == OUTPUT_JSON) {
         print_group_json(&v);
         return;
     }
