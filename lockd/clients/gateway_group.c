@@ -26,7 +26,7 @@ static const char *pause_text(enum lease_pause pause)
         return "the map of the group is being changed, and this top-level name doesn't exist "
                "here; not executed, try again; if this lasts, run `lockctl group move`";
     case LEASE_PAUSE_RESTORED:
-        return "this cell was restored, and serves nothing until its group admits it again; "
+        return "its cell was restored, and serves nothing until the group admits it again; "
                "not executed, run `lockctl group add`";
     case LEASE_PAUSE_MOVING:
     case LEASE_PAUSE_NONE:

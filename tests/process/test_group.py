@@ -145,6 +145,18 @@ def _() -> None:
         assert set(places(group).values()) == {"east", "west"}
 
 
+@case("group show reports a replica that the map lacks, and add updates the map")
+def _() -> None:
+    with Group("east", count=3) as group:
+        group.start()
+        # The map is as if the other replicas had come later.
+        group.ctl("group", "create", "--advertise", group.endpoints.split(",")[0], "prod")
+        advice, = group.json("group", "show")["advice"]
+        assert advice.endswith(f"lockctl group add {group.endpoints}"), advice
+        group.ctl("group", "add", group.endpoints)
+        assert group.json("group", "show")["advice"] == []
+
+
 @case("bad input is refused with its cause, and changes nothing")
 def _() -> None:
     with Group("east", "west") as group:
@@ -169,7 +181,7 @@ def _() -> None:
         ):
             fails(status, group.lockctl("group", *words))
         fails(DENIED, group.lockctl("put", ".group", "x"))
-        fails(DENIED, group.lockctl("rm", ".group"))
+        fails(DENIED, group.lockctl("rm", ".group"), "only lockctl group")
         fails(USAGE, group.lockctl("get", "/ls/south/web"))
         assert group.ctl("get", ".group") == before
         group.ctl("group", "move", "/ls/prod/web", "west")

@@ -7,6 +7,8 @@
  */
 #include "tools/lockctl/lockctl.h"
 
+#include "paxos/base/group_map.h"
+
 #include <errno.h>
 #include <poll.h>
 #include <stdarg.h>
@@ -241,6 +243,12 @@ static void put_detail(const char *name, enum lockd_rc rc, const char *detail)
     }
 }
 
+static bool is_group_file(const char *name)
+{
+    const char *path = strncmp(name, "/ls/", 4) == 0 ? strchr(name + 4, '/') : NULL;
+    return path != NULL && strcmp(path + 1, GROUP_FILE) == 0;
+}
+
 /* Prints why a call failed, and adds what the user can do. */
 static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_answer *answer,
                         bool creates)
@@ -260,6 +268,8 @@ static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_a
         put_quoted(name, strlen(name));
     } else if (rc == LOCKD_E_NOT_EMPTY) {
         fputs("; lockctl rm -r deletes it with everything in it", stderr);
+    } else if (rc == LOCKD_E_DENIED && name != NULL && is_group_file(name)) {
+        fputs("; in a group this file is the map, which only lockctl group changes", stderr);
     } else if (rc == LOCKD_E_DENIED && name != NULL &&
                (!has_detail || strcmp(answer->detail, lockd_strerror(rc)) == 0)) {
         fprintf(
