@@ -49,14 +49,21 @@ bool new_file_begin(struct new_file *f, const char *path, mode_t mode)
         errno = ENOMEM;
         return false;
     }
+    /* No signal may come between the file's creation and its handler. */
+    sigset_t all, before;
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, &before);
     f->fd = mkostemp(f->temporary, O_CLOEXEC);
+    if (f->fd >= 0) {
+        unfinished = f->temporary;
+        catch_signals();
+    }
+    sigprocmask(SIG_SETMASK, &before, NULL);
     if (f->fd < 0) {
         free(f->temporary);
         f->temporary = NULL;
         return false;
     }
-    unfinished = f->temporary;
-    catch_signals();
     (void)!fchmod(f->fd, mode & ~mask); /* Some file systems, such as FAT, refuse it. */
     return true;
 }
