@@ -84,12 +84,14 @@ OF_ROOT = (
     ("cell.transfer", {}),
     ("cell.configure", {"history_bytes": 1 << 21}),
     ("cell.backup", {}),
+    ("group.order", {"content": "x"}),  # No list protects acl/, so it has no administrators.
+    ("group.query", {"content": "x"}),
 )
 # Of these, each client may make those that concern itself: who it is, the cell as a whole, or
 # its own sessions, watches, waits and holdings.
 OF_ALL = {"client.identify", "cell.status", "cell.overview", "session.open", "session.keepalive",
           "session.close", "lock.release", "lock.cancel", "node.close", "watch.remove",
-          "cache.begin", "cache.ack"}
+          "cache.begin", "cache.ack", "session.bind", "group.take"}
 OPERATIONS = pathlib.Path(__file__).resolve().parents[2] / "paxos" / "base" / "operation.h"
 
 # The test makes these requests in a session.

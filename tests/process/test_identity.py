@@ -381,6 +381,10 @@ def requests(marker, session, sequencer):
         "node.txn": {"if": [{"name": name, "content": marker}],
                      "then": [{"op": "put", "name": name, "content": marker}],
                      "else": [{"op": "put", "name": name, "content": marker}]},
+        "session.bind": {**owned, "cell": 16 * "1", "partner": 16 * "2"},
+        "group.take": {"ticket": 32 * "1"},
+        "group.order": {"content": marker},
+        "group.query": {"content": marker},
     }
 
 
@@ -446,7 +450,7 @@ def _():
 # closes what it doesn't have learns nothing, because the answer is the same for any name.
 ALLOWED = {"session.open", "session.keepalive", "session.close", "lock.list", "lock.cancel",
            "lock.release", "node.close", "watch.remove", "cache.begin", "cache.ack", "cell.status",
-           "cell.overview", "client.identify"}
+           "cell.overview", "client.identify", "session.bind", "group.take"}
 
 
 @case("with a valid certificate and no rights, nothing can be read or changed", seconds=90)
@@ -545,6 +549,7 @@ def run_all_commands(cell, options):
         "top": ["--once"],
         "member": ["remove", "1"], "transfer": [], "settings": ["history=2MiB"],
         "backup": [cell.folder / "backup"], "credential": ["list"], "whoami": [],
+        "group": ["create", "prod"],
     }
     listed = run(LOCKCTL, "--help").stdout.decode().split("Options go")[0]
     assert set(re.findall(r"^  (\w+) ", listed, re.M)) == {*arguments, "fence", "cert"}
