@@ -191,6 +191,10 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
         }
         is_busy = true;
         const struct lockd_session *partner = choose_partner(p);
+        if (partner == NULL && p->part.wanted != 0 && p->part.holdings > 0 &&
+            s->whole.promised_ms > now_ms + s->whole.lease_ms / 2) {
+            s->whole.keeps_promise = true; /* The partner that is being opened must cover it. */
+        }
         const bool differs = partner == NULL ? p->part.partner != 0
                                              : p->part.partner != partner->id ||
                                                    p->part.partner_cell != p->part.wanted;

@@ -183,14 +183,14 @@ static void test_binding_waits_for_a_shorter_lease(void **state)
     struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
     g->of[EAST].bind = g->of[WEST].id;
     uint64_t until_ms = 0;
-    for (int i = 0; i < 2 * LEASE_MS / 100; i++) {
+    for (int i = 0; i < LEASE_MS / 100; i++) {
         assert_true(engine_lock_valid_until_ms(lock) >= until_ms);
         until_ms = engine_lock_valid_until_ms(lock);
         assert_true(until_ms > g->now_ms);
         pass(g, 100);
     }
     got(g, EAST, OP_SESSION_BIND);
-    assert_true(g->of[WEST].keepalives < 30);
+    assert_true(g->of[WEST].keepalives < 15);
     assert_never_left_safe(g);
 }
 
@@ -248,6 +248,19 @@ static void test_lock_of_another_session_proves_nothing(void **state)
     assert_true(engine_lock_valid_until_ms(lock) <= g->now_ms);
     show_holder(g, WEST, awaited(g, WEST, OP_LOCK_LIST), g->of[WEST].session);
     assert_true(engine_lock_valid_until_ms(lock) > g->now_ms);
+}
+
+static void test_unreachable_partner_leaves_half_a_lease(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
+    g->of[WEST].down = true;
+    g->of[EAST].bind = g->of[WEST].id;
+    for (int i = 0; i < 2 * LEASE_MS / 100; i++) {
+        pass(g, 100);
+        assert_true(engine_lock_valid_until_ms(lock) + 100 >= g->now_ms + LEASE_MS / 2);
+    }
 }
 
 static void test_dead_partner_costs_no_lock(void **state)
@@ -440,6 +453,7 @@ int main(void)
         GROUP_TEST(test_lock_follows_its_directory),
         GROUP_TEST(test_old_cell_stops_before_the_binding_ends),
         GROUP_TEST(test_lock_of_another_session_proves_nothing),
+        GROUP_TEST(test_unreachable_partner_leaves_half_a_lease),
         GROUP_TEST(test_dead_partner_costs_no_lock),
         GROUP_TEST(test_second_move_before_the_first_is_noticed),
         GROUP_TEST(test_grant_that_arrives_after_the_move),
