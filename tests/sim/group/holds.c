@@ -67,7 +67,12 @@ bool holds_closed_lately(const struct group *g, uint32_t process)
 /* True: the seat has no session now. */
 static bool free_if_ended(struct user *u, struct seat *seat)
 {
-    if (seat->session != NULL && engine_session_state(seat->session) >= LOCKD_EXPIRED) {
+    bool is_relied_on = false;
+    for (const struct hold *h = seat->holds; h < seat->holds + SEAT_HOLDS; h++) {
+        is_relied_on |= h->promised_ms > user_now_ms(u) && !h->ending;
+    }
+    if (seat->session != NULL && engine_session_state(seat->session) >= LOCKD_EXPIRED &&
+        !is_relied_on) {
         engine_session_free(seat->session, user_now_ms(u));
         *seat = (struct seat){.session = NULL};
     }
@@ -83,7 +88,8 @@ bool holds_tend_session(struct user *u, struct seat *seat)
     /* A lease that was renewed after the faults has ended all doubt. */
     seat->settled |= u->group->settled && engine_session_state(seat->session) == LOCKD_SAFE &&
                      engine_session_valid_until_ms(seat->session) > user_now_ms(u);
-    if (seat->closing || engine_session_state(seat->session) == LOCKD_OPENING) {
+    if (seat->closing || engine_session_state(seat->session) == LOCKD_OPENING ||
+        engine_session_state(seat->session) >= LOCKD_EXPIRED) {
         return false;
     }
     if (draw_below(u->group, 150) == 0) {
@@ -312,18 +318,25 @@ static void check_exclusion(struct group *g, const struct hold *const *relied, u
 }
 
 /* True: the client relies on the lock now. */
-static bool check_hold(const struct user *u, const struct seat *seat, const struct hold *h)
+static bool check_hold(const struct user *u, const struct seat *seat, struct hold *h)
 {
     if (h->ephemeral && !h->ending) {
         check_ephemeral(u, seat, h);
     }
-    if (h->lock == NULL || engine_lock_valid_until_ms(h->lock) <= user_now_ms(u)) {
+    if (h->lock == NULL || h->ending) {
         return false;
     }
-    if (!node_is_held_by(h->node, engine_lock_token(h->lock), u->process)) {
+    if (engine_lock_valid_until_ms(h->lock) > h->promised_ms) {
+        h->promised_ms = engine_lock_valid_until_ms(h->lock);
+        h->token = engine_lock_token(h->lock);
+    }
+    if (h->promised_ms <= user_now_ms(u)) {
+        return false;
+    }
+    if (!node_is_held_by(h->node, h->token, u->process)) {
         world_fail(&u->group->world, "belief",
                    "client %u assumes to hold `%s' with token %" PRIu64 ", but doesn't",
-                   u->index, h->node->path, engine_lock_token(h->lock));
+                   u->index, h->node->path, h->token);
     }
     return true;
 }
@@ -332,13 +345,15 @@ void holds_check(struct group *g)
 {
     const struct hold *relied[RELIED_MAX];
     uint32_t count = 0;
-    for (const struct user *u = g->users->all; u < g->users->all + g->plan.users; u++) {
-        for (const struct seat *s = u->seats; s < u->seats + USER_SEATS; s++) {
+    for (struct user *u = g->users->all; u < g->users->all + g->plan.users; u++) {
+        for (struct seat *s = u->seats; s < u->seats + USER_SEATS; s++) {
             /* A program relies on nothing while it closes its session or its machine is paused.
              */
             const bool relies = s->session != NULL && !s->closing && !u->clock.frozen;
-            for (uint32_t i = 0; relies && i < SEAT_HOLDS; i++) {
-                if (check_hold(u, s, &s->holds[i])) {
+            for (uint32_t i = 0; i < SEAT_HOLDS; i++) {
+                if (!relies) {
+                    s->holds[i].promised_ms = 0;
+                } else if (check_hold(u, s, &s->holds[i])) {
                     relied[count++] = &s->holds[i];
                 }
             }

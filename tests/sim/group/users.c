@@ -260,6 +260,7 @@ void user_stop(struct group *g, uint32_t user, uint64_t for_us)
         u->stopped_until_us = g->world.now_us + for_us;
         if (for_us > 0 && draw_percent(g, FROZEN_PERCENT)) {
             clock_freeze(&u->clock, g->world.now_us, /* frozen= */ true);
+            holds_check(g); /* The program forgets how long its locks were valid. */
             group_after(g, for_us - 1, (struct event){.run = on_thaw, .a = user});
         }
     }

@@ -57,6 +57,7 @@ struct hold {
     bool exclusive, elects, ephemeral;
     bool ending;
     uint64_t keep_until_us;
+    uint64_t token, promised_ms; /* The latest end of its validity that the program has read. */
 };
 
 /* One thread's place for a session. */
