@@ -161,6 +161,11 @@ bool lane_admits(struct call *c)
     if (before != NULL && !may_follow(c, before)) {
         return false;
     }
+    /* An earlier command may have a new number, because it was routed elsewhere and back.  The
+     * cell could pause that one and execute this one. */
+    if (before != NULL && !c->maybe_executed && c->request.request < before->request.request) {
+        call_acknowledge(c);
+    }
     if (c->waits) {
         leave(c);
     } else if (lane_engine(c) == c->engine) {
