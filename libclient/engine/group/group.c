@@ -29,6 +29,7 @@ static bool begin(struct engine *home, uint64_t now_ms)
         return false;
     }
     g->home = home;
+    g->rerouted = home->newest_revision > 0; /* The home had all names until now. */
     g->poll_ms = TIMER_NEVER;
     g->timer.kind = TIMER_GROUP;
     g->turn = (uint32_t)random_between(&home->endpoints, 0, GROUP_CELLS_MAX - 1);
