@@ -97,6 +97,14 @@ void copies_repair(const struct cell *source, struct cell *c)
         request = request_of(OP_NODE_PUT, "/ls/local/" COPIED);
         request.if_generation = read_copy(c, &content);
         if (read_copy(source, &content) == 0) {
+            const bool has_directory =
+                lease_get(source->state, bytes_of_string("acl"), &stat, &content) == LEASE_OK;
+            if (request.if_generation != 0 || !has_directory) {
+                request =
+                    request_of(OP_NODE_DELETE, request.if_generation != 0 ? "/ls/local/" COPIED
+                                                                          : "/ls/local/acl");
+                movers_send(c->group, c, &request);
+            }
             return;
         }
         request.content = (struct wire_text){(const char *)content.data, content.size};

@@ -83,8 +83,8 @@ static void on_restore(struct world *w, const struct event *event)
 }
 
 /* Another member must be left.  Several cells are missing at a time only if all are restored.
- */
-static bool can_lose(const struct cell *c, bool restored)
+ * The later ones need the newest map then, or a mover that enters there would miss a member. */
+static bool can_lose(const struct cell *c, bool restored, bool *ret_is_later)
 {
     const struct group *g = c->group;
     const struct group_map *map = cells_map(g);
@@ -98,7 +98,8 @@ static bool can_lose(const struct cell *c, bool restored)
         const bool is_missing =
             peer->fate == CELL_LOST || peer->report.standing == GROUP_RESTORED;
         const bool is_gone = peer->fate == CELL_LOST && peer->backup.applied_slot == 0;
-        if (is_gone || (is_missing && !restored)) {
+        *ret_is_later |= is_missing;
+        if (is_gone || (is_missing && (!restored || c->report.epoch != map->epoch))) {
             return false;
         }
         const struct group_cell *named = group_cell_by_id(map, peer->id);
@@ -112,13 +113,15 @@ void restore_lose(struct cell *c)
 {
     struct group *g = c->group;
     const bool restored = draw_percent(g, RESTORED_PERCENT);
-    if (!can_lose(c, restored)) {
+    bool is_later = false;
+    if (!can_lose(c, restored, &is_later)) {
         return;
     }
     g->losses++;
     world_trace(&c->world, WORLD_ITSELF, "lost", "%s", restored ? "for now" : "for good");
     sometimes_if(restored && cells_map(g)->cells[0].id == c->id, root_restored);
-    c->backup_due = c->backup.applied_slot == 0 || draw_percent(g, RECOVERED_PERCENT);
+    c->backup_due =
+        c->backup.applied_slot == 0 || draw_percent(g, RECOVERED_PERCENT) || is_later;
     restore_slot_done(c);
     cell_crash_all(c);
     for (uint32_t i = 0; i < c->world.plan.replicas; i++) {
