@@ -360,6 +360,7 @@ const struct command commands[] = {
      "  --restored      it replaces the member of its name, although its backup is from\n"
      "                  before that member joined\n"
      "  --lost          the cell has stopped for good: give up its names\n"
+     "  --no-survivor   with add and remove: all cells of the group are restored or lost\n"
      "  --remove        remove the pin, and move NAME to its place\n"
      "  --max-pause D   how long a move may pause a directory's writes (default 800ms)\n"
      "  --max-wait D    how long its holders may take to reach the new cell (default 60s)\n"

@@ -284,6 +284,7 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
                 goal.has_weight ? (int)goal.weight : -1);
     sometimes_if(movers_running(g) != NULL, movers_overlap);
     p->goal = goal;
+    p->goal.no_survivor = true; /* The operator enters by a survivor if there is one. */
     p->mover = mover_create(&p->goal);
     assert(p->mover != NULL);
     proceed(g, who);

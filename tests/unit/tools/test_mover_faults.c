@@ -277,6 +277,31 @@ static void test_backup_from_before_the_cell_joined(void **state)
     world_end(&w);
 }
 
+static void test_backup_from_before_another_cell_joined(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 1, NAMES);
+    struct lease_state *backup = back_up(&w, A);
+    succeed(&w, adding(&w, B));
+    restore(&w, A, backup);
+    open_locks(&w.cells[A]);
+    expect(&w, adding(&w, A), MOVER_REFUSED, "--no-survivor");
+    succeed(&w, through(B, adding(&w, A)));
+    assert_balanced(&w, A, 2);
+
+    for (unsigned cell = A; cell <= B; cell++) {
+        restore(&w, cell, back_up(&w, cell));
+        open_locks(&w.cells[cell]);
+    }
+    struct mover_goal goal = adding(&w, A);
+    expect(&w, goal, MOVER_REFUSED, "--no-survivor");
+    goal.no_survivor = true;
+    succeed(&w, goal);
+    assert_balanced(&w, A, 2);
+    world_end(&w);
+}
+
 static void test_a_copy_does_not_replace_a_cell_that_lives(void **state)
 {
     (void)state;
@@ -304,6 +329,7 @@ int main(void)
         cmocka_unit_test(test_one_cell_restored_and_another_lost),
         cmocka_unit_test(test_numbers_that_have_overtaken_the_clock),
         cmocka_unit_test(test_backup_from_before_the_cell_joined),
+        cmocka_unit_test(test_backup_from_before_another_cell_joined),
         cmocka_unit_test(test_a_copy_does_not_replace_a_cell_that_lives),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

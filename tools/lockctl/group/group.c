@@ -22,6 +22,7 @@ enum group_option {
     REMOVE = 1 << 12,
     MAX_PAUSE = 1 << 13,
     MAX_WAIT = 1 << 14,
+    NO_SURVIVOR = 1 << 15,
     OF_MOVES = MAX_PAUSE | MAX_WAIT,
 };
 
@@ -30,6 +31,7 @@ static const struct option options[] = {
     {"weight", required_argument, NULL, WEIGHT},
     {"restored", no_argument, NULL, RESTORED},
     {"lost", no_argument, NULL, LOST},
+    {"no-survivor", no_argument, NULL, NO_SURVIVOR},
     {"remove", no_argument, NULL, REMOVE},
     {"max-pause", required_argument, NULL, MAX_PAUSE},
     {"max-wait", required_argument, NULL, MAX_WAIT},
@@ -311,8 +313,9 @@ static const struct group_verb {
 } verbs[] = {
     {"create", create, 1, 1, "the group's NAME is", ADVERTISE},
     {"add", add, 1, GROUP_CELLS_MAX - 1, "the cell's ENDPOINTS are",
-     ADVERTISE | WEIGHT | RESTORED | OF_MOVES},
-    {"remove", remove_cell, 1, GROUP_CELLS_MAX - 1, "the name of a CELL is", LOST | OF_MOVES},
+     ADVERTISE | WEIGHT | RESTORED | NO_SURVIVOR | OF_MOVES},
+    {"remove", remove_cell, 1, GROUP_CELLS_MAX - 1, "the name of a CELL is",
+     LOST | NO_SURVIVOR | OF_MOVES},
     {"move", move, 0, 2, "NAME CELL or nothing is", OF_MOVES},
     {"pin", pin, 1, 2, "NAME CELL or --remove NAME is", REMOVE | OF_MOVES},
     {"show", show, 0, 1, "at most one NAME is", 0},
@@ -363,6 +366,7 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     }
     c->goal.entry = bytes_of_text(c->ctl->endpoints);
     c->goal.others = c->others;
+    c->goal.no_survivor = (c->given & NO_SURVIVOR) != 0;
     c->goal.patience_ms = (uint32_t)c->ctl->timeout_ms;
     c->goal.floor = (clock_us(CLOCK_REALTIME) / 1000000 + 1) << REVISION_BITS;
     const enum exit_code code = verb->run(c);

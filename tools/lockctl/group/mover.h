@@ -64,6 +64,10 @@ struct mover_goal {
     const struct group_cell *others;
     uint32_t others_count; /* At most GROUP_CELLS_MAX. */
 
+    /* No member has survived.  Without this, restored cells are readmitted only if one answers,
+     * because their own maps may lack cells that still serve. */
+    bool no_survivor;
+
     bool lost;        /* REMOVE: the cell has stopped for good, and its names are given up. */
     uint64_t floor;   /* Above every revision and instance that a lost cell has issued. */
     uint32_t lost_ms; /* The wait for its leases.  Default: MOVER_LOST_MS. */

@@ -452,6 +452,22 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
     return true;
 }
 
+/* Only a member that has survived is certain to know all cells. */
+static bool check_survivor(struct mover *m, const struct group_map *map)
+{
+    bool readmits = false, has_survivor = m->goal.no_survivor;
+    for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
+        const bool present = p->cell.presence == MOVER_PRESENT;
+        readmits = readmits || (is_restored(&p->cell, MOVER_PRESENT) &&
+                                group_cell_by_id(map, p->cell.id) != NULL);
+        has_survivor = has_survivor || (present && p->cell.report.standing == GROUP_MEMBER);
+    }
+    return !readmits || has_survivor ||
+           REFUSE(m, "only restored cells answer, and their map may lack cells that joined "
+                     "after the backup; give a cell that has survived as --endpoints or, if "
+                     "there is none, add --no-survivor");
+}
+
 /* -------------------------------------------------------------- the target */
 
 bool mover_make_target(struct mover *m)
@@ -475,7 +491,7 @@ bool mover_make_target(struct mover *m)
     if (abandoned != NULL && group_cell_by_id(&m->in_force.map, abandoned->id) == NULL) {
         drop_cell(map, abandoned);
     }
-    if (!keep_or_lose_members(m, map)) {
+    if (!keep_or_lose_members(m, map) || !check_survivor(m, map)) {
         return false;
     }
     if (map->cells_count == 0) {
