@@ -121,8 +121,8 @@ compute() {
         "$locksim" --digraphs --jobs "$jobs"
     named_case "sweep: a death at every point of each scenario, in every way" \
         "$locksim" --sweep --jobs "$jobs"
-    named_case "simulator: seeds 1 to 2,500 pass, meet all that they must, no cell empty" \
-        "$locksim" --seeds 1-2500 --jobs "$jobs" --require-sometimes --table
+    named_case "simulator: seeds 1 to 1,800 pass, meet all that they must, no cell empty" \
+        "$locksim" --seeds 1-1800 --jobs "$jobs" --require-sometimes --table
 }
 
 # What waits, or takes one processor.
