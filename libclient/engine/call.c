@@ -482,9 +482,10 @@ void call_send(struct call *c, uint64_t now_ms)
 
 enum lockd_rc call_abandoned_rc(const struct call *c, enum lockd_rc if_not_executed)
 {
-    const bool sent_whole = c->state == CALL_SENT && was_sent_whole(c);
+    /* What is in the link's output will still be sent, unless the client is closed. */
+    const bool may_arrive = c->state == CALL_SENT && (!c->engine->closed || was_sent_whole(c));
     const bool is_command = operation_is(c->request.method, OP_IS_COMMAND);
-    return (c->maybe_executed || sent_whole) && is_command ? LOCKD_E_UNKNOWN : if_not_executed;
+    return (c->maybe_executed || may_arrive) && is_command ? LOCKD_E_UNKNOWN : if_not_executed;
 }
 
 bool call_maybe_received(const struct call *c)

@@ -34,6 +34,32 @@ static void test_one_shot(void **state)
     world_free(w);
 }
 
+/* The socket takes the request after its deadline, so the cell may execute it. */
+static void test_unsent_at_deadline(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct outcome first = {.times = 0}, late = {.times = 0};
+    put(w, NULL, &first);
+    connect_to_master(w);
+    const struct wire_request r = expect(w, OP_NODE_PUT);
+    reply_ok(w, &r);
+
+    const struct wire_request request = {.method = OP_NODE_DELETE,
+                                         .name = {.data = "/ls/local/f", .size = 11},
+                                         .if_generation = WIRE_ANY,
+                                         .if_instance = WIRE_ANY};
+    assert_int_equal(engine_call(w->engine, w->now_ms, /* session= */ NULL, &request,
+                                 /* timeout_ms= */ 10, done, &late),
+                     LOCKD_OK);
+    w->now_ms += 10;
+    engine_tick(w->engine, w->now_ms);
+    flush(w);
+    expect(w, OP_NODE_DELETE);
+    assert_int_equal(late.rc, LOCKD_E_UNKNOWN);
+    world_free(w);
+}
+
 /* A request that was sent only in part certainly wasn't executed. */
 static void test_half_sent(void **state)
 {
@@ -416,6 +442,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_shot),
+        cmocka_unit_test(test_unsent_at_deadline),
         cmocka_unit_test(test_half_sent),
         cmocka_unit_test(test_deadline),
         cmocka_unit_test(test_refusals),
