@@ -11,6 +11,7 @@
 #include "tests/sim/fail_alloc.h"
 #include "tests/sim/sometimes.h"
 #include "tests/sim/workload.h"
+#include "tests/sim/callbacks.h"
 
 enum {
     SETTLE_MAX = 100000,       /* Requests and events of an engine without time passing. */
@@ -195,32 +196,10 @@ static bool carry_out_request(struct world *w, uint32_t agent)
     return false;
 }
 
-static bool take_event(struct world *w, uint32_t agent)
-{
-    struct agent *a = &w->agents->all[agent];
-    struct engine_event event;
-    if (!engine_event(a->engine, &event)) {
-        return false;
-    }
-    if (event.done != NULL) {
-        event.done(event.context, event.answer);
-    } else if (event.changed != NULL) {
-        event.changed(event.context, event.session, event.state);
-    } else if (event.told != NULL) {
-        event.told(event.context, event.watch, event.happened);
-    } else if (event.observed != NULL) {
-        event.observed(event.context, event.observer, event.leader);
-    }
-    lockd_answer_free(event.answer);
-    lockd_event_free(event.happened);
-    lockd_leader_free(event.leader);
-    return true;
-}
-
 void agent_settle(struct world *w, uint32_t agent)
 {
     struct agent *a = &w->agents->all[agent];
-    for (uint32_t i = 0; carry_out_request(w, agent) || take_event(w, agent); i++) {
+    for (uint32_t i = 0; carry_out_request(w, agent) || callbacks_run_next(w->agents->all[agent].engine); i++) {
         if (i == SETTLE_MAX) {
             world_fail(w, "bounded", "the engine of agent %u never runs out of work", agent);
         }

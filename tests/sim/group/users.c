@@ -2,6 +2,7 @@
 #include "tests/sim/group/users.h"
 
 #include "tests/sim/fail_alloc.h"
+#include "tests/sim/callbacks.h"
 
 enum {
     SETTLE_MAX = 100000, /* Requests and events of an engine without time passing. */
@@ -112,27 +113,6 @@ static bool carry_out_request(struct user *u)
     return false;
 }
 
-static bool take_event(struct user *u)
-{
-    struct engine_event event;
-    if (!engine_event(u->engine, &event)) {
-        return false;
-    }
-    if (event.done != NULL) {
-        event.done(event.context, event.answer);
-    } else if (event.changed != NULL) {
-        event.changed(event.context, event.session, event.state);
-    } else if (event.told != NULL) {
-        event.told(event.context, event.watch, event.happened);
-    } else if (event.observed != NULL) {
-        event.observed(event.context, event.observer, event.leader);
-    }
-    lockd_answer_free(event.answer);
-    lockd_event_free(event.happened);
-    lockd_leader_free(event.leader);
-    return true;
-}
-
 /* `a` is the client, `b` its process. */
 static void on_tick(struct world *w, const struct event *event)
 {
@@ -157,7 +137,7 @@ static void on_tick(struct world *w, const struct event *event)
 void user_settle(struct user *u)
 {
     struct world *w = &u->group->world;
-    for (uint32_t i = 0; carry_out_request(u) || take_event(u); i++) {
+    for (uint32_t i = 0; carry_out_request(u) || callbacks_run_next(u->engine); i++) {
         if (i == SETTLE_MAX) {
             world_fail(w, "bounded", "the engine of client %u never runs out of work",
                        u->index);
