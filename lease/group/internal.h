@@ -2,7 +2,7 @@
  *
  * internal.h -- the records of a group, and what the rest of lease/ calls.
  *
- *     place.c     who serves a name; bindings of sessions
+ *     place.c     which cell serves a name; bindings of sessions
  *     order.c     LEASE_CMD_GROUP: finds the function for an order
  *     change.c    orders that change the map; the conversion of a restored cell
  *     move.c      orders that move a directory

@@ -280,7 +280,7 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
         return GROUP_OUTDATED;
     }
     if (g->seal != 0) {
-        return GROUP_SEALED; /* The old cell is lost, and the mover decides who has the name. */
+        return GROUP_SEALED; /* The old cell is lost; the mover chooses the name's cell. */
     }
     const struct bytes name = top_text(&move->name);
     parcel_unpack(l, at, move, /* orphan= */ false);
