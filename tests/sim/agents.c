@@ -199,7 +199,8 @@ static bool carry_out_request(struct world *w, uint32_t agent)
 void agent_settle(struct world *w, uint32_t agent)
 {
     struct agent *a = &w->agents->all[agent];
-    for (uint32_t i = 0; carry_out_request(w, agent) || callbacks_run_next(w->agents->all[agent].engine); i++) {
+    for (uint32_t i = 0;
+         carry_out_request(w, agent) || callbacks_run_next(w->agents->all[agent].engine); i++) {
         if (i == SETTLE_MAX) {
             world_fail(w, "bounded", "the engine of agent %u never runs out of work", agent);
         }

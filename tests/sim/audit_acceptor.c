@@ -377,31 +377,9 @@ static void check_progress(struct world *w, const struct replica *r)
     }
 }
 
-static void *state_allocate(void *context, size_t size)
-{
-    (void)context;
-    return sim_allocate(size);
-}
-
-static void state_release(void *context, void *memory, size_t size)
-{
-    (void)context;
-    (void)size;
-    free(memory);
-}
-
-__attribute__((noreturn)) static void state_exhausted(void *context)
-{
-    (void)context;
-    abort();
-}
-
 struct lease_state *audit_state(struct world *w, const struct disk *d)
 {
-    const struct lease_allocator allocator = {
-        .allocate = state_allocate, .release = state_release, .exhausted = state_exhausted};
-    const struct lease_limits limits = plan_limits(&w->plan);
-    struct lease_state *l = lease_new(&allocator, &limits);
+    struct lease_state *l = world_new_state(w);
     bool good = true;
     for (uint32_t i = 0; good && i < d->rows_count; i++) {
         good = lease_row_load(

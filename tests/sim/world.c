@@ -30,6 +30,33 @@ void *sim_resize(void *memory, size_t size)
     return resized;
 }
 
+static void *state_allocate(void *context, size_t size)
+{
+    (void)context;
+    return sim_allocate(size);
+}
+
+static void state_release(void *context, void *memory, size_t size)
+{
+    (void)context;
+    (void)size;
+    free(memory);
+}
+
+__attribute__((noreturn)) static void state_exhausted(void *context)
+{
+    (void)context;
+    abort();
+}
+
+struct lease_state *world_new_state(const struct world *w)
+{
+    const struct lease_allocator allocator = {
+        .allocate = state_allocate, .release = state_release, .exhausted = state_exhausted};
+    const struct lease_limits limits = plan_limits(&w->plan);
+    return lease_new(&allocator, &limits);
+}
+
 void world_init(struct world *w, uint64_t seed, bool tracing)
 {
     *w = (struct world){.seed = seed, .tracing = tracing};

@@ -102,6 +102,9 @@ struct world {
 void world_init(struct world *w, uint64_t seed, bool tracing);
 void world_free(struct world *w);
 
+/* An empty state with the limits of the plan, for checkers.  The caller frees it. */
+struct lease_state *world_new_state(const struct world *w);
+
 /* Adds an event that runs at `at_us`, or now if that time has passed. */
 void world_at(struct world *w, uint64_t at_us, struct event event);
 

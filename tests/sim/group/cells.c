@@ -15,31 +15,9 @@ enum { QUEUE_COMMANDS = 1024, PART_BYTES = 4096 };
 
 /* ------------------------------------------------------------------ states */
 
-static void *allocate(void *context, size_t size)
-{
-    (void)context;
-    return sim_allocate(size);
-}
-
-static void release(void *context, void *memory, size_t size)
-{
-    (void)context;
-    (void)size;
-    free(memory);
-}
-
-__attribute__((noreturn)) static void exhausted(void *context)
-{
-    (void)context;
-    abort();
-}
-
 struct lease_state *cell_new_state(const struct cell *c)
 {
-    const struct lease_allocator allocator = {
-        .allocate = allocate, .release = release, .exhausted = exhausted};
-    const struct lease_limits limits = plan_limits(&c->world.plan);
-    return lease_new(&allocator, &limits);
+    return world_new_state(&c->world);
 }
 
 static void update_report(struct cell *c)
