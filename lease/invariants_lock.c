@@ -177,8 +177,6 @@ void check_session(const struct lease_state *l, const struct session *session,
     assert(session->lease_ms >= LEASE_SESSION_MS_MIN);
     assert(session->lease_ms <= LEASE_SESSION_MS_MAX);
     assert(session_find(l, session->record.key.id) == session);
-    const struct outcome *newest = session->newest_outcome;
-    assert(newest == NULL || outcome_find(l, session, newest->record.key.sub) == newest);
     check_claims_of(session);
     check_ranges(session);
     assert(session->waiting_count <= LEASE_WAITING_MAX);

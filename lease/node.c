@@ -311,19 +311,6 @@ size_t node_path(const struct node *node, uint8_t path[LEASE_PATH_MAX])
     return size;
 }
 
-/* Each change of a node encodes it, so this checks the space only once for all numbers. */
-enum { NODE_NUMBERS = 5 };
-
-static void write_numbers(struct writer *w, const uint64_t numbers[NODE_NUMBERS])
-{
-    uint8_t *at = write_reserve(w, NODE_NUMBERS * sizeof *numbers);
-    for (int i = 0; i < NODE_NUMBERS && at != NULL; i++) {
-        for (int shift = 56; shift >= 0; shift -= 8) {
-            *at++ = (uint8_t)(numbers[i] >> shift);
-        }
-    }
-}
-
 /* u8 version | u64 instance of the parent, 0 for the root | u8 length, name | u8 kind |
  * u8 ephemeral | u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
  * u8 length, name of the read, write and change ACL | with RECORD_VERSION_TRANSACTIONS: u8
@@ -343,9 +330,11 @@ void node_encode(const struct node *node, struct writer *w, struct bytes *ret_ta
     write_short(w, node_name(node));
     write_u8(w, node->kind);
     write_u8(w, node->ephemeral);
-    write_numbers(w, (const uint64_t[]){node->content_generation, node->lock_generation,
-                                        node->acl_generation, node->revision,
-                                        node->modified_wall_ms});
+    write_u64(w, node->content_generation);
+    write_u64(w, node->lock_generation);
+    write_u64(w, node->acl_generation);
+    write_u64(w, node->revision);
+    write_u64(w, node->modified_wall_ms);
     write_raw(w, acls->text, extended ? acls->text_size : acls->names_size);
     write_u64(w, node->checksum);
     write_u32(w, node->content_size);

@@ -80,7 +80,6 @@ void outcome_add(struct lease_state *l, struct session *session, struct outcome 
                  (struct record_key){RECORD_OUTCOME, session->record.key.id, request});
     session->outcomes_count++;
     session->results_bytes += (uint32_t)outcome_results(outcome).size;
-    session->newest_outcome = outcome;
 }
 
 bool outcome_is_storable(uint8_t rc)
@@ -166,18 +165,12 @@ void outcome_delete(struct lease_state *l, struct session *session, uint64_t fir
     if (session->outcomes_count == 0) {
         return;
     }
-    /* Most clients have one outcome, which needs no search. */
-    struct outcome *only = session->outcomes_count == 1 ? session->newest_outcome : NULL;
-    struct record *record =
-        only != NULL && only->record.key.sub >= first
-            ? &only->record
-            : record_from(l, (struct record_key){RECORD_OUTCOME, id, first});
+    struct record *record = record_from(l, (struct record_key){RECORD_OUTCOME, id, first});
     while (record != NULL && record->key.id == id && record->key.sub <= last) {
         struct record *next = record_next(record);
         assert(session->outcomes_count > 0);
         session->outcomes_count--;
         session->results_bytes -= (uint32_t)outcome_results(outcome_of(record)).size;
-        session->newest_outcome = NULL;
         record_removed(l, record);
         record = next;
     }

@@ -49,7 +49,6 @@ struct session {
     uint32_t ranges_capacity;
     uint32_t held_count;
     uint32_t waiting_count;
-    struct outcome *newest_outcome; /* NULL: an outcome was deleted since. */
     uint32_t outcomes_count;
     uint32_t results_bytes; /* Of the stored results of transactions. */
     uint32_t openers_count;

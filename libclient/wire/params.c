@@ -432,19 +432,13 @@ static uint64_t bits_of(enum operation operation, bool in_txn)
            HAS(operation_traits(operation) & (in_txn ? (unsigned)OP_NAMES_NODE : ~0U));
 }
 
-/* Most names differ in their first byte. */
-static bool is_called(const struct parameter *parameter, struct wire_text name)
-{
-    return name.size > 0 && name.data[0] == parameter->name[0] &&
-           wire_text_is(name, parameter->name, strlen(parameter->name));
-}
-
 /* Returns the index of the parameter of this name, or PARAMETERS.  `method` is of bits_of(). */
 static unsigned find_parameter(uint64_t method, struct wire_text name)
 {
     unsigned i = 0;
     while (i < PARAMETERS &&
-           ((parameters[i].accepted_by & method) == 0 || !is_called(&parameters[i], name))) {
+           ((parameters[i].accepted_by & method) == 0 ||
+            !wire_text_is(name, parameters[i].name, strlen(parameters[i].name)))) {
         i++;
     }
     return i;

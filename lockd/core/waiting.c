@@ -13,8 +13,7 @@
  * There are two indexes, because waiters are removed in two ways: an outcome names the
  * session and the request, and a lost connection removes all of its waiters.
  *
- * A waiter never moves, because a reply borrows its path until the turn is over.  Waiters
- * are allocated in slabs and reused.  Only an unusually long path needs memory of its own.
+ * A waiter never moves, because a reply borrows its path until the turn is over.
  */
 #include "lockd/core/waiting.h"
 
@@ -23,13 +22,8 @@
 
 #include "paxos/base/pure.h"
 
-enum {
-    WAITERS_SLAB = 64, /* Waiters allocated at a time. */
-    WAITER_PATH = 96,  /* Longest path stored inside a waiter. */
-};
-
 struct waiter {
-    struct hash_link by_key; /* Also links the unused and the answered waiters. */
+    struct hash_link by_key; /* Also links the answered waiters. */
     struct client_link by_client;
     uint64_t session;
     uint64_t request;
@@ -38,21 +32,13 @@ struct waiter {
     enum lease_mode mode;
     uint8_t op;
     uint16_t path_size;
-    uint8_t *long_path; /* NULL: the path fits into `path`. */
-    uint8_t path[WAITER_PATH];
-};
-
-struct waiter_slab {
-    struct waiter_slab *next;
-    struct waiter waiter[WAITERS_SLAB];
+    uint8_t path[];
 };
 
 struct waiting {
     struct hash_table by_key; /* By session and request. */
     struct client_index clients;
-    struct hash_link *unused;
     struct hash_link *answered; /* In this turn.  Replies borrow their paths. */
-    struct waiter_slab *slabs;
 };
 
 static struct waiter *waiter_of(struct hash_link *link)
@@ -82,34 +68,6 @@ static struct waiter *find(const struct service *s, uint64_t session, uint64_t r
 
 /* ------------------------------------------------------------------ waiters */
 
-/* Returns an uninitialised waiter. */
-static struct waiter *waiter_new(struct service *s)
-{
-    struct waiting *all = s->waiting;
-    if (all->unused == NULL) {
-        struct waiter_slab *slab = table_new(s, 1, sizeof *slab);
-        slab->next = all->slabs;
-        all->slabs = slab;
-        for (uint32_t i = 0; i < WAITERS_SLAB; i++) {
-            slab->waiter[i].by_key.next = all->unused;
-            all->unused = &slab->waiter[i].by_key;
-        }
-    }
-    struct waiter *w = waiter_of(all->unused);
-    all->unused = w->by_key.next;
-    return w;
-}
-
-static void store_path(struct service *s, struct waiter *w, struct bytes path)
-{
-    assert(path.size <= LEASE_PATH_MAX);
-    w->path_size = (uint16_t)path.size;
-    w->long_path = path.size > WAITER_PATH ? table_new(s, path.size, 1) : NULL;
-    if (path.size > 0) {
-        memcpy(w->long_path != NULL ? w->long_path : w->path, path.data, path.size);
-    }
-}
-
 /* Answers the earlier request with an unknown outcome.  From now on the client of the retry
  * waits. */
 static void replace_client(struct service *s, struct waiter *w, const struct pending *asker)
@@ -131,7 +89,8 @@ void waiting_add(struct service *s, const struct pending *asker, uint64_t sessio
         replace_client(s, w, asker);
         return;
     }
-    w = waiter_new(s);
+    assert(path.size <= LEASE_PATH_MAX);
+    w = table_new(s, sizeof *w + path.size, 1);
     *w = (struct waiter){
         .session = session,
         .request = request,
@@ -139,8 +98,11 @@ void waiting_add(struct service *s, const struct pending *asker, uint64_t sessio
         .tag = asker->tag,
         .mode = mode,
         .op = asker->op,
+        .path_size = (uint16_t)path.size,
     };
-    store_path(s, w, path);
+    if (path.size > 0) {
+        memcpy(w->path, path.data, path.size);
+    }
     table_insert(s, &s->waiting->by_key, &w->by_key, hash_of);
     client_index_resize(s, &s->waiting->clients, s->waiting->by_key.buckets);
     client_index_add(&s->waiting->clients, &w->by_client, w->client);
@@ -168,7 +130,7 @@ bool waiting_end(struct service *s, uint64_t session, uint64_t request,
     *ret_wait = (struct ended_wait){
         .asker = {.client = w->client, .tag = w->tag, .op = w->op},
         .mode = w->mode,
-        .path = bytes_of(w->long_path != NULL ? w->long_path : w->path, w->path_size),
+        .path = bytes_of(w->path, w->path_size),
     };
     return true;
 }
@@ -178,9 +140,7 @@ void waiting_recycle(struct service *s)
     while (s->waiting->answered != NULL) {
         struct waiter *w = waiter_of(s->waiting->answered);
         s->waiting->answered = w->by_key.next;
-        table_free(s, w->long_path, w->path_size, 1);
-        w->by_key.next = s->waiting->unused;
-        s->waiting->unused = &w->by_key;
+        table_free(s, w, sizeof *w + w->path_size, 1);
     }
 }
 
@@ -223,11 +183,6 @@ void waiting_free(struct service *s)
         remove_waiter(s, waiter_of(link));
     }
     waiting_recycle(s);
-    while (all->slabs != NULL) {
-        struct waiter_slab *slab = all->slabs;
-        all->slabs = slab->next;
-        table_free(s, slab, 1, sizeof *slab);
-    }
     table_end(s, &all->by_key);
     client_index_free(s, &all->clients);
     part_free(s, all, sizeof *all);

@@ -3,15 +3,12 @@
  * vfs.c -- a VFS for SQLite that writes the WAL with few system calls.
  *
  * SQLite writes each frame of the WAL with two calls, one for its header of 24 bytes and one
- * for the page.  That is eight calls for the smallest commit, and a hundred for a batch of many
- * commands.  A checkpoint reads each frame again and writes it to the file, also with a call
- * for each.
+ * for the page.  That is four calls for the smallest commit, and a hundred for a batch of many
+ * commands.  A checkpoint writes each page to the file, also with a call for each.
  *
  * Most of these writes are contiguous, and nothing relies on them before the next sync.  So
- * this VFS gathers them in a buffer, which it writes before any other operation on the file's
- * contents.  It also caches the beginning of the WAL as it is written, so that a checkpoint
- * reads from memory.  After a failed write or sync, that copy may differ from the file.  This
- * does no harm, because the store isn't used any more then.
+ * this VFS gathers them in a buffer, which it writes before any operation that needs them in
+ * the file.
  *
  * Of the store's file it records checksums of all pages, for disk.c.
  *
@@ -27,9 +24,8 @@
 #include <string.h>
 
 enum {
-    GATHER_BYTES = 64 * 1024,          /* SQLite's Unix VFS writes less than 128 KiB at once. */
-    WAL_CACHE_BYTES = 6 * 1024 * 1024, /* A WAL that is about to be checkpointed. */
-    READ_AHEAD = 0x6c6f636b,           /* Our own file controls; SQLite's have small numbers. */
+    GATHER_BYTES = 64 * 1024, /* SQLite's Unix VFS writes less than 128 KiB at once. */
+    READ_AHEAD = 0x6c6f636b,  /* Our own file controls; SQLite's have small numbers. */
 };
 
 /* An open file.  The file of the underlying VFS follows it in memory. */
@@ -40,8 +36,7 @@ struct gathering {
     size_t size;             /* Bytes in the buffer that aren't written yet. */
     size_t ahead;            /* While `size` is 0: bytes in the buffer that were read ahead. */
     sqlite3_int64 ahead_end; /* Read ahead up to this offset; 0: not at all. */
-    uint8_t *wal_cache;      /* The beginning of the WAL, up to WAL_CACHE_BYTES; else NULL. */
-    sqlite3_int64 cache_size;
+    bool is_wal;             /* Else it is the store's file. */
     struct page_sums sums; /* Of the store's file, not of the WAL. */
 };
 
@@ -53,7 +48,7 @@ static sqlite3_file *real_of(sqlite3_file *file)
     return (sqlite3_file *)(void *)((struct gathering *)(void *)file + 1);
 }
 
-/* Writes the buffer.  Call this before any other operation on the file's contents. */
+/* Writes the buffer.  Call this before an operation that needs its bytes in the file. */
 static int flush_buffer(sqlite3_file *file, sqlite3_file **ret_real)
 {
     struct gathering *g = (void *)file;
@@ -64,22 +59,12 @@ static int flush_buffer(sqlite3_file *file, sqlite3_file **ret_real)
     return size == 0 ? SQLITE_OK : real->pMethods->xWrite(real, g->buffer, size, g->at);
 }
 
-/* Copies a write to `wal_cache`, unless that would leave a gap. */
-static void cache_write(struct gathering *g, const void *data, int size, sqlite3_int64 at)
-{
-    if (g->wal_cache != NULL && at <= g->cache_size && at + size <= WAL_CACHE_BYTES) {
-        memcpy(g->wal_cache + at, data, (size_t)size);
-        g->cache_size = at + size > g->cache_size ? at + size : g->cache_size;
-    }
-}
-
 /* ------------------------------------------------------------------ the file */
 
-/* Only a WAL has a cache. */
 static void note_page(struct gathering *g, const void *data, int size, sqlite3_int64 at,
                       bool written)
 {
-    if (g->wal_cache == NULL) {
+    if (!g->is_wal) {
         page_sums_put(&g->sums, data, size, at, written);
     }
 }
@@ -100,7 +85,6 @@ static int gather_write(sqlite3_file *file, const void *data, int size, sqlite3_
     g->ahead = 0;
     memcpy(g->buffer + g->size, data, bytes);
     g->size += bytes;
-    cache_write(g, data, size, at);
     note_page(g, data, size, at, /* written= */ true);
     return SQLITE_OK;
 }
@@ -109,7 +93,6 @@ static int gather_close(sqlite3_file *file)
 {
     struct gathering *g = (void *)file;
     free(g->buffer);
-    free(g->wal_cache);
     free(g->sums.sum);
     return real_of(file)->pMethods->xClose(real_of(file));
 }
@@ -131,13 +114,24 @@ static bool read_ahead(struct gathering *g, sqlite3_file *real, int size, sqlite
     return true;
 }
 
-/* Reads from a buffer, if one has the data, or from the file. */
+/* Reads bytes that end in or before those that aren't written yet.  A commit leaves the end of
+ * its last frame there, and writing that could make a read fail on a full disk. */
+static int read_up_to_buffer(struct gathering *g, uint8_t *data, int size, sqlite3_int64 at)
+{
+    sqlite3_file *real = real_of(&g->file);
+    const int written = at >= g->at ? 0 : at + size <= g->at ? size : (int)(g->at - at);
+    if (written < size) {
+        memcpy(data + written, g->buffer + (at + written - g->at), (size_t)(size - written));
+    }
+    return written == 0 ? SQLITE_OK : real->pMethods->xRead(real, data, written, at);
+}
+
+/* Reads from the buffer, if that has the data, or from the file. */
 static int read_through(sqlite3_file *file, void *data, int size, sqlite3_int64 at)
 {
     struct gathering *g = (void *)file;
-    if (at + size <= g->cache_size) {
-        memcpy(data, g->wal_cache + at, (size_t)size);
-        return SQLITE_OK;
+    if (g->size > 0 && at + size <= g->at + (sqlite3_int64)g->size) {
+        return read_up_to_buffer(g, data, size, at);
     }
     sqlite3_file *real;
     const int rc = flush_buffer(file, &real);
@@ -163,8 +157,6 @@ static int gather_read(sqlite3_file *file, void *data, int size, sqlite3_int64 a
 
 static int gather_truncate(sqlite3_file *file, sqlite3_int64 size)
 {
-    struct gathering *g = (void *)file;
-    g->cache_size = size < g->cache_size ? size : g->cache_size;
     sqlite3_file *real;
     const int rc = flush_buffer(file, &real);
     return rc != SQLITE_OK ? rc : real->pMethods->xTruncate(real, size);
@@ -252,15 +244,13 @@ static int gather_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, i
         return real_vfs->xOpen(real_vfs, name, file, flags, ret_flags);
     }
     struct gathering *g = (void *)file;
-    *g = (struct gathering){.buffer = malloc(GATHER_BYTES),
-                            .wal_cache = is_wal ? malloc(WAL_CACHE_BYTES) : NULL};
+    *g = (struct gathering){.buffer = malloc(GATHER_BYTES), .is_wal = is_wal};
     int rc = SQLITE_NOMEM;
-    if (g->buffer != NULL && (g->wal_cache != NULL || !is_wal)) {
+    if (g->buffer != NULL) {
         rc = real_vfs->xOpen(real_vfs, name, real_of(file), flags, ret_flags);
     }
     if (rc != SQLITE_OK) {
         free(g->buffer);
-        free(g->wal_cache);
         return rc;
     }
     g->file.pMethods = &gather_methods;
