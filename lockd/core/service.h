@@ -563,7 +563,8 @@ enum paxos_drop service_receive(struct service *s, uint64_t now_ms,
                                 const struct paxos_message *message);
 void service_durable(struct service *s, uint64_t now_ms, uint64_t ticket);
 
-/* The tables on disk contain all effects up to `applied_slot`. */
+/* The tables on disk contain all effects up to `applied_slot`.  Unlike the rest of an output,
+ * its set stays valid until this call reports it. */
 void service_set_durable(struct service *s, uint64_t applied_slot);
 void service_log_read(struct service *s, uint64_t now_ms, const struct paxos_log_read *answer);
 

@@ -20,6 +20,7 @@ struct set_copy {
     uint8_t *bytes;
     size_t bytes_capacity;
     size_t bytes_size;
+    struct paxos_members members;
     struct store_set set;
     bool outstanding; /* The set is not durable yet. */
 };
@@ -143,11 +144,12 @@ const struct store_set *tables_take_set(struct service *s, paxos_slot trim)
     const size_t expected = lease_rows_bytes(s->state);
     copy->bytes_size = 0;
     copy->bytes = table_grow(s, copy->bytes, 0, &copy->bytes_capacity, expected + 1, 1);
+    copy->members = *status.members;
     copy->set = (struct store_set){
         .applied_slot = position.slot,
         .applied_position = position.position,
         .digest = lease_digest(s->state),
-        .members = status.members,
+        .members = &copy->members,
         .trim = trim < position.slot ? trim : position.slot,
     };
     lease_rows_visit(s->state, copy_row, s);

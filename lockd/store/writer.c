@@ -139,6 +139,7 @@ static void report_written(struct store_writer *w, const struct job *job)
     struct writer_report *report = &w->report;
     if (job->batch.set != NULL) {
         report->applied_slot = job->batch.set->applied_slot;
+        report->sets_queued--;
         return;
     }
     w->written_number = job->number;
@@ -170,6 +171,7 @@ static void commit(struct store_writer *w,
         w->report.batches += count;
         if (w->batches[0].set == NULL) {
             histogram_add(&w->report.log_commits, took_us);
+            w->report.log_commit_us = took_us;
         }
     }
     for (const struct list *at = jobs.next; at != &jobs; at = at->next) {
@@ -461,6 +463,7 @@ void writer_put(struct store_writer *w, const struct store_batch *batch)
         enqueue(w, &w->logs, log);
         if (batch->set != NULL) {
             enqueue(w, &w->sets, set);
+            w->report.sets_queued++;
         }
     }
     const bool failed = w->report.failed;

@@ -47,8 +47,10 @@ struct store_writer; /* `struct writer` is the cursor of bytes.h. */
 struct store_writer *writer_new(struct store *store, void (*wake)(void *context),
                                 void *context);
 
-/* Queues a copy of the batch.  Batches become durable in the order in which they were queued.
- * After a failure, further batches are dropped, and are never reported as durable. */
+/* Queues a copy of the batch.  Its set is borrowed instead, until a later report has no
+ * `sets_queued`, or writer_stop() returns.  Batches become durable in the order in which they
+ * were queued.  After a failure, further batches are dropped, and are never reported as
+ * durable. */
 void writer_put(struct store_writer *w, const struct store_batch *batch);
 
 /* Backpressure: if this is true, take no requests until it is false after a wake.  A batch is
@@ -81,6 +83,7 @@ struct writer_read {
 struct writer_report {
     uint64_t ticket;       /* All tickets up to here are durable; 0: none yet. */
     uint64_t applied_slot; /* The newest durable set; 0: none yet. */
+    uint32_t sets_queued;  /* Not yet durable; they may have the same `applied_slot`. */
     bool failed;           /* Final: stop the replica, answer nothing more. */
     char failure[WRITER_FAILURE_MAX];
     struct writer_read *reads;
@@ -94,6 +97,7 @@ struct writer_report {
     uint64_t commits;        /* Transactions, including sets. */
     uint64_t batches;        /* Batches in these transactions. */
     struct histogram log_commits; /* How long log transactions took, with their syncs. */
+    uint64_t log_commit_us;       /* The last of these. */
     uint64_t queued_bytes; /* Queued and not yet written. */
 };
 

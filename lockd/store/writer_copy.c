@@ -91,27 +91,15 @@ struct job *job_new_log(const struct store_batch *batch)
     return job;
 }
 
-struct job *job_new_set(const struct store_set *from)
+struct job *job_new_set(const struct store_set *set)
 {
-    size_t size = aligned(sizeof(struct job)) + aligned(sizeof(*from)) +
-                  aligned(from->rows_count * sizeof(*from->rows));
-    for (uint32_t i = 0; i < from->rows_count; i++) {
-        size += aligned(from->rows[i].key.size) + aligned(from->rows[i].value.size);
+    struct job *job = malloc(sizeof(*job));
+    if (job != NULL) {
+        *job = (struct job){.bytes = sizeof(*job), .batch.set = set};
+        for (uint32_t i = 0; i < set->rows_count; i++) {
+            job->bytes += set->rows[i].key.size + set->rows[i].value.size;
+        }
     }
-    struct block block;
-    if (!block_new(&block, size)) {
-        return NULL;
-    }
-    struct job *job = block_add(&block, &(struct job){.bytes = size}, sizeof(*job));
-    struct store_set *set = block_add(&block, from, sizeof(*from));
-    struct lease_row *rows =
-        block_add(&block, from->rows, from->rows_count * sizeof(*from->rows));
-    for (uint32_t i = 0; i < from->rows_count; i++) {
-        rows[i].key = block_add_bytes(&block, rows[i].key);
-        rows[i].value = block_add_bytes(&block, rows[i].value);
-    }
-    set->rows = rows;
-    job->batch.set = set;
     return job;
 }
 

@@ -3,6 +3,7 @@
  * writer_copy.h -- copies of the data that passes between the loop and the writer's thread.
  *
  * Each copy is one block of memory with everything that it points to, so free() releases it.
+ * Only a set isn't copied, because it is large, and its owner keeps it until it is written.
  * All functions return NULL if memory runs out.
  */
 #ifndef LOCKD_STORE_WRITER_COPY_H
@@ -15,7 +16,7 @@
 struct job {
     struct list link;
     uint64_t number; /* Of the batch: 1, 2, 3, ... */
-    size_t bytes;    /* Size of the block. */
+    size_t bytes;    /* Size of the block, and of the set's rows. */
     struct store_batch batch;
 };
 

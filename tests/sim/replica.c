@@ -108,6 +108,10 @@ static bool execute_output(struct world *w, struct replica *r, const struct serv
         if (w->tracing) {
             trace_store(w, r, out->store);
         }
+        if (out->store->set != NULL) {
+            r->set = out->store->set;
+            r->set_members = r->set->members->number;
+        }
         audit_proposed(w, r, out->store);
         disk_write(w, &r->disk, out->store);
     }
@@ -336,6 +340,9 @@ void replica_set_durable(struct world *w, struct replica *r, uint64_t applied_sl
 {
     if (r->state == REPLICA_DOWN) {
         return; /* An earlier report of the same operation ended the process. */
+    }
+    if (r->set->members->number != r->set_members) {
+        world_fail(w, "tables", "replica %u changed a set while it was written", r->index + 1);
     }
     service_set_durable(service_of(r), applied_slot);
     schedule_turn(w, r);

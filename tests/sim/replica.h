@@ -49,6 +49,9 @@ struct replica {
     struct event *backlog; /* Events that came while it was stopped. */
     uint32_t backlog_count, backlog_capacity;
 
+    const struct store_set *set; /* The last one, which the daemon's writer would borrow. */
+    uint64_t set_members;        /* The number of its members when it was handed out. */
+
     struct paxos_status status; /* After the last turn. */
 };
 

@@ -111,23 +111,23 @@ static void put_entries(uint64_t ticket, uint64_t first, uint32_t count, size_t 
     free(data);
 }
 
+/* The writer borrows a set, so each slot has a static one. */
 static void put_set(uint64_t applied_slot)
 {
-    char key[] = "key", value[] = "value", gone[] = "gone";
-    const struct lease_row rows[] = {
-        {.key = bytes_of(key, 3), .value = bytes_of(value, 5)},
-        {.key = bytes_of(gone, 4), .value = bytes_of(NULL, 0)},
-        {.key = bytes_of(gone, 1), .value = bytes_of("", 0)},
+    static const struct lease_row rows[] = {
+        {.key = {(const uint8_t *)"key", 3}, .value = {(const uint8_t *)"value", 5}},
+        {.key = {(const uint8_t *)"gone", 4}, .value = {NULL, 0}},
+        {.key = {(const uint8_t *)"g", 1}, .value = {(const uint8_t *)"", 0}},
     };
-    const struct store_set set = {.rows = rows,
-                                  .rows_count = 3,
-                                  .applied_slot = applied_slot,
-                                  .applied_position = 1,
-                                  .digest = 77};
-    const struct store_batch batch = {.chosen_mark = applied_slot, .set = &set};
+    static struct store_set sets[1024];
+    assert_true(applied_slot < 1024);
+    sets[applied_slot] = (struct store_set){.rows = rows,
+                                            .rows_count = 3,
+                                            .applied_slot = applied_slot,
+                                            .applied_position = 1,
+                                            .digest = 77};
+    const struct store_batch batch = {.chosen_mark = applied_slot, .set = &sets[applied_slot]};
     writer_put(writer, &batch);
-    memset(key, 'x', sizeof(key));
-    memset(value, 'x', sizeof(value));
 }
 
 static bool ticket_100(void)
@@ -209,6 +209,25 @@ static void a_written_set_is_reported(void **state)
     assert_int_equal(store_boot(store, &boot), STORE_OK);
     assert_int_equal(boot.applied_slot, 100);
     assert_int_equal(boot.digest, 77);
+}
+
+static bool no_set_queued(void)
+{
+    return report.sets_queued == 0;
+}
+
+/* A damaged row is written again without a new slot, so `applied_slot` doesn't show when the
+ * set may be reused. */
+static void a_second_set_of_one_slot_is_reported(void **state)
+{
+    (void)state;
+    put_entries(1, 1, 1, 300);
+    put_set(100);
+    poll_until(set_100);
+    const uint64_t commits = report.commits;
+    put_set(100);
+    poll_until(no_set_queued);
+    assert_int_equal(report.commits, commits + 2); /* Its log part, and the set. */
 }
 
 static void stopping_writes_what_is_queued(void **state)
@@ -469,6 +488,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(batches_become_durable_in_groups),
         TEST(a_written_set_is_reported),
+        TEST(a_second_set_of_one_slot_is_reported),
         TEST(stopping_writes_what_is_queued),
         TEST(reads_see_earlier_batches),
         TEST(reads_are_bounded_in_bytes),
