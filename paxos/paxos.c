@@ -81,6 +81,7 @@ enum paxos_rc paxos_init(void *block, const struct paxos_config *config,
     assert(config->heartbeat_ms > 0 && config->lease_ms >= 2 * config->heartbeat_ms);
     assert(config->jitter_ms_min <= config->jitter_ms_max &&
            config->value_max <= PAXOS_VALUE_MAX);
+    assert(config->mark_lag <= PAXOS_WINDOW);
     struct paxos *p = block;
     memset(p, 0, offsetof(struct paxos, entries_out));
     p->config = *config;
@@ -98,7 +99,7 @@ enum paxos_rc paxos_init(void *block, const struct paxos_config *config,
     p->stateless = p->hard.stateless;
     p->first = restored->chosen + 1;
     p->applied = p->chosen = p->last = restored->chosen;
-    p->log_durable = p->mark_durable = restored->chosen;
+    p->log_durable = p->mark_durable = p->mark_issued = restored->chosen;
     if (!restore_votes(p, restored)) {
         return PAXOS_CORRUPT;
     }
@@ -362,6 +363,18 @@ static uint64_t next_wake(const struct paxos *p)
     return wake > p->now_ms ? wake : p->now_ms + 1;
 }
 
+/* The mark costs a store a page of its own, so a write of votes alone may leave it out.  It
+ * must pass fetched values, match the members of the hard state, and keep all votes within a
+ * window. */
+static bool may_keep_mark(const struct paxos *p)
+{
+    bool only_votes = !p->hard_dirty && p->ready.part == NULL;
+    for (uint32_t i = 0; i < p->written_count; i++) {
+        only_votes = only_votes && p->written_slots[i] > p->chosen;
+    }
+    return only_votes && p->last <= p->mark_issued + p->config.mark_lag;
+}
+
 static void collect_written(struct paxos *p)
 {
     for (uint32_t i = 0; i < p->written_count; i++) {
@@ -378,10 +391,10 @@ static void collect_written(struct paxos *p)
             p->disk_active_ms = p->now_ms; /* The disk was idle until now. */
         }
         p->ready.ticket = ++p->issued;
-        p->mark_issued = p->chosen;
+        p->mark_issued = may_keep_mark(p) ? p->mark_issued : p->chosen;
         if (p->issued == p->durable + 1) {
             p->mark_ticket = p->issued;
-            p->mark_written = p->chosen;
+            p->mark_written = p->mark_issued;
         }
     }
 }
@@ -413,7 +426,7 @@ const struct paxos_ready *paxos_ready(struct paxos *p)
     p->ready.reads = p->reads;
     p->ready.parts = p->parts;
     p->ready.notes = p->notes;
-    p->ready.chosen_mark = p->chosen;
+    p->ready.chosen_mark = p->mark_issued;
     p->ready.trim = min_of(p->trim, known_durable(p));
     p->ready.confirmed = p->round_confirmed;
     p->ready.wake_at_ms = next_wake(p);
@@ -438,6 +451,14 @@ void paxos_advance(struct paxos *p)
         p->serving = true;
         note(p, PAXOS_NOTE_SERVING, p->first_slot, 0);
     }
+}
+
+void paxos_mark_stored(struct paxos *p, paxos_slot mark)
+{
+    assert(mark <= p->chosen);
+    p->mark_durable = max_of(p->mark_durable, mark);
+    p->mark_written = max_of(p->mark_written, mark);
+    p->mark_issued = max_of(p->mark_issued, mark);
 }
 
 void paxos_set_shortages(struct paxos *p, unsigned shortages)

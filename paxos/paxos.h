@@ -213,7 +213,7 @@ struct paxos_ready {
     uint32_t notes_count;
     enum paxos_end end;     /* Not PAXOS_END_NONE: this replica must stop, and log why. */
     uint64_t ticket;        /* 0 when nothing needs to become durable. */
-    paxos_slot chosen_mark; /* Store it with this ticket or a later one, never earlier. */
+    paxos_slot chosen_mark; /* Store it with this ticket, never earlier. */
     paxos_slot trim;        /* Log rows up to here may be deleted once the tables contain their
                              * effects. */
     uint64_t confirmed;     /* All confirmation rounds of this mastership up to this number are
@@ -307,6 +307,8 @@ struct paxos_config {
                           * the cell isn't slowed down; 0: none. */
     uint32_t check_ms;   /* How often a master makes all replicas compare their
                           * states; 0: never. */
+    uint32_t mark_lag;   /* Votes up to so many slots above the stored chosen mark are written
+                          * without a newer mark; at most PAXOS_WINDOW. */
 };
 
 /* What the store contained.  In a store that was only initialised, `hard.members` holds the
@@ -388,6 +390,9 @@ void paxos_checked(struct paxos *p, paxos_slot slot, uint64_t digest);
 /* Reports what this replica is short of, as bits of enum paxos_shortage.  Heartbeats pass that on
  * to the master. */
 void paxos_set_shortages(struct paxos *p, unsigned shortages);
+
+/* The caller has stored this chosen mark without a ticket, with the effects of those slots. */
+void paxos_mark_stored(struct paxos *p, paxos_slot mark);
 
 /* Reports how current the chosen prefix is here.  Every entry that any master acknowledged
  * before `ret_as_of_ms`, on this replica's clock, is at or below `ret_slot`, and all slots up

@@ -432,12 +432,14 @@ static const struct store_batch *fill_batch(struct service *s, const struct paxo
         peers == NULL) {
         return NULL;
     }
+    /* A set may have taken the stored mark beyond that of paxos. */
+    const paxos_slot stored = set != NULL ? set->applied_slot : s->batch.chosen_mark;
     s->batch = (struct store_batch){
         .ticket = ready->ticket,
         .hard = ready->hard,
         .entries = ready->written,
         .entries_count = ready->written_count,
-        .chosen_mark = ready->chosen_mark,
+        .chosen_mark = ready->chosen_mark > stored ? ready->chosen_mark : stored,
         .peers = peers,
         .part = ready->part,
         .set = set,

@@ -169,6 +169,7 @@ void service_set_durable(struct service *s, uint64_t applied_slot)
     }
     all->copy.outstanding = false;
     all->slot = applied_slot;
+    paxos_mark_stored(s->paxos, applied_slot);
     if (all->copy.set.trim > 0) {
         all->log_first = all->copy.set.trim + 1;
     }

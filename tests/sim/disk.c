@@ -204,7 +204,7 @@ static void sync_later(struct world *w, struct disk *d)
 
 static void start_operation(struct world *w, struct disk *d)
 {
-    if (d->writing != NULL || d->queue_first == NULL) {
+    if (d->writing != NULL || d->queue_first == NULL || d->received) {
         return;
     }
     d->writing = take_operation(d);
@@ -315,9 +315,8 @@ static void on_synced(struct world *w, const struct event *event)
         disk_failed(w, d);
         return;
     }
-    if (!has_last_part(jobs)) {
-        start_operation(w, d);
-    }
+    d->received = has_last_part(jobs);
+    start_operation(w, d);
     report(w, d, jobs);
     disk_free_jobs(jobs);
 }
@@ -420,6 +419,7 @@ static uint32_t survivors(struct disk *d)
 
 void disk_crash(struct world *w, struct disk *d)
 {
+    d->received = false;
     if (d->store != NULL) {
         disk_store_crash(w, d);
     } else if (d->writing != NULL) {

@@ -80,6 +80,8 @@ struct disk {
 
     struct disk_job *queue_first, *queue_last;
     struct disk_job *writing; /* The jobs in progress, in order; NULL: idle. */
+    bool
+        received; /* The last piece of a snapshot is written, and nothing more until a start. */
     uint64_t operation;       /* Number of the last operation that was started. */
     uint64_t stalled_until_us;
     enum disk_fate fate;

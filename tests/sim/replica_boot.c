@@ -23,6 +23,7 @@ enum {
     TIGHT_CACHED = 6,
     LOOSE_CACHED = 10000,
     PART_BYTES = 400, /* Small, so that snapshots have many parts. */
+    MARK_LAG = 8,     /* As in the daemon. */
     CHECK_MS = 5000,
 };
 
@@ -73,7 +74,8 @@ static struct service_config config_of(struct world *w, struct replica *r)
                   .disk_stall_ms = PLAN_DISK_STALL_MS,
                   .value_max = tight ? TIGHT_BYTES : LOOSE_BYTES,
                   .part_bytes = PART_BYTES,
-                  .check_ms = CHECK_MS},
+                  .check_ms = CHECK_MS,
+                  .mark_lag = MARK_LAG},
         .limits = plan_limits(&w->plan),
         .cell = "sim",
         .queue_commands_max = tight ? TIGHT_QUEUE : LOOSE_QUEUE,

@@ -280,6 +280,7 @@ static void run(struct chance *c, uint64_t seed, struct text *out)
     memset(c->read, 0, sizeof c->read);
     c->cluster.out = out;
     c->cluster.check_ms = below(c, 2) == 0 ? 0 : 1000;
+    c->cluster.mark_lag = seed % 2 == 0 ? 0 : 8;
     cluster_begin(&c->cluster, 3, /* firm= */ below(c, 2) == 0, 1024, 0);
     cluster_wait(&c->cluster, 1000, /* settle= */ true);
     for (uint32_t i = 0; i < STEPS && c->acknowledged < SLOTS; i++) {

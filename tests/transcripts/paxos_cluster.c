@@ -250,7 +250,9 @@ static void disk_commit(struct disk *disk, const struct write *w)
         *disk->log[slot] = entry_copy(&w->entries[i]);
     }
     disk->chosen_mark = w->chosen_mark;
-    disk->state = w->state;
+    if (w->state.slot <= w->chosen_mark) { /* With a lagging mark, the state lags too. */
+        disk->state = w->state;
+    }
     if (w->with_part) {
         const bool whole = state_put(&disk->coming, &w->part);
         disk->replaced = w->part.next.size == 0;
@@ -614,7 +616,8 @@ void cluster_restart(struct cluster *c, uint32_t id)
                                         .disk_stall_ms = DISK_STALL_MS,
                                         .value_max = c->value_max,
                                         .part_bytes = PART_BYTES,
-                                        .check_ms = c->check_ms};
+                                        .check_ms = c->check_ms,
+                                        .mark_lag = c->mark_lag};
     struct paxos_entry votes[PAXOS_WINDOW];
     uint32_t count = 0;
     for (paxos_slot slot = r->disk.chosen_mark + 1;

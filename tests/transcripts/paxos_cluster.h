@@ -85,6 +85,7 @@ struct cluster {
     uint32_t count;
     uint64_t now_ms;
     uint32_t value_max;
+    uint32_t mark_lag; /* See paxos_config. */
     uint32_t check_ms; /* How often the replicas compare their states; 0: never. */
     struct replica replica[CELL_MAX]; /* That of replica i at i - 1. */
     struct link link[CELL_MAX][CELL_MAX];

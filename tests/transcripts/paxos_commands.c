@@ -59,7 +59,7 @@ static struct link *link_at(struct cluster *c, struct arguments *a, uint32_t at,
 static void do_cluster(struct cluster *c, struct arguments *a)
 {
     bool firm = false;
-    uint32_t value_max = VALUE_MAX, differ = 0, check_ms = 0;
+    uint32_t value_max = VALUE_MAX, differ = 0, check_ms = 0, mark_lag = 0;
     const uint32_t count = number_at(a, 1);
     for (uint32_t i = 2; i < a->count; i++) {
         if (is_word(a, i, "firm")) {
@@ -70,6 +70,8 @@ static void do_cluster(struct cluster *c, struct arguments *a)
             differ = number_at(a, ++i);
         } else if (is_word(a, i, "check")) {
             check_ms = number_at(a, ++i);
+        } else if (is_word(a, i, "lag")) {
+            mark_lag = number_at(a, ++i);
         } else {
             a->wrong = true;
         }
@@ -77,6 +79,7 @@ static void do_cluster(struct cluster *c, struct arguments *a)
     if (!a->wrong && count >= 1 && count <= CELL_MAX) {
         cluster_end(c);
         c->check_ms = check_ms;
+        c->mark_lag = mark_lag;
         cluster_begin(c, count, firm, value_max, differ);
     }
 }
