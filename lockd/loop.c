@@ -251,6 +251,10 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
     (void)ev;
     (void)events;
     struct loop *l = prepare->data;
+    if (l->found_nothing) {
+        l->found_nothing = false;
+        return;
+    }
     if (l->report_due) {
         loop_take_report(l);
     }
@@ -469,6 +473,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
         return false;
     }
     start_watchers(l);
+    loop_poll_init(l);
     if (!open_audit(l, ret_error) || !loop_open_certificates(l, ret_error) ||
         !open_clients(l, ret_error) || !loop_open_http(l, ret_error) ||
         !open_peers(l, booted, ret_error)) {

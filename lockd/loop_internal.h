@@ -6,6 +6,7 @@
  *     loop_report.c  passes the writer's reports to the service
  *     loop_memory.c  tells the service when memory is low
  *     loop_output.c  carries out what the service decides
+ *     loop_poll.c    polls instead of sleeping while a small write is under way
  *     loop_log.c     logs what the service reports
  *     loop_limits.c  refuses requests beyond the limits of principals
  *     loop_tls.c     certificates, and warnings about connections
@@ -26,6 +27,7 @@
 #include "lockd/base/certificates.h"
 #include "lockd/base/headroom.h"
 #include "lockd/base/listener.h"
+#include "lockd/base/polling.h"
 #include "lockd/cells/routes.h"
 #include "lockd/clients/clients.h"
 #include "lockd/clients/gateway.h"
@@ -47,6 +49,7 @@ enum {
     LOOP_WARNINGS_MAX = GATEWAY_WARNINGS_MAX,
     LOOP_WARNING_MAX = 512,
     LOOP_NOTIFIED_MAX = 256,
+    LOOP_POLL_BYTES = 1024, /* The largest entry for whose write the loop polls. */
 };
 
 struct loop {
@@ -110,11 +113,19 @@ struct loop {
     ev_timer notify_timer;            /* Of loop_notify.c. */
     char notified[LOOP_NOTIFIED_MAX]; /* What the service manager knows. */
     uint64_t notified_ms;
+
+    ev_idle idle; /* Of loop_poll.c; active while the loop doesn't sleep. */
+    struct polling polling;
+    bool found_nothing; /* The last poll had no event, and another follows at once. */
 };
 
 /* Replies to a request: counts it, logs it and sends the answer.  `tag` is that of
  * on_client_request() in loop.c, with the time of the request. */
 void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply *reply);
+
+/* Call loop_poll_for() with each batch that goes to the writer. */
+void loop_poll_init(struct loop *l);
+void loop_poll_for(struct loop *l, const struct store_batch *batch);
 
 /* Passes the progress of the writer to the service.  Exits the process if the disk has
  * failed. */

@@ -268,6 +268,7 @@ static const struct field fields[] = {
     {"io_uring", read_bool, INTO(io_uring), 0, 0, "true or false", false},
     {"io_threads", read_number, INTO(io_threads), 0, CONFIG_IO_THREADS_MAX,
      "a whole number from 0 to 8", false},
+    {"poll_us", read_number, INTO(poll_us), 0, 10000, "a whole number from 0 to 10000", false},
     {"io_busy_percent", read_number, INTO(io_busy_percent), 0, 100,
      "a whole number from 0 to 100", false},
 };

@@ -249,6 +249,12 @@ void clients_flush(struct clients *all)
         }
     }
     clients_gather(all->loop, active);
+    all->crowd = active >= CLIENTS_CROWD;
+}
+
+bool clients_are_crowd(const struct clients *all)
+{
+    return all->crowd;
 }
 
 bool clients_drained(const struct clients *all)

@@ -89,6 +89,7 @@ struct clients {
     uint32_t parts_count;
     bool threads; /* Parts have loops of their own, and may get threads. */
     bool batches; /* See clients_use_batches(). */
+    bool crowd;   /* See clients_are_crowd(). */
     bool paused;
     bool keep_home; /* clients_end_threads() was called. */
     uint64_t number_last;

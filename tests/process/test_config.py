@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.dont_write_bytecode = True
 
@@ -245,6 +246,18 @@ def _():
                 return  # The sanitizer doesn't return memory to the kernel.
             wait_for("growth to be allowed", lambda: "low_memory" not in replica.status(), 10)
             connection.call("node.put", name="/ls/local/x", content="1")
+
+
+@case("a replica that polls after a write goes to sleep again")
+def _():
+    with Cell(1, poll_us=10000) as cell:
+        replica = cell.start()
+        with cell.client() as client:
+            for _ in range(10):
+                client.call("node.put", name="/ls/local/a", content="x")
+        before = replica.cpu_seconds()
+        time.sleep(1)
+        assert replica.cpu_seconds() - before < 0.2
 
 
 @case("port 0 is allowed; the ready line has the actual ports")

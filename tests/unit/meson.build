@@ -17,7 +17,7 @@ foreach unit : [
     'session', 'span', 'span_bounds', 'span_model', 'span_orders',
     'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
-  ['lockd/base', shell_lib, ['channel', 'config', 'headroom', 'heap', 'shell', 'sockets']],
+  ['lockd/base', shell_lib, ['channel', 'config', 'headroom', 'heap', 'polling', 'shell', 'sockets']],
   ['lockd/base', shell_lib, ['config_other_cells']],
   ['lockd/cells', shell_lib, ['routes']],
   ['lockd/clients', shell_lib,
