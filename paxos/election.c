@@ -15,47 +15,63 @@
 
 #include "paxos/base/pure.h"
 
+enum { PREVOTE_AGAIN_MS = 2 }; /* Until a pre-vote is repeated for the first time. */
+
 static uint64_t jitter(struct paxos *p)
 {
     return rng_between(&p->rng, p->config.jitter_ms_min, p->config.jitter_ms_max);
 }
 
-/* The member behind `id`, in the order of their ids; the first one is behind the last.  0: `id`
- * is no member. */
+/* The next member behind `id` that isn't gone, in the order of their ids; the first one is
+ * behind the last.  0: `id` is no member. */
 static paxos_id member_behind(const struct paxos *p, paxos_id id)
 {
-    const uint32_t count = member_count(p);
-    for (uint32_t i = 0; i < count; i++) {
-        if (p->hard.members.member[i].id == id) {
-            return p->hard.members.member[(i + 1) % count].id;
-        }
+    uint32_t i = member_index(p, id);
+    if (i == NO_PEER) {
+        return 0;
     }
-    return 0;
+    do {
+        i = (i + 1) % member_count(p);
+    } while (i != p->self && p->peer[i].gone);
+    return p->hard.members.member[i].id;
 }
 
 /* The delay is random, so that the replicas don't all campaign at the same moment.  The one
- * behind the last master usually comes first.  Clients try the replicas in that order, too, so
- * most find the new master at once.  If that one fails, all have the same chance. */
-static uint64_t delay(struct paxos *p)
+ * behind the `last` master usually comes first.  Clients try the replicas in that order, too,
+ * so most find the new master at once.  If that one fails, all have the same chance, and the
+ * delay grows with each failed election. */
+static uint64_t delay(struct paxos *p, paxos_id last)
 {
     const uint32_t low = p->config.jitter_ms_min, high = p->config.jitter_ms_max;
     const uint32_t middle = low + (high - low) / 2;
-    const paxos_id next = member_behind(p, p->lease_ballot.id);
-    return next == 0 || p->backoff > 0 ? jitter(p)
+    const paxos_id next = member_behind(p, last);
+    return next == 0 || p->backoff > 0 ? jitter(p) * (1 + p->backoff)
            : next == p->config.self    ? rng_between(&p->rng, low, middle)
                                        : rng_between(&p->rng, middle, high);
 }
 
-/* It grows with each failed election. */
 void schedule_election(struct paxos *p)
 {
-    p->election_at_ms = p->now_ms + delay(p) * (1 + p->backoff);
+    p->election_at_ms = p->now_ms + delay(p, p->lease_ballot.id);
 }
 
 /* Waits until a lease that begins now has ended. */
 void postpone_election(struct paxos *p)
 {
-    p->election_at_ms = p->now_ms + p->config.lease_ms + delay(p);
+    p->election_at_ms = p->now_ms + p->config.lease_ms + delay(p, p->lease_ballot.id);
+}
+
+/* The process of `gone` has ended.  If this replica waits for it, as a master or as a
+ * candidate, that wait is over.  The member behind it needs no delay, because all others have
+ * one.  A master that has handed over has named its successor itself. */
+void hasten_election(struct paxos *p, paxos_id gone)
+{
+    if (p->role != PAXOS_FOLLOWER || p->hard.promised.id != gone ||
+        p->now_ms < p->lease_until_ms || ballot_equal(p->hard.promised, p->released)) {
+        return;
+    }
+    const bool first = member_behind(p, gone) == p->config.self && p->backoff == 0;
+    p->election_at_ms = min_of(p->election_at_ms, p->now_ms + (first ? 0 : delay(p, gone)));
 }
 
 /* Ends an attempt to become master.  step_down() is the counterpart for a master. */
@@ -86,10 +102,14 @@ static struct paxos_ballot next_ballot(const struct paxos *p)
 }
 
 /* Pre-votes are repeated often, because they are cheap and a replica can't answer while it
- * loads its state.  So a starting cell gets a master soon after enough replicas are ready. */
+ * loads its state.  So a starting cell gets a master soon after enough replicas are ready.
+ *
+ * The first pauses are the shortest.  After a master's death, another replica may notice it a
+ * moment later than this one, or have a few more chosen slots, which this one then fetches. */
 static void send_prevotes(struct paxos *p)
 {
-    p->resend_at_ms = p->now_ms + (p->config.heartbeat_ms + 3) / 4;
+    p->resend_at_ms = p->now_ms + p->prevote_pause_ms;
+    p->prevote_pause_ms = min_of(2 * p->prevote_pause_ms, (p->config.heartbeat_ms + 3) / 4);
     for (uint32_t i = 0; i < member_count(p); i++) {
         if (i == p->self || p->peer[i].prevoted || (p->voting & bit(i)) == 0) {
             continue;
@@ -157,6 +177,7 @@ void start_prevote(struct paxos *p)
     p->followed = (struct paxos_ballot){0};
     p->ballot = next_ballot(p);
     p->campaign_until_ms = p->now_ms + p->config.lease_ms / 2 + jitter(p);
+    p->prevote_pause_ms = PREVOTE_AGAIN_MS;
     for (uint32_t i = 0; i < PAXOS_MEMBERS_MAX; i++) {
         p->peer[i].prevoted = i == p->self;
     }

@@ -82,6 +82,7 @@ struct peer {
     paxos_slot parts_from;      /* The slot from which that promise reports votes. */
     bool agreed;                /* Founding: it has sent the same complete list as
                                  * this replica has. */
+    bool gone;                  /* Its port has refused a connection since its last message. */
     bool prevoted;
     bool promised;      /* All parts of its promise have arrived. */
     bool read_wanted;   /* The caller is reading the log for it. */
@@ -222,6 +223,7 @@ struct paxos {
     uint64_t election_at_ms;
     uint64_t campaign_until_ms;
     uint64_t resend_at_ms;
+    uint64_t prevote_pause_ms; /* After the next pre-votes. */
     uint64_t found_at_ms;
     uint64_t report_missing_at_ms; /* Forming: when to report missing members next. */
     uint32_t backoff;              /* Failed elections in a row. */
@@ -469,6 +471,7 @@ void lease_cut_short(struct paxos *p, paxos_id id, uint64_t incarnation);
 void election_tick(struct paxos *p);
 void schedule_election(struct paxos *p);
 void postpone_election(struct paxos *p);
+void hasten_election(struct paxos *p, paxos_id gone);
 void become_follower(struct paxos *p);
 void start_prevote(struct paxos *p);
 void count_own_promise(struct paxos *p);

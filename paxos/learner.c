@@ -170,6 +170,9 @@ enum paxos_drop on_chosen(struct paxos *p, const struct paxos_message *m)
     if (p->role == PAXOS_MASTER) {
         master_propose_first(p);
     }
+    if (p->role == PAXOS_PREPARER && p->chosen >= m->chosen) {
+        p->resend_at_ms = p->now_ms; /* Its Prepare was refused for the slots that it lacked. */
+    }
     p->fetch_again_ms = p->now_ms;
     fetch_missing(p, m->from, max_of(m->chosen, p->fetch_to));
     return PAXOS_DROP_NONE;

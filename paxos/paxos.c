@@ -169,6 +169,7 @@ static enum paxos_drop check_envelope(struct paxos *p, const struct paxos_messag
         peer->part_wanted = false;
     }
     peer->received_ms = p->now_ms;
+    peer->gone = false;
     return PAXOS_DROP_NONE;
 }
 
@@ -262,7 +263,9 @@ static void peer_gone(struct paxos *p, paxos_id id)
     const uint32_t peer = member_index(p, id);
     if (peer != NO_PEER && peer != p->self) {
         p->peer[peer].received_ms = 0; /* The peer counts as unresponsive at once. */
+        p->peer[peer].gone = true;
         lease_cut_short(p, id, /* incarnation= */ 0);
+        hasten_election(p, id);
     }
 }
 

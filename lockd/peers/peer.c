@@ -44,6 +44,7 @@ static const char *on_hello(void *context, const struct hello *hello, bool with_
     memcpy(p->clients, hello->clients, sizeof p->clients);
     p->clients_count = hello->clients_count;
     p->calls_with_tls = with_tls;
+    p->has_hung_up = false;
     if (with_tls) {
         peer_link_upgrade(p);
     }
@@ -70,6 +71,8 @@ static void on_inbound_ended(void *context, paxos_id peer)
     struct peer *p = peer_find(context, peer);
     if (p != NULL && p->state == PEER_WAITING) {
         peer_link_dial(p);
+    } else if (p != NULL) {
+        p->has_hung_up = true;
     }
 }
 

@@ -32,6 +32,7 @@ struct peer {
     struct hello_client clients[HELLO_CLIENTS_MAX]; /* Its addresses for clients. */
     uint32_t clients_count;
     bool calls_with_tls; /* Its last connection to this replica used TLS. */
+    bool has_hung_up;    /* That has ended, and this replica hasn't dialled since. */
 
     /* The fields below belong to peer_link.c. */
     enum peer_state state;

@@ -90,6 +90,7 @@ static void dial_after_backoff(struct peer *p)
 
 void peer_link_dial(struct peer *p)
 {
+    p->has_hung_up = false;
     p->state = PEER_WAITING;
     set_timer(p, /* after_ms= */ 0, /* repeat_ms= */ 0);
 }
@@ -174,6 +175,8 @@ static void end_connection(struct peer *p, const char *reason, const char *text,
     if (clock_boottime_ms() - p->connected_ms >= PEER_STEADY_MS) {
         p->backoff_ms = PEER_BACKOFF_MS_MIN;
         peer_link_dial(p);
+    } else if (p->has_hung_up) {
+        peer_link_dial(p); /* Both connections have ended, so its process probably has. */
     } else {
         /* The peer accepts connections and closes them, as it does when it refuses the
          * hello. */

@@ -3,13 +3,15 @@
 and the exit status is 0.  For comparison, masters are also killed."""
 
 import functools
+import socket
 import sys
 import time
 
 sys.dont_write_bytecode = True
 
-from harness.cell import shared_cell
-from harness.tap import case, main, note
+from harness.cell import Cell, shared_cell
+from harness.rpc import parse_address
+from harness.tap import case, main, note, wait_for
 from harness.writers import Writers
 
 TRIALS = 2
@@ -84,6 +86,32 @@ def _():
         cell.master()
         with cell.client() as client:
             assert client.read("node.get", name="/ls/local/kept")["content"] == "kept"
+
+
+@case("a replica dials at once when a peer that was back for a moment hangs up",
+      timed="the time until it dials")
+def _():
+    with Cell() as cell:
+        cell.init()
+        replica, _, peer = cell.replicas
+        with socket.create_server(parse_address(replica.peer)) as port:
+            peer.start()
+            with port.accept()[0] as connection:
+                hello = connection.recv(6, socket.MSG_WAITALL)
+                hello += connection.recv(int.from_bytes(hello[4:], "big"), socket.MSG_WAITALL)
+            peer.kill()
+        replica.start()
+        time.sleep(1.5)  # Until the pauses between its attempts are long.
+        with socket.create_server(parse_address(peer.peer)) as port:
+            with socket.create_connection(parse_address(replica.peer)) as inbound:
+                inbound.sendall(hello)
+                wait_for("the hello", lambda: "peer.accepted" in replica.log())
+                outbound = port.accept()[0]
+            wait_for("the end of the connection", lambda: "peer.ended" in replica.log())
+            outbound.close()
+            closed = time.monotonic()
+            port.accept()[0].close()
+            assert time.monotonic() - closed < 0.4
 
 
 main()

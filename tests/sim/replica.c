@@ -455,20 +455,33 @@ static void on_refused(struct world *w, const struct event *event)
     }
 }
 
-static void on_dial(struct world *w, const struct event *event)
+/* False: the other replica is up again, or its machine is down. */
+static bool dial(struct world *w, const struct event *event)
 {
     const struct replica *gone = w->replicas[event->b];
     const struct link *out = &w->net->links[event->a][event->b];
     const struct link *back = &w->net->links[event->b][event->a];
     if (replica_is_up(gone) || gone->dark) {
-        return;
+        return false;
     }
     if (!out->cut && !back->cut) {
         world_at(w, w->now_us + net_delay_us(w, &w->net->rng),
                  (struct event){.run = on_refused, .a = event->a, .b = event->b});
     }
-    world_at(w, w->now_us + rng_between(&w->chance, 20000, REDIAL_US_MAX),
-             (struct event){.run = on_dial, .a = event->a, .b = event->b});
+    return true;
+}
+
+static void on_dial(struct world *w, const struct event *event)
+{
+    if (dial(w, event)) {
+        world_at(w, w->now_us + rng_between(&w->chance, 20000, REDIAL_US_MAX), *event);
+    }
+}
+
+/* A peer also dials when the dead process's own connection ends, after its last frame. */
+static void on_inbound_ended(struct world *w, const struct event *event)
+{
+    (void)dial(w, event);
 }
 
 static void let_peers_dial(struct world *w, const struct replica *r)
@@ -477,6 +490,8 @@ static void let_peers_dial(struct world *w, const struct replica *r)
         if (i != r->index) {
             world_at(w, w->now_us + net_delay_us(w, &w->net->rng),
                      (struct event){.run = on_dial, .a = i, .b = r->index});
+            world_at(w, w->net->links[r->index][i].last_at_us,
+                     (struct event){.run = on_inbound_ended, .a = i, .b = r->index});
         }
     }
 }
