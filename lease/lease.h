@@ -413,6 +413,10 @@ bool lease_acquire_would_wait(const struct lease_state *l, struct bytes path,
 bool lease_waiting(const struct lease_state *l, uint64_t session, uint64_t request,
                    uint32_t *ret_wait_ms);
 
+/* Would this command only join an acquire that waits? Its acknowledgements don't count while
+ * the session is far from its limits for outcomes. */
+bool lease_joins_wait(const struct lease_state *l, const struct lease_command *command);
+
 /* Visits all waiting acquires, in no particular order, for the keeper of a new master. */
 void lease_waiting_visit(const struct lease_state *l,
                          void (*visit)(void *context, uint64_t session, uint64_t request,

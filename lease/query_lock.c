@@ -202,6 +202,21 @@ bool lease_waiting(const struct lease_state *l, uint64_t id, uint64_t request,
     return true;
 }
 
+bool lease_joins_wait(const struct lease_state *l, const struct lease_command *c)
+{
+    enum { FEW_OUTCOMES = LEASE_OUTCOMES_MAX / 16 };
+    const struct session *session = session_find(l, c->session);
+    if (session == NULL || claim_waiting(session, c->request) == NULL ||
+        session->outcomes_count > FEW_OUTCOMES || session->results_bytes > 0) {
+        return false;
+    }
+    bool acknowledged = session_acknowledged(session, c->request) || c->request <= c->ack_floor;
+    for (uint32_t i = 0; i < c->acks_count; i++) {
+        acknowledged |= c->acks[i].first <= c->request && c->request <= c->acks[i].last;
+    }
+    return !acknowledged && bytes_equal(c->principal, session_principal(session));
+}
+
 void lease_waiting_visit(const struct lease_state *l,
                          void (*visit)(void *context, uint64_t session, uint64_t request,
                                        uint32_t wait_ms),

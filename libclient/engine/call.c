@@ -117,12 +117,27 @@ void call_queues_pump_replica_reads(struct engine *e, uint64_t now_ms)
     }
 }
 
+/* Whether the queue begins with an acquire that the cell may already have in a lock's queue. */
+static bool repeats_wait(const struct call_queue *queue)
+{
+    const struct call *next = call_queue_next(queue);
+    return next != NULL && next->waits && next->maybe_executed;
+}
+
+/* Repeated acquires come last, because they keep their places in the locks' queues anyway. */
 void call_queues_wake_all(struct engine *e)
 {
     call_queue_wake(e, &e->common);
     call_queue_wake(e, &e->replica_reads);
     for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
         call_queue_wake(e, &LIST_ELEMENT(at, struct lockd_session, at)->queue);
+    }
+    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
+        struct call_queue *queue = &LIST_ELEMENT(at, struct lockd_session, at)->queue;
+        if (repeats_wait(queue)) {
+            list_remove(&queue->runnable);
+            list_push_back(&e->runnable, &queue->runnable);
+        }
     }
 }
 

@@ -57,7 +57,8 @@ enum {
     WATCHES_QUIET_MS = 6000,   /* Silence before a probe if there are only watches: the master
                                 * reports progress every 5 s. */
     SETTLING_MS = 5000,        /* With TLS, a replica has so long to get through the requests of
-                                * all clients. */
+                                * all clients ... */
+    CROWDED_CALLS = 256,       /* ... and also if so many of this client are unanswered. */
     MEMBERS_MS = 60000,        /* Longest interval between requests for the list of members. */
 };
 
@@ -132,11 +133,16 @@ static uint64_t patient_timeout_ms(const struct engine *e)
 }
 
 /* How long a connection may be silent while an answer is due.  While one-shot commands are
- * unanswered, the full timeout applies, since leaving would make their outcomes unknown. */
+ * unanswered, the full timeout applies, since leaving would make their outcomes unknown.
+ *
+ * A new master first receives the unanswered requests of all clients again.  Acquires that wait
+ * get no reply, and a probe comes behind them.  A client that left would send them all again.
+ */
 static uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms)
 {
     const uint64_t limit_ms = e->config.connect_ms;
-    if (e->config.tls && now_ms - e->link.ready_ms < SETTLING_MS) {
+    if (now_ms - e->link.ready_ms < SETTLING_MS &&
+        (e->config.tls || e->in_flight >= CROWDED_CALLS)) {
         return patient_timeout_ms(e);
     }
     const uint64_t ms = (uint64_t)SILENT_MS << e->link.silence_doublings;
@@ -203,12 +209,12 @@ void link_stop(struct engine *e, uint64_t now_ms)
 
 /* Connects to the same master again.  A broken connection doesn't mean that the master has
  * failed, and a lease may be too short for a whole round of endpoints.  If connections keep
- * breaking, the pauses between them grow. */
+ * breaking, the pauses between them grow.  That doesn't count masters that die in a row. */
 static void reconnect_to_master(struct engine *e, uint64_t now_ms)
 {
     struct link *l = &e->link;
     drop_connection(e, now_ms);
-    if (now_ms - l->ready_ms >= STABLE_MS) {
+    if (now_ms - l->ready_ms >= STABLE_MS || l->has_new_master) {
         l->short_lived = 0;
         connect_to_current(e, now_ms);
         return;
@@ -316,6 +322,7 @@ static void use_master(struct engine *e, uint64_t now_ms, uint64_t epoch)
     } else if (epoch != l->epoch) {
         l->silence_doublings = 0;
     }
+    l->has_new_master = l->epoch != 0 && epoch != l->epoch;
     l->epoch = epoch;
     l->silent_epoch = 0;
     choose_spare(e);

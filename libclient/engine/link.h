@@ -31,6 +31,7 @@ struct link {
     uint64_t ready_ms;      /* When it last became READY or REPLICA. */
     uint32_t rounds;        /* Failed attempts in a row; timeouts grow with them. */
     uint32_t short_lived;   /* Connections in a row that broke soon after READY. */
+    bool has_new_master;    /* The last READY was with another master than the one before. */
     bool answers_reads;     /* The replica at the other end can answer reads. */
     struct call *identify;  /* client.identify, with `credential`. */
     char credential[WIRE_CREDENTIAL_MAX + 1]; /* "": none. */

@@ -351,8 +351,12 @@ void commands_request(struct service *s, const struct service_request *request,
     if (outcome != SERVICE_DONE) {
         /* The request is borrowed only for this call. */
         reply_to(s, request, outcome)->refused_path = keep_copy(s, refused);
-    } else if (request->op != OP_NODE_TXN || !(s->in_group || s->may_join) ||
-               !spans_request(s, request, &command)) {
+        return;
+    }
+    const bool joined = request->op == OP_LOCK_ACQUIRE && locks_join(s, request, &command);
+    const bool spans = request->op == OP_NODE_TXN && (s->in_group || s->may_join) &&
+                       spans_request(s, request, &command);
+    if (!joined && !spans) {
         commands_queue(s, request, &command);
     }
 }

@@ -38,6 +38,20 @@ struct locks {
 
 /* ------------------------------------------------------------------ acquires */
 
+/* After a fail-over every waiter repeats its acquire.  In the log, all writes would wait behind
+ * them.  The log would add only their acknowledgements, which later commands repeat. */
+bool locks_join(struct service *s, const struct service_request *request,
+                const struct lease_command *command)
+{
+    if (!lease_joins_wait(s->state, command)) {
+        return false;
+    }
+    const struct pending asker = {
+        .client = request->client, .tag = request->tag, .op = (uint8_t)request->op};
+    waiting_add(s, &asker, command->session, command->request, command->mode, command->path);
+    return true;
+}
+
 void locks_wait(struct service *s, const struct pending *asker, const struct lease_at *at,
                 const struct lease_command *command)
 {

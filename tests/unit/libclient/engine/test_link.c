@@ -618,6 +618,79 @@ static void test_patience_with_tls(void **state)
     world_free(w);
 }
 
+/* Loses the connection, and finds a master of this epoch. */
+static void fail_over(struct world *w, uint64_t epoch)
+{
+    lose_link(w);
+    while (engine_request(w->engine)->link == 0) {
+        advance(w, 1);
+    }
+    connect_link(w);
+    const struct wire_request r = expect(w, OP_CELL_STATUS);
+    reply_status(w, &r, /* serving= */ true, NULL, epoch);
+}
+
+/* Pauses grow if connections to one master keep breaking, but not if masters keep dying. */
+static void test_masters_die_in_a_row(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1,10.0.0.2,10.0.0.3");
+    open_session(w);
+    fail_over(w, 2 << 16 | 2);
+    const uint64_t begun_ms = w->now_ms;
+    for (uint64_t round = 3; round < 9; round++) {
+        fail_over(w, round << 16 | 1);
+    }
+    assert_int_equal(w->now_ms, begun_ms);
+    world_free(w);
+}
+
+static void test_repeated_acquires_come_last(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct lockd_session *waiter = open_session(w), *writer = open_session(w);
+    struct outcome o = {.times = 0};
+    acquire(w, waiter, /* timeout_ms= */ -1, &o);
+    expect(w, OP_LOCK_ACQUIRE);
+    lose_link(w);
+    put(w, writer, &o);
+    reconnect_to_master(w);
+    expect(w, OP_NODE_PUT);
+    expect(w, OP_LOCK_ACQUIRE);
+    world_free(w);
+}
+
+/* Whether a client with so many waiters stays with a new master that is silent for 2 s. */
+static bool stays_with(uint32_t waiters)
+{
+    struct world *w = world_new("10.0.0.1");
+    struct outcome o = {.times = 0};
+    struct lockd_session *sessions[300];
+    for (uint32_t i = 0; i < waiters; i++) {
+        w->states_count = 0;
+        sessions[i] = open_session(w);
+    }
+    for (uint32_t i = 0; i < waiters; i++) {
+        acquire(w, sessions[i], /* timeout_ms= */ -1, &o);
+    }
+    put(w, sessions[0], &o);
+    fail_over(w, 2 << 16 | 2);
+    const uint64_t link = w->link;
+    advance(w, 2000);
+    const bool stays = engine_request(w->engine)->link == link;
+    world_free(w);
+    return stays;
+}
+
+/* A new master needs time for the repeated requests of all clients. */
+static void test_patience_with_many_calls(void **state)
+{
+    (void)state;
+    assert_false(stays_with(10));
+    assert_true(stays_with(300));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -641,6 +714,9 @@ int main(void)
         cmocka_unit_test(test_spare_is_tried_next),
         cmocka_unit_test(test_handshakes_take_longer),
         cmocka_unit_test(test_patience_with_tls),
+        cmocka_unit_test(test_masters_die_in_a_row),
+        cmocka_unit_test(test_repeated_acquires_come_last),
+        cmocka_unit_test(test_patience_with_many_calls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -109,7 +109,7 @@ static void forgotten_waiters(void **state)
     uint32_t m;
     struct cell *cell = cell_of_two(1, &m);
     static char name[300] = "/ls/test/";
-    memset(name + 9, 'n', 200); /* Longer than the path that a waiter can store. */
+    memset(name + 9, 'n', 200);
     acquire(cell, m, 3, 11, name);
     for (uint32_t i = 0; i < WAITERS; i++) {
         struct service_request request = acquire_of(100 + i, 12, name);
@@ -333,6 +333,50 @@ static void over_a_lost_master(void **state)
     cell_free(cell);
 }
 
+/* So writes don't wait behind all waiters after a fail-over. */
+static void a_retry_joins_a_wait_without_a_slot(void **state)
+{
+    (void)state;
+    uint32_t m;
+    struct cell *cell = cell_of_two(1, &m);
+    acquire(cell, m, 3, 11, "/ls/test/lock");
+    acquire(cell, m, 4, 12, "/ls/test/lock");
+    settle(cell);
+    const uint64_t slot = status_of(cell, m).position.slot;
+    struct service_request retry = acquire_of(5, 12, "/ls/test/lock");
+    retry.request = 4;
+    submit(cell, m, &retry);
+    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    assert_int_equal(status_of(cell, m).position.slot, slot);
+    assert_int_equal(outcome_of(cell, 4), SERVICE_UNKNOWN);
+
+    /* With many outcomes, the acknowledgements of a retry count. */
+    for (uint64_t tag = 100; tag < 120; tag++) {
+        release(cell, m, tag, 12, "/ls/test/lock", /* token= */ 1);
+    }
+    settle(cell);
+    const uint64_t later = status_of(cell, m).position.slot;
+    retry.tag = 9;
+    retry.acks = &(struct lease_range){100, 119};
+    retry.acks_count = 1;
+    submit(cell, m, &retry);
+    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    assert_int_equal(status_of(cell, m).position.slot, later + 1);
+
+    /* The log answers a retry that acknowledges its own number, and all after that. */
+    for (uint64_t tag = 6; tag <= 7; tag++) {
+        retry.tag = tag;
+        retry.ack_floor = tag == 6 ? 4 : 0;
+        submit(cell, m, &retry);
+        pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+        assert_refused(cell, tag, LEASE_ACKNOWLEDGED);
+    }
+    release(cell, m, 8, 11, "/ls/test/lock", reply_to(cell, 3)->token);
+    settle(cell);
+    assert_int_equal(outcome_of(cell, 9), SERVICE_DONE);
+    cell_free(cell);
+}
+
 /* An acquire that must wait shares a slot with the release for which it waits. */
 static void an_acquire_shares_the_slot_of_the_release(void **state)
 {
@@ -419,6 +463,7 @@ int main(void)
         cmocka_unit_test(an_acquire_shares_the_slot_of_the_release),
         cmocka_unit_test(an_acquire_chosen_under_another_master),
         cmocka_unit_test(hand_over_with_waiters),
+        cmocka_unit_test(a_retry_joins_a_wait_without_a_slot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
