@@ -153,6 +153,8 @@ compute_little() {
     done
     named_case "latencies: one round trip each, slow parts cost nothing, a slow disk does not lead" \
         build-gcc/tests/sim/locksim --latencies
+    named_case "fail-overs: no death of masters under load leaves a long gap" \
+        build-gcc/tests/sim/locksim --fail-overs --count 20
     named_case "mutants: each applies and compiles" \
         tools/dev/mutants.py --build build-gcc --check
     # A tenth of the mutants, another tenth each day.

@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "tests/sim/cases.h"
+#include "tests/sim/fail_overs.h"
 #include "tests/sim/groups.h"
 #include "tests/sim/latencies.h"
 #include "tests/sim/pool.h"
@@ -58,6 +59,7 @@ enum option_key {
     OPTION_KIND,
     OPTION_LATER,
     OPTION_LATENCIES,
+    OPTION_FAIL_OVERS,
     OPTION_GROUP,
     OPTION_SCALING,
     OPTION_ROUNDS,
@@ -103,11 +105,14 @@ static const struct argp_option option_table[] = {
      "With --point, the fault: before, after, torn, unsynced or loss", 1},
     {"latencies", OPTION_LATENCIES, NULL, 0,
      "Measure clients' latencies in cells without faults, and fail if one is too long", 1},
+    {"fail-overs", OPTION_FAIL_OVERS, NULL, 0,
+     "Let masters die under load in each seed, and fail if a client waits too long", 1},
     {"scaling", OPTION_SCALING, NULL, 0,
      "Measure the throughput of groups of 1 to 8 cells, and fail if it grows too little", 1},
     {"rounds", OPTION_ROUNDS, NULL, 0,
      "Measure transactions between cells, and fail if one takes more than two rounds of "
-     "consensus or a client starves", 1},
+     "consensus or a client starves",
+     1},
     {"blind", OPTION_BLIND, NULL, 0,
      "In every seed, also check the history without the indices in replies", 0},
     {"table", OPTION_TABLE, NULL, 0,
@@ -121,7 +126,7 @@ struct options {
     struct sweep_options sweep;
     int (*exhaustive_run)(const struct sweep_options *options); /* NULL: run seeds. */
     bool tap, hash;
-    bool latencies, scaling, rounds;
+    bool latencies, fail_overs, scaling, rounds;
     bool sometimes, require_sometimes;
     bool table;
 };
@@ -293,6 +298,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_SCALING:
         o->scaling = true;
         break;
+    case OPTION_FAIL_OVERS:
+        o->fail_overs = true;
+        break;
     case OPTION_ROUNDS:
         o->rounds = true;
         break;
@@ -360,6 +368,9 @@ int main(int argc, char **argv)
     }
     if (o.scaling) {
         return scaling_run(o.pool.run.tracing);
+    }
+    if (o.fail_overs) {
+        return fail_overs_run(o.pool.first, o.pool.last, o.sweep.scenario, o.pool.run.tracing);
     }
     if (o.rounds) {
         return rounds_run(o.pool.run.tracing);

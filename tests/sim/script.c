@@ -226,6 +226,13 @@ static void (*const calls[SCRIPT_VERBS])(struct world *w, uint32_t agent,
     [SCRIPT_WATCH] = watch,
 };
 
+void script_call(struct world *w, const struct script_step *s)
+{
+    assert(calls[s->verb] != NULL);
+    calls[s->verb](w, s->lane, s);
+    agent_settle(w, s->lane);
+}
+
 static void run_agent_step(struct world *w, struct lane *lane, const struct script_step *s)
 {
     const struct agent *a = &w->agents->all[s->lane];

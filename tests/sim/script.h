@@ -80,6 +80,9 @@ struct scenario {
 /* The plan of a scenario: three replicas with firm leases, and no random faults. */
 void script_plan(struct plan *plan, const struct scenario *scenario);
 
+/* Begins the call of an agent's step, outside a scenario. */
+void script_call(struct world *w, const struct script_step *s);
+
 /* Runs the scenario until all lanes have ended, then ends all faults.  The world fails unless
  * the cell works again and all checks pass. */
 void script_play(struct world *w, const struct scenario *scenario);
