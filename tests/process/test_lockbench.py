@@ -161,6 +161,12 @@ def _():
     threads.join(110)
 
 
+@case("failover kills several masters in a row while other clients put", seconds=120)
+def _():
+    result = bench("failover", "--deaths", "2", "--clients", "3", "--trials", "1", "--lockd", LOCKD)
+    assert result["ops"] == 1 and result["max_us"] > 0 and result["clients"] == 3, result
+
+
 @case("reconnect kills the master of many clients with TLS", seconds=120)
 def _():
     result = bench("reconnect", "--clients", "50", "--tls", "yes", "--lockd", LOCKD)
@@ -206,6 +212,7 @@ def _():
             (("scale", "--sessions", "1"), "--waiters"), (("put", "--locks", "1"), "--locks"),
             (("put", "--watches", "1"), "--watches"), (("restart", "--nodes", "0"), "--nodes"),
             (("failover", "--endpoints", "a"), "--endpoints"),
+            (("failover", "--deaths", "2", "--loss", "stop"), "--deaths"),
             (("failover", "--loss", "fire"), "fire")):
         done = run(LOCKBENCH, *arguments)
         assert done.returncode == 64, (arguments, done.returncode)

@@ -374,8 +374,9 @@ int cell_master(const struct cell *c)
     return -1;
 }
 
-/* Whether every replica replies, one serves as master, and all have applied the same slot. */
-static bool is_synced(const struct cell *c)
+/* Whether every replica replies, one serves as master, and all have applied the same slot.
+ * Under load it is enough that they have applied `*slot`, the highest of the previous call. */
+static bool is_synced(const struct cell *c, uint64_t *slot)
 {
     uint64_t min = UINT64_MAX, max = 0;
     bool served = false;
@@ -388,13 +389,16 @@ static bool is_synced(const struct cell *c)
         min = status.applied < min ? status.applied : min;
         max = status.applied > max ? status.applied : max;
     }
-    return served && min == max;
+    const bool caught_up = min == max || min >= *slot;
+    *slot = max;
+    return served && caught_up;
 }
 
 bool cell_await_synced(const struct cell *c)
 {
     const uint64_t until_us = bench_now_us() + (uint64_t)SYNC_MS * 1000;
-    while (!is_synced(c)) {
+    uint64_t slot = UINT64_MAX;
+    while (!is_synced(c, &slot)) {
         if (bench_interrupted()) {
             return bench_fail("interrupted");
         }

@@ -101,7 +101,7 @@ struct settings {
     double seconds, warmup;
     uint32_t runs;
     enum loss loss;
-    uint32_t trials;
+    uint32_t deaths, trials;
     uint32_t nodes, sessions, locks, waiters, watches, writes; /* In the cell. */
     uint32_t cell, io_threads;
     const char *lockd, *dir, *endpoints, *pids;
@@ -263,8 +263,8 @@ void cell_tls_path(const struct cell *c, const char *name, char ret_path[CELL_PA
 /* The index of the replica that serves as master; -1: there is none. */
 int cell_master(const struct cell *c);
 
-/* Waits until a master serves and all replicas have applied the same slot.  Clients must not
- * write during that time.  False: it failed with a message. */
+/* Waits until a master serves and all replicas have applied the same slot.  If clients write
+ * meanwhile, replicas may lag by some 20 ms.  False: it failed with a message. */
 bool cell_await_synced(const struct cell *c);
 
 /* Kills a replica and waits until its process is gone. */

@@ -90,8 +90,9 @@ static const struct option_row {
     {"workload", 'w', "WORKLOAD", 0, &workload_type, FIELD(workload), 0, 0, ALL,
      "The same as WORKLOAD without an option"},
     {"clients", 0, "N", 1, &number_type, FIELD(clients), 1, CLIENTS_MAX,
-     CLIENTS | BIT(SCALE) | BIT(RECONNECT),
-     "Number of clients, each with its own connection (default 1; idle and reconnect 1000, scale "
+     CLIENTS | BIT(SCALE) | BIT(RECONNECT) | BIT(FAILOVER),
+     "Number of clients, each with its own connection (default 1; idle and reconnect 1000, "
+     "scale "
      "100)"},
     {"connections", 0, "N", 1, &number_type, FIELD(connections), 1, CLIENTS_MAX,
      CLIENTS | BIT(WATCH), "Share N connections among the clients"},
@@ -126,6 +127,8 @@ static const struct option_row {
 
     {"loss", 0, "kill|stop|term", 3, &loss_type, FIELD(loss), 0, 0, BIT(FAILOVER),
      "failover: signal that is sent to the master (default kill)"},
+    {"deaths", 0, "N", 3, &number_type, FIELD(deaths), 1, 100, BIT(FAILOVER),
+     "failover: kill N masters in a row in each trial, and add up the gaps (default 1)"},
     {"trials", 0, "N", 3, &number_type, FIELD(trials), 1, 10000, BIT(FAILOVER) | BIT(RESTART),
      "failover, restart: number of trials (default 10)"},
     {"nodes", 0, "N", 3, &number_type, FIELD(nodes), 0, ITEMS_MAX, BIT(RESTART) | CONTENTS,
@@ -291,6 +294,9 @@ static const char *find_contradiction(const struct parsing *p)
     if (s->pids != NULL && s->endpoints == NULL) {
         return "--pids needs --endpoints";
     }
+    if (s->deaths > 1 && s->loss != LOSS_KILL) {
+        return "--deaths needs --loss kill";
+    }
     if (s->connections > clients) {
         return "there are more --connections than clients";
     }
@@ -398,6 +404,7 @@ static const struct settings defaults = {
     .seconds = 10,
     .warmup = 2,
     .runs = 1,
+    .deaths = 1,
     .trials = 10,
 };
 
