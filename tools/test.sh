@@ -66,7 +66,7 @@ build_plain() {
     local -a targets
     configure build-gcc -Dc_args=-g1 || return 1
     mapfile -t targets < <(ninja -C build-gcc -t query all |
-        grep -oE '^    ((libclient|lockd|tools|tests/(sim|process|transcripts))/.*|.*_faults)$')
+        grep -oE '^    ((libclient|lockd|tools|tests/(sim|process|transcripts|bench))/.*|.*_faults)$')
     ninja -C build-gcc "${targets[@]// /}"
 }
 

@@ -13,3 +13,8 @@ foreach name, libraries : benches
              include_directories: root,
              link_with: libraries, dependencies: jansson, build_by_default: false)
 endforeach
+
+# For timeline.py, which preloads it.
+trace_shim_lib = shared_module('trace_shim', 'trace_shim.c', name_prefix: '',
+  dependencies: sqlite.partial_dependency(compile_args: true),
+  override_options: ['b_sanitize=none', 'b_lundef=false'])

@@ -48,6 +48,13 @@ foreach name : process_tests
   rank += -1
 endforeach
 
+# A preloaded library doesn't go with a sanitizer's.
+if get_option('b_sanitize') == 'none'
+  test('process-measuring', python, args: [files('test_measuring.py'), lockd_exe, lockctl_exe],
+       depends: [lockbench_exe, trace_shim_lib], suite: ['process', 'unsanitized'],
+       protocol: 'tap', timeout: 0)
+endif
+
 # Runs programs in Python, which can't load a library with sanitizers by themselves.
 if get_option('b_sanitize') == 'none' and is_variable('python_native')
   test('process-recipes', python, args: [files('test_recipes.py'), lockd_exe, lockctl_exe],

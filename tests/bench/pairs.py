@@ -1,0 +1,137 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Compares builds in short, alternating runs of lockbench.
+
+    tests/bench/pairs.py [--pairs N] [--dir DIR] BUILD OTHER... -- LOCKBENCH-ARGUMENT...
+    tests/bench/pairs.py before after -- put --clients 256
+
+Each build gets a cell of three replicas on loopback.  A round runs the lockbench of every build
+once, for 0.3 s, and every other round in reverse order.  Each figure is divided by that of the
+first build in the same round, because the speed of a virtual machine changes within seconds.
+
+Prints the median of these ratios, and the range in which the true median lies with a confidence of
+90 %.  A range that includes 1 shows no difference.  Use release builds.
+
+A replica does postponed work, such as a checkpoint, between two runs.  If the builds differ in
+how long they postpone it, give --seconds 2 after the workload.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import math
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+
+FIGURES = {
+    "ops_per_s": "operations a second",
+    "p50_us": "median, us",
+    "p99_us": "99th percentile, us",
+    "server_cpu_us_per_op": "servers, us an operation",
+    "client_cpu_us_per_op": "client, us an operation",
+}
+WINDOW = ["--warmup", "0.1", "--seconds", "0.3"]
+FIRST_RUN = ["--seconds", "3"]  # Not counted: files and memory still grow.
+PAIRS_MIN = 5  # With fewer, not even the extremes give the confidence.
+
+
+def confidence_range(ratios: list[float]) -> tuple[float, float]:
+    """Leaves out as many values at each end as a sign test allows."""
+    ordered, count = sorted(ratios), len(ratios)
+    left_out = 0
+    while sum(math.comb(count, below) for below in range(left_out + 2)) <= 0.05 * 2**count:
+        left_out += 1
+    return ordered[left_out], ordered[-1 - left_out]
+
+
+@contextlib.contextmanager
+def replica(lockd: pathlib.Path, config: pathlib.Path) -> Iterator[int]:
+    with config.with_suffix(".log").open("w") as log:
+        subprocess.run([lockd, "init", "--config", config], stdout=log, stderr=log, check=True)
+        with subprocess.Popen([lockd, "--config", config], stdout=log, stderr=log) as process:
+            try:
+                yield process.pid
+            finally:
+                process.kill()
+
+
+def start_cell(stack: contextlib.ExitStack, build: pathlib.Path, number: int,
+               parent: str | None) -> list[str]:
+    """Returns the command that runs the build's lockbench with the new cell."""
+    folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).resolve()
+    host = f"127.{200 + number}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
+    ids, pids = (1, 2, 3), []
+    for own in ids:
+        config = folder / f"{own}.json"
+        config.write_text(json.dumps({
+            "cell": "bench", "replica": own, "data_dir": str(folder / str(own)),
+            "listen": f"{host}:{7400 + own}", "peers": {i: f"{host}:{7500 + i}" for i in ids}}))
+        pids.append(stack.enter_context(replica(build / "lockd" / "lockd", config)))
+    return [str(build / "tools" / "lockbench"), "--json", "--pids", ",".join(map(str, pids)),
+            "--endpoints", ",".join(f"{host}:{7400 + i}" for i in ids)]
+
+
+def run(command: list[str]) -> dict[str, float]:
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        sys.exit(f"pairs.py: {command[0]} failed:\n{done.stderr}")
+    result = json.loads(done.stdout.splitlines()[0])
+    return {figure: result[figure] for figure in FIGURES if result.get(figure)}
+
+
+def measure(options: argparse.Namespace, arguments: list[str]) -> list[list[dict[str, float]]]:
+    """Returns the runs of each build."""
+    runs: list[list[dict[str, float]]] = [[] for _ in options.builds]
+    with contextlib.ExitStack() as stack:
+        commands = [start_cell(stack, build, number, options.dir) + WINDOW + arguments
+                    for number, build in enumerate(options.builds)]
+        for command in commands:
+            run(command + FIRST_RUN)
+        for number in range(options.pairs):
+            for command, own in list(zip(commands, runs))[::-1 if number % 2 else 1]:
+                own.append(run(command))
+    return runs
+
+
+def print_figure(figure: str, builds: list[pathlib.Path],
+                 runs: list[list[dict[str, float]]]) -> None:
+    print(FIGURES[figure])
+    for build, own in zip(builds, runs):
+        line = f"    {statistics.median(one[figure] for one in own):12,.1f}  "
+        if own is runs[0]:
+            line += " " * 22
+        else:
+            ratios = [one[figure] / first[figure] for one, first in zip(own, runs[0])]
+            low, high = confidence_range(ratios)
+            line += f"{statistics.median(ratios):.3f} ({low:.2f} to {high:.2f})  "
+        print(f"{line}{build}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(usage=argparse.SUPPRESS, description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--pairs", type=int, default=40, help="rounds (default 40)")
+    parser.add_argument("--dir", help="for the cells' files, on a real disk (default $TMPDIR)")
+    parser.add_argument("builds", type=pathlib.Path, nargs="+", metavar="BUILD")
+    split = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
+    options, arguments = parser.parse_args(sys.argv[1:split]), sys.argv[split + 1:]
+    if len(options.builds) < 2 or not arguments or options.pairs < PAIRS_MIN:
+        parser.error(f"needs two builds, at least {PAIRS_MIN} pairs, and a workload after --")
+    for build in options.builds:
+        if not (build / "lockd" / "lockd").exists() or not (build / "tools" / "lockbench").exists():
+            parser.error(f"{build} has no lockd/lockd or no tools/lockbench; build them first")
+    runs = measure(options, arguments)
+    for figure in FIGURES:
+        if all(figure in one for own in runs for one in own):
+            print_figure(figure, options.builds, runs)
+
+
+if __name__ == "__main__":
+    main()
