@@ -271,7 +271,9 @@ void audit_sessions_applied(struct world *w, const struct replica *r, paxos_slot
     for (uint32_t i = 0; i < h->log_count; i++) {
         execute(w, &h->log[i]);
     }
-    compare_state(w, r);
+    if (!w->audit->replicas[r->index].rotten) { /* It may lead before digests are compared. */
+        compare_state(w, r);
+    }
     agents_check_validity(w);
     reads_check_cached(w);
 }
