@@ -108,7 +108,7 @@ static bool handle_failure(struct world *w, const struct disk *d)
     if (w->tracing) {
         world_trace(w, d->index + 1U, "failed", "%s", store_error(s->store));
     }
-    if (!drive_hit(s->drive) && !s->struck) {
+    if (!drive_hit(s->drive) && !s->struck && !s->latent) {
         world_fail(w, "store", "replica %u: %s", d->index + 1, store_error(s->store));
     }
     return false;

@@ -266,7 +266,7 @@ bool disk_store_boot(struct world *w, struct disk *d)
         if (repaired && w->tracing) {
             world_trace(w, d->index + 1U, "mended", "%s", detail);
         }
-        if (repaired && !s->struck) {
+        if (repaired && !s->struck && !s->latent) {
             world_fail(w, "store", "replica %u repairs a store that wasn't damaged: %s",
                        d->index + 1, detail);
         }
@@ -274,6 +274,7 @@ bool disk_store_boot(struct world *w, struct disk *d)
         platter_free_parts(d);
         disk_free_jobs(s->interrupted);
         s->interrupted = NULL;
+        s->latent = (s->struck || s->latent) && !repaired;
         s->failed = s->low_space = s->struck = false;
         s->write_calls = 0;
         s->idle_since_us = s->part_read_us = w->now_us;
