@@ -17,7 +17,7 @@ enum {
     BOOT_LOG_BYTES = 64 * 1024 * 1024, /* Size of the log for members that have to catch up. */
     BOOT_PART_MS = 50,     /* Between pieces of a large snapshot: at most 5 MiB/s. */
     BOOT_CHECK_MS = 60000, /* Between comparisons of the members' states. */
-    BOOT_MARK_LAG = 8,     /* See paxos_config. */
+    BOOT_MARK_LAG = 8,     /* Slots by which the stored chosen mark may lag behind votes. */
 };
 
 struct booted {

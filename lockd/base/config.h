@@ -142,7 +142,7 @@ struct config {
     uint32_t io_threads;   /* For the connections of busy clients; 0: the loop serves all. */
     /* Threads begin when clients use more than this much of a processor. */
     uint32_t io_busy_percent;
-    uint32_t poll_us; /* See loop_poll.c. */
+    uint32_t poll_us; /* How long the loop polls after a lone small write; 0: never. */
 };
 
 /* Reads and checks the file `path`.  False: `ret_error` has the reason, and `ret_config` is

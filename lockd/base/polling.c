@@ -4,8 +4,8 @@
  */
 #include "lockd/base/polling.h"
 
-/* One long yield undoes what about twenty windows have shrunk the pause.  So the pauses grow
- * if more than one window in twenty has such a yield. */
+/* A long yield multiplies the pause by 4, and each window takes a sixteenth off it.  So the
+ * pauses grow if more than about one window in twenty has such a yield. */
 enum { PAUSE_GROWS = 4, PAUSE_SHRINKS = 16 };
 
 bool polling_begins(struct polling *p, uint64_t now_us, uint64_t expected_us)

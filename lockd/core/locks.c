@@ -38,8 +38,9 @@ struct locks {
 
 /* ------------------------------------------------------------------ acquires */
 
-/* After a fail-over every waiter repeats its acquire.  In the log, all writes would wait behind
- * them.  The log would add only their acknowledgements, which later commands repeat. */
+/* After a fail-over every waiter repeats its acquire.  If these went through the log, all
+ * writes would wait behind them.  They change only the session's acknowledgements, and its
+ * later commands repeat those. */
 bool locks_join(struct service *s, const struct service_request *request,
                 const struct lease_command *command)
 {

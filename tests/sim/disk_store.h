@@ -22,7 +22,7 @@ struct disk_store {
     long write_calls;             /* Calls to the drive that the last transaction needed. */
     bool failed;                  /* A call has failed, so the process must end. */
     bool struck;                  /* Its files were damaged since the last start. */
-    bool latent;                  /* ... or before, maybe in an unused copy of the state. */
+    bool latent;                  /* Earlier damage may remain where a start doesn't read. */
     bool low_space;               /* As last reported to the replica. */
     uint64_t idle_since_us;
     uint64_t part_read_us; /* When a snapshot's part was last read. */
