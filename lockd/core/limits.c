@@ -126,7 +126,7 @@ static struct account *account_of(struct limits *l, struct bytes principal, uint
 {
     struct account *a = find(l, principal);
     if (a == NULL) {
-        if (!l->has_default ||
+        if (!l->has_default || principal.size == 0 ||
             bytes_equal(principal, bytes_of(LEASE_ROOT, sizeof LEASE_ROOT - 1))) {
             return NULL;
         }

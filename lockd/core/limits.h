@@ -9,6 +9,9 @@
  * What renews or frees something is never refused, nor is cell.status.  Together these use at
  * most half of a limit, so that other requests always get the rest.  `root` has no limits.
  *
+ * The empty principal has no account.  It stands for a client without an identity, which may
+ * request only cell.status, and for one that has lost its identity before a reply.
+ *
  * A refused client is told when to come back.  It keeps its place in a queue, and new requests
  * leave it its share.  So clients of one principal get equal shares, and a client that ignores
  * its refusals gets no more than the others.

@@ -30,7 +30,7 @@ process_tests = [
   'operator', 'overload', 'cert', 'pause', 'protocol', 'read_levels', 'recovery', 'released',
   'sessions', 'tls', 'watch', 'audit', 'limits', 'page', 'http', 'top', 'overview', 'monitoring',
   'notify', 'old_copy', 'packages', 'builds', 'slips', 'hold', 'looking',
-  'txn', 'group_reach', 'released_spans', 'span', 'span_links',
+  'any_request', 'txn', 'group_reach', 'released_spans', 'span', 'span_links',
 ]
 # Those that ask most of connections run with threads for them.
 threaded_tests = ['cache', 'hostile', 'hostile_watch', 'overload', 'protocol', 'watch']

@@ -70,6 +70,7 @@ static void test_each_principal_has_its_rule(void **state)
         uint32_t accepted;
     } rows[] = {
         {"batch", 20}, {"ops", 1000}, {"other", 50}, {"another", 50}, {"root", 1000},
+        {"", 1000},
     };
     struct limits *l = limits_of(rules, 3);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
