@@ -32,9 +32,12 @@ xxhash = dependency('libxxhash', version: '>=0.8') # Older ones compute other ch
 uring = dependency('liburing', version: '>=2.3', required: get_option('io_uring'))
 cc.has_header('uthash.h', required: true)
 microhttpd = dependency('libmicrohttpd', version: '>=0.9.75')
-# lockctl loads the library only when it needs it.
-libarchive_headers = dependency('libarchive', version: '>=3.6').partial_dependency(
-  compile_args: true, includes: true)
+# lockctl loads these libraries only when it needs them.
+archive_headers = []
+foreach library : [dependency('libarchive', version: '>=3.6'), dependency('zlib'),
+                   dependency('liblzma'), xxhash]
+  archive_headers += library.partial_dependency(compile_args: true, includes: true)
+endforeach
 cmocka = dependency('cmocka', required: get_option('tests'))
 
 subdir('paxos')

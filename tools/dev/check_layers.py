@@ -167,7 +167,7 @@ TABLE = (
     # Copies of directories compare contents by the cell's checksums, and check names as it does.
     ("tools/lockctl/tree/*",
      ["tools/lockctl/*", "libclient/lockd.h", "lease/command.h", "paxos/base/hash.h"],
-     Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h"} | SOCKETS)),
+     Except({"ev.h", "sqlite3.h", "jansson.h"} | SOCKETS)),
     ("tools/lockbench/cell*", ["tools/lockbench/*"],  # It sends cell.status to each replica.
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
     (("tools/lockctl/*", "tools/lockbench/*"),

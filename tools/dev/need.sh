@@ -8,12 +8,12 @@
 # Without those in the last line of the first, a build leaves out the Python package.
 BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
     libev-dev libsqlite3-dev libjansson-dev libssl-dev libxxhash-dev liburing-dev uthash-dev
-    libmicrohttpd-dev libarchive-dev
+    libmicrohttpd-dev libarchive-dev liblzma-dev zlib1g-dev
     python3-cffi libpython3-dev)
 TEST_PACKAGES=(openssl clang libclang-rt-14-dev binutils g++ libcmocka-dev netcat-openbsd
     python3-aiorpcx util-linux libuv1-dev libsystemd-dev man-db mandoc bash-completion spin
     iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck prometheus
-    python3-pytest mypy python3-typeshed python3-mesonpy python3-pip)
+    python3-pytest mypy python3-typeshed python3-mesonpy python3-pip zstd)
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 
 # Prints those of the given packages that are not installed, one a line.

@@ -1,155 +1,158 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * archive_file.c -- see archive_file.h.
+ *
+ *     tar:  descriptor --> unpack --> tar_seal --> libarchive
+ *     zip:  descriptor --> unpack --> spool ------> zip_check, libarchive
+ *
+ * libarchive only finds the entries.  It stops at the last one, so the rest is read here.
  */
 #include "tools/lockctl/tree/archive_file.h"
 
-#include <archive.h>
-#include <archive_entry.h>
-#include <dlfcn.h>
-#include <locale.h>
-#include <stdio.h>
+#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/tree/tar_seal.h"
+#include "tools/lockctl/tree/unpack.h"
+#include "tools/lockctl/tree/zip_check.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-#define LIBRARY "libarchive.so.13"
-
-enum { BLOCK_SIZE = 64 * 1024 };
-
-/* The functions of the library that are used here. */
-#define FUNCTIONS(X)                                                                           \
-    X(archive_errno)                                                                           \
-    X(archive_error_string)                                                                    \
-    X(archive_filter_bytes)                                                                    \
-    X(archive_format)                                                                          \
-    X(archive_read_new)                                                                        \
-    X(archive_read_free)                                                                       \
-    X(archive_read_support_format_tar)                                                         \
-    X(archive_read_support_format_zip)                                                         \
-    X(archive_read_support_filter_gzip)                                                        \
-    X(archive_read_support_filter_bzip2)                                                       \
-    X(archive_read_support_filter_xz)                                                          \
-    X(archive_read_support_filter_zstd)                                                        \
-    X(archive_read_open_fd)                                                                    \
-    X(archive_read_next_header)                                                                \
-    X(archive_read_header_position)                                                            \
-    X(archive_read_data)                                                                       \
-    X(archive_write_new)                                                                       \
-    X(archive_write_free)                                                                      \
-    X(archive_write_set_format_gnutar)                                                         \
-    X(archive_write_add_filter_by_name)                                                        \
-    X(archive_write_open_fd)                                                                   \
-    X(archive_write_header)                                                                    \
-    X(archive_write_data)                                                                      \
-    X(archive_write_close)                                                                     \
-    X(archive_write_fail)                                                                      \
-    X(archive_entry_new)                                                                       \
-    X(archive_entry_free)                                                                      \
-    X(archive_entry_pathname)                                                                  \
-    X(archive_entry_copy_pathname)                                                             \
-    X(archive_entry_hardlink)                                                                  \
-    X(archive_entry_filetype)                                                                  \
-    X(archive_entry_set_filetype)                                                              \
-    X(archive_entry_set_perm)                                                                  \
-    X(archive_entry_size)                                                                      \
-    X(archive_entry_size_is_set)                                                               \
-    X(archive_entry_set_size)                                                                  \
-    X(archive_entry_set_mtime)
-
-#define DECLARE(name) __typeof__(name) *name;
-static struct {
-    bool loaded;
-    FUNCTIONS(DECLARE)
-} lib;
+/* Of the headers of one entry, which libarchive keeps in memory, and of the padding after the
+ * last entry. */
+enum { OVERHEAD_MAX = 16 << 20 };
 
 struct archive_file {
     struct archive *archive;
-    bool writes;
-    bool finished;
+    struct unpack *input;
+    char *why;
+    bool in_entry;
+    /* Of a tar archive: */
+    struct tar_seal *seal; /* NULL: it is a zip archive. */
+    bool in_overhead;
+    size_t overhead;
+    /* Of a zip archive: */
+    uint64_t zip_size;          /* 0: it is read from the spool. */
+    struct zip_counts expected; /* The entries that have yet to come. */
 };
 
-/* -------------------------------------------------------------------- library */
-
-static bool fail(char ret_why[ARCHIVE_FILE_WHY_MAX], const char *what, const char *why)
+static bool fail_library(const struct archive_file *f)
 {
-    snprintf(ret_why, ARCHIVE_FILE_WHY_MAX, "%s%s", what, why != NULL ? why : "damaged");
-    return false;
+    return archive_fail_damaged(f->why, lib.archive_error_string(f->archive));
 }
 
-bool archive_file_load(char ret_why[ARCHIVE_FILE_WHY_MAX])
+/* ------------------------------------------------------------------------ tar */
+
+static la_ssize_t feed_tar(struct archive *archive, void *context, const void **ret_data)
 {
-    if (lib.loaded) {
-        return true;
+    struct archive_file *f = context;
+    const ssize_t size = unpack_next(f->input, ret_data);
+    (void)archive;
+    if (size <= 0) {
+        return size;
     }
-    void *handle = dlopen(LIBRARY, RTLD_NOW);
-    if (handle == NULL) {
-        return fail(ret_why, "archives need the library " LIBRARY,
-                    ", in Debian's package libarchive13; use a folder instead, or install it");
+    tar_seal_add(f->seal, *ret_data, (size_t)size);
+    f->overhead = f->in_overhead ? f->overhead + (size_t)size : 0;
+    if (f->overhead > OVERHEAD_MAX) {
+        archive_fail(f->why,
+                     "the headers of an entry, or the padding at the end, exceed the limit of "
+                     "%d MiB; unpack the archive, and import the folder",
+                     OVERHEAD_MAX >> 20);
+        return -1;
     }
-#define LOAD(name)                                                                             \
-    *(void **)&lib.name = dlsym(handle, #name);                                                \
-    if (lib.name == NULL) {                                                                    \
-        return fail(ret_why, "this " LIBRARY " is too old: it has no ", #name);                \
-    }
-    FUNCTIONS(LOAD)
-    /* The library converts names to the locale's encoding.  Names in a cell are UTF-8. */
-    const locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
-    if (utf8 != (locale_t)0) {
-        uselocale(utf8);
-    }
-    lib.loaded = true;
-    return true;
+    return size;
 }
 
-static struct archive_file *new_file(struct archive *archive, bool writes,
-                                     char ret_why[ARCHIVE_FILE_WHY_MAX])
+static bool open_tar(struct archive_file *f)
 {
-    struct archive_file *f = archive != NULL ? calloc(1, sizeof *f) : NULL;
-    if (f == NULL) {
-        fail(ret_why, "out of memory", "");
-        return NULL;
-    }
-    f->archive = archive;
-    f->writes = writes;
-    return f;
-}
-
-void archive_file_free(struct archive_file *f)
-{
-    if (f != NULL && f->writes) {
-        if (!f->finished) {
-            lib.archive_write_fail(f->archive); /* An unfinished archive gets no valid end. */
-        }
-        lib.archive_write_free(f->archive);
-    } else if (f != NULL) {
-        lib.archive_read_free(f->archive);
-    }
-    free(f);
-}
-
-/* -------------------------------------------------------------------- reading */
-
-struct archive_file *archive_file_read(int fd, char ret_why[ARCHIVE_FILE_WHY_MAX])
-{
-    if (!archive_file_load(ret_why)) {
-        return NULL;
-    }
-    struct archive_file *f = new_file(lib.archive_read_new(), /* writes= */ false, ret_why);
-    if (f == NULL) {
-        return NULL;
-    }
+    f->seal = tar_seal_new();
     lib.archive_read_support_format_tar(f->archive);
+    return lib.archive_read_open(f->archive, f, /* open= */ NULL, feed_tar,
+                                 /* close= */ NULL) == ARCHIVE_OK ||
+           archive_fail(f->why,
+                        "a folder, or a tar or zip archive, is expected (lockctl put writes a "
+                        "single file): it is damaged, or has another format, or another "
+                        "compression than gzip, bzip2, xz or zstd");
+}
+
+static bool finish_tar(struct archive_file *f)
+{
+    const int64_t entries_size = lib.archive_read_header_position(f->archive);
+    /* libarchive also accepts an archive that was cut between two entries. */
+    if (lib.archive_filter_bytes(f->archive, 0) <= entries_size) {
+        return archive_fail_damaged(f->why, "its end is missing");
+    }
+    const void *data;
+    ssize_t size;
+    do {
+        size = feed_tar(f->archive, f, &data);
+    } while (size > 0);
+    const char *how = tar_seal_check(f->seal, (uint64_t)entries_size);
+    return size == 0 && (how == NULL || archive_fail_damaged(f->why, how));
+}
+
+/* ------------------------------------------------------------------------ zip */
+
+/* A zip archive may follow a program that unpacks it.  The first name in a tar archive may
+ * begin in the same way. */
+static bool is_zip(const struct unpack *input)
+{
+    static const char *const magics[] = {"PK", "MZ", "#!", "\177ELF"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof magics / sizeof magics[0]; i++) {
+        found |= unpack_has(input, /* at= */ 0, magics[i]);
+    }
+    return found && (unpack_has(input, /* at= */ 0, "PK\3\4") ||
+                     !unpack_has(input, TAR_MAGIC_AT, "ustar"));
+}
+
+static bool copy_to_spool(struct archive_file *f, struct spool *spool)
+{
+    const void *data;
+    ssize_t size;
+    do {
+        size = unpack_next(f->input, &data);
+    } while (size > 0 && spool_append(spool, data, (size_t)size, f->why));
+    return size == 0;
+}
+
+static bool open_zip(struct archive_file *f, int fd, struct spool *spool)
+{
+    struct stat file;
+    /* Standard input may be a file that was partly read before. */
+    if (!unpack_is_compressed(f->input) && fstat(fd, &file) == 0 && S_ISREG(file.st_mode) &&
+        lseek(fd, 0, SEEK_CUR) == (off_t)unpack_input_bytes(f->input) &&
+        lseek(fd, 0, SEEK_SET) == 0) {
+        f->zip_size = (uint64_t)file.st_size;
+    } else if (copy_to_spool(f, spool)) {
+        fd = spool->fd;
+    } else {
+        return false;
+    }
+    if (!zip_check(fd, f->zip_size > 0 ? f->zip_size : spool->size, &f->expected, f->why)) {
+        return false;
+    }
     lib.archive_read_support_format_zip(f->archive);
-    lib.archive_read_support_filter_gzip(f->archive);
-    lib.archive_read_support_filter_bzip2(f->archive);
-    lib.archive_read_support_filter_xz(f->archive);
-    lib.archive_read_support_filter_zstd(f->archive);
-    if (lib.archive_read_open_fd(f->archive, fd, BLOCK_SIZE) != ARCHIVE_OK) {
-        fail(ret_why,
-             "a folder, or a tar or zip archive, is expected (lockctl put writes a single "
-             "file): ",
-             lib.archive_error_string(f->archive));
+    return lib.archive_read_open_fd(f->archive, fd, ARCHIVE_BUFFER_SIZE) == ARCHIVE_OK ||
+           fail_library(f);
+}
+
+static bool finish_zip(const struct archive_file *f)
+{
+    return (f->expected.files == 0 && f->expected.directories == 0) ||
+           archive_fail_damaged(f->why, "zip: its entries differ from its central directory");
+}
+
+/* -------------------------------------------------------------------- entries */
+
+struct archive_file *archive_file_open(int fd, struct spool *spool, char why[ARCHIVE_WHY_MAX])
+{
+    struct archive_file *f = batch_allocate(sizeof *f);
+    f->why = why;
+    f->archive = batch_require(lib.archive_read_new());
+    f->input = unpack_open(fd, why);
+    if (f->input == NULL || !(is_zip(f->input) ? open_zip(f, fd, spool) : open_tar(f))) {
         archive_file_free(f);
         return NULL;
     }
@@ -172,31 +175,35 @@ static const char *other_text(struct archive_entry *entry)
     }
 }
 
-/* A tar archive ends with blocks of zeros.  The library also accepts one that was cut between
- * two entries, as by a connection that broke. */
-static bool has_end(struct archive *archive)
+/* Most warnings are about details that can't be decoded, such as an owner's name.  But a pax
+ * header that libarchive ignores as malformed may have the entry's name. */
+static bool is_harmless(const struct archive_file *f, int result)
 {
-    return (lib.archive_format(archive) & ARCHIVE_FORMAT_BASE_MASK) != ARCHIVE_FORMAT_TAR ||
-           lib.archive_filter_bytes(archive, 0) > lib.archive_read_header_position(archive);
+    const char *text = result == ARCHIVE_WARN ? lib.archive_error_string(f->archive) : NULL;
+    return result == ARCHIVE_OK ||
+           (result == ARCHIVE_WARN && (text == NULL || strcasestr(text, "malformed") == NULL));
 }
 
-enum archive_file_next archive_file_next(struct archive_file *f, struct archived *ret_entry,
-                                         char ret_why[ARCHIVE_FILE_WHY_MAX])
+enum archive_file_next archive_file_next(struct archive_file *f, struct archived *ret_entry)
 {
     struct archive_entry *entry;
+    if (f->in_entry && lib.archive_read_data_skip(f->archive) < ARCHIVE_WARN) {
+        fail_library(f);
+        return ARCHIVE_FILE_FAILED;
+    }
+    f->in_overhead = true;
+    f->overhead = 0;
     const int result = lib.archive_read_next_header(f->archive, &entry);
-    if (result == ARCHIVE_EOF && !has_end(f->archive)) {
-        fail(ret_why, "Truncated tar archive: ", "its end is missing");
-        return ARCHIVE_FILE_DAMAGED;
-    }
     if (result == ARCHIVE_EOF) {
-        return ARCHIVE_FILE_OVER;
+        return (f->seal != NULL ? finish_tar(f) : finish_zip(f)) ? ARCHIVE_FILE_OVER
+                                                                 : ARCHIVE_FILE_FAILED;
     }
-    /* ARCHIVE_WARN: part of the header, such as an owner's name, could not be decoded. */
-    if (result != ARCHIVE_OK && result != ARCHIVE_WARN) {
-        fail(ret_why, "", lib.archive_error_string(f->archive));
-        return ARCHIVE_FILE_DAMAGED;
+    if (!is_harmless(f, result)) {
+        fail_library(f);
+        return ARCHIVE_FILE_FAILED;
     }
+    f->in_overhead = false;
+    f->in_entry = true;
     *ret_entry = (struct archived){
         .name = lib.archive_entry_pathname(entry),
         .directory = lib.archive_entry_filetype(entry) == AE_IFDIR,
@@ -204,72 +211,32 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
         .has_size = lib.archive_entry_size_is_set(entry) != 0,
         .size = (uint64_t)lib.archive_entry_size(entry),
     };
+    if (f->seal == NULL) {
+        *(ret_entry->directory ? &f->expected.directories : &f->expected.files) -= 1;
+    }
     return ARCHIVE_FILE_ENTRY;
 }
 
-ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size,
-                             char ret_why[ARCHIVE_FILE_WHY_MAX])
+ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size)
 {
     const ssize_t got = lib.archive_read_data(f->archive, buffer, size);
     if (got < 0) {
-        fail(ret_why, "", lib.archive_error_string(f->archive));
+        fail_library(f);
     }
     return got;
 }
 
-/* -------------------------------------------------------------------- writing */
-
-/* The library's own text is only "Write error" if, for instance, the disk is full. */
-static bool fail_write(struct archive *archive, char ret_why[ARCHIVE_FILE_WHY_MAX])
+uint64_t archive_file_input_bytes(const struct archive_file *f)
 {
-    const int error = lib.archive_errno(archive);
-    return fail(ret_why, "", error > 0 ? strerror(error) : lib.archive_error_string(archive));
+    return f->zip_size > 0 ? f->zip_size : unpack_input_bytes(f->input);
 }
 
-struct archive_file *archive_file_write(int fd, const char *filter,
-                                        char ret_why[ARCHIVE_FILE_WHY_MAX])
+void archive_file_free(struct archive_file *f)
 {
-    if (!archive_file_load(ret_why)) {
-        return NULL;
+    if (f != NULL) {
+        lib.archive_read_free(f->archive);
+        unpack_free(f->input);
+        tar_seal_free(f->seal);
+        free(f);
     }
-    struct archive_file *f = new_file(lib.archive_write_new(), /* writes= */ true, ret_why);
-    if (f == NULL) {
-        return NULL;
-    }
-    /* This format stores names as they are, and every tar reads it. */
-    lib.archive_write_set_format_gnutar(f->archive);
-    if ((filter != NULL &&
-         lib.archive_write_add_filter_by_name(f->archive, filter) != ARCHIVE_OK) ||
-        lib.archive_write_open_fd(f->archive, fd) != ARCHIVE_OK) {
-        fail_write(f->archive, ret_why);
-        archive_file_free(f);
-        return NULL;
-    }
-    return f;
-}
-
-bool archive_file_add(struct archive_file *f, const struct archived *entry, const void *content,
-                      char ret_why[ARCHIVE_FILE_WHY_MAX])
-{
-    struct archive_entry *header = lib.archive_entry_new();
-    if (header == NULL) {
-        return fail(ret_why, "out of memory", "");
-    }
-    lib.archive_entry_copy_pathname(header, entry->name);
-    lib.archive_entry_set_filetype(header, entry->directory ? AE_IFDIR : AE_IFREG);
-    lib.archive_entry_set_perm(header, entry->directory ? 0755 : 0644);
-    lib.archive_entry_set_size(header, (int64_t)entry->size);
-    lib.archive_entry_set_mtime(header, (time_t)(entry->modified_ms / 1000), 0);
-    const bool ok =
-        lib.archive_write_header(f->archive, header) == ARCHIVE_OK &&
-        (entry->size == 0 ||
-         lib.archive_write_data(f->archive, content, entry->size) == (ssize_t)entry->size);
-    lib.archive_entry_free(header);
-    return ok || fail_write(f->archive, ret_why);
-}
-
-bool archive_file_finish(struct archive_file *f, char ret_why[ARCHIVE_FILE_WHY_MAX])
-{
-    f->finished = true;
-    return lib.archive_write_close(f->archive) == ARCHIVE_OK || fail_write(f->archive, ret_why);
 }

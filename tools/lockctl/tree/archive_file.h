@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * archive_file.h -- reads and writes archives with libarchive.
+ * archive_file.h -- reads a tar or zip archive, which may be compressed, and verifies it.
  *
- * The library is loaded when the first archive is opened, because loading it takes half as long
- * as the rest of lockctl.
+ * Some checksums are at the very end.  So entries may be damaged until archive_file_next() has
+ * returned ARCHIVE_FILE_OVER.
  */
 #ifndef TOOLS_LOCKCTL_TREE_ARCHIVE_FILE_H
 #define TOOLS_LOCKCTL_TREE_ARCHIVE_FILE_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <sys/types.h>
+#include "tools/lockctl/tree/spool.h"
 
-enum { ARCHIVE_FILE_WHY_MAX = 256 };
+#include <sys/types.h>
 
 struct archive_file;
 
@@ -28,30 +25,19 @@ struct archived {
     int64_t modified_ms; /* Unix time. */
 };
 
-/* If a function here fails, it writes the reason to `ret_why`. */
+/* Call archive_library_load() first.  A zip archive that is compressed or comes through a pipe
+ * is copied to `spool`, which must be empty.  All functions write the reason of a failure to
+ * `why`.  Both must outlive the result.  NULL: failed. */
+struct archive_file *archive_file_open(int fd, struct spool *spool, char why[ARCHIVE_WHY_MAX]);
 
-/* Loads libarchive, unless it is loaded. */
-bool archive_file_load(char ret_why[ARCHIVE_FILE_WHY_MAX]);
-
-/* Begins to read a tar or zip archive, which may be compressed.  NULL: failed. */
-struct archive_file *archive_file_read(int fd, char ret_why[ARCHIVE_FILE_WHY_MAX]);
-
-enum archive_file_next { ARCHIVE_FILE_ENTRY, ARCHIVE_FILE_OVER, ARCHIVE_FILE_DAMAGED };
-enum archive_file_next archive_file_next(struct archive_file *f, struct archived *ret_entry,
-                                         char ret_why[ARCHIVE_FILE_WHY_MAX]);
+enum archive_file_next { ARCHIVE_FILE_ENTRY, ARCHIVE_FILE_OVER, ARCHIVE_FILE_FAILED };
+enum archive_file_next archive_file_next(struct archive_file *f, struct archived *ret_entry);
 
 /* Reads the next bytes of the entry's content; 0: its end, below 0: failed. */
-ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size,
-                             char ret_why[ARCHIVE_FILE_WHY_MAX]);
+ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size);
 
-/* Begins to write a tar archive.  `filter` is "gzip", "xz" and so on, or NULL.  NULL: failed.
- */
-struct archive_file *archive_file_write(int fd, const char *filter,
-                                        char ret_why[ARCHIVE_FILE_WHY_MAX]);
-bool archive_file_add(struct archive_file *f, const struct archived *entry, const void *content,
-                      char ret_why[ARCHIVE_FILE_WHY_MAX]);
-/* Writes the end of the archive. */
-bool archive_file_finish(struct archive_file *f, char ret_why[ARCHIVE_FILE_WHY_MAX]);
+/* How many bytes of the archive, as it is stored, were read so far. */
+uint64_t archive_file_input_bytes(const struct archive_file *f);
 
 /* Frees it, and doesn't close the descriptor.  Takes NULL. */
 void archive_file_free(struct archive_file *f);

@@ -19,14 +19,18 @@ enum { PROGRESS_MS = 250 };
 
 /* --------------------------------------------------------------------- memory */
 
-void *batch_allocate(size_t size)
+void *batch_require(void *memory)
 {
-    void *memory = calloc(1, size);
     if (memory == NULL) {
         fputs("lockctl: out of memory\n", stderr);
         _exit(EXIT_OTHER); /* The client's thread goes on using the client. */
     }
     return memory;
+}
+
+void *batch_allocate(size_t size)
+{
+    return batch_require(calloc(1, size));
 }
 
 char *batch_join(const char *directory, const char *name)

@@ -41,6 +41,8 @@ enum exit_code batch_end(struct batch *b, bool repeat);
 
 /* Allocates memory that is zero.  Without any left, ends lockctl with a message. */
 void *batch_allocate(size_t size);
+/* The same for the result of another allocator. */
+void *batch_require(void *memory);
 /* Joins a directory's name and a relative one, each of which may be "".  malloc'ed. */
 char *batch_join(const char *directory, const char *name);
 

@@ -35,7 +35,8 @@ struct export_run {
     struct walk walk;
     const char *target;
     int folder; /* Below 0: the target is an archive. */
-    struct archive_target archive;
+    struct archive_target *archive;
+    char why[ARCHIVE_WHY_MAX]; /* The archive can't be written. */
     struct piece *pieces;
     size_t waiting;
     size_t bytes; /* On their way from the cell. */
@@ -69,7 +70,6 @@ static void fail_folder(struct export_run *e, const char *path)
 
 static bool open_target(struct export_run *e)
 {
-    char why[ARCHIVE_FILE_WHY_MAX];
     const char *filter;
     struct stat old;
     const size_t size = strlen(e->target);
@@ -80,8 +80,9 @@ static bool open_target(struct export_run *e)
         return false;
     }
     if (!is_folder && archive_target_is_named(e->target, &filter)) {
-        if (!archive_target_begin(&e->archive, e->target, why)) {
-            fail_target(e, "", why);
+        e->archive = archive_target_begin(e->target, e->why);
+        if (e->archive == NULL) {
+            fail_target(e, "", e->why);
         }
         return !e->batch.stopped;
     }
@@ -102,14 +103,13 @@ static void write_piece(struct export_run *e, const struct piece *p, const void 
     const bool directory = p->stat.kind == LOCKD_DIRECTORY;
     bool written;
     if (e->folder < 0) {
-        char why[ARCHIVE_FILE_WHY_MAX];
         const struct archived entry = {.name = p->path,
                                        .directory = directory,
                                        .size = size,
                                        .modified_ms = (int64_t)p->stat.modified_ms};
-        written = archive_file_add(e->archive.archive, &entry, content, why);
+        written = archive_target_add(e->archive, &entry, content);
         if (!written) {
-            fail_target(e, "", why);
+            fail_target(e, "", e->why);
         }
     } else {
         written = directory
@@ -300,10 +300,9 @@ static enum exit_code run(struct export_run *e, const char *name)
     } else if (rc != LOCKD_OK) {
         batch_failed(&e->batch, name, rc, answer, /* creates= */ false);
     } else if (open_target(e)) {
-        char why[ARCHIVE_FILE_WHY_MAX];
         export_tree(e);
-        if (!e->batch.stopped && e->folder < 0 && !archive_target_finish(&e->archive, why)) {
-            fail_target(e, "", why);
+        if (!e->batch.stopped && e->folder < 0 && !archive_target_finish(e->archive)) {
+            fail_target(e, "", e->why);
         }
     }
     lockd_answer_free(answer);
@@ -335,7 +334,7 @@ enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
     }
     batch_begin(&e.batch, ctl);
     const enum exit_code code = run(&e, name);
-    archive_target_end(&e.archive);
+    archive_target_end(e.archive);
     if (e.folder >= 0) {
         close(e.folder);
     }

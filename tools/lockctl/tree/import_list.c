@@ -22,8 +22,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* An archive with more bytes in files that are too large isn't read to its end. */
+/* An archive with more bytes in files that are refused isn't read to its end. */
 #define SKIPPED_MAX (UINT64_C(1) << 30)
+/* The paths are kept in memory. */
+#define PATH_BYTES_MAX (UINT64_C(1) << 30)
+
+/* Against decompression bombs: an archive may always expand to the first size, and beyond it to
+ * this many times its own size. */
+enum { EXPANDED_BYTES = 256 << 20, EXPANSION_MAX = 100 };
 
 /* ---------------------------------------------------------------------- checks */
 
@@ -91,6 +97,22 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
     return foreign;
 }
 
+/* The limit that another entry exceeds; NULL: none. */
+static const char *check_limits(const struct import_list *list)
+{
+    if (list->count == IMPORT_NODES_MAX || list->bytes > IMPORT_BYTES_MAX) {
+        return IMPORT_TOO_MANY;
+    }
+    if (list->path_bytes > PATH_BYTES_MAX) {
+        return "the paths of an import have at most 1 GiB in all; split it";
+    }
+    if (list->bytes + list->path_bytes > list->size_max) {
+        return "it expands beyond the limit of 256 MiB and 100 times its size; if you trust "
+               "it, unpack it, and import the folder";
+    }
+    return NULL;
+}
+
 /* Adds a file or directory unless it can't be imported.  NULL: it was refused. */
 static struct import_entry *add_entry(struct import_list *list, const char *path,
                                       enum lockd_kind kind, uint64_t size)
@@ -107,8 +129,10 @@ static struct import_entry *add_entry(struct import_list *list, const char *path
         return NULL;
     }
     list->bytes += size;
-    if (list->count == IMPORT_NODES_MAX || list->bytes > IMPORT_BYTES_MAX) {
-        stop(list, EXIT_USAGE, "a cell has at most 4,000,000 nodes and 8 GiB");
+    list->path_bytes += strlen(path);
+    why = check_limits(list);
+    if (why != NULL) {
+        stop(list, EXIT_USAGE, why);
         return NULL;
     }
     if (list->count == list->room) {
@@ -189,17 +213,10 @@ static void list_folder(struct import_list *list)
 
 /* --------------------------------------------------------------------- archive */
 
-/* Creates a file without a name. */
-static int open_spool(void)
+/* Reports why the archive can't be read. */
+static void stop_archive(struct import_list *list)
 {
-    const char *folder = getenv("TMPDIR");
-    char *name = batch_join(folder != NULL && *folder != 0 ? folder : "/tmp", "lockctl.XXXXXX");
-    const int spool = mkstemp(name);
-    if (spool >= 0) {
-        unlink(name);
-    }
-    free(name);
-    return spool;
+    stop(list, list->spool.failed ? EXIT_OTHER : EXIT_USAGE, list->why);
 }
 
 /* Removes what says nothing: repeated slashes, and the name "." */
@@ -221,22 +238,18 @@ static char *clean_name(const char *name)
     return clean;
 }
 
-/* Copies a file's content to the spool file, up to one byte more than allowed.  False: stopped.
- */
+/* Copies a file's content to the spool file, and returns its size.  Of a file that is too
+ * large, it copies only the beginning.  False: stopped. */
 static bool spool_content(struct import_list *list, struct archive_file *archive,
-                          uint64_t offset, uint64_t *ret_size)
+                          uint64_t *ret_size)
 {
-    char why[ARCHIVE_FILE_WHY_MAX], buffer[64 * 1024];
+    char buffer[ARCHIVE_BUFFER_SIZE];
     ssize_t got = 1;
     *ret_size = 0;
     while (got > 0 && *ret_size <= IMPORT_FILE_MAX) {
-        got = archive_file_content(archive, buffer, sizeof buffer, why);
-        if (got < 0) {
-            stop(list, EXIT_USAGE, why);
-            return false;
-        }
-        if (pwrite(list->spool, buffer, (size_t)got, (off_t)(offset + *ret_size)) != got) {
-            stop(list, EXIT_OTHER, "no room for a copy in TMPDIR, or else /tmp");
+        got = archive_file_content(archive, buffer, sizeof buffer);
+        if (got < 0 || !spool_append(&list->spool, buffer, (size_t)got, list->why)) {
+            stop_archive(list);
             return false;
         }
         *ret_size += (uint64_t)got;
@@ -247,21 +260,21 @@ static bool spool_content(struct import_list *list, struct archive_file *archive
 static void add_archived_file(struct import_list *list, struct archive_file *archive,
                               const struct archived *entry, const char *path)
 {
-    const uint64_t offset = list->bytes;
+    const uint64_t offset = list->spool.size;
     uint64_t size = entry->size;
-    if (!entry->has_size || size <= IMPORT_FILE_MAX) {
-        if (!spool_content(list, archive, offset, &size)) {
-            return;
-        }
+    if ((!entry->has_size || size <= IMPORT_FILE_MAX) && !spool_content(list, archive, &size)) {
+        return;
     }
     struct import_entry *added = add_entry(list, path, LOCKD_FILE, size);
     if (added != NULL) {
         added->offset = offset;
-    } else if (size > IMPORT_FILE_MAX) {
-        list->skipped += entry->has_size ? size : SKIPPED_MAX;
-        if (list->skipped >= SKIPPED_MAX) {
-            stop(list, EXIT_USAGE, "the rest isn't checked, because too much is too large");
-        }
+        return;
+    }
+    list->spool.size = offset;
+    list->skipped += entry->has_size ? size : SKIPPED_MAX;
+    if (list->skipped >= SKIPPED_MAX && !list->batch->stopped) {
+        stop(list, EXIT_USAGE,
+             "the rest isn't checked, because more than 1 GiB of it can't be imported");
     }
 }
 
@@ -288,24 +301,27 @@ static void add_archived(struct import_list *list, struct archive_file *archive,
 
 static void list_archive(struct import_list *list, int fd)
 {
-    char why[ARCHIVE_FILE_WHY_MAX];
-    if (!archive_file_load(why)) {
-        stop(list, EXIT_OTHER, why);
+    if (!archive_library_load(list->why) || !spool_open(&list->spool, list->why)) {
+        stop(list, EXIT_OTHER, list->why);
         return;
     }
-    struct archive_file *archive = archive_file_read(fd, why);
+    struct archive_file *archive = archive_file_open(fd, &list->spool, list->why);
     struct archived entry;
-    enum archive_file_next next = ARCHIVE_FILE_DAMAGED;
-    list->spool = open_spool();
-    if (list->spool < 0) {
-        stop(list, EXIT_OTHER, "can't create a file in TMPDIR, or else /tmp");
+    enum archive_file_next next = ARCHIVE_FILE_FAILED;
+    /* Entries that are refused or ignored count too, or endless input would never end. */
+    for (size_t count = 0; archive != NULL && !list->batch->stopped &&
+                           (next = archive_file_next(archive, &entry)) == ARCHIVE_FILE_ENTRY;
+         count++) {
+        const uint64_t expanded = EXPANSION_MAX * archive_file_input_bytes(archive);
+        list->size_max = expanded > EXPANDED_BYTES ? expanded : EXPANDED_BYTES;
+        if (count > IMPORT_NODES_MAX) {
+            stop(list, EXIT_USAGE, IMPORT_TOO_MANY);
+        } else {
+            add_archived(list, archive, &entry);
+        }
     }
-    while (archive != NULL && !list->batch->stopped &&
-           (next = archive_file_next(archive, &entry, why)) == ARCHIVE_FILE_ENTRY) {
-        add_archived(list, archive, &entry);
-    }
-    if (next == ARCHIVE_FILE_DAMAGED && !list->batch->stopped) {
-        stop(list, EXIT_USAGE, why);
+    if (next == ARCHIVE_FILE_FAILED && !list->batch->stopped) {
+        stop_archive(list);
     }
     archive_file_free(archive);
 }
@@ -376,8 +392,11 @@ void import_list_take(struct import_list *list, struct batch *batch, const char 
                       const char *target)
 {
     struct stat found;
-    *list =
-        (struct import_list){.batch = batch, .source = source, .target = target, .spool = -1};
+    *list = (struct import_list){.batch = batch,
+                                 .source = source,
+                                 .target = target,
+                                 .spool = {.fd = -1},
+                                 .size_max = UINT64_MAX};
     const bool is_stdin = strcmp(source, "-") == 0;
     const int fd = is_stdin ? STDIN_FILENO : open(source, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &found) != 0) {
@@ -405,9 +424,7 @@ void import_list_free(struct import_list *list)
         free_entry(&list->entries[i]);
     }
     free(list->entries);
-    if (list->spool >= 0) {
-        close(list->spool);
-    }
+    spool_close(&list->spool);
 }
 
 /* Reads a local file.  One read(2) may return only a part, for instance before an error of the
@@ -430,8 +447,8 @@ bool import_list_read(const struct import_list *list, const struct import_entry 
                       void *content, size_t *ret_size)
 {
     char *name = batch_join(list->source, entry->path);
-    const ssize_t size = list->spool >= 0
-                             ? pread(list->spool, content, entry->size, (off_t)entry->offset)
+    const ssize_t size = list->spool.fd >= 0
+                             ? pread(list->spool.fd, content, entry->size, (off_t)entry->offset)
                              : read_file(name, content, IMPORT_FILE_MAX + 1);
     const bool ok = size >= 0 && size <= IMPORT_FILE_MAX;
     if (!ok) {

@@ -7,12 +7,14 @@
 #define TOOLS_LOCKCTL_TREE_IMPORT_LIST_H
 
 #include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/tree/spool.h"
 
 enum {
     IMPORT_FILE_MAX = 256 * 1024,
     IMPORT_NODES_MAX = 4000000, /* A cell has no more. */
 };
 #define IMPORT_BYTES_MAX (UINT64_C(8) << 30) /* A cell has no more. */
+#define IMPORT_TOO_MANY "a cell has at most 4,000,000 nodes and 8 GiB; split the import"
 
 struct import_entry {
     char *path; /* Relative, such as "db/host"; malloc'ed. */
@@ -25,14 +27,17 @@ struct import_entry {
 
 struct import_list {
     struct batch *batch;
-    const char *source; /* As the user has named it. */
-    const char *target; /* The full name of the directory in the cell. */
-    int spool; /* The contents of an archive's files; below 0: the source is a folder. */
+    const char *source;        /* As the user has named it. */
+    const char *target;        /* The full name of the directory in the cell. */
+    struct spool spool;        /* The contents of an archive's files; not open for a folder. */
+    char why[ARCHIVE_WHY_MAX]; /* The archive can't be read. */
     struct import_entry *entries; /* Directories before what is in them. */
     size_t count, room;
-    uint64_t bytes;
-    uint64_t skipped; /* Bytes of an archive's files that are too large. */
-    bool has_acl;     /* It was refused. */
+    uint64_t bytes;      /* Of contents. */
+    uint64_t path_bytes; /* Of the entries' paths. */
+    uint64_t size_max;   /* Of both together, for what was read of an archive so far. */
+    uint64_t skipped;    /* Bytes of an archive's files that are refused. */
+    bool has_acl;        /* It was refused. */
 };
 
 /* Lists the source, which is a folder, an archive or "-".  Reports whatever can't be imported
