@@ -148,6 +148,10 @@ size_t wire_plain_run(const char *data, size_t size)
 
 static void put_escape(struct wire_buffer *b, unsigned char c)
 {
+    if (c >= 0x80) {
+        WIRE_PUT(b, "\\ufffd");
+        return;
+    }
     switch (c) {
     case '"':
         WIRE_PUT(b, "\\\"");
@@ -183,12 +187,14 @@ void wire_put_string(struct wire_buffer *b, struct wire_text text)
             break;
         }
         const unsigned char c = (unsigned char)text.data[at];
-        if (c < 0x20 || c == '"' || c == '\\') {
+        uint32_t point;
+        const size_t size = c < 0x80 ? 1 : wire_utf8_size(text.data + at, text.size - at, &point);
+        if (size == 0 || c < 0x20 || c == '"' || c == '\\') {
             wire_append(b, text.data + from, at - from);
             put_escape(b, c);
             from = at + 1;
         }
-        at++;
+        at += size == 0 ? 1 : size;
     }
     if (from < text.size) {
         wire_append(b, text.data + from, text.size - from);

@@ -94,7 +94,8 @@ size_t wire_plain_run(const char *data, size_t size);
  * none. */
 size_t wire_utf8_size(const char *text, size_t left, uint32_t *ret_point);
 
-/* Prints a JSON string with its quotes.  The caller guarantees that `text` is UTF-8. */
+/* Prints a JSON string with its quotes.  A byte that isn't UTF-8 becomes U+FFFD: labels and
+ * principals can come from other cells in binary messages, and must not break a reply. */
 void wire_put_string(struct wire_buffer *b, struct wire_text text);
 
 /* Prints bytes as a JSON string of padded standard base64. */

@@ -136,9 +136,27 @@ static void test_numbers(void **state)
     wire_buffer_free(&b);
 }
 
+static void test_a_printed_string_is_always_utf8(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"a\xc3\xbc\xe2\x82\xac", "\"a\xc3\xbc\xe2\x82\xac\""},
+        {"a\xffz", "\"a\\ufffdz\""},
+        {"\xe2\x82", "\"\\ufffd\\ufffd\""},
+        {"\xc3\"", "\"\\ufffd\\\"\""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct wire_buffer b = {.data = NULL};
+        wire_put_string(&b, wire_word(rows[i][0]));
+        assert_true(same(wire_text_of(b.data, b.size), wire_word(rows[i][1])));
+        wire_buffer_free(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_printed_string_is_always_utf8),
         cmocka_unit_test(test_base64_all_lengths),
         cmocka_unit_test(test_base64_is_strict),
         cmocka_unit_test(test_what_is_text),
