@@ -294,7 +294,9 @@ size_t tls_stream_receive(struct tls_stream *stream, const void *received, size_
     if (stream->state == TLS_READY) {
         total = read_content(stream, ret_content, size + TLS_HELD_MAX);
     }
-    assert(stream->received_size == 0 || stream->state >= TLS_ENDED);
+    if (stream->received_size > 0 && stream->state < TLS_ENDED) {
+        fail(stream, SSL_ERROR_SSL); /* OpenSSL has left bytes unread, which would be lost. */
+    }
     stream->received = NULL;
     stream->received_size = 0;
     return total;
