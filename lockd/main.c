@@ -28,6 +28,7 @@ enum {
     OPTION_LISTEN,
     OPTION_DATA_DIR,
     OPTION_HTTP,
+    OPTION_HELP,
     OPTION_CHECK,
     OPTION_LEVEL,
     OPTION_JOIN,
@@ -78,6 +79,7 @@ static const struct argp_option options[] = {
     {"join", OPTION_JOIN, NULL, 0, "with init: for a cell that exists", 1},
     {"force", OPTION_FORCE, NULL, 0, "with recover: the majority is lost for good", 1},
     {"log-level", OPTION_LEVEL, "LEVEL", 0, "error, warn, info (default) or debug", 2},
+    {"h", OPTION_HELP, NULL, OPTION_HIDDEN, NULL, 0}, /* Short for --help, not for --http. */
     {0},
 };
 
@@ -124,6 +126,9 @@ static error_t parse(int key, char *value, struct argp_state *state)
     switch (key) {
     case 'c':
         arguments->config = value;
+        return 0;
+    case OPTION_HELP:
+        argp_state_help(state, stdout, ARGP_HELP_STD_HELP);
         return 0;
     case OPTION_CHECK:
         arguments->check = true;

@@ -49,6 +49,14 @@ foreach name : process_tests
   rank += -1
 endforeach
 
+# Starts thousands of processes, each of which takes ten times as long with sanitizers.
+if get_option('b_sanitize') == 'none'
+  test('process-abbreviations', python,
+       args: [files('test_abbreviations.py'), lockd_exe, lockctl_exe],
+       depends: [lockbench_exe, lockcheck_exe, lockdump_exe, locksim_exe],
+       suite: ['process', 'unsanitized'], protocol: 'tap', timeout: 0)
+endif
+
 # A preloaded library doesn't go with a sanitizer's.
 if get_option('b_sanitize') == 'none'
   test('process-measuring', python, args: [files('test_measuring.py'), lockd_exe, lockctl_exe],

@@ -118,7 +118,7 @@ def _():
             (("get", "--frobnicate=1", "f"), ["no option --frobnicate;"]),
             (("get", "-x", "f"), ["no option -x;"]),
             (("get", "f", "--level"), ["--level needs an argument"]),
-            (("get", "f", "--outp"), ["--outp needs an argument"]),
+            (("get", "f", "--outp"), ["--output needs an argument"]),
             (("get", "f", "-o"), ["-o needs an argument"]),
             (("get", "--verbose=1", "f"), ["--verbose takes no argument"])):
         refused(run(LOCKCTL, "--timeout", "100ms", *arguments), *words)

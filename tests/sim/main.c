@@ -65,6 +65,7 @@ enum option_key {
     OPTION_ROUNDS,
 };
 
+/* The hidden aliases are abbreviations that a release accepted, and that fit a later option too. */
 static const struct argp_option option_table[] = {
     {"seed", OPTION_SEED, "N", 0, "Run one seed", 0},
     {"seeds", OPTION_SEEDS, "A-B", 0, "Run the seeds from A to B", 0},
@@ -73,6 +74,7 @@ static const struct argp_option option_table[] = {
     {"minutes", OPTION_MINUTES, "M", 0,
      "Run as many seeds, from the first on, as M minutes of real time allow", 0},
     {"full", OPTION_FULL, NULL, 0, "Use real stores, on simulated disks that fail", 0},
+    {"f", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"group", OPTION_GROUP, NULL, 0, "Simulate groups of cells, whose directories move", 0},
     {"trace", OPTION_TRACE, NULL, 0, "Print one line for each event", 0},
     {"jobs", OPTION_JOBS, "N", 0, "Processes (default: 2)", 0},
@@ -86,6 +88,7 @@ static const struct argp_option option_table[] = {
      "Print in how many seeds each rare situation occurred", 0},
     {"require-sometimes", OPTION_REQUIRE_SOMETIMES, NULL, 0,
      "As --sometimes, and fail if a situation never occurred", 0},
+    {"r", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"sweep", OPTION_SWEEP, NULL, 0,
      "Run each scenario once for each point and way in which a process can die", 1},
     {"one-loss", OPTION_ONE_LOSS, NULL, 0,
@@ -97,6 +100,7 @@ static const struct argp_option option_table[] = {
     {"offset", OPTION_OFFSET, "N", 0,
      "With --sample, begin at run N modulo K (default: changes each day)", 1},
     {"scenario", OPTION_SCENARIO, "N", 0, "Run only scenario N", 1},
+    {"sc", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"point", OPTION_POINT, "P", 0,
      "With --scenario, run only point P (0: no fault); with --digraphs, only graph P", 1},
     {"later", OPTION_LATER, NULL, 0,

@@ -428,13 +428,23 @@ static const char doc[] =
 
 void options_read(struct settings *s, int argc, char **argv)
 {
-    struct argp_option shown[ROWS_COUNT + 1] = {{0}};
+    /* Abbreviations that a release accepted, and that fit a later option too. */
+    static const char *const kept[][2] = {{"ce", "cell"}, {"d", "dir"}, {"t", "trials"}};
+    enum { KEPT = sizeof kept / sizeof kept[0] };
+    struct argp_option shown[ROWS_COUNT + KEPT + 1] = {{0}};
+    size_t count = 0;
     for (size_t i = 0; i < ROWS_COUNT; i++) {
-        shown[i] = (struct argp_option){.name = rows[i].name,
-                                        .key = key_of(i),
-                                        .arg = rows[i].argument,
-                                        .doc = rows[i].doc,
-                                        .group = rows[i].group};
+        shown[count++] = (struct argp_option){.name = rows[i].name,
+                                              .key = key_of(i),
+                                              .arg = rows[i].argument,
+                                              .doc = rows[i].doc,
+                                              .group = rows[i].group};
+        for (size_t k = 0; k < KEPT; k++) {
+            if (strcmp(kept[k][1], rows[i].name) == 0) {
+                shown[count++] =
+                    (struct argp_option){.name = kept[k][0], .flags = OPTION_ALIAS | OPTION_HIDDEN};
+            }
+        }
     }
     const struct argp argp = {
         .options = shown, .parser = parse, .args_doc = "[WORKLOAD]", .doc = doc};

@@ -94,6 +94,7 @@ static enum exit_code set_acl(struct lockctl *ctl, int argc, char **argv)
                                             {"write", required_argument, NULL, 'w'},
                                             {"change", required_argument, NULL, 'c'},
                                             {"if-generation", required_argument, NULL, 'g'},
+                                            OPTIONS_LATER,
                                             {"if-lock", required_argument, NULL, 'l'},
                                             OPTIONS_END};
     struct lockd_acl acl = {.read = NULL};

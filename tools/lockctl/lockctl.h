@@ -102,9 +102,12 @@ struct option;
 
 /* ------------------------------------------------------------------ options */
 
-/* The end of a subcommand's option table, with --help. */
 /* clang-format off */
+/* The end of a subcommand's option table, with --help. */
 #define OPTIONS_END {"help", no_argument, NULL, 'h'}, {NULL, 0, NULL, 0}
+/* Separates the options of a table from those of a later release.  These get only the
+ * abbreviations that fit no older option, so a new option never breaks a script. */
+#define OPTIONS_LATER {"", no_argument, NULL, 0}
 /* clang-format on */
 
 /* Take lockctl's own options from the environment, and before the subcommand.  False: refused

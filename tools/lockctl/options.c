@@ -22,10 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    OPTIONS_MAX = 32, /* Of a subcommand. */
-    WORD_SIZE = 32,   /* Of a variable's value, such as "table", with its NUL. */
-};
+enum { WORD_SIZE = 32 }; /* Of a variable's value, such as "table", with its NUL. */
 
 #define GLOBAL_SHORTS "o:vV"
 
@@ -35,12 +32,13 @@ static const struct option global_options[] = {
     {"cert", required_argument, NULL, 'c'},
     {"key", required_argument, NULL, 'k'},
     {"credential", required_argument, NULL, 'r'},
-    {"tls-name", required_argument, NULL, 'n'},
     {"output", required_argument, NULL, 'o'},
     {"timeout", required_argument, NULL, 't'},
     {"help", no_argument, NULL, 'h'},
     {"verbose", no_argument, NULL, 'v'},
     {"version", no_argument, NULL, 'V'},
+    OPTIONS_LATER,
+    {"tls-name", required_argument, NULL, 'n'},
     {NULL, 0, NULL, 0},
 };
 
@@ -50,7 +48,7 @@ static const struct option global_options[] = {
 static const struct option *find_long(const struct option *longs, const char *name, size_t size)
 {
     for (const struct option *o = longs; o->name != NULL; o++) {
-        if (strlen(o->name) == size && memcmp(o->name, name, size) == 0) {
+        if (size > 0 && strlen(o->name) == size && memcmp(o->name, name, size) == 0) {
             return o;
         }
     }
@@ -71,61 +69,47 @@ static const char *find_word(int argc, char **argv, bool permutes)
     return NULL;
 }
 
-/* The first option whose name begins with the first `size` bytes of `name`, as getopt_long() takes
- * abbreviations; NULL: there is none. */
-static const struct option *find_abbreviated(const struct option *longs, const char *name,
-                                             size_t size)
+/* What a word such as --le stands for. */
+struct meaning {
+    const struct option *option; /* NULL: there is no such option. */
+    const struct option *rival;  /* Not NULL: the word is ambiguous. */
+    bool is_global;
+};
+
+/* Looks at the options from `*next` up to and including the next OPTIONS_LATER. */
+static struct meaning find_abbreviated(const struct option **next, const char *name, size_t size)
 {
-    const struct option *o = longs;
-    while (o->name != NULL && strncmp(o->name, name, size) != 0) {
-        o++;
+    struct meaning found = {.option = NULL};
+    for (bool more = true; more && (*next)->name != NULL; ++*next) {
+        more = (*next)->name[0] != 0;
+        if (strncmp((*next)->name, name, size) == 0) {
+            *(found.option == NULL ? &found.option : &found.rival) = *next;
+        }
     }
-    return o->name != NULL ? o : NULL;
+    return found;
 }
 
-/* Is the word a long option of lockctl itself?  A whole name goes before an abbreviation of a
- * subcommand's option: `get --ca FILE` isn't --cache. */
-static bool is_global(const struct option *longs, const char *word)
+/* A whole name goes before an abbreviation: `get --ca FILE` isn't --cache.  Then older options go
+ * before later ones, and a subcommand's options before lockctl's own. */
+static struct meaning find_meaning(const struct option *longs, const char *word)
 {
-    if (strncmp(word, "--", 2) != 0) {
-        return false;
-    }
-    const char *name = word + 2;
+    const struct option *tables[] = {longs, global_options};
+    const char *name = word + strlen("--");
     const size_t size = strcspn(name, "=");
-    return find_long(longs, name, size) == NULL &&
-           (find_long(global_options, name, size) != NULL ||
-            (find_abbreviated(longs, name, size) == NULL &&
-             find_abbreviated(global_options, name, size) != NULL));
-}
-
-/* Is the word, such as --le, an abbreviation of this option and of an older one?  Then it still
- * means the older one, because scripts may have it from before there were both. */
-static bool is_younger(const char *option, const char *word)
-{
-    static const struct {
-        const char *younger, *older;
-    } pairs[] = {{"leave-running", "--lease"}, {"tls-name", "--timeout"}};
-    const size_t size = strcspn(word, "=");
-    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
-        if (strcmp(option, pairs[i].younger) == 0) {
-            return size > strlen("--") && strncmp(word, pairs[i].older, size) == 0;
+    for (size_t i = 0; i < 2; i++) {
+        const struct option *whole = find_long(tables[i], name, size);
+        if (whole != NULL) {
+            return (struct meaning){.option = whole, .is_global = i == 1};
         }
     }
-    return false;
-}
-
-/* The options that the word may mean, for getopt_long(). */
-static void copy_options(const struct option *longs, const char *word,
-                         struct option ret_copy[OPTIONS_MAX])
-{
-    size_t count = 0;
-    for (const struct option *o = longs; o->name != NULL; o++) {
-        assert(count < OPTIONS_MAX - 1);
-        if (!is_younger(o->name, word)) {
-            ret_copy[count++] = *o;
-        }
+    struct meaning found = {.option = NULL};
+    for (size_t i = 0;
+         size > 0 && found.option == NULL && (tables[0]->name != NULL || tables[1]->name != NULL);
+         i = 1 - i) {
+        found = find_abbreviated(&tables[i], name, size);
+        found.is_global = i == 1;
     }
-    ret_copy[count] = (struct option){.name = NULL};
+    return found;
 }
 
 /* --------------------------------------------------------------------- refusals */
@@ -215,15 +199,17 @@ __attribute__((noreturn)) static void refuse_long(const struct lockctl *ctl, int
                                                   const char *word, const struct option *longs)
 {
     const size_t size = strcspn(word + 2, "=");
-    const struct option *known = find_any(longs, word + 2, size);
-    if (known == NULL && refusal != ':') {
+    const struct meaning meant = find_meaning(longs, word);
+    if (meant.option == NULL || meant.rival != NULL) {
         refuse_habit(ctl, longs, "--", word + 2, size);
     }
     const char *similar = find_similar(longs, word + 2, size);
-    if (refusal == ':') {
-        usage_error(ctl, "%s needs an argument", word); /* It is the name or its beginning. */
-    } else if (known != NULL) {
-        usage_error(ctl, "--%s takes no argument", known->name);
+    if (meant.rival != NULL) {
+        usage_error(ctl, "--%.*s is ambiguous; did you mean --%s or --%s?", (int)size,
+                    meant.option->name, meant.option->name, meant.rival->name);
+    } else if (meant.option != NULL) {
+        usage_error(ctl, "--%s %s", meant.option->name,
+                    refusal == ':' ? "needs an argument" : "takes no argument");
     } else if (similar != NULL) {
         usage_error(ctl, "there is no such option; did you mean --%s?", similar);
     } else if (!takes_value(ctl) && is_word(word)) {
@@ -409,19 +395,23 @@ static int step(const struct lockctl *ctl, int argc, char **argv, const char *sh
     const char *word = find_word(argc, argv, permutes);
     word = word != NULL ? word : "";
     refuse_one_hyphen(ctl, longs, word);
-    *ret_global = is_global(longs, word);
+    const bool is_long = strncmp(word, "--", 2) == 0;
+    struct option meant[2] = {{.name = NULL}, {.name = NULL}};
+    if (is_long) {
+        const struct meaning found = find_meaning(longs, word);
+        meant[0] = found.option != NULL && found.rival == NULL ? *found.option : meant[0];
+        *ret_global = found.is_global && meant[0].val != 'h'; /* A subcommand has its own help. */
+    }
     /* With the colon, getopt() tells a missing argument from an unknown option. */
     const int size = snprintf(all_shorts, sizeof all_shorts, "%s:%s" GLOBAL_SHORTS,
                               permutes ? "" : "+", shorts + !permutes);
     assert(size > 0 && (size_t)size < sizeof all_shorts);
     opterr = 0;
-    struct option copy[OPTIONS_MAX];
-    copy_options(*ret_global ? global_options : longs, word, copy);
-    const int option = getopt_long(argc, argv, all_shorts, copy, NULL);
+    const int option = getopt_long(argc, argv, all_shorts, meant, NULL);
     if (option == '?' || option == ':') {
-        (strncmp(word, "--", 2) == 0 ? refuse_long : refuse_short)(ctl, option, word, longs);
+        (is_long ? refuse_long : refuse_short)(ctl, option, word, longs);
     }
-    if (option > 0 && strncmp(word, "--", 2) != 0) {
+    if (option > 0 && !is_long) {
         *ret_global = strchr(shorts, option) == NULL;
     }
     return option;

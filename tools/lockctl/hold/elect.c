@@ -35,8 +35,9 @@ enum exit_code cmd_elect(struct lockctl *ctl, int argc, char **argv)
     static const struct option options[] = {HOLD_OPTION_TRY,       HOLD_OPTION_TIMEOUT,
                                             HOLD_OPTION_STATUS,    HOLD_OPTION_QUIET,
                                             HOLD_OPTION_LEASE,     HOLD_OPTION_DELAY,
-                                            HOLD_OPTION_MAX_HOLD,  HOLD_OPTION_LEAVE_RUNNING,
-                                            HOLD_OPTION_WHILE_PID, OPTIONS_END};
+                                            HOLD_OPTION_MAX_HOLD,  HOLD_OPTION_WHILE_PID,
+                                            OPTIONS_LATER,         HOLD_OPTION_LEAVE_RUNNING,
+                                            OPTIONS_END};
     static const struct hold_syntax syntax = {.letters = "+" HOLD_LETTERS,
                                               .options = options,
                                               .take_option = hold_option,

@@ -187,7 +187,6 @@ enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
                                           .print = print_locks};
     static const struct option options[] = {
         {"shared", no_argument, NULL, 's'},
-        {"holders", required_argument, NULL, 'n'},
         {"also", required_argument, NULL, OPTION_ALSO},
         {"min-hold", required_argument, NULL, OPTION_MIN_HOLD},
         HOLD_OPTION_TRY,
@@ -197,8 +196,10 @@ enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
         HOLD_OPTION_LEASE,
         HOLD_OPTION_DELAY,
         HOLD_OPTION_MAX_HOLD,
-        HOLD_OPTION_LEAVE_RUNNING,
         HOLD_OPTION_WHILE_PID,
+        OPTIONS_LATER,
+        HOLD_OPTION_LEAVE_RUNNING,
+        {"holders", required_argument, NULL, 'n'},
         OPTIONS_END};
     static const struct hold_syntax syntax = {
         .letters = "+sx" HOLD_LETTERS, .options = options, .take_option = take_lock_option};

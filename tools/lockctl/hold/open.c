@@ -102,8 +102,9 @@ enum exit_code cmd_open(struct lockctl *ctl, int argc, char **argv)
                                             {"directory", no_argument, NULL, 'D'},
                                             {"exclusive", no_argument, NULL, 'x'},
                                             HOLD_OPTION_LEASE,
-                                            HOLD_OPTION_LEAVE_RUNNING,
                                             HOLD_OPTION_WHILE_PID,
+                                            OPTIONS_LATER,
+                                            HOLD_OPTION_LEAVE_RUNNING,
                                             OPTIONS_END};
     struct opening o = {.options = {.size = sizeof o.options, .create = LOCKD_FILE}};
     char *value = NULL;

@@ -364,6 +364,7 @@ enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
     static const struct option options[] = {{"recursive", no_argument, NULL, 'r'},
                                             {"force", no_argument, NULL, 'f'},
                                             {"if-generation", required_argument, NULL, 'g'},
+                                            OPTIONS_LATER,
                                             {"if-lock", required_argument, NULL, 'l'},
                                             OPTIONS_END};
     uint64_t if_generation = LOCKD_ANY;

@@ -317,9 +317,10 @@ static enum exit_code put_several(const struct writing *w)
 enum exit_code cmd_put(struct lockctl *ctl, int argc, char **argv)
 {
     static const struct option options[] = {{"if-generation", required_argument, NULL, 'g'},
-                                            {"if-lock", required_argument, NULL, 'l'},
                                             {"ttl", required_argument, NULL, 't'},
                                             {"dir", no_argument, NULL, 'd'},
+                                            OPTIONS_LATER,
+                                            {"if-lock", required_argument, NULL, 'l'},
                                             OPTIONS_END};
     struct writing w;
     if (!take_line(&w, ctl, LOCKD_PUT, options, argc, argv)) {
