@@ -195,6 +195,10 @@ static enum store_rc add_to_total(struct filling *f)
     if (part->next.size != 0) {
         return STORE_OK;
     }
+    if (!s->all_read) { /* A client has made up a position, and passed the foremost reader. */
+        *part = (struct paxos_part){0};
+        return STORE_OK;
+    }
     part->total = s->total;
     if (s->reached_rows != s->rows) {
         *part = (struct paxos_part){0};

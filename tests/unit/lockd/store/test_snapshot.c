@@ -279,6 +279,29 @@ static uint64_t slot_of(struct store *store, struct paxos_part_wanted wanted)
     return part.slot;
 }
 
+/* A client can name any position.  From one between those of pieces, the last row may be in
+ * reach before the foremost reader has counted all rows. */
+static void a_position_within_a_piece_is_no_damage(void **state)
+{
+    (void)state;
+    struct store *store = scene_open(dir);
+    const uint8_t value[BYTES] = {0};
+    const struct lease_row rows[] = {{bytes_of("a", 1), bytes_of(value, 1)},
+                                     {bytes_of("b", 1), bytes_of(value, BYTES - 100)},
+                                     {bytes_of("c", 1), bytes_of(value, 200)}};
+    const struct paxos_members members = members_of(3, PAXOS_LEVEL_MIN);
+    const struct store_set set = {
+        .rows = rows, .rows_count = 3, .applied_slot = 11, .members = &members};
+    const struct store_batch batch = {.chosen_mark = 11, .set = &set};
+    assert_int_equal(store_write(store, &batch, 1), STORE_OK);
+    assert_int_equal(slot_of(store, (struct paxos_part_wanted){0}), 11);
+    struct paxos_part_wanted wanted = {.slot = 11, .at = {.size = 1, .bytes = "a"}};
+    assert_int_equal(slot_of(store, wanted), 0);
+    wanted.at.bytes[0] = 'b';
+    assert_int_equal(slot_of(store, wanted), 11);
+    store_close(store);
+}
+
 static void an_unavailable_piece_has_slot_0(void **state)
 {
     (void)state;
@@ -588,6 +611,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_snapshot_does_not_change_with_the_state),
         TEST(readers_share_a_snapshot),
+        TEST(a_position_within_a_piece_is_no_damage),
         TEST(an_unavailable_piece_has_slot_0),
         TEST(damage_ends_a_snapshot_and_is_reported),
         TEST(a_snapshot_becomes_the_state),
