@@ -53,26 +53,8 @@ static bool load_counters(struct lease_state *l, struct record_key key, uint8_t 
     return true;
 }
 
-/* A node's row, decoded and not yet checked. */
-struct node_row {
-    uint64_t instance;
-    uint64_t parent;
-    struct bytes name;
-    uint8_t kind;
-    uint8_t ephemeral;
-    uint64_t content_generation;
-    uint64_t lock_generation;
-    uint64_t acl_generation;
-    uint64_t revision;
-    uint64_t modified_wall_ms;
-    struct bytes acls[LEASE_RIGHTS];
-    struct bytes owner;
-    uint64_t checksum;
-    struct bytes content;
-};
-
-static bool read_node_row(struct record_key key, uint8_t version, struct reader *r,
-                          struct node_row *ret_row)
+bool read_node_row(struct record_key key, uint8_t version, struct reader *r,
+                   struct node_row *ret_row)
 {
     const bool extended = version == RECORD_VERSION_TRANSACTIONS;
     struct node_row row = {.instance = key.id};

@@ -8,6 +8,7 @@ lease_sources = files(
   'group/records.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',
   'span/finish.c', 'span/growth.c', 'span/message.c', 'span/names.c', 'span/prepare.c',
   'span/records.c', 'span/share.c',
+  'wrapper.c',
 )
 lease_lib = static_library('lease', lease_sources, 'describe.c',
   include_directories: root, link_with: paxos_lib)

@@ -149,6 +149,28 @@ static inline struct bytes read_short(struct reader *r)
 
 /* -------------------------------------------------------------------- load */
 
+/* A node's row, decoded and not yet checked. */
+struct node_row {
+    uint64_t instance;
+    uint64_t parent;
+    struct bytes name;
+    uint8_t kind;
+    uint8_t ephemeral;
+    uint64_t content_generation;
+    uint64_t lock_generation;
+    uint64_t acl_generation;
+    uint64_t revision;
+    uint64_t modified_wall_ms;
+    struct bytes acls[LEASE_RIGHTS];
+    struct bytes owner;
+    uint64_t checksum;
+    struct bytes content;
+};
+
+/* Decodes the rest of a node's row, after its key and version. False: it is malformed. */
+bool read_node_row(struct record_key key, uint8_t version, struct reader *r,
+                   struct node_row *ret_row);
+
 /* Load the rest of a row, after its key and version. False: the row is not valid. */
 bool load_session(struct lease_state *l, struct record_key key, struct reader *r);
 bool load_claim(struct lease_state *l, struct record_key key, uint8_t version,

@@ -441,7 +441,6 @@ static bool open_peers(struct loop *l, const struct booted *booted,
                                           .context = l};
     const struct peers_config peers = {.config = l->config,
                                        .members = &booted->members,
-                                       .identity = booted->identity.identity,
                                        .clients = l->addresses,
                                        .clients_count = l->addresses_count,
                                        .tls_only = demands_tls(l->config),

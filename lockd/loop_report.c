@@ -53,6 +53,7 @@ static void check_space(struct loop *l, uint64_t free_bytes)
 static void pass_read(struct loop *l, uint64_t now_ms, const struct writer_read *read)
 {
     if (read->is_part) {
+        service_set_old_builds(l->service, peers_have_old_build(l->peers));
         service_part_read(l->service, now_ms, &read->wanted, read->tag, &read->part);
     } else {
         service_log_read(l->service, now_ms, &read->answer);

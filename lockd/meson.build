@@ -11,6 +11,7 @@ service_sources = files(
   'core/span/cells.c', 'core/span/decisions.c', 'core/span/divide.c', 'core/span/home.c',
   'core/span/parked.c', 'core/span/participant.c', 'core/span/precedence.c', 'core/span/spans.c',
   'core/watch/moved.c', 'core/watch/watches.c',
+  'core/wrapped.c',
 )
 service_lib = static_library('service', service_sources,
   include_directories: root, link_with: [lease_lib, paxos_lib])

@@ -7,6 +7,7 @@
  *     lockdump --log DIR        the log, with the commands of each entry
  *     lockdump --nodes DIR      the replicated state
  *     lockdump --copy DIR OUT   writes everything to a file for sqlite3(1)
+ *     lockdump BACKUP           the state in a file that `lockctl backup` has written
  *
  * It never changes DIR; it also prevents SQLite from cleaning up there.
  */
@@ -20,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 enum {
     EXIT_OTHER = 1,
@@ -233,6 +235,38 @@ static bool print_store(struct store *store, const struct options *options)
     return good;
 }
 
+static bool skip_row(void *context, const struct lease_row *row)
+{
+    (void)context;
+    (void)row;
+    return true;
+}
+
+static int print_backup(const struct options *options)
+{
+    struct store_backup backup;
+    char detail[512] = "";
+    if (options->copy) {
+        fprintf(stderr, "lockdump: --copy needs a folder; sqlite3(1) opens a backup itself\n");
+        return EXIT_OTHER;
+    }
+    if (store_backup_read(options->dir, &backup, options->nodes ? print_row : skip_row, NULL,
+                          detail, sizeof(detail)) != STORE_OK) {
+        fflush(stdout);
+        fprintf(stderr, "lockdump: %s\nlockdump: to print a store, name its folder\n", detail);
+        return EXIT_OTHER;
+    }
+    if (options->meta) {
+        printf("backup of cell %s applied %" PRIu64 ":%" PRIu32 " digest %016" PRIx64 "\n",
+               backup.cell, backup.slot, backup.position, backup.digest);
+    }
+    if (fflush(stdout) != 0) {
+        perror("lockdump: standard output");
+        return EXIT_OTHER;
+    }
+    return EXIT_SUCCESS;
+}
+
 static int run(const struct options *options)
 {
     struct store *store = NULL;
@@ -270,8 +304,8 @@ int main(int argc, char **argv)
     static const struct argp argp = {
         .options = option_table,
         .parser = parse_option,
-        .args_doc = "DIR\n--copy DIR OUT",
-        .doc = "Prints the store of a stopped replica.\v"
+        .args_doc = "DIR\nBACKUP\n--copy DIR OUT",
+        .doc = "Prints the store of a stopped replica, or a backup.\v"
                "DIR is the replica's data_dir, which lockdump never changes.  Without --meta, "
                "--log or --nodes, it prints all three.\n\n"
                "Exit codes: 0 success; 1 the store is in use, damaged or unreadable; 64 wrong "
@@ -280,5 +314,7 @@ int main(int argc, char **argv)
     struct options options = {.from = 1, .to = INT64_MAX};
     argp_err_exit_status = EXIT_USAGE_ERROR;
     argp_parse(&argp, argc, argv, 0, NULL, &options);
-    return run(&options);
+    struct stat found;
+    const bool is_file = stat(options.dir, &found) == 0 && S_ISREG(found.st_mode);
+    return is_file ? print_backup(&options) : run(&options);
 }

@@ -160,6 +160,18 @@ bool wire_take_at(struct wire_parse *p, const char *name, const struct wire_valu
                        "\"%s\" must be \"next\" of the piece before, hexadecimal digits", name);
 }
 
+bool wire_take_max_level(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    uint64_t level = 0;
+    if (!wire_json_number(value, &level) || level == 0 || level > UINT8_MAX) {
+        return wire_refuse(p, WIRE_INVALID_PARAMS,
+                           "\"%s\" must be a level of a cell, an integer from 1 to %d", name,
+                           UINT8_MAX);
+    }
+    p->request.max_level = (uint8_t)level;
+    return true;
+}
+
 bool wire_take_credential(struct wire_parse *p, const char *name,
                           const struct wire_value *value)
 {
@@ -197,6 +209,12 @@ void wire_put_part(struct wire_buffer *b, const struct wire_snapshot_piece *part
         WIRE_PUT(b, ",\"total\":");
         wire_put_hex(b, part->total);
     }
+    if (part->cell_level != 0) {
+        PUT_NUMBER(b, "cell_level", part->cell_level);
+    }
+    if (part->wrapped) {
+        WIRE_PUT(b, ",\"wrapped\":true");
+    }
     WIRE_PUT(b, ",\"checksum\":");
     wire_put_hex(b, part->checksum);
     WIRE_PUT(b, ",\"data\":");
@@ -232,6 +250,8 @@ bool wire_take_part(struct wire_input *in, const struct wire_value *result,
         !wire_take_hex(in, result, "digest", &part->digest) ||
         !wire_take_number(in, result, "members_number", &part->members_number) ||
         !take_place(in, result, "at", &part->at) || !take_end(in, result, part) ||
+        !wire_maybe_number(in, result, "cell_level", &part->cell_level) ||
+        !wire_maybe_bool(in, result, "wrapped", &part->wrapped) ||
         !wire_take_hex(in, result, "checksum", &part->checksum) ||
         !wire_take_text(in, result, "data", &data)) {
         return false;

@@ -267,6 +267,7 @@ struct wire_request {
     struct wire_text home;
     uint64_t slot;                 /* CELL_BACKUP: the snapshot to continue; 0: a new one. */
     struct wire_snapshot_place at; /* CELL_BACKUP. */
+    uint8_t max_level; /* CELL_BACKUP: the highest that the client can load; 0: not stated. */
     struct wire_text credential;   /* CLIENT_IDENTIFY; without it, the client only asks. */
 
     /* SESSION_BIND: members `cell` and `partner`, the id of another cell and of a session there,
@@ -538,7 +539,9 @@ struct wire_snapshot_piece {
     struct wire_snapshot_place at,
         next;          /* `next` is empty, and not printed, for the last piece. */
     uint64_t total;    /* Only in the last piece: the sum of all checksums. */
-    uint64_t checksum; /* Of `data`. */
+    uint64_t cell_level; /* 0, and not printed: the replica is older than 0.4.0. */
+    bool wrapped;        /* The rows are those of a wrapper.  Printed when true. */
+    uint64_t checksum;   /* Of `data`. */
     struct wire_text data;
 };
 

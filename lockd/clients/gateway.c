@@ -359,7 +359,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         reply->members_number = in->members_number;
         break;
     case OP_CELL_BACKUP:
-        gateway_put_part(g, in->part, reply);
+        gateway_put_part(g, in, reply);
         break;
     case OP_CELL_OVERVIEW:
         gateway_put_overview(g, in->overview, reply);

@@ -150,7 +150,8 @@ void gateway_take_watches(struct gateway *g, const struct wire_request *in,
 /* --------------------------------------------------------- gateway_member.c */
 
 void gateway_take_member(const struct wire_request *in, struct service_request *out);
-void gateway_put_part(struct gateway *g, const struct paxos_part *part, struct wire_reply *out);
+void gateway_put_part(struct gateway *g, const struct service_reply *in,
+                      struct wire_reply *out);
 void gateway_put_not_possible(enum paxos_rc rc, struct wire_reply *out);
 
 /* ---------------------------------------------------------- gateway_group.c */

@@ -30,6 +30,7 @@ void gateway_take_member(const struct wire_request *in, struct service_request *
     out->quota_nodes = in->quota_nodes;
     out->quota_bytes = in->quota_bytes;
     out->address = gateway_bytes(in->address);
+    out->max_level = in->max_level;
     out->part_slot = in->slot;
     out->part_at.size = in->at.size;
     memcpy(out->part_at.bytes, in->at.bytes, sizeof in->at.bytes);
@@ -44,8 +45,9 @@ static struct wire_snapshot_place place_of(const struct paxos_cursor *cursor)
     return place;
 }
 
-void gateway_put_part(struct gateway *g, const struct paxos_part *part, struct wire_reply *out)
+void gateway_put_part(struct gateway *g, const struct service_reply *in, struct wire_reply *out)
 {
+    const struct paxos_part *part = in->part;
     assert(part != NULL && part->slot != 0);
     g->part = (struct wire_snapshot_piece){
         .slot = part->slot,
@@ -55,6 +57,8 @@ void gateway_put_part(struct gateway *g, const struct paxos_part *part, struct w
         .at = place_of(&part->at),
         .next = place_of(&part->next),
         .total = part->total,
+        .cell_level = part->members.level,
+        .wrapped = in->wrapped,
         .checksum = part->checksum,
         .data = gateway_wire_text(part->data),
     };

@@ -23,6 +23,7 @@
  *     span/spans.h     transactions between cells
  *     members.h        changes of the members and of the master
  *     snapshots.h      snapshot pieces, trimming of the log
+ *     wrapped.h        snapshot pieces for clients of an older level
  *     tables.h         changed rows for the tables
  *
  * service.c joins them.  start.c creates and frees them.

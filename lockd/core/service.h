@@ -218,6 +218,7 @@ struct service_request {
     uint64_t quota_nodes, quota_bytes; /* Or LEASE_QUOTA_NONE. */
     paxos_slot part_slot;            /* BACKUP: the snapshot's slot; 0: begin a new snapshot. */
     struct paxos_cursor part_at;     /* BACKUP: where the piece begins. */
+    uint8_t max_level;               /* BACKUP: that the client can load; 0: not stated. */
     const uint64_t *removed_watches; /* WATCH_REMOVE. */
     uint32_t unwatch_count;          /* At most SERVICE_WATCHES_PAGE. */
     uint64_t cell, partner;          /* SESSION_BIND: another cell, and a session there. */
@@ -428,6 +429,7 @@ struct service_reply {
     const struct paxos_part *part;    /* BACKUP. */
     uint64_t next_instance;           /* LOCK_LIST with `more`: after_instance for the next
                                        * page. */
+    bool wrapped;                     /* BACKUP: `part` is a piece of a wrapper. */
     bool valid;                       /* LOCK_CHECK: the lock is held in this mode under this
                                        * token. */
     uint64_t retry_ms; /* SERVICE_OVERLOADED, LEASE_PAUSED: retry after this time;
@@ -573,6 +575,10 @@ void service_log_read(struct service *s, uint64_t now_ms, const struct paxos_log
 void service_part_read(struct service *s, uint64_t now_ms,
                        const struct paxos_part_wanted *wanted, uint64_t tag,
                        const struct paxos_part *part);
+
+/* Does another member run a build that can't restore a wrapper (lease/wrapper.h)?  Backups that
+ * begin meanwhile have the true state, because they are the way back to that build. */
+void service_set_old_builds(struct service *s, bool any);
 
 /* The row with this key was found damaged on disk.  True: the next set rewrites it.  False:
  * the state has no record for it, so the rest of the store can't be trusted either. */

@@ -4,7 +4,7 @@
  *
  * The tables on disk hold the state after one slot.  So the thread that owns the store reads a
  * snapshot from them, piece by piece.  Paxos requests pieces for peers.  A client may request a
- * backup from any replica.
+ * backup from any replica.  If it can't load the cell's level, it receives a wrapper.
  *
  * When a peer has received a snapshot, the log after it must still exist here.  Otherwise the
  * peer would need another snapshot, again and again.  Some log is also retained for members
@@ -12,9 +12,11 @@
  */
 #include "lockd/core/snapshots.h"
 
+#include "lease/wrapper.h"
 #include "lockd/core/core.h"
 #include "lockd/core/members.h"
 #include "lockd/core/tables.h"
+#include "lockd/core/wrapped.h"
 
 #include "paxos/base/pure.h"
 
@@ -33,6 +35,8 @@ struct backup {
     bool lent;       /* A reply of this turn borrows the piece. */
     uint64_t client; /* 0: the client has disconnected. */
     uint64_t tag;
+    struct paxos_cursor at; /* As requested. */
+    uint8_t max_level;      /* As requested. */
     struct paxos_part part;
     uint8_t *bytes;
     size_t capacity;
@@ -51,6 +55,7 @@ struct log_tail {
 struct snapshots {
     struct log_tail tail;
     struct backup backups[BACKUPS_MAX];
+    bool old_builds;                      /* See service_set_old_builds(). */
     struct service_part parts[PARTS_MAX]; /* To be read after this turn. */
     uint32_t parts_count;
 };
@@ -144,12 +149,55 @@ void backup_request(struct service *s, const struct service_request *request)
     backup->busy = true;
     backup->client = request->client;
     backup->tag = request->tag;
+    backup->at = request->part_at;
+    backup->max_level = request->max_level;
+    struct wrapped_place place = {.source = request->part_at};
+    (void)wrapped_place_decode(&request->part_at, &place);
     /* A snapshot that is still open for an earlier reader may lack acknowledged writes. */
     const struct paxos_part_wanted wanted = {.slot = request->part_slot,
                                              .at_least = tables_slot(s),
-                                             .at = request->part_at,
+                                             .at = place.source,
                                              .bytes = PAXOS_PART_BYTES};
     request_part(s, &wanted, (uint64_t)(backup - s->snapshots->backups) + 1);
+}
+
+void service_set_old_builds(struct service *s, bool any)
+{
+    s->snapshots->old_builds = any;
+}
+
+/* The highest level whose rows the snapshot may have.  A recovered cell has one member and
+ * begins at the lowest level, but with the rows of the lost cell. */
+static uint32_t level_of(const struct paxos_part *part)
+{
+    return part->members.count == 1 ? paxos_level : part->members.level;
+}
+
+/* Below PAXOS_LEVEL_SPANS the level itself shows that a member can't restore a wrapper. */
+static bool needs_wrapper(const struct service *s, const struct backup *backup, uint32_t level)
+{
+    return level > backup->max_level && level >= PAXOS_LEVEL_SPANS && !s->snapshots->old_builds;
+}
+
+/* Fills `backup->part`.  False: the snapshot has no piece at the requested position. */
+static bool make_piece(struct service *s, struct backup *backup, const struct paxos_part *part,
+                       bool *ret_wrapped)
+{
+    struct wrapped_place place = {.number = 0};
+    backup->part = *part;
+    backup->part.members.level = level_of(part);
+    backup->part.at = backup->at;
+    *ret_wrapped = backup->at.size == 0 ? needs_wrapper(s, backup, level_of(part))
+                                        : wrapped_place_decode(&backup->at, &place);
+    const size_t size = *ret_wrapped ? wrapper_bound(part->data.size) : part->data.size + 1;
+    backup->bytes = table_grow(s, backup->bytes, 0, &backup->capacity, size, 1);
+    struct writer room = writer_over(backup->bytes, size);
+    if (*ret_wrapped) {
+        return wrapped_slice(&place, &backup->part, room);
+    }
+    write_raw(&room, part->data.data, part->data.size);
+    backup->part.data = bytes_of(backup->bytes, part->data.size);
+    return true;
 }
 
 static void answer_backup(struct service *s, struct backup *backup,
@@ -159,19 +207,16 @@ static void answer_backup(struct service *s, struct backup *backup,
     if (backup->client == 0) {
         return;
     }
-    if (part->slot == 0) {
+    bool wrapped = false;
+    if (part->slot == 0 || !make_piece(s, backup, part, &wrapped)) {
         reply_add(s, backup->client, backup->tag, OP_CELL_BACKUP, SERVICE_NO_STATE);
         return;
     }
-    backup->bytes = table_grow(s, backup->bytes, 0, &backup->capacity, part->data.size + 1, 1);
-    if (part->data.size > 0) {
-        memcpy(backup->bytes, part->data.data, part->data.size);
-    }
-    backup->part = *part;
-    backup->part.data = bytes_of(backup->bytes, part->data.size);
     backup->lent = true;
-    reply_add(s, backup->client, backup->tag, OP_CELL_BACKUP, SERVICE_DONE)->part =
-        &backup->part;
+    struct service_reply *reply =
+        reply_add(s, backup->client, backup->tag, OP_CELL_BACKUP, SERVICE_DONE);
+    reply->part = &backup->part;
+    reply->wrapped = wrapped;
 }
 
 /* Replies borrow a piece until the turn is over, so its buffer is not reused before. */

@@ -24,7 +24,7 @@ static void write_text(struct writer *w, const char *text)
 
 void hello_encode(const struct hello *hello, struct writer *w)
 {
-    assert(hello->from != 0 && hello->to != 0 && hello->identity != 0);
+    assert(hello->from != 0 && hello->to != 0 && hello->build != 0);
     assert(strlen(hello->cell) < STORE_CELL_MAX);
     assert(hello->clients_count <= HELLO_CLIENTS_MAX);
     const size_t start = w->size;
@@ -38,7 +38,7 @@ void hello_encode(const struct hello *hello, struct writer *w)
     write_u16(w, HELLO_VERSION);
     write_u16(w, hello->from);
     write_u16(w, hello->to);
-    write_u64(w, hello->identity);
+    write_u64(w, hello->build);
     write_text(w, hello->cell);
     write_u8(w, (uint8_t)hello->clients_count);
     for (uint32_t i = 0; i < hello->clients_count; i++) {
@@ -131,9 +131,9 @@ enum hello_decode hello_decode(struct bytes input, struct hello *ret_hello, size
     struct hello hello = {0};
     hello.from = read_u16(&r);
     hello.to = read_u16(&r);
-    hello.identity = read_u64(&r);
+    hello.build = read_u64(&r);
     if (!read_text(&r, hello.cell, sizeof hello.cell) || !read_clients(&r, &hello) ||
-        !read_done(&r) || hello.from == 0 || hello.to == 0 || hello.identity == 0) {
+        !read_done(&r) || hello.from == 0 || hello.to == 0 || hello.build == 0) {
         return HELLO_DAMAGED;
     }
     *ret_hello = hello;

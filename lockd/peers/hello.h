@@ -3,17 +3,20 @@
  * hello.h -- the first frame on a connection between replicas.
  *
  * The replica that connects sends a hello to identify itself.  The Paxos frames that follow
- * carry identities as well, and are checked.  The hello exists for two more reasons: a
+ * carry identities, which are checked.  The hello exists for two more reasons: a
  * misconfigured address is refused with a reason instead of silently, and Paxos doesn't need to
  * carry the sender's addresses for clients.
  *
  *     u32 magic "LKPR" | u16 length of what follows | u16 version |
- *     u16 from | u16 to | u64 identity | bytes cell | u8 number of ports for clients |
+ *     u16 from | u16 to | u64 build | bytes cell | u8 number of ports for clients |
  *     for each: bytes principal, bytes client address | u64 checksum of all before
  *
  * The principal of a port with TLS is followed by '#', which can't be part of a name.  Older
- * replicas take that for another principal, and so send no client there.  The port for browsers has
- * the principal "*", which no client can have.
+ * replicas take that for another principal, and so send no client there.  The port for browsers
+ * has the principal "*", which no client can have.
+ *
+ * `build` is HELLO_BUILD.  Builds before 0.4.0 send their random identity there, and accept any
+ * value but 0.
  *
  * Integers are big-endian.  Magic, length and version keep their places in every version.
  *
@@ -28,6 +31,8 @@
 #include "lockd/base/address.h"
 #include "lockd/store/store.h"
 #include "paxos/base/bytes.h"
+
+#define HELLO_BUILD UINT64_C(0x6c6f636b64000400) /* "lockd", 0.4.0 or later. */
 
 enum {
     HELLO_VERSION = 2,
@@ -47,7 +52,7 @@ struct hello_client {
 struct hello {
     paxos_id from;
     paxos_id to;
-    uint64_t identity;
+    uint64_t build;
     char cell[STORE_CELL_MAX];
     struct hello_client clients[HELLO_CLIENTS_MAX];
     uint32_t clients_count;

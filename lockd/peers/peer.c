@@ -43,6 +43,7 @@ static const char *on_hello(void *context, const struct hello *hello, bool with_
     }
     memcpy(p->clients, hello->clients, sizeof p->clients);
     p->clients_count = hello->clients_count;
+    p->has_old_build = hello->build != HELLO_BUILD;
     p->calls_with_tls = with_tls;
     p->has_hung_up = false;
     if (with_tls) {
@@ -199,6 +200,16 @@ void peers_start(struct peers *all)
             peer_link_dial(&all->peer[i]);
         }
     }
+}
+
+bool peers_have_old_build(const struct peers *all)
+{
+    for (uint32_t i = 0; i < PEERS_MAX; i++) {
+        if (all->peer[i].has_old_build) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* --------------------------------------------------------------------- TLS */

@@ -35,7 +35,6 @@ enum {
 struct peers_config {
     const struct config *config;         /* Borrowed. */
     const struct paxos_members *members; /* Copied. */
-    uint64_t identity;                   /* Of this replica. */
     const struct hello_client *clients;  /* Its addresses for clients; borrowed. */
     uint32_t clients_count;
     bool tls_only; /* Other replicas must use TLS. */
@@ -73,6 +72,9 @@ void peers_accept(struct peers *all, int fd, const struct address *from);
  * queues, with one system call for each peer. */
 void peers_send(struct peers *all, const struct paxos_message *message);
 void peers_flush(struct peers *all);
+
+/* Did any member run a build before 0.4.0 when it last connected to this replica? */
+bool peers_have_old_build(const struct peers *all);
 
 /* Is each member connected with TLS in both directions, while others may still connect without
  * it?  peers_demand_tls() ends that. */

@@ -441,8 +441,7 @@ static void send_hello(struct peer *p)
 {
     const struct peers *all = p->all;
     const struct config *config = all->config.config;
-    struct hello hello = {
-        .from = config->replica, .to = p->id, .identity = all->config.identity};
+    struct hello hello = {.from = config->replica, .to = p->id, .build = HELLO_BUILD};
     snprintf(hello.cell, sizeof hello.cell, "%s", config->cell);
     static_assert((int)CONFIG_LISTENERS_MAX <= (int)HELLO_CLIENTS_MAX,
                   "every port is announced");

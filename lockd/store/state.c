@@ -8,6 +8,8 @@
  */
 #include "lockd/store/internal.h"
 
+#include "lease/wrapper.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,6 +87,10 @@ struct backup {
     const char *file;
     char *detail;
     size_t detail_size;
+    bool (*visit)(void *context, const struct lease_row *row);
+    void *context;
+    struct unwrapper *unwrapper; /* NULL: the rows are no wrapper. */
+    sqlite3_stmt *find;          /* For the unwrapper. */
 };
 
 static enum store_rc refuse(const struct backup *backup, const char *why)
@@ -160,13 +166,57 @@ static enum store_rc read_head(const struct backup *backup, struct store_backup 
         return refuse(backup, "the backup is damaged: its description is not whole");
     }
     head.position = (uint32_t)position;
+    head.level =
+        (uint32_t)query_number(backup, "SELECT value FROM backup WHERE name = 'level'");
     *ret_head = head;
     return STORE_OK;
 }
 
-static enum store_rc read_rows(const struct backup *backup,
-                               bool (*visit)(void *context, const struct lease_row *row),
-                               void *context)
+static struct bytes find_row(void *context, struct bytes key)
+{
+    const struct backup *backup = context;
+    sqlite3_reset(backup->find);
+    const bool found = sqlite3_bind_blob64(backup->find, 1, key.data, key.size,
+                                           SQLITE_TRANSIENT) == SQLITE_OK &&
+                       sqlite3_step(backup->find) == SQLITE_ROW;
+    return found ? store_column_bytes(backup->find, 0) : bytes_of(NULL, 0);
+}
+
+static bool visit_true_row(void *context, const struct lease_row *row)
+{
+    const struct backup *backup = context;
+    return backup->visit(backup->context, row);
+}
+
+static enum store_rc begin_unwrapping(struct backup *backup)
+{
+    backup->unwrapper = calloc(1, sizeof(*backup->unwrapper));
+    if (backup->unwrapper == NULL) {
+        (void)refuse(backup, "out of memory");
+        return STORE_IO;
+    }
+    backup->unwrapper->find = find_row;
+    backup->unwrapper->visit = visit_true_row;
+    backup->unwrapper->context = backup;
+    return sqlite3_prepare_v2(backup->db, "SELECT value FROM state WHERE key = ?1", -1,
+                              &backup->find, NULL) == SQLITE_OK
+               ? STORE_OK
+               : refuse_sqlite(backup);
+}
+
+static enum store_rc refuse_row(const struct backup *backup, uint32_t level)
+{
+    if (level <= paxos_level) {
+        return refuse(backup, "the backup is damaged: a row of it makes no sense");
+    }
+    snprintf(backup->detail, backup->detail_size,
+             "%s: this is a backup of a cell at level %u, and this build supports levels up to "
+             "%u; use a newer one",
+             backup->file, level, paxos_level);
+    return STORE_FORMAT_UNKNOWN;
+}
+
+static enum store_rc read_rows(struct backup *backup, struct store_backup *head)
 {
     sqlite3_stmt *stmt = NULL;
     if (sqlite3_prepare_v2(backup->db, "SELECT key, value FROM state ORDER BY key", -1, &stmt,
@@ -175,11 +225,15 @@ static enum store_rc read_rows(const struct backup *backup,
     }
     enum store_rc rc = STORE_OK;
     int step = SQLITE_DONE;
-    while (rc == STORE_OK && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
+    for (bool first = true; rc == STORE_OK && (step = sqlite3_step(stmt)) == SQLITE_ROW;
+         first = false) {
         const struct lease_row row = {.key = store_column_bytes(stmt, 0),
                                       .value = store_column_bytes(stmt, 1)};
-        if (!visit(context, &row)) {
-            rc = refuse(backup, "the backup is damaged: a row of it makes no sense");
+        if (first && wrapper_begins(&row, &head->level)) {
+            rc = begin_unwrapping(backup);
+        } else if (backup->unwrapper != NULL ? !wrapper_unwrap(backup->unwrapper, &row)
+                                             : !visit_true_row(backup, &row)) {
+            rc = refuse_row(backup, head->level);
         }
     }
     if (rc == STORE_OK && step != SQLITE_DONE) {
@@ -193,7 +247,11 @@ enum store_rc store_backup_read(const char *file, struct store_backup *ret_backu
                                 bool (*visit)(void *context, const struct lease_row *row),
                                 void *context, char *ret_detail, size_t detail_size)
 {
-    struct backup backup = {.file = file, .detail = ret_detail, .detail_size = detail_size};
+    struct backup backup = {.file = file,
+                            .detail = ret_detail,
+                            .detail_size = detail_size,
+                            .visit = visit,
+                            .context = context};
     enum store_rc rc = STORE_OK;
     if (sqlite3_open_v2(file, &backup.db, SQLITE_OPEN_READONLY, NULL) != SQLITE_OK) {
         (void)refuse_sqlite(&backup);
@@ -203,8 +261,10 @@ enum store_rc store_backup_read(const char *file, struct store_backup *ret_backu
         rc = read_head(&backup, ret_backup);
     }
     if (rc == STORE_OK) {
-        rc = read_rows(&backup, visit, context);
+        rc = read_rows(&backup, ret_backup);
     }
+    free(backup.unwrapper);
+    sqlite3_finalize(backup.find);
     (void)sqlite3_close(backup.db);
     return rc;
 }

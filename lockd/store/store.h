@@ -129,11 +129,13 @@ struct store_backup {
     uint32_t position;
     uint64_t digest;  /* Of its rows; lease_loaded() verifies it. */
     uint64_t made_ms; /* Unix time. */
+    uint32_t level;   /* Of the cell; 0: not known. */
 };
 
 /* Reads a file that `lockctl backup` has written.  Returns its description, and visits all rows
- * of the state in the order of their keys.  If the visitor returns false, this returns
- * STORE_DAMAGED. */
+ * of the state in the order of their keys; of a wrapper (lease/wrapper.h), the true ones.  If
+ * the visitor returns false, this returns STORE_DAMAGED, or STORE_FORMAT_UNKNOWN if the
+ * backup's level is above this build's. */
 enum store_rc store_backup_read(const char *file, struct store_backup *ret_backup,
                                 bool (*visit)(void *context, const struct lease_row *row),
                                 void *context, char *ret_detail, size_t detail_size);

@@ -8,6 +8,8 @@ subdir('hostile')
 # lockd as it was one level ago: its own paxos_level comes before that of the library.
 lockd_previous_exe = executable('lockd-previous', '../../lockd/main.c', 'previous_level.c',
   include_directories: root, link_with: shell_lib)
+lockd_next_exe = executable('lockd-next', '../../lockd/main.c', 'next_level.c',
+  include_directories: root, link_with: shell_lib)
 change_state_exe = executable('change_state', 'change_state.c', include_directories: root,
   link_with: shell_lib)
 # For LD_PRELOAD: they must not need a sanitizer's library.
@@ -24,6 +26,7 @@ python = find_program('/usr/bin/python3', 'python3')
 process_tests = [
   'group',
   'operations', 'job', 'conformance', 'scenarios', 'upgrade', 'identity', 'lock', 'log', 'access',
+  'backup_levels',
   'config', 'cache', 'founding', 'lockbench', 'lockctl_acl', 'install', 'lockctl', 'disk',
   'client_page', 'crash', 'trees', 'elect', 'endpoints', 'failover_features', 'fencing', 'fencing_sql',
   'foreign_clients', 'handover', 'hostile', 'hostile_watch', 'lockcheck', 'lockdump', 'loops',
@@ -41,6 +44,7 @@ foreach name : process_tests
        args: [files('test_' + name + '.py'), lockd_exe, lockctl_exe],
        depends: [lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe, fenced_files_exe,
                  loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
+                 lockd_next_exe,
                  change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
                  fairness_noisy_exe],
        suite: 'process', protocol: 'tap', timeout: 0,

@@ -12,7 +12,7 @@ import time
 
 sys.dont_write_bytecode = True
 
-from harness.cell import LOCKCTL, PREVIOUS, Cell, Replica, run
+from harness.cell import LOCKCTL, LOCKD, PREVIOUS, Cell, Replica, run
 from harness.outside import compiler
 from harness.program import Program
 from harness.rpc import RpcError
@@ -288,17 +288,15 @@ def _():
         note(f"longest gap {writers.longest_gap() * 1000:.0f} ms")
 
 
-def backs_up(cell: Cell, program: tuple[object, ...]) -> bool:
-    """Can this lockctl make a backup?  If not, it must keep the last one, with the message that
-    releases.md quotes."""
+def restores(cell: Cell, program: tuple[object, ...], lockd: pathlib.Path) -> bool:
+    """This lockctl makes a backup.  Does that lockd restore it?  If not, it makes no store."""
     path = cell.folder / "backup"
-    path.write_bytes(b"the last one")
     done = run(*program, "--endpoints", cell.master().local, "backup", path)
-    assert (path.read_bytes() == b"the last one") == (done.returncode != 0), done
-    if done.returncode != 0:
-        message = done.stderr.decode().strip().rpartition(": ")[2]
-        assert done.returncode == 1, done
-        assert f"`{message}`" in (ROOT / "docs" / "releases.md").read_text(), done
+    assert done.returncode == 0, done
+    with Cell(1) as new:
+        replica = new.replicas[0]
+        done = run("prlimit", "--core=0", lockd, "restore", path, "--config", replica.config_path)
+        assert (replica.folder / "store.db").exists() == (done.returncode == 0), done
     return done.returncode == 0
 
 
@@ -315,14 +313,16 @@ def _():
             cell.wait_caught_up(replica)
         cell.transfer(first.number)
         check_features(cell, 3)
-        assert [backs_up(cell, program) for program in client_programs(old)] == [True] * 3
+        for program in client_programs(old):  # A backup is the way back.
+            assert restores(cell, program, old / "lockd" / "lockd")
         cell.wait_settled()  # All have the same digest.
         assert third.terminate() == 0
         third.start()
         wait_for("the level to rise", lambda: level(cell) == NEWEST)
         check_features(cell, NEWEST)
-        # The exception that releases.md names: the old lockctl can't load the new rows.
-        assert [backs_up(cell, program) for program in client_programs(old)] == [False, False, True]
+        for program in client_programs(old):
+            assert restores(cell, program, LOCKD)
+        assert not restores(cell, client_programs(old)[0], old / "lockd" / "lockd")
         cell.wait_settled()
 
 

@@ -23,10 +23,11 @@
 
 enum {
     PAUSE_MS = 200,
-    PROGRESS_MS = 500, /* Between two progress messages. */
-    FAILURES_MAX = 5,  /* Failures in a row until lockctl tries another replica. */
-    LAG_MS = 3000,     /* How long to wait for a replica's tables to catch up with the
-                        * acknowledged writes.  They take about a second. */
+    PROGRESS_MS = 500,  /* Between two progress messages. */
+    FAILURES_MAX = 5,   /* Failures in a row until lockctl tries another replica. */
+    LAG_MS = 3000,      /* How long to wait for a replica's tables to catch up with the
+                         * acknowledged writes.  They take about a second. */
+    AGE_WAIT_MS = 2000, /* How long to wait until a follower's state is newer than the start. */
 };
 
 static_assert(CELL_ENDPOINTS_MAX <= 32, "each is a bit");
@@ -40,7 +41,9 @@ struct backup {
     uint32_t tried;            /* The endpoints tried since the last piece came, a bit each. */
     unsigned failures;         /* In a row. */
     bool denied;               /* By an endpoint; at another, this client may have the right. */
-    uint64_t slot_min; /* The slot that the master had applied at the start; 0: not known. */
+    bool omits_level;          /* The source has refused `max_level`: it is older than 0.4.0. */
+    uint64_t start_ms;
+    uint64_t slot_min; /* Includes all writes acknowledged before the start; 0: not known. */
     uint64_t lag_deadline_ms; /* Until then, wait for the best replica to reach `slot_min`. */
     struct wire_snapshot_place next; /* Where the next piece begins. */
     uint64_t bytes;                  /* Received of this snapshot. */
@@ -94,12 +97,21 @@ static size_t best_source(const struct backup *b)
 }
 
 /* A backup must have all writes that were acknowledged before it began.  The replica reads a
- * snapshot from its tables, which lag a little. */
-static bool is_new_enough(struct backup *b, const struct wire_status *status)
+ * snapshot from its tables, which lag a little.  `asked_ms`: a time before it sent `status`. */
+static bool is_new_enough(struct backup *b, const struct wire_status *status, uint64_t asked_ms)
 {
     const struct wire_status *master = b->admin_request.cell_status.master;
     if (b->slot_min == 0 && master != NULL) {
         b->slot_min = master->slot_applied;
+    }
+    /* The master may be out of reach only for this client, as for one without a certificate at
+     * a follower's local socket.  The age of the follower's state then soon shows the slot. */
+    if (b->slot_min == 0 && status->has_age && b->start_ms + status->age_ms < asked_ms) {
+        b->slot_min = status->slot_applied;
+    }
+    if (b->slot_min == 0 && status->master != 0 && asked_ms < b->start_ms + AGE_WAIT_MS &&
+        asked_ms < b->start_ms + b->ctl->timeout_ms / 2) {
+        return false;
     }
     if (status->slot_tables < b->slot_min) {
         snprintf(b->why, sizeof b->why, "replica %" PRIu64 " lags", status->replica);
@@ -112,7 +124,8 @@ static bool choose_source(struct backup *b)
 {
     struct cell_status *s = &b->admin_request.cell_status;
     cell_status_free(s);
-    cell_status_take(b->admin_request.cell, clock_now_ms() + b->ctl->timeout_ms, s);
+    const uint64_t asked_ms = clock_now_ms();
+    cell_status_take(b->admin_request.cell, asked_ms + b->ctl->timeout_ms, s);
     const size_t best = best_source(b);
     if (best == CELL_ENDPOINTS_MAX) {
         if (b->tried == 0 && !s->views[0].answered) {
@@ -123,7 +136,7 @@ static bool choose_source(struct backup *b)
         return false;
     }
     const struct wire_status *status = s->views[best].status;
-    const bool new_enough = is_new_enough(b, status);
+    const bool new_enough = is_new_enough(b, status, asked_ms);
     if (!new_enough && clock_now_ms() < b->lag_deadline_ms) {
         return false;
     }
@@ -136,7 +149,8 @@ static bool choose_source(struct backup *b)
     b->failures = 0;
     b->next.size = 0;
     b->bytes = 0;
-    b->facts = (struct backup_facts){.slot = 0};
+    b->omits_level = false;
+    b->facts = (struct backup_facts){.level = status->level};
     snprintf(b->facts.cell, sizeof b->facts.cell, "%.*s", width(status->cell),
              status->cell.data);
     snprintf(b->facts.cell_id, sizeof b->facts.cell_id, "%.*s", width(status->cell_id),
@@ -185,6 +199,8 @@ static enum step store_piece(struct backup *b, const struct wire_snapshot_piece 
         b->facts.position = (uint32_t)part->position;
         b->facts.digest = part->digest;
         b->facts.members_number = part->members_number;
+        b->facts.level = part->cell_level > b->facts.level ? part->cell_level : b->facts.level;
+        b->facts.wrapped = part->wrapped;
         b->facts.made_ms = clock_us(CLOCK_REALTIME) / 1000;
     }
     if (!backup_add(b->file, part->data.data, part->data.size, part->checksum, b->why)) {
@@ -216,7 +232,9 @@ static enum step step_after_error(struct backup *b, const struct wire_reply *rep
 
 static enum step request_piece(struct backup *b)
 {
+    const bool states_level = b->facts.slot == 0 && !b->omits_level;
     struct wire_request request = {.method = OP_CELL_BACKUP,
+                                   .max_level = states_level ? backup_max_level() : 0,
                                    .slot = b->facts.slot,
                                    .at = b->next,
                                    .if_generation = WIRE_ANY,
@@ -230,6 +248,10 @@ static enum step request_piece(struct backup *b)
                  cell_endpoint(b->admin_request.cell, b->source),
                  cell_trouble(b->admin_request.cell, b->source));
         return ++b->failures < FAILURES_MAX ? RETRY : GONE;
+    }
+    if (reply.error == WIRE_INVALID_PARAMS && states_level) {
+        b->omits_level = true;
+        return request_piece(b);
     }
     return reply.error == WIRE_OK ? store_piece(b, reply.part) : step_after_error(b, &reply);
 }
@@ -264,28 +286,37 @@ static enum step fetch(struct backup *b)
 
 /* ---------------------------------------------------------------------- command */
 
-static void print_result(const struct backup *b, const char *path, uint64_t revision)
+static void print_result(const struct backup *b, const char *path,
+                         const struct backup_result *result)
 {
+    const uint64_t revision = result->revision;
     if (b->ctl->output == OUTPUT_JSON) {
         printf("{\"cell\":\"%s\",\"cell_id\":\"%s\",\"slot\":%" PRIu64 ",\"revision\":%" PRIu64
-               ",\"rows\":%" PRIu64 ",\"bytes\":%" PRIu64 "}\n",
+               ",\"rows\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"loaded\":%s}\n",
                b->facts.cell, b->facts.cell_id, b->facts.slot, revision, backup_rows(b->file),
-               b->bytes);
+               b->bytes, result->loaded ? "true" : "false");
     } else {
         printf("%s has the cell %s as of revision %" PRIu64 ", slot %" PRIu64 ": %" PRIu64
                " rows, %" PRIu64 " bytes\n",
                path, b->facts.cell, revision, b->facts.slot, backup_rows(b->file), b->bytes);
+    }
+    if (!result->loaded) {
+        print_error(b->ctl, /* name= */ NULL,
+                    "the checksums are right, but this lockctl couldn't load the state: "
+                    "the cell has level %" PRIu64 ", and lockctl supports up to %u; restore "
+                    "the backup with a lockd as new as the cell",
+                    b->facts.level, backup_max_level());
     }
 }
 
 static enum exit_code run(struct backup *b, const char *path)
 {
     const enum step step = fetch(b);
-    uint64_t revision = 0;
+    struct backup_result result;
     if (step == LAST_PIECE) {
         show_progress(b, /* last= */ true);
-        if (backup_finish(b->file, &b->facts, &revision, b->why)) {
-            print_result(b, path, revision);
+        if (backup_finish(b->file, &b->facts, &result, b->why)) {
+            print_result(b, path, &result);
             if (b->slot_min > 0) {
                 return EXIT_DONE;
             }
@@ -316,6 +347,7 @@ enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
     const uint64_t now_ms = clock_now_ms();
     struct backup b = {.ctl = ctl,
                        .source = CELL_ENDPOINTS_MAX,
+                       .start_ms = now_ms,
                        .received_ms = now_ms,
                        .lag_deadline_ms = now_ms + LAG_MS};
     take_no_options(ctl, argc, argv);

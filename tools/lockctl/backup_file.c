@@ -6,6 +6,7 @@
 
 #include "lease/lease.h"
 #include "paxos/base/hash.h"
+#include "paxos/types.h"
 #include "tools/lockctl/new_file.h"
 
 #include <errno.h>
@@ -202,7 +203,7 @@ static bool put_facts(struct backup_file *f, const struct backup_facts *facts,
            put_number(f, "members_number", facts->members_number) &&
            put_number(f, "revision", revision) && put_number(f, "made_ms", facts->made_ms) &&
            put_number(f, "rows", f->rows) && put_hex(f, "total", facts->total) &&
-           put_text(f, "lockd", LOCKD_VERSION);
+           put_number(f, "level", facts->level) && put_text(f, "lockd", LOCKD_VERSION);
 }
 
 /* ----------------------------------------------------------------- verification */
@@ -234,34 +235,30 @@ static struct bytes column(sqlite3_stmt *stmt, int index)
     return bytes_of(data, (size_t)sqlite3_column_bytes(stmt, index));
 }
 
-/* Loads all rows as a replica does at its start, and compares the digest of the state with the
- * cell's. */
+/* Loads all rows as a replica does at its start.  `ret_loaded`: they are a valid state with the
+ * cell's digest.  False: they can't be read. */
 static bool load(struct backup_file *f, struct lease_state *l, const struct backup_facts *facts,
-                 char ret_why[BACKUP_WHY_MAX])
+                 bool *ret_loaded)
 {
     sqlite3_stmt *rows = NULL;
     if (sqlite3_prepare_v2(f->db, "SELECT key, value FROM state ORDER BY key", -1, &rows,
                            NULL) != SQLITE_OK) {
-        return fail_sql(f, ret_why);
+        return false;
     }
-    bool ok = true;
+    bool valid = true;
     int rc = SQLITE_DONE;
-    while (ok && (rc = sqlite3_step(rows)) == SQLITE_ROW) {
+    while (valid && (rc = sqlite3_step(rows)) == SQLITE_ROW) {
         const struct lease_row row = {.key = column(rows, 0), .value = column(rows, 1)};
-        ok = lease_row_load(l, &row);
+        valid = lease_row_load(l, &row);
     }
     sqlite3_finalize(rows);
-    if (!ok) {
-        /* The pieces had their checksums, so damage is the less likely reason. */
-        return fail(ret_why, "the snapshot has a row that this lockctl can't verify",
-                    "use the lockctl of the replicas' version; if this is that version, the "
-                    "replica's store is damaged: see its log");
-    }
-    if (rc != SQLITE_DONE) {
-        return fail_sql(f, ret_why);
-    }
-    return lease_loaded(l, facts->slot, facts->position, facts->digest) ||
-           fail(ret_why, "the snapshot", "its digest doesn't match the cell's");
+    *ret_loaded = valid && lease_loaded(l, facts->slot, facts->position, facts->digest);
+    return !valid || rc == SQLITE_DONE;
+}
+
+uint8_t backup_max_level(void)
+{
+    return (uint8_t)paxos_level;
 }
 
 /* ------------------------------------------------------------------------ nodes */
@@ -322,7 +319,7 @@ static bool put_nodes(struct backup_file *f, const struct lease_state *l,
 
 /* Loads the state, and stores its nodes in the table for people. */
 static bool verify(struct backup_file *f, const struct backup_facts *facts,
-                   uint64_t *ret_revision, char ret_why[BACKUP_WHY_MAX])
+                   struct backup_result *ret_result, char ret_why[BACKUP_WHY_MAX])
 {
     const struct lease_allocator allocator = {.allocate = allocate,
                                               .release = release,
@@ -331,25 +328,27 @@ static bool verify(struct backup_file *f, const struct backup_facts *facts,
     const struct lease_limits limits = LEASE_LIMITS_DEFAULT;
     char path[LEASE_PATH_MAX];
     struct lease_state *l = lease_new(&allocator, &limits);
-    bool ok = load(f, l, facts, ret_why);
-    if (ok) {
-        *ret_revision = lease_position(l).revision;
-        ok = put_nodes(f, l, path, 0) || fail_sql(f, ret_why);
-    }
+    bool loaded = false;
+    const bool ok = (load(f, l, facts, &loaded) && (!loaded || put_nodes(f, l, path, 0))) ||
+                    fail_sql(f, ret_why);
+    *ret_result = (struct backup_result){.revision = lease_position(l).revision,
+                                         .loaded = loaded && !facts->wrapped};
     lease_free(l);
-    return ok;
+    return ok && (loaded || facts->level > backup_max_level() ||
+                  fail(ret_why, "the snapshot isn't a valid state with the cell's digest",
+                       "the replica's store may be damaged; see its log"));
 }
 
 bool backup_finish(struct backup_file *f, const struct backup_facts *facts,
-                   uint64_t *ret_revision, char ret_why[BACKUP_WHY_MAX])
+                   struct backup_result *ret_result, char ret_why[BACKUP_WHY_MAX])
 {
     if (f->total != facts->total) {
         return fail(ret_why, "the snapshot", "a piece of it is missing");
     }
-    if (!verify(f, facts, ret_revision, ret_why)) {
+    if (!verify(f, facts, ret_result, ret_why)) {
         return false;
     }
-    if (!put_facts(f, facts, *ret_revision) ||
+    if (!put_facts(f, facts, ret_result->revision) ||
         sqlite3_exec(f->db, "COMMIT", NULL, NULL, NULL) != SQLITE_OK) {
         return fail_sql(f, ret_why);
     }

@@ -28,6 +28,8 @@ struct backup_facts {
     uint32_t position;
     uint64_t digest;
     uint64_t members_number;
+    uint64_t level;   /* Of the cell; 0: not known. */
+    bool wrapped;     /* The rows are those of a wrapper (lease/wrapper.h). */
     uint64_t total;   /* Sum of the checksums of all pieces. */
     uint64_t made_ms; /* Unix time. */
 };
@@ -44,10 +46,18 @@ bool backup_add(struct backup_file *f, const void *data, size_t size, uint64_t c
                 char ret_why[BACKUP_WHY_MAX]);
 uint64_t backup_rows(const struct backup_file *f);
 
+/* The highest level whose states this build can load. */
+uint8_t backup_max_level(void);
+
+struct backup_result {
+    uint64_t revision; /* 0: not known. */
+    bool loaded;       /* Otherwise only the checksums are verified. */
+};
+
 /* After the last piece: verifies the state by loading it as a replica does, and gives the file
- * its name. */
+ * its name.  A state above backup_max_level() is kept even if it can't be loaded. */
 bool backup_finish(struct backup_file *f, const struct backup_facts *facts,
-                   uint64_t *ret_revision, char ret_why[BACKUP_WHY_MAX]);
+                   struct backup_result *ret_result, char ret_why[BACKUP_WHY_MAX]);
 
 /* Frees `f`, and deletes the file unless it is finished.  Takes NULL. */
 void backup_end(struct backup_file *f);

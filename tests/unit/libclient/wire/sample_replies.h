@@ -205,6 +205,8 @@ static const struct wire_snapshot_piece last_part = {
     .slot = 7,
     .at = {.size = WIRE_PLACE_MAX, .bytes = {1, 2, 3}},
     .total = 0xfedcba9876543210,
+    .cell_level = 9,
+    .wrapped = true,
 };
 
 static const struct wire_claim claims[] = {

@@ -197,6 +197,8 @@ static void assert_part_equal(const struct wire_snapshot_piece *a,
     assert_int_equal(a->position, b->position);
     assert_true(a->digest == b->digest);
     assert_int_equal(a->members_number, b->members_number);
+    assert_int_equal(a->cell_level, b->cell_level);
+    assert_int_equal(a->wrapped, b->wrapped);
     assert_place_equal(&a->at, &b->at);
     assert_place_equal(&a->next, &b->next);
     assert_true(a->total == b->total);

@@ -166,6 +166,8 @@ static const struct {
     {REQUEST("1", "member.remove", "{}"), WIRE_INVALID_PARAMS, "1", "\"replica\""},
     {REQUEST("1", "cell.transfer", "{\"to\":0}"), WIRE_INVALID_PARAMS, "1", "\"to\""},
     {REQUEST("1", "cell.backup", "{\"slot\":0}"), WIRE_INVALID_PARAMS, "1", "\"slot\""},
+    {REQUEST("1", "cell.backup", "{\"max_level\":0}"), WIRE_INVALID_PARAMS, "1", "1 to 255"},
+    {REQUEST("1", "cell.backup", "{\"max_level\":256}"), WIRE_INVALID_PARAMS, "1", "1 to 255"},
     {REQUEST("1", "cell.backup", "{\"at\":\"00\"}"), WIRE_INVALID_PARAMS, "1", "\"slot\""},
     {REQUEST("1", "cell.backup", "{\"slot\":1,\"at\":\"0\"}"), WIRE_INVALID_PARAMS, "1",
      "hexadecimal"},

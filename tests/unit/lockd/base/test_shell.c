@@ -37,7 +37,7 @@ static size_t encode_hello(uint8_t *data)
     const struct hello hello = {
         .from = 2,
         .to = 65535,
-        .identity = UINT64_C(0x123456789abcdef0),
+        .build = UINT64_C(0x123456789abcdef0),
         .cell = "a",
         .clients = {{.principal = "local", .address = "h:7400"},
                     {.principal = "ops", .address = "h:7401", .tls = true}},
@@ -65,7 +65,7 @@ static void a_hello_is_decoded_as_encoded(void **state)
     assert_int_equal(size, whole);
     assert_int_equal(hello.from, 2);
     assert_int_equal(hello.to, 65535);
-    assert_true(hello.identity == UINT64_C(0x123456789abcdef0));
+    assert_true(hello.build == UINT64_C(0x123456789abcdef0));
     assert_string_equal(hello.cell, "a");
     assert_int_equal(hello.clients_count, 2);
     assert_string_equal(hello.clients[0].principal, "local");
@@ -86,8 +86,7 @@ static void the_longest_hello_is_decoded_as_encoded(void **state)
 {
     (void)state;
     uint8_t data[HELLO_MAX];
-    struct hello hello = {
-        .from = 1, .to = 2, .identity = 3, .clients_count = HELLO_CLIENTS_MAX};
+    struct hello hello = {.from = 1, .to = 2, .build = 3, .clients_count = HELLO_CLIENTS_MAX};
     fill(hello.cell, sizeof hello.cell, 'c');
     for (uint32_t i = 0; i < HELLO_CLIENTS_MAX; i++) {
         fill(hello.clients[i].principal, sizeof hello.clients[i].principal, (char)('0' + i));
