@@ -359,6 +359,13 @@ enum lease_rc lease_claims(const struct lease_state *l, struct bytes path, uint3
                            uint32_t limit, struct lease_claim *ret_claims, uint32_t *ret_count,
                            bool *ret_more);
 
+/* The same, but continues behind `last`, a claim of this node that an earlier call returned and
+ * that may have ended since.  The cost doesn't depend on the number of claims before it. */
+enum lease_rc lease_claims_after(const struct lease_state *l, struct bytes path,
+                                 const struct lease_claim *last, uint32_t limit,
+                                 struct lease_claim *ret_claims, uint32_t *ret_count,
+                                 bool *ret_more);
+
 /* Returns the lowest instance above `after` of a node that has claims, and writes the node's
  * path below /ls/<cell>/ to `path`. 0: there is none. */
 uint64_t lease_locked_next(const struct lease_state *l, uint64_t after,

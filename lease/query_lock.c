@@ -146,6 +146,42 @@ enum lease_rc lease_claims(const struct lease_state *l, struct bytes path, uint3
     return LEASE_OK;
 }
 
+/* The first claim of the lock with a higher number; NULL: there is none. */
+static const struct claim *claim_after(const struct lease_state *l, const struct lock *lock,
+                                       uint64_t number)
+{
+    const uint64_t instance = lock->first->record.key.id;
+    struct record *record =
+        record_from(l, (struct record_key){RECORD_CLAIM, instance, number + 1});
+    return record != NULL && record->key.id == instance ? claim_of(record) : NULL;
+}
+
+/* Waiters behind `last` may have become holders meanwhile.  They are listed as such. */
+enum lease_rc lease_claims_after(const struct lease_state *l, struct bytes path,
+                                 const struct lease_claim *last, uint32_t limit,
+                                 struct lease_claim *ret_claims, uint32_t *ret_count,
+                                 bool *ret_more)
+{
+    const struct lock *lock;
+    const enum lease_rc rc = find_lock(l, path, &lock);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    struct page page = {.claims = ret_claims, .limit = limit};
+    if (lock != NULL) {
+        const struct claim *next = claim_after(l, lock, last->number);
+        if (!last->delayed) {
+            add_claims(l, next, CLAIM_HELD, &page);
+        }
+        add_claims(l, last->held ? lock->first : next, CLAIM_DELAYED, &page);
+        const bool in_queue = next == NULL || next->state == CLAIM_WAITS;
+        add_claims(l, in_queue ? next : lock->first_waiting, CLAIM_WAITS, &page);
+    }
+    *ret_count = page.count;
+    *ret_more = page.more;
+    return LEASE_OK;
+}
+
 enum lease_rc lease_check_token(const struct lease_state *l, struct bytes path,
                                 enum lease_mode mode, uint64_t token)
 {

@@ -137,6 +137,13 @@ static void succeed(struct call *c, uint64_t now_ms, const struct wire_reply *re
 {
     if (c->kind->succeeded != NULL) {
         c->kind->succeeded(c, now_ms, reply);
+    } else if (c->request.method == OP_LOCK_LIST && c->request.name.size > 0 &&
+               reply->locks_count > 0 && reply->locks->more) {
+        /* The protocol has `next` only for the list of all locks. */
+        struct wire_reply page = *reply;
+        page.more = true;
+        page.next_instance = (uint64_t)c->request.skip + reply->locks->claims_count;
+        call_end_with(c, now_ms, LOCKD_OK, &page);
     } else if (reply->group_epoch == 0 || c->answer == NULL) {
         call_end_with(c, now_ms, LOCKD_OK, reply);
     } else if (!listing_take_over(c, now_ms, reply) && !lock_list_take_over(c, now_ms, reply)) {

@@ -113,6 +113,9 @@ static void put_quotas(struct wire_buffer *b, const struct wire_overview *o)
         wire_put_quota(b, &o->quotas[i]);
     }
     WIRE_PUT(b, "]");
+    if (o->quotas_next != 0) {
+        PUT_NUMBER(b, "quotas_next", o->quotas_next);
+    }
 }
 
 void wire_put_overview(struct wire_buffer *b, const struct wire_overview *o)
@@ -295,7 +298,7 @@ static bool take_quotas(struct wire_input *in, const struct wire_value *result,
             return false;
         }
     }
-    return true;
+    return wire_maybe_number(in, result, "quotas_next", &o->quotas_next);
 }
 
 static bool take_totals(struct wire_input *in, const struct wire_value *result,

@@ -388,6 +388,7 @@ static const struct parameter {
     {"if_generation", take_if_generation, WITH_IF_GENERATION, 0},
     {"after", take_after, OF(OP_NODE_LIST), 0},
     {"after", take_after_instance, OF(OP_LOCK_LIST), 0},
+    {"quotas_after", take_after_instance, OF(OP_CELL_OVERVIEW), 0},
     {"skip", take_skip, OF(OP_LOCK_LIST), 0},
     {"limit", take_limit, LISTS, 0},
     {"level", wire_take_level, HAS(OP_HAS_LEVEL), 0},

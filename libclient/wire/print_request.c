@@ -419,6 +419,7 @@ static void put_params(struct wire_buffer *b, const struct wire_request *r)
         break;
     case OP_CELL_OVERVIEW:
         PARAM_UNLESS(b, "limit", r->limit, 0);
+        PARAM_UNLESS(b, "quotas_after", r->after_instance, 0);
         break;
     case OP_CELL_CONFIGURE:
         put_configure(b, r);

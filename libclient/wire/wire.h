@@ -234,7 +234,8 @@ struct wire_request {
     uint64_t handle;        /* LOCK_ACQUIRE, LOCK_RELEASE, NODE_OPEN, NODE_CLOSE; default 0. */
     uint64_t token;         /* LOCK_RELEASE, LOCK_CHECK. */
     uint64_t cancel;        /* LOCK_CANCEL: `request` of the acquire. */
-    /* LOCK_LIST without a name: member `after`, which is `next` of the page before. */
+    /* LOCK_LIST without a name: member `after`, which is `next` of the page before.
+     * CELL_OVERVIEW: member `quotas_after`. */
     uint64_t after_instance;
     uint32_t skip; /* LOCK_LIST with a name: claims to skip. */
     /* LOCK_CHECK has the single parameter `sequencer`, which stands for name, mode and
@@ -522,6 +523,7 @@ struct wire_overview {
     /* The first quotas.  Only an operator sees them.  Printed if there are any. */
     const struct wire_quota *quotas;
     uint32_t quotas_count;
+    uint64_t quotas_next; /* `quotas_after` of the next page; 0: this one isn't full. */
     /* The oldest reservations, the oldest first.  Printed if there are any. */
     const struct wire_reservation *reservations;
     uint32_t reservations_count;

@@ -144,6 +144,7 @@ void gateway_put_overview(struct gateway *g, const struct service_overview *in,
         .partial = in->partial,
         .quotas = g->quotas,
         .quotas_count = in->quotas_count,
+        .quotas_next = in->quotas_next,
         .reservations = g->reservations,
         .reservations_count = in->reservations_count,
     };

@@ -23,6 +23,19 @@ enum {
     HOLDERS_TURN = 256,               /* Failed holders named by refusals. */
 };
 
+/* Lists of long queues that clients can read at the same time.  Further ones fall back on
+ * counting from the head of the queue. */
+enum { BOOKMARKS_MAX = 256 };
+
+/* Where a client's last page of a lock's claims ended.  To count `skip` claims again for the
+ * next page would take quadratic time, and would omit claims if the queue has advanced. */
+struct bookmark {
+    uint64_t client;
+    uint64_t instance;
+    uint32_t skip;           /* Of the next page. */
+    struct lease_claim last; /* Without its texts. */
+};
+
 /* What the replies of this turn borrow. */
 struct locks {
     struct service_lock *locks;       /* CLAIMS_TURN elements. */
@@ -34,6 +47,10 @@ struct locks {
     uint32_t skipped;
     struct lease_claim *failed; /* HOLDERS_TURN elements, for refusals during a lock-delay. */
     uint32_t failed_count;
+
+    /* These outlast the turn.  A ring: a new bookmark replaces the oldest. */
+    struct bookmark bookmarks[BOOKMARKS_MAX];
+    uint32_t bookmarks_next;
 };
 
 /* ------------------------------------------------------------------ acquires */
@@ -181,9 +198,33 @@ void locks_report_delays(struct service *s)
 
 /* --------------------------------------------------------------------- lists */
 
+static void add_bookmark(struct locks *all, uint64_t client, uint32_t skip,
+                         const struct service_lock *lock)
+{
+    const struct lease_claim *last = &lock->claims[lock->claims_count - 1];
+    all->bookmarks[all->bookmarks_next++ % BOOKMARKS_MAX] = (struct bookmark){
+        .client = client,
+        .instance = lock->instance,
+        .skip = skip + lock->claims_count,
+        .last = {.held = last->held, .delayed = last->delayed, .number = last->number}};
+}
+
+/* The client's newest bookmark in this lock, if `skip` continues from it; else NULL. */
+static const struct bookmark *find_bookmark(const struct locks *all, uint64_t client,
+                                            uint64_t instance, uint32_t skip)
+{
+    for (uint32_t age = 1; skip > 0 && age <= BOOKMARKS_MAX; age++) {
+        const struct bookmark *b = &all->bookmarks[(all->bookmarks_next - age) % BOOKMARKS_MAX];
+        if (b->client == client && b->instance == instance) {
+            return b->skip == skip ? b : NULL;
+        }
+    }
+    return NULL;
+}
+
 /* Lists the claims of the node at `path`, which must stay valid until the turn is over. */
-static enum lease_rc list_claims(struct service *s, struct bytes path, uint64_t instance,
-                                 uint32_t skip, uint32_t limit)
+static enum lease_rc list_claims(struct service *s, uint64_t client, struct bytes path,
+                                 uint64_t instance, uint32_t skip, uint32_t limit)
 {
     struct locks *all = s->locks;
     struct service_lock *lock = &all->locks[all->locks_used];
@@ -191,9 +232,16 @@ static enum lease_rc list_claims(struct service *s, struct bytes path, uint64_t 
     uint64_t *left_ms = &all->left_ms[all->claims_used];
     *lock = (struct service_lock){
         .path = path, .instance = instance, .claims = claims, .left_ms = left_ms};
-    const enum lease_rc rc =
-        lease_claims(s->state, path, skip, limit, claims, &lock->claims_count, &lock->more);
+    const struct bookmark *bookmark = find_bookmark(all, client, instance, skip);
+    const enum lease_rc rc = bookmark != NULL
+                                 ? lease_claims_after(s->state, path, &bookmark->last, limit,
+                                                      claims, &lock->claims_count, &lock->more)
+                                 : lease_claims(s->state, path, skip, limit, claims,
+                                                &lock->claims_count, &lock->more);
     if (rc == LEASE_OK) {
+        if (lock->more) {
+            add_bookmark(all, client, skip, lock);
+        }
         for (uint32_t i = 0; i < lock->claims_count; i++) {
             left_ms[i] = delay_left_ms(s, instance, &claims[i]);
         }
@@ -216,7 +264,8 @@ enum lease_rc locks_list_one(struct service *s, struct bytes path, uint32_t skip
             memcpy(copy, path.data, path.size);
         }
         reply->locks = &all->locks[all->locks_used];
-        rc = list_claims(s, bytes_of(copy, path.size), stat.instance, skip, limit);
+        rc = list_claims(s, reply->client, bytes_of(copy, path.size), stat.instance, skip,
+                         limit);
     }
     if (rc == LEASE_OK) {
         reply->locks_count = 1;
@@ -249,8 +298,9 @@ void locks_list_all(struct service *s, uint32_t principal, uint64_t after_instan
             continue;
         }
         const uint32_t used = all->claims_used;
-        const enum lease_rc rc = list_claims(s, bytes_of(path, path_size), instance,
-                                             /* skip= */ 0, claims_end - used);
+        const enum lease_rc rc =
+            list_claims(s, reply->client, bytes_of(path, path_size), instance,
+                        /* skip= */ 0, claims_end - used);
         assert(rc == LEASE_OK && all->claims_used > used);
         (void)rc;
     }

@@ -22,6 +22,7 @@ enum {
 struct asked {
     uint64_t client;
     uint64_t tag;
+    uint64_t quotas_after;
     uint32_t limit;
     uint8_t principal_size;
     uint8_t principal[LEASE_PRINCIPAL_MAX];
@@ -63,6 +64,7 @@ void overview_request(struct service *s, const struct service_request *request)
     *asked = (struct asked){
         .client = request->client,
         .tag = request->tag,
+        .quotas_after = request->after_instance,
         .limit = request->limit,
         .principal_size = (uint8_t)request->principal.size,
     };
@@ -242,20 +244,23 @@ static void list_locks(struct service *s, struct viewer *viewer)
 }
 
 /* They name principals and directories that others may not see. */
-static void list_quotas(struct service *s, const struct viewer *viewer)
+static void list_quotas(struct service *s, const struct viewer *viewer, uint64_t after)
 {
     struct overview *o = s->overview;
-    struct lease_quota quota = {.nodes = 0};
+    /* No two quotas have the same first number in their keys. */
+    struct lease_quota quota = {.key = {after, UINT64_MAX - 1}};
     uint32_t count = 0;
     while (viewer->sees_all && count < viewer->limit && lease_quota_next(s->state, &quota)) {
         o->quotas[count++] = quota;
     }
     o->answer.quotas = o->quotas;
     o->answer.quotas_count = count;
+    o->answer.quotas_next = count == viewer->limit ? quota.key[0] : 0;
 }
 
-const struct service_overview *service_overview(struct service *s, uint64_t wall_ms,
-                                                struct bytes principal, uint32_t limit)
+static const struct service_overview *make_overview(struct service *s, uint64_t wall_ms,
+                                                    struct bytes principal, uint32_t limit,
+                                                    uint64_t quotas_after)
 {
     struct viewer viewer = {
         .s = s,
@@ -270,9 +275,15 @@ const struct service_overview *service_overview(struct service *s, uint64_t wall
     list_locks(s, &viewer);
     list_sessions(s, &viewer);
     list_masters(s);
-    list_quotas(s, &viewer);
+    list_quotas(s, &viewer, quotas_after);
     list_reservations(s, &viewer);
     return &s->overview->answer;
+}
+
+const struct service_overview *service_overview(struct service *s, uint64_t wall_ms,
+                                                struct bytes principal, uint32_t limit)
+{
+    return make_overview(s, wall_ms, principal, limit, /* quotas_after= */ 0);
 }
 
 bool overviews_answer(struct service *s)
@@ -285,8 +296,8 @@ bool overviews_answer(struct service *s)
     o->asked_count--;
     memmove(o->asked, o->asked + 1, o->asked_count * sizeof *o->asked);
     reply_add(s, asked.client, asked.tag, OP_CELL_OVERVIEW, SERVICE_DONE)->overview =
-        service_overview(s, s->wall_ms, bytes_of(asked.principal, asked.principal_size),
-                         asked.limit);
+        make_overview(s, s->wall_ms, bytes_of(asked.principal, asked.principal_size),
+                      asked.limit, asked.quotas_after);
     return o->asked_count == 0;
 }
 

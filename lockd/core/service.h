@@ -205,7 +205,7 @@ struct service_request {
     const struct service_txn *txn;       /* TXN. */
     uint64_t cancel;                     /* LOCK_CANCEL: the request number of the acquire. */
     uint64_t after_instance;             /* LOCK_LIST without a name: continue after this
-                                          * instance. */
+                                          * instance.  OVERVIEW: the same for quotas. */
     uint32_t skip;                       /* LOCK_LIST with a name: claims to skip. */
     const struct service_watch *watches; /* WATCH_ADD; at most SERVICE_WATCHES_PAGE. */
     uint32_t watches_count;
@@ -361,6 +361,7 @@ struct service_overview {
     bool partial; /* The search ended early, so the lists may lack others. */
     const struct lease_quota *quotas; /* The first ones; only for an operator. */
     uint32_t quotas_count;
+    uint64_t quotas_next; /* If their list is full: `after_instance` of its next page. */
     const struct service_reservation *reservations; /* The oldest first. */
     uint32_t reservations_count;
     uint64_t wall_ms;
@@ -375,6 +376,36 @@ struct service_directions {
     enum lease_pause pause;   /* LEASE_PAUSED. */
     struct lease_moves moves; /* LIST of the root directory. */
     char cell_name[SERVICE_CELL_MAX]; /* Of `cell`; "": not known. */
+};
+
+enum service_limit {
+    SERVICE_LIMIT_FILE,      /* Content of one file. */
+    SERVICE_LIMIT_COMPONENT, /* Of a name. */
+    SERVICE_LIMIT_PATH,
+    SERVICE_LIMIT_DEPTH,
+    SERVICE_LIMIT_READS,       /* Content that a transaction returns. */
+    SERVICE_LIMIT_ENTRY_READS, /* The same for all transactions of a log entry. */
+    SERVICE_LIMIT_SHARE,       /* One cell's part of a transaction between cells. */
+    SERVICE_LIMIT_NODES,       /* Of the cell. */
+    SERVICE_LIMIT_CONTENT,
+    SERVICE_LIMIT_SPAN_SPACE, /* Either of these, in any cell of a transaction. */
+    SERVICE_LIMIT_SESSIONS,
+    SERVICE_LIMIT_OPENS,
+    SERVICE_LIMIT_CLAIMS,
+    SERVICE_LIMIT_WAITERS, /* Of one lock. */
+    SERVICE_LIMIT_WAITS,   /* Of one session. */
+    SERVICE_LIMIT_OUTCOMES,
+    SERVICE_LIMIT_RESULTS,
+    SERVICE_LIMIT_WATCHES, /* Of this replica. */
+    SERVICE_LIMIT_READ_QUEUE,
+    SERVICE_LIMIT_COMMAND_QUEUE,
+};
+
+/* The limit that has refused a request. */
+struct service_exceeded {
+    enum service_limit limit;
+    uint64_t value;
+    uint64_t bytes; /* SPAN_SPACE, COMMAND_QUEUE: they limit a size too. */
 };
 
 struct service_reply {
@@ -446,6 +477,7 @@ struct service_reply {
     const struct lease_more *more_stat; /* STAT, if a quota counts the node; else NULL. */
     const struct lease_quota *quota; /* Refused with LEASE_QUOTA: the one that forbids it; NULL:
                                       * it doesn't any more. */
+    const struct service_exceeded *exceeded; /* NULL: no limit is known to have refused it. */
     uint32_t places;                 /* Refused with LEASE_OTHER_PLACES: those of the lock. */
     struct bytes refused_path;       /* TXN, BAD_NAME: the name that isn't valid. */
     struct bytes principal;           /* CLIENT_IDENTIFY. */

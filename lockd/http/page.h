@@ -24,7 +24,7 @@
 
 enum {
     PAGE_URL_MAX = 256,
-    PAGE_ROWS_MAX = 10,          /* Of each table of locks or sessions. */
+    PAGE_ROWS_MAX = 10,          /* Of each table.  One more in the overview: it is cut. */
     PAGE_BYTES_MAX = 160 * 1024, /* No row begins beyond it; a row has at most 20 KiB. */
 };
 

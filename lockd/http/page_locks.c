@@ -140,8 +140,11 @@ static void put_awaited(struct wire_buffer *b, const struct page *page)
     wire_printf(b, " request%s", waiting == 1 ? " waits" : "s wait");
     if (overview != NULL && overview->awaited_count > 0) {
         HTML(b, " in all. The longest waits come first.</p>\n");
-        put_table(b, page, overview->awaited, overview->awaited_count,
-                  /* queues= */ true);
+        if (put_table(b, page, overview->awaited, overview->awaited_count, /* queues= */ true) <
+            overview->awaited_count) {
+            HTML(b, "<p class=\"more\">There are more. <code>lockctl locks</code> lists "
+                    "all.</p>\n");
+        }
     } else {
         HTML(b, " for locks that this page can't show.</p>\n");
     }
@@ -224,9 +227,14 @@ void page_put_sessions(struct wire_buffer *b, const struct page *page)
         return; /* Only the master knows when leases end. */
     }
     uint32_t shown = 0;
-    for (uint32_t i = 0; i < overview->sessions_count && shown < PAGE_ROWS_MAX; i++) {
-        if (!is_overdue(&overview->sessions[i]) || page_is_full(b)) {
+    bool more = false;
+    for (uint32_t i = 0; i < overview->sessions_count; i++) {
+        if (!is_overdue(&overview->sessions[i])) {
             continue;
+        }
+        if (shown == PAGE_ROWS_MAX || page_is_full(b)) {
+            more = true;
+            break;
         }
         if (shown++ == 0) {
             begin_sessions(b, heading);
@@ -234,8 +242,12 @@ void page_put_sessions(struct wire_buffer *b, const struct page *page)
         put_session(b, &overview->sessions[i]);
     }
     if (shown > 0) {
-        HTML(b, "</tbody>\n</table>\n</section>\n");
+        HTML(b, "</tbody>\n</table>\n");
+        if (more) {
+            HTML(b, "<p class=\"more\">There are more. See <code>lockctl top</code></p>\n");
+        }
+        HTML(b, "</section>\n");
     } else {
-        page_put_quiet(b, heading, "none");
+        page_put_quiet(b, heading, more ? "more than fit on this page" : "none");
     }
 }

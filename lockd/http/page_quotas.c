@@ -50,5 +50,10 @@ void page_put_quotas(struct wire_buffer *b, const struct page *page)
     while (shown < overview->quotas_count && shown < PAGE_ROWS_MAX && !page_is_full(b)) {
         put_quota(b, &overview->quotas[shown++]);
     }
-    HTML(b, "</tbody>\n</table>\n</section>\n");
+    HTML(b, "</tbody>\n</table>\n");
+    if (shown < overview->quotas_count) {
+        HTML(b,
+             "<p class=\"more\">There are more. <code>lockctl quota</code> lists all.</p>\n");
+    }
+    HTML(b, "</section>\n");
 }

@@ -18,19 +18,22 @@ static bool ask_master(struct admin_request *a, struct wire_request request,
                      ret_reply) == CELL_ANSWERED;
 }
 
-/* Goes to a cell of the present cell's map.  False: the map can't be
- * read, or lacks that cell. */
-static bool go_to(struct admin_request *a, uint64_t id, uint64_t deadline_ms)
+bool follow_read_map(struct admin_request *a, uint64_t deadline_ms, struct group_map *ret_map)
 {
     const struct wire_request get = {.method = OP_NODE_GET,
                                      .name = text_of("/ls/local/" GROUP_FILE)};
     struct wire_reply reply;
+    return ask_master(a, get, deadline_ms, &reply) && reply.error == WIRE_OK &&
+           group_map_parse(bytes_of(reply.content.data, reply.content.size), ret_map);
+}
+
+/* Goes to a cell of the present cell's map.  False: the map can't be
+ * read, or lacks that cell. */
+static bool go_to(struct admin_request *a, uint64_t id, uint64_t deadline_ms)
+{
     struct group_map map;
-    if (!ask_master(a, get, deadline_ms, &reply) || reply.error != WIRE_OK ||
-        !group_map_parse(bytes_of(reply.content.data, reply.content.size), &map)) {
-        return false;
-    }
-    const struct group_cell *next = group_cell_by_id(&map, id);
+    const struct group_cell *next =
+        follow_read_map(a, deadline_ms, &map) ? group_cell_by_id(&map, id) : NULL;
     if (next == NULL) {
         return false;
     }

@@ -13,4 +13,7 @@
  * master. */
 void follow_name(struct admin_request *a, uint64_t deadline_ms);
 
+/* Reads the map from the master in `a->cell_status`.  It is valid until the next request. */
+bool follow_read_map(struct admin_request *a, uint64_t deadline_ms, struct group_map *ret_map);
+
 #endif

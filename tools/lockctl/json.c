@@ -253,9 +253,13 @@ static json_t *quota_of(const struct lockd_quota *quota)
     return object;
 }
 
-void print_json_quota(const struct lockd_quota *quota)
+void print_json_quota(const struct lockd_quota *quota, const char *cell)
 {
-    print_line(quota_of(quota));
+    json_t *object = quota_of(quota);
+    if (cell[0] != 0) {
+        set_text(object, "cell", cell);
+    }
+    print_line(object);
 }
 
 /* Adds what only some nodes have. */

@@ -286,7 +286,7 @@ enum result {
 void print_json_result(const struct lockd_answer *answer, enum result result);
 
 /* A limit and how much of it is used. */
-void print_json_quota(const struct lockd_quota *quota);
+void print_json_quota(const struct lockd_quota *quota, const char *cell); /* "": left out. */
 
 /* The result of node.txn. */
 void print_json_results(const struct lockd_answer *answer);

@@ -5,6 +5,7 @@
 #include "tools/lockctl/admin_request.h"
 
 #include "tools/lockctl/clock.h"
+#include "tools/lockctl/follow.h"
 
 #include <getopt.h>
 #include <stdio.h>
@@ -18,9 +19,14 @@ struct quota {
     const char *principal; /* NULL: none. */
     bool sets_nodes, sets_bytes;
     uint64_t nodes, bytes; /* LOCKD_ANY: no limit. */
+    char cell[GROUP_NAME_MAX + 1]; /* Whose quotas are shown, among those of a group; or "". */
+    size_t found;
+    bool is_set; /* The cell has accepted the new limits. */
 };
 
-/* ------------------------------------------------------------------- showing */
+typedef void quota_visit(struct quota *q, const struct wire_quota *quota);
+
+/* ------------------------------------------------------------------- reading */
 
 static bool is_wanted(const struct quota *q, const struct wire_quota *quota)
 {
@@ -32,28 +38,85 @@ static bool is_wanted(const struct quota *q, const struct wire_quota *quota)
             text_equals(below_cell(quota->name), below_cell(text_of(q->name))));
 }
 
-/* Reads the quotas that the master lists.  NULL: failed with a message. */
-static const struct wire_overview *read_quotas(struct quota *q, enum exit_code *ret_code)
+static bool is_single(const struct quota *q)
 {
-    struct admin_request *a = &q->request;
-    struct wire_request request = {.method = OP_CELL_OVERVIEW,
-                                   .limit = WIRE_OVERVIEW_MAX,
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY};
-    struct wire_reply reply;
-    *ret_code = EXIT_DONE;
-    if (admin_request_find_master(a) == NULL ||
-        cell_call(a->cell, a->cell_status.master_endpoint, &request,
-                  clock_now_ms() + q->ctl->timeout_ms, &reply) != CELL_ANSWERED) {
-        *ret_code = admin_request_no_master(a);
-    } else if (reply.error != WIRE_OK) {
-        print_error(q->ctl, /* name= */ NULL, "%.*s", width(reply.message), reply.message.data);
-        *ret_code = reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
-    }
-    return *ret_code == EXIT_DONE ? reply.overview : NULL;
+    return q->name != NULL || q->principal != NULL;
 }
 
-static void print_one(const struct quota *q, const struct wire_quota *quota)
+/* Follows the master until --timeout.  Prints why if it fails. */
+static enum exit_code ask(struct quota *q, struct wire_request request,
+                          struct wire_reply *ret_reply)
+{
+    struct admin_request *a = &q->request;
+    const uint64_t deadline_ms = clock_now_ms() + q->ctl->timeout_ms;
+    request.if_generation = request.if_instance = WIRE_ANY;
+    while (a->cell_status.master == NULL ||
+           cell_call(a->cell, a->cell_status.master_endpoint, &request, deadline_ms,
+                     ret_reply) != CELL_ANSWERED) {
+        if (clock_now_ms() >= deadline_ms || admin_request_find_master(a) == NULL) {
+            return admin_request_no_master(a);
+        }
+    }
+    if (ret_reply->error != WIRE_OK && ret_reply->error != WIRE_NO_NODE) {
+        print_error(q->ctl, /* name= */ NULL, "%.*s", width(ret_reply->message),
+                    ret_reply->message.data);
+        return ret_reply->error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
+    }
+    return EXIT_DONE;
+}
+
+/* A master of version 0.3.0 lists only its first quotas.  A directory's stat has its own. */
+static enum exit_code read_unlisted(struct quota *q, quota_visit *visit)
+{
+    if (q->name == NULL) {
+        print_error(q->ctl, q->principal,
+                    "the answer is incomplete: this cell lists only its first %d quotas; "
+                    "upgrade its replicas%s",
+                    WIRE_OVERVIEW_MAX,
+                    q->sets_nodes != q->sets_bytes ? ", or set both --nodes and --bytes" : "");
+        /* A quota that was just set isn't undone by this. */
+        return q->is_set ? EXIT_DONE : EXIT_OTHER;
+    }
+    struct wire_reply reply;
+    const enum exit_code code =
+        ask(q, (struct wire_request){.method = OP_NODE_STAT, .name = text_of(q->name)}, &reply);
+    if (code == EXIT_DONE && reply.error == WIRE_OK && reply.quota != NULL) {
+        q->found++;
+        visit(q, reply.quota);
+    }
+    return code;
+}
+
+/* Visits the wanted quotas of one cell.  Prints why if it fails. */
+static enum exit_code read_quotas(struct quota *q, quota_visit *visit)
+{
+    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = WIRE_OVERVIEW_MAX};
+    for (;;) {
+        struct wire_reply reply;
+        const enum exit_code code = ask(q, request, &reply);
+        if (code != EXIT_DONE || reply.overview == NULL) {
+            return code;
+        }
+        const struct wire_overview *page = reply.overview;
+        for (size_t i = 0; i < page->quotas_count; i++) {
+            if (is_wanted(q, &page->quotas[i])) {
+                q->found++;
+                visit(q, &page->quotas[i]);
+            }
+        }
+        if (page->quotas_count < WIRE_OVERVIEW_MAX || (is_single(q) && q->found > 0)) {
+            return EXIT_DONE;
+        }
+        if (page->quotas_next <= request.after_instance) {
+            return read_unlisted(q, visit);
+        }
+        request.after_instance = page->quotas_next;
+    }
+}
+
+/* ------------------------------------------------------------------- showing */
+
+static void print_one(struct quota *q, const struct wire_quota *quota)
 {
     char *name = strndup(quota->name.size > 0 ? quota->name.data : "", quota->name.size);
     char *principal =
@@ -65,10 +128,14 @@ static void print_one(const struct quota *q, const struct wire_quota *quota)
                                       .used_nodes = quota->used_nodes,
                                       .used_bytes = quota->used_bytes};
     if (q->ctl->output == OUTPUT_JSON) {
-        print_json_quota(&shown);
+        print_json_quota(&shown, q->cell);
     } else {
-        printf("%s%s  ", shown.principal[0] != 0 ? "principal " : "",
-               shown.principal[0] != 0 ? shown.principal : shown.name);
+        if (shown.principal[0] != 0) {
+            printf("principal %s%s%s  ", shown.principal, q->cell[0] != 0 ? " in " : "",
+                   q->cell);
+        } else {
+            printf("%s  ", shown.name);
+        }
         print_quota(&shown);
         putchar('\n');
     }
@@ -76,25 +143,68 @@ static void print_one(const struct quota *q, const struct wire_quota *quota)
     free(principal);
 }
 
+/* Shows the quotas of each cell in the map, and continues after a cell that fails. */
+static enum exit_code show_group(struct quota *q)
+{
+    struct admin_request *a = &q->request;
+    struct group_map map;
+    if (!follow_read_map(a, clock_now_ms() + q->ctl->timeout_ms, &map)) {
+        return admin_request_no_master(a);
+    }
+    struct {
+        char name[GROUP_NAME_MAX + 1], endpoints[GROUP_ENDPOINTS_MAX + 1];
+    } cells[GROUP_CELLS_MAX] = {{.name = ""}}; /* The next request overwrites the map. */
+    for (uint32_t i = 0; i < map.cells_count; i++) {
+        memcpy(cells[i].name, map.cells[i].name.data, map.cells[i].name.size);
+        memcpy(cells[i].endpoints, map.cells[i].endpoints.data, map.cells[i].endpoints.size);
+    }
+    /* First the cell of --endpoints, which the map may have with other addresses. */
+    char first[GROUP_NAME_MAX + 1];
+    const struct wire_text name = a->cell_status.master->cell;
+    snprintf(first, sizeof first, "%.*s", width(name), name.data);
+    memcpy(q->cell, first, sizeof q->cell);
+    enum exit_code code = read_quotas(q, print_one);
+    for (uint32_t i = 0; i < map.cells_count; i++) {
+        if (strcmp(cells[i].name, first) == 0) {
+            continue;
+        }
+        memcpy(q->cell, cells[i].name, sizeof q->cell);
+        const enum exit_code next = admin_request_use_endpoints(a, cells[i].endpoints)
+                                        ? read_quotas(q, print_one)
+                                        : EXIT_OTHER;
+        if (next != EXIT_DONE) {
+            print_error(q->ctl, /* name= */ NULL,
+                        "the answer is incomplete: quotas of the cell %s are missing; see: "
+                        "lockctl group show",
+                        q->cell);
+        }
+        code = code == EXIT_DONE ? next : code;
+    }
+    return code;
+}
+
 static enum exit_code show(struct quota *q)
 {
-    enum exit_code code;
-    size_t count = 0;
-    const struct wire_overview *overview = read_quotas(q, &code);
-    for (size_t i = 0; overview != NULL && i < overview->quotas_count; i++) {
-        if (is_wanted(q, &overview->quotas[i])) {
-            print_one(q, &overview->quotas[i]);
-            count++;
-        }
+    const struct wire_status *master = admin_request_find_master(&q->request);
+    if (master == NULL) {
+        return admin_request_no_master(&q->request);
     }
-    if (overview != NULL && count == 0) {
+    const bool of_group = !is_single(q) && master->group.size > 0;
+    /* The rights of a local socket don't reach other cells. */
+    const bool local = strncmp(q->ctl->endpoints, "unix:", strlen("unix:")) == 0;
+    q->found = 0;
+    const enum exit_code code = of_group && !local ? show_group(q) : read_quotas(q, print_one);
+    if (code != EXIT_DONE && q->found > 0 && q->ctl->output == OUTPUT_JSON) {
+        puts("{\"more\":true}");
+    } else if (code == EXIT_DONE && of_group && local) {
+        print_error(q->ctl, /* name= */ NULL,
+                    "a local socket shows the quotas of its own cell only; repeat this in the "
+                    "other cells of: lockctl group show");
+    } else if (code == EXIT_DONE && q->found == 0 && !q->is_set) {
         print_error(q->ctl, q->name != NULL ? q->name : q->principal,
                     "there is no quota that you may see; root sees them, on the machine of the "
                     "master%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock quota",
                     q->request.followed[0] != 0 ? " of the cell " : "", q->request.followed);
-    } else if (overview != NULL && overview->quotas_count == WIRE_OVERVIEW_MAX) {
-        print_error(q->ctl, /* name= */ NULL, "there may be more than the first %d",
-                    WIRE_OVERVIEW_MAX);
     }
     return code;
 }
@@ -110,24 +220,16 @@ static bool is_executed(const struct admin_request *a, const struct wire_request
 }
 
 /* A limit that isn't given stays as it is. */
-static enum exit_code complete(struct quota *q)
+static void keep_limits(struct quota *q, const struct wire_quota *quota)
 {
-    enum exit_code code = EXIT_DONE;
-    const struct wire_overview *overview =
-        q->sets_nodes && q->sets_bytes ? NULL : read_quotas(q, &code);
-    for (size_t i = 0; overview != NULL && i < overview->quotas_count; i++) {
-        const struct wire_quota *quota = &overview->quotas[i];
-        if (is_wanted(q, quota)) {
-            q->nodes = q->sets_nodes ? q->nodes : quota->nodes;
-            q->bytes = q->sets_bytes ? q->bytes : quota->bytes;
-        }
-    }
-    return code;
+    q->nodes = q->sets_nodes ? q->nodes : quota->nodes;
+    q->bytes = q->sets_bytes ? q->bytes : quota->bytes;
 }
 
 static enum exit_code set(struct quota *q)
 {
-    const enum exit_code code = complete(q);
+    const enum exit_code code =
+        q->sets_nodes && q->sets_bytes ? EXIT_DONE : read_quotas(q, keep_limits);
     if (code != EXIT_DONE) {
         return code;
     }
@@ -213,6 +315,7 @@ enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
             const bool sets = q.sets_nodes || q.sets_bytes;
             const bool removes = sets && q.nodes == LOCKD_ANY && q.bytes == LOCKD_ANY;
             code = sets ? set(&q) : EXIT_DONE;
+            q.is_set = sets;
             code = code == EXIT_DONE && !removes ? show(&q) : code;
             admin_request_end(&q.request);
         }

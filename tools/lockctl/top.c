@@ -151,6 +151,27 @@ static enum exit_code run_on_screen(struct top *t)
 
 /* ------------------------------------------------------------- one by one */
 
+/* Cuts the lists to their size, and names those that are incomplete in the member `more`. */
+static void cut_lists(json_t *result, const struct top_data *data)
+{
+    static const char *const lists[] = {"awaited", "held", "sessions", "quotas"};
+    const struct wire_status *master = data->status.master;
+    json_t *more = json_array();
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        if (json_array_remove(json_object_get(result, lists[i]), TOP_LIST_SIZE) == 0) {
+            json_array_append_new(more, json_string(lists[i]));
+        }
+    }
+    if (master != NULL && master->reservations > data->overview->reservations_count) {
+        json_array_append_new(more, json_string("reservations"));
+    }
+    json_object_del(result, "quotas_next");
+    if (json_array_size(more) > 0) {
+        json_object_set(result, "more", more);
+    }
+    json_decref(more);
+}
+
 static void print_json(const struct top *t, const struct top_data *data)
 {
     if (data->overview == NULL) {
@@ -158,6 +179,7 @@ static void print_json(const struct top *t, const struct top_data *data)
         return;
     }
     json_t *root = json_loadb(data->line.data, data->line.size, 0, NULL);
+    cut_lists(json_object_get(root, "result"), data);
     json_dumpf(json_object_get(root, "result"), stdout, JSON_COMPACT);
     json_decref(root);
     putchar('\n');

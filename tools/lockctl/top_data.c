@@ -9,8 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LIST_SIZE = 50 /* Elements of each list: as many as a tall terminal can show. */ };
-
 /* The master's endpoint.  Without a master, that of a replica that answers and has a state.
  * CELL_ENDPOINTS_MAX: there is none. */
 static size_t choose_endpoint(const struct cell_status *s)
@@ -43,7 +41,7 @@ static bool store_overview(struct top_data *data, struct wire_text line)
 
 static void take_overview(struct top_data *data, struct cell *cell, uint64_t deadline_ms)
 {
-    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = LIST_SIZE};
+    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = TOP_LIST_SIZE + 1};
     struct wire_reply reply;
     const size_t endpoint = choose_endpoint(&data->status);
     if (endpoint == CELL_ENDPOINTS_MAX) {

@@ -8,6 +8,10 @@
 #include "libclient/health/health.h"
 #include "tools/lockctl/cell_rows.h"
 
+/* Elements of each list that are shown: as many as fit into a tall terminal.  The overview has
+ * one more if there are more. */
+enum { TOP_LIST_SIZE = 50 };
+
 /* What a replica has done since its start. */
 struct top_totals {
     uint64_t replica; /* 0: not known. */

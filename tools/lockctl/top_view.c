@@ -350,8 +350,13 @@ static void draw_lists(struct frame *f, const struct wire_overview *o)
         }
         frame_end_row(f);
         draw_list_heading(f, (enum list)i);
+        const bool cut = rows[i] < list_size(o, (enum list)i) || rows[i] > TOP_LIST_SIZE;
         for (uint32_t k = 0; k < rows[i]; k++) {
-            if (i == SESSIONS) {
+            if (cut && k > 0 && k + 1 == rows[i]) {
+                frame_add(f,
+                          text_of(i == SESSIONS ? "and more" : "and more; see: lockctl locks"));
+                frame_end_row(f);
+            } else if (i == SESSIONS) {
                 draw_session(f, &o->sessions[k]);
             } else {
                 draw_lock(f, i == HELD ? &o->held[k] : &o->awaited[k], (enum list)i);

@@ -9,114 +9,93 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Makes room for one more element. */
-static void *grow(void *array, size_t count, size_t *capacity, size_t size)
+/* Memory that visited locks point into. */
+struct claim_page {
+    struct claim_page *next;
+    struct lockd_answer *answer;
+    struct lockd_claim *joined; /* All claims of a lock that ends on this page, or NULL. */
+};
+
+static enum lockd_rc read_page(struct claim_reader *r, const char *name, uint64_t next,
+                               const struct lockd_answer **ret_answer)
 {
-    if (count < *capacity) {
-        return array;
-    }
-    *capacity = *capacity == 0 ? 64 : 2 * *capacity;
-    void *larger = batch_allocate(*capacity * size);
-    if (count > 0) {
-        memcpy(larger, array, count * size);
-    }
-    free(array);
-    return larger;
+    struct claim_page *page = batch_allocate(sizeof *page);
+    page->next = r->pages;
+    r->pages = page;
+    const enum lockd_rc rc =
+        lockd_locks(r->ctl->client, name, next, (int)r->ctl->timeout_ms, &page->answer);
+    *ret_answer = page->answer;
+    return rc;
 }
 
-void claims_free(struct claim_list *list)
+static enum exit_code fail(const struct claim_reader *r, const char *name, enum lockd_rc rc,
+                           const struct lockd_answer *answer)
 {
-    for (size_t i = 0; i < list->pages_count; i++) {
-        lockd_answer_free(list->pages[i]);
-    }
-    free((void *)list->pages);
-    free(list->rows);
+    return r->quiet ? EXIT_OTHER
+                    : report_failure(r->ctl, name, rc, answer, /* creates= */ false);
 }
 
-static void keep_page(struct claim_list *list, struct lockd_answer *page)
-{
-    list->pages = (struct lockd_answer **)grow((void *)list->pages, list->pages_count,
-                                               &list->pages_capacity, sizeof *list->pages);
-    list->pages[list->pages_count++] = page;
-}
-
-static void add_claims(struct claim_list *list, const struct lockd_claims *claims)
-{
-    for (size_t i = 0; i < claims->count; i++) {
-        list->rows = grow(list->rows, list->count, &list->capacity, sizeof *list->rows);
-        list->rows[list->count++] = (struct claim_row){
-            .name = claims->name, .claim = &claims->claims[i], .lock = list->locks_count};
-    }
-}
-
-/* Reads a lock that has more claims than fit into the list of all locks. */
-static enum exit_code read_lock(const struct lockctl *ctl, struct claim_list *list,
-                                const char *name)
-{
-    bool more = true;
-    for (uint64_t next = 0; more;) {
-        struct lockd_answer *page = NULL;
-        const enum lockd_rc rc =
-            lockd_locks(ctl->client, name, next, (int)ctl->timeout_ms, &page);
-        keep_page(list, page);
-        if (rc == LOCKD_E_NO_NODE) {
-            return EXIT_DONE; /* It was deleted meanwhile. */
-        }
-        if (rc != LOCKD_OK) {
-            return report_failure(ctl, name, rc, page, /* creates= */ false);
-        }
-        if (page->locks_count > 0) {
-            add_claims(list, &page->locks[0]);
-        }
-        more = page->more && page->next > next;
-        next = page->next;
-    }
-    return EXIT_DONE;
-}
-
-/* Without a waiter, a lock blocks no session.  Waiters are the last claims. */
-static bool is_awaited(const struct lockd_claims *claims)
-{
-    const struct lockd_claim *last =
-        claims->count > 0 ? &claims->claims[claims->count - 1] : NULL;
-    return claims->more || (last != NULL && !last->held && !last->delayed);
-}
-
-static enum exit_code add_page(const struct lockctl *ctl, struct claim_list *list,
-                               const struct lockd_answer *page)
+/* Visits a lock whose claims continue on further pages. */
+static enum exit_code visit_long(struct claim_reader *r, struct lockd_claims lock)
 {
     enum exit_code code = EXIT_DONE;
-    for (size_t i = 0; code == EXIT_DONE && i < page->locks_count; i++) {
-        const struct lockd_claims *claims = &page->locks[i];
-        if (!is_awaited(claims)) {
-            continue;
-        }
-        if (claims->more) {
-            code = read_lock(ctl, list, claims->name);
+    size_t capacity = 2 * lock.count + 1;
+    struct lockd_claim *joined = batch_allocate(capacity * sizeof *joined);
+    memcpy(joined, lock.claims, lock.count * sizeof *joined);
+    while (lock.more && code == EXIT_DONE) {
+        const struct lockd_answer *page;
+        const enum lockd_rc rc = read_page(r, lock.name, lock.count, &page);
+        if (rc != LOCKD_OK && rc != LOCKD_E_NO_NODE) {
+            code = fail(r, lock.name, rc, page);
+        } else if (rc != LOCKD_OK || page->locks_count == 0 || page->locks->count == 0) {
+            lock.more = false; /* The other claims have ended meanwhile. */
         } else {
-            add_claims(list, claims);
+            if (lock.count + page->locks->count > capacity) {
+                capacity = 2 * (lock.count + page->locks->count);
+                joined = batch_require(realloc(joined, capacity * sizeof *joined));
+            }
+            memcpy(joined + lock.count, page->locks->claims,
+                   page->locks->count * sizeof *joined);
+            lock.count += page->locks->count;
+            lock.more = page->locks->more;
         }
-        list->locks_count++;
+    }
+    lock.claims = r->pages->joined = joined;
+    r->visit(r->context, &lock);
+    return code;
+}
+
+enum exit_code claims_read(struct claim_reader *r, const char *name)
+{
+    enum exit_code code = EXIT_DONE;
+    bool more = true;
+    for (uint64_t next = 0; more && code == EXIT_DONE;) {
+        const struct lockd_answer *page;
+        const enum lockd_rc rc = read_page(r, name, next, &page);
+        code = rc == LOCKD_OK ? EXIT_DONE : fail(r, name, rc, page);
+        for (size_t i = 0; rc == LOCKD_OK && code == EXIT_DONE && i < page->locks_count; i++) {
+            if (page->locks[i].more) {
+                code = visit_long(r, page->locks[i]);
+            } else {
+                r->visit(r->context, &page->locks[i]);
+            }
+        }
+        more = rc == LOCKD_OK && name == NULL && page->more && page->next > next;
+        next = more ? page->next : next;
+        if (!r->keeps) {
+            claims_free(r);
+        }
     }
     return code;
 }
 
-enum exit_code claims_read(const struct lockctl *ctl, struct claim_list *ret_list)
+void claims_free(struct claim_reader *r)
 {
-    enum exit_code code = EXIT_DONE;
-    bool more = true;
-    *ret_list = (struct claim_list){.count = 0};
-    for (uint64_t next = 0; more && code == EXIT_DONE;) {
-        struct lockd_answer *page = NULL;
-        const enum lockd_rc rc =
-            lockd_locks(ctl->client, /* name= */ NULL, next, (int)ctl->timeout_ms, &page);
-        keep_page(ret_list, page);
-        if (rc != LOCKD_OK) {
-            return report_failure(ctl, /* name= */ NULL, rc, page, /* creates= */ false);
-        }
-        code = add_page(ctl, ret_list, page);
-        more = page->more && page->next > next;
-        next = page->next;
+    while (r->pages != NULL) {
+        struct claim_page *page = r->pages;
+        r->pages = page->next;
+        lockd_answer_free(page->answer);
+        free(page->joined);
+        free(page);
     }
-    return code;
 }

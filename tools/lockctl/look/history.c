@@ -9,6 +9,7 @@
 #include "tools/lockctl/clock.h"
 #include "tools/lockctl/json_memory.h"
 #include "tools/lockctl/json_parts.h"
+#include "tools/lockctl/look/claims.h"
 #include "tools/lockctl/look/past.h"
 #include "tools/lockctl/tree/batch.h"
 
@@ -24,6 +25,7 @@ struct row {
     const struct lockd_event *end; /* GRANTED: the release; NULL: the lock is still held. */
     uint64_t waited_ms;            /* GRANTED: how long the session waited; 0: it didn't. */
     const char *label;             /* Of the session; NULL: not known. */
+    struct row *held_before;       /* GRANTED: the grant before it that has no release yet. */
     bool hidden;                   /* Another row includes it. */
 };
 
@@ -38,8 +40,7 @@ struct history {
     struct row *rows;    /* One for each event. */
     struct row **claims; /* Those of locks, by session and lock. */
     size_t claims_count;
-    struct lockd_answer **pages; /* The claims of today, which have the labels. */
-    size_t pages_count;
+    struct claim_reader present; /* The claims of today, which have the labels. */
 };
 
 /* ----------------------------------------------------------------- holdings */
@@ -74,17 +75,34 @@ static bool is_same_claim(const struct row *a, const struct row *b)
            strcmp(a->event->session, b->event->session) == 0;
 }
 
-/* Adds the release to the holding that it ends.  A session can hold a lock several times. */
-static void join_release(struct history *h, size_t at)
+static int compare_holdings(const void *a, const void *b)
 {
-    struct row *release = h->claims[at];
-    for (size_t i = at; i-- > 0 && is_same_claim(h->claims[i], release);) {
-        struct row *grant = h->claims[i];
-        if (grant->event->change == LOCKD_GRANTED && grant->end == NULL &&
-            grant->event->token == release->event->token) {
-            grant->end = release->event;
-            release->hidden = true;
-            return;
+    const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
+    if (is_same_claim(x, y) && x->event->token != y->event->token) {
+        return x->event->token < y->event->token ? -1 : 1;
+    }
+    return compare_claims(a, b);
+}
+
+/* Adds each release to the holding that it ends.  A session can hold a lock several times, also
+ * under one token. */
+static void join_releases(struct history *h)
+{
+    struct row *held = NULL;
+    qsort((void *)h->claims, h->claims_count, sizeof *h->claims, compare_holdings);
+    for (size_t i = 0; i < h->claims_count; i++) {
+        struct row *row = h->claims[i];
+        if (held != NULL &&
+            (!is_same_claim(held, row) || held->event->token != row->event->token)) {
+            held = NULL;
+        }
+        if (row->event->change == LOCKD_GRANTED) {
+            row->held_before = held;
+            held = row;
+        } else if (row->event->change == LOCKD_RELEASED && held != NULL) {
+            held->end = row->event;
+            row->hidden = true;
+            held = held->held_before;
         }
     }
 }
@@ -107,18 +125,17 @@ static void join_claims(struct history *h)
         const struct row *before = i > 0 ? h->claims[i - 1] : NULL;
         if (row->event->change == LOCKD_CONTENDED) {
             row->hidden = true;
-        } else if (row->event->change == LOCKD_RELEASED) {
-            join_release(h, i);
-        } else if (before != NULL && before->event->change == LOCKD_CONTENDED &&
-                   is_same_claim(before, row)) {
+        } else if (row->event->change == LOCKD_GRANTED && before != NULL &&
+                   before->event->change == LOCKD_CONTENDED && is_same_claim(before, row)) {
             row->waited_ms = between_ms(before->event, row->event);
         }
     }
+    join_releases(h);
 }
 
 /* ------------------------------------------------------------------- labels */
 
-/* Sets the label of a session in the rows of its locks.  They are sorted by session. */
+/* Sets the label of a session in the rows of its locks, once.  They are sorted by session. */
 static void set_label(struct history *h, const struct lockd_claim *claim)
 {
     size_t first = 0, end = h->claims_count;
@@ -130,10 +147,17 @@ static void set_label(struct history *h, const struct lockd_claim *claim)
             end = middle;
         }
     }
-    for (; first < h->claims_count &&
+    for (; first < h->claims_count && h->claims[first]->label == NULL &&
            strcmp(h->claims[first]->event->session, claim->session) == 0;
          first++) {
         h->claims[first]->label = claim->label;
+    }
+}
+
+static void set_labels(void *context, const struct lockd_claims *lock)
+{
+    for (size_t i = 0; i < lock->count; i++) {
+        set_label(context, &lock->claims[i]);
     }
 }
 
@@ -141,25 +165,10 @@ static void set_label(struct history *h, const struct lockd_claim *claim)
  */
 static void read_labels(struct history *h)
 {
-    bool more = h->claims_count > 0;
-    for (uint64_t next = 0; more;) {
-        struct lockd_answer *page = NULL;
-        const enum lockd_rc rc = lockd_locks(h->ctl->client, h->tree ? NULL : h->name, next,
-                                             (int)h->ctl->timeout_ms, &page);
-        more = rc == LOCKD_OK && page->more && page->next > next;
-        next = more ? page->next : next;
-        for (size_t i = 0; rc == LOCKD_OK && i < page->locks_count; i++) {
-            for (size_t j = 0; j < page->locks[i].count; j++) {
-                set_label(h, &page->locks[i].claims[j]);
-            }
-        }
-        struct lockd_answer **pages = batch_allocate((h->pages_count + 1) * sizeof *pages);
-        if (h->pages_count > 0) {
-            memcpy((void *)pages, (void *)h->pages, h->pages_count * sizeof *pages);
-        }
-        free((void *)h->pages);
-        h->pages = pages;
-        h->pages[h->pages_count++] = page;
+    h->present = (struct claim_reader){
+        .ctl = h->ctl, .visit = set_labels, .context = h, .keeps = true, .quiet = true};
+    if (h->claims_count > 0) {
+        (void)claims_read(&h->present, h->tree ? NULL : h->name);
     }
 }
 
@@ -412,10 +421,7 @@ enum exit_code cmd_history(struct lockctl *ctl, int argc, char **argv)
         read_labels(&h);
         print_history(&h);
     }
-    for (size_t i = 0; i < h.pages_count; i++) {
-        lockd_answer_free(h.pages[i]);
-    }
-    free((void *)h.pages);
+    claims_free(&h.present);
     free((void *)h.claims);
     free(h.rows);
     past_free(&h.past);

@@ -3,6 +3,7 @@
  * locks.c -- lockctl locks: shows holders, waiters and lock-delays.
  */
 #include "tools/lockctl/admin_request.h"
+#include "tools/lockctl/look/claims.h"
 #include "tools/lockctl/look/deadlock.h"
 
 #include <getopt.h>
@@ -101,6 +102,7 @@ void explain_wait(const struct lockctl *ctl, const struct lockd_claims *claims,
     char since[32], words[MODE_SIZE];
     struct counts counts = {.holders = 0};
     size_t ahead = 0;
+    bool complete = !claims->more;
     for (size_t i = 0; i < claims->count; i++) {
         const struct lockd_claim *claim = &claims->claims[i];
         count_claim(&counts, claim);
@@ -122,91 +124,41 @@ void explain_wait(const struct lockctl *ctl, const struct lockd_claims *claims,
                     "waiting, although the lock is free: a restored cell grants no lock "
                     "for a while; see: lockctl health");
             }
+            complete = true;
             break;
         } else {
             ahead++;
         }
     }
     if (ahead > 0) {
-        print_verbose(ctl, claims->name, "waiting: %zu ahead of this one", ahead);
+        print_verbose(ctl, claims->name, "waiting: %s%zu ahead of this one",
+                      complete ? "" : "at least ", ahead);
     }
 }
 
-/* Prints the claims of a lock that are on one page.  If the user named the lock, there may be
- * several pages: `first_page` is true for the first, and `counts` those on all. */
-static void print_claims(const struct lockctl *ctl, const struct lockd_claims *claims,
-                         bool first_page, struct counts *counts)
-{
-    if (ctl->output == OUTPUT_JSON) {
-        print_json_claims(claims);
-        return;
-    }
-    if (ctl->output == OUTPUT_SIMPLE && first_page) {
-        printf("%s%s\n", claims->name, claims->count == 0 ? " is free" : "");
-    }
-    for (size_t i = 0; i < claims->count; i++) {
-        count_claim(counts, &claims->claims[i]);
-        if (ctl->output == OUTPUT_TABLE) {
-            print_claim_row(claims->name, &claims->claims[i], counts);
-        } else {
-            print_claim(&claims->claims[i], counts);
-        }
-    }
-}
+struct listing {
+    const struct lockctl *ctl;
+    bool any_held;
+};
 
-/* Prints a page of the list of all locks.  It has each lock only once, maybe without its last
- * claims. */
-static void print_locks(const struct lockctl *ctl, const struct lockd_answer *page)
+static void print_lock(void *context, const struct lockd_claims *lock)
 {
-    for (size_t i = 0; i < page->locks_count; i++) {
-        struct counts counts = {.holders = 0};
-        print_claims(ctl, &page->locks[i], /* first_page= */ true, &counts);
-        if (ctl->output == OUTPUT_SIMPLE && page->locks[i].more) {
-            printf("  and more; see: lockctl locks %s\n", page->locks[i].name);
-        }
-    }
-}
-
-static bool has_holder(const struct lockd_answer *page)
-{
-    for (size_t i = 0; i < page->locks_count; i++) {
-        for (size_t j = 0; j < page->locks[i].count; j++) {
-            if (page->locks[i].claims[j].held) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-static enum exit_code show_pages(const struct lockctl *ctl, const char *name,
-                                 bool *ret_any_held)
-{
-    uint64_t next = 0;
+    struct listing *l = context;
     struct counts counts = {.holders = 0};
-    bool more = true;
-    enum exit_code code = EXIT_DONE;
-    if (ctl->output == OUTPUT_TABLE) {
-        printf("%-8s  %-9s  %16s  %-20s  %-9s  %-16s  %-24s  %s\n", "STATE", "MODE", "TOKEN",
-               "SINCE", "DELAY", "SESSION", "LABEL", "NAME");
+    if (l->ctl->output == OUTPUT_JSON) {
+        print_json_claims(lock);
+    } else if (l->ctl->output == OUTPUT_SIMPLE) {
+        printf("%s%s\n", lock->name, lock->count == 0 ? " is free" : "");
     }
-    while (more) {
-        struct lockd_answer *page = NULL;
-        const enum lockd_rc rc =
-            lockd_locks(ctl->client, name, next, (int)ctl->timeout_ms, &page);
-        if (rc != LOCKD_OK) {
-            code = report_failure(ctl, name, rc, page, /* creates= */ false);
-        } else if (name == NULL) {
-            print_locks(ctl, page);
-        } else if (page->locks_count > 0) {
-            print_claims(ctl, &page->locks[0], /* first_page= */ next == 0, &counts);
+    for (size_t i = 0; i < lock->count; i++) {
+        l->any_held |= lock->claims[i].held;
+        count_claim(&counts, &lock->claims[i]);
+        if (l->ctl->output == OUTPUT_TABLE) {
+            print_claim_row(lock->name, &lock->claims[i], &counts);
+        } else if (l->ctl->output == OUTPUT_SIMPLE) {
+            print_claim(&lock->claims[i], &counts);
         }
-        *ret_any_held |= rc == LOCKD_OK && has_holder(page);
-        more = rc == LOCKD_OK && page->more && page->next > next;
-        next = more ? page->next : next;
-        lockd_answer_free(page);
     }
-    return code;
 }
 
 /* After a restore all locks are free, but none is granted for a while. */
@@ -244,10 +196,15 @@ enum exit_code cmd_locks(struct lockctl *ctl, int argc, char **argv)
             return EXIT_USAGE;
         }
     }
-    bool any_held = false;
-    const enum exit_code code = show_pages(ctl, name, &any_held);
+    if (ctl->output == OUTPUT_TABLE) {
+        printf("%-8s  %-9s  %16s  %-20s  %-9s  %-16s  %-24s  %s\n", "STATE", "MODE", "TOKEN",
+               "SINCE", "DELAY", "SESSION", "LABEL", "NAME");
+    }
+    struct listing listing = {.ctl = ctl};
+    struct claim_reader reader = {.ctl = ctl, .visit = print_lock, .context = &listing};
+    const enum exit_code code = claims_read(&reader, name);
     free(name);
-    if (code == EXIT_DONE && !any_held) {
+    if (code == EXIT_DONE && !listing.any_held) {
         explain_closed(ctl);
     }
     return code;

@@ -31,6 +31,7 @@ struct search {
     struct past *past;
     uint64_t watch;                /* The number of the present watch. */
     uint64_t from;                 /* All events up to this revision have come. */
+    uint64_t watch_from;           /* Where the present watch has begun. */
     bool incomplete;               /* The present watch has left something out after that. */
     char cell[GROUP_NAME_MAX + 1]; /* Where the events are from, as in `request.followed`. */
     bool in_group;
@@ -123,6 +124,20 @@ static void begin_at(struct search *s, uint64_t floor)
     s->from = floor;
 }
 
+/* A watch may break off between two events of one revision, so its last revision has to be read
+ * again.  The cell never merges the events of a watch's first revision. */
+static void forget_last_revision(struct search *s)
+{
+    struct past *past = s->past;
+    if (s->from == s->watch_from || s->from == past->floor) {
+        return;
+    }
+    while (past->count > 0 && past->events[past->count - 1]->revision == s->from) {
+        free(past->events[--past->count]);
+    }
+    s->from--;
+}
+
 static void on_event(void *context, const struct wire_notification *notification)
 {
     struct search *s = context;
@@ -140,20 +155,14 @@ static void on_event(void *context, const struct wire_notification *notification
     } else if (event->change == WIRE_GAP || event->change == WIRE_MOVED_AWAY ||
                event->count > 1) {
         s->incomplete = true;
+        if (event->count <= 1 || event->first_revision == s->from) {
+            forget_last_revision(s);
+        } else {
+            s->from = event->first_revision - 1;
+        }
     } else {
         add_event(s, event);
     }
-}
-
-/* The connection may have ended between two events of one revision, so that revision has to be
- * read again. */
-static void forget_last_revision(struct search *s)
-{
-    struct past *past = s->past;
-    while (past->count > 0 && past->events[past->count - 1]->revision == s->from) {
-        free(past->events[--past->count]);
-    }
-    s->from = past->count > 0 ? past->events[past->count - 1]->revision : past->floor;
 }
 
 /* ------------------------------------------------------------------ requests */
@@ -188,6 +197,7 @@ static bool run_watch(struct search *s, const char *name, enum wire_scope scope,
         .method = OP_WATCH_REMOVE, .removed_watches = &s->watch, .unwatch_count = 1};
     struct wire_reply reply;
     s->incomplete = false;
+    s->watch_from = s->from;
     if (!call(s, &add, ret_reply)) {
         return false;
     }
@@ -243,7 +253,6 @@ static enum exit_code search(struct search *s, const char *name, enum wire_scope
                                    "top-level directory, which lockctl ls shows");
     }
     for (;;) {
-        const uint64_t from = s->from;
         struct wire_reply reply;
         if (!run_watch(s, name, scope, /* reads= */ true, pause_ms, &reply)) {
             forget_last_revision(s);
@@ -255,7 +264,7 @@ static enum exit_code search(struct search *s, const char *name, enum wire_scope
             return reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
         } else if (!s->incomplete) {
             return EXIT_DONE;
-        } else if (s->from > from) {
+        } else if (s->from > s->watch_from) {
             pause_ms = 0;
         } else {
             /* None of the events that the cell has looked at concern the node.  It looks at
