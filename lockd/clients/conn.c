@@ -11,6 +11,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -268,15 +269,16 @@ void conns_free(struct conns *all)
     free(all);
 }
 
-static void refuse_client(int fd, const char *from)
+static void refuse_client(int fd, const char *from, uint32_t clients_max)
 {
     trace_event(TRACE_WARN, "client.refused", trace_text("from", from),
                 trace_text("reason", "too many connections"));
     struct wire_buffer out = {0};
-    wire_print_refusal(
-        &out, &(struct wire_refusal){.error = WIRE_OVERLOADED,
-                                     .id = "null",
-                                     .detail = "this replica has too many connections"});
+    struct wire_refusal refusal = {.error = WIRE_OVERLOADED, .id = "null"};
+    snprintf(refusal.detail, sizeof refusal.detail,
+             "this replica has too many connections: at most %u (clients_max); try again later",
+             clients_max);
+    wire_print_refusal(&out, &refusal);
     if (!out.failed) {
         const ssize_t sent = send(fd, out.data, out.size, MSG_NOSIGNAL | MSG_DONTWAIT);
         (void)sent;
@@ -359,7 +361,7 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     const uint32_t spare = accepted->from.storage.ss_family == AF_UNIX ? CONN_LOCAL_SPARE : 0;
     if ((HASH_COUNT(all->table) >= all->clients_max + spare && !make_room(all)) ||
         (c = calloc(1, sizeof *c)) == NULL) {
-        refuse_client(fd, name);
+        refuse_client(fd, name, all->clients_max);
         tls_context_release(accepted->tls);
         all->handler.forget(all->handler.context, client);
         return;

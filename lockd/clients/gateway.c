@@ -207,6 +207,8 @@ static void put_refused(struct gateway *g, const struct service_reply *in,
     out->error = gateway_refusal(in->rc);
     if (in->detail != NULL) {
         out->message = gateway_text(in->detail);
+    } else if (in->exceeded != NULL) {
+        gateway_put_exceeded(g, in->exceeded, out);
     } else if (in->rc == LEASE_SPANS) {
         out->message = gateway_text(spans_text(in->op));
     } else if (in->directions != NULL) {
@@ -455,16 +457,25 @@ void gateway_reply(struct gateway *g, const struct service_reply *in, const char
         break;
     case SERVICE_BAD_NAME:
         reply->error = WIRE_BAD_NAME;
-        if (in->refused_path.data != NULL) {
+        if (in->exceeded != NULL) {
+            gateway_put_exceeded(g, in->exceeded, reply);
+        } else if (in->refused_path.data != NULL) {
             put_bad_name(g, in->refused_path, reply);
         }
         break;
     case SERVICE_TOO_LARGE:
         reply->error = WIRE_TOO_LARGE;
+        if (in->exceeded != NULL) {
+            gateway_put_exceeded(g, in->exceeded, reply);
+        }
         break;
     case SERVICE_OVERLOADED:
         reply->error = WIRE_OVERLOADED;
         reply->retry_ms = in->retry_ms;
+        /* With a time to retry, the queue is slow, not full. */
+        if (in->exceeded != NULL && in->retry_ms == 0) {
+            gateway_put_exceeded(g, in->exceeded, reply);
+        }
         break;
     case SERVICE_LOW_SPACE:
     case SERVICE_LOW_MEMORY:

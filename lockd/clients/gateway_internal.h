@@ -135,6 +135,10 @@ struct wire_quota gateway_quota(struct gateway *g, const struct lease_quota *quo
 struct wire_text gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
                                   char ret_name[GATEWAY_NAME_MAX]);
 
+/* Sets the message of a refusal by a limit. */
+void gateway_put_exceeded(struct gateway *g, const struct service_exceeded *in,
+                          struct wire_reply *out);
+
 /* Explains refusals by a quota, by the places of a lock, or by a part of a transaction. */
 void gateway_put_reason(struct gateway *g, const struct service_reply *in,
                         struct wire_reply *out);

@@ -84,5 +84,8 @@ void gateway_put_not_possible(enum paxos_rc rc, struct wire_reply *out)
 {
     assert(rc != PAXOS_OK);
     out->error = rc == PAXOS_CHANGING || rc == PAXOS_BUSY ? WIRE_OVERLOADED : WIRE_NOT_POSSIBLE;
-    out->message = gateway_text(reason_of(rc));
+    static_assert(PAXOS_MEMBERS_MAX == 8, "the message has the limit");
+    out->message =
+        gateway_text(rc == PAXOS_TOO_MANY ? "a cell has at most 8 members; remove one first"
+                                          : reason_of(rc));
 }

@@ -22,6 +22,7 @@
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/ownership.h"
@@ -350,7 +351,9 @@ void commands_request(struct service *s, const struct service_request *request,
     }
     if (outcome != SERVICE_DONE) {
         /* The request is borrowed only for this call. */
-        reply_to(s, request, outcome)->refused_path = keep_copy(s, refused);
+        struct service_reply *reply = reply_to(s, request, outcome);
+        reply->refused_path = keep_copy(s, refused);
+        exceeded_by_name(s, refused, reply);
         return;
     }
     const bool joined = request->op == OP_LOCK_ACQUIRE && locks_join(s, request, &command);

@@ -3,6 +3,7 @@
  * replies.c -- the replies of a turn.
  */
 #include "lockd/core/core.h"
+#include "lockd/core/exceeded.h"
 
 #include "paxos/base/pure.h"
 
@@ -27,7 +28,18 @@ struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag
 struct service_reply *reply_to(struct service *s, const struct service_request *request,
                                enum service_outcome outcome)
 {
-    return reply_add(s, request->client, request->tag, request->op, outcome);
+    struct service_reply *reply =
+        reply_add(s, request->client, request->tag, request->op, outcome);
+    if (outcome == SERVICE_OVERLOADED) {
+        exceeded_by_queue(s, reply);
+    } else if (outcome == SERVICE_BAD_NAME) {
+        exceeded_by_name(s, request->name, reply);
+    } else if (outcome == SERVICE_TOO_LARGE &&
+               (request->content.size > LEASE_CONTENT_MAX || request->op == OP_NODE_TXN)) {
+        /* The parser has checked the other sizes of a transaction. */
+        exceeded_set(s, reply, SERVICE_LIMIT_FILE, LEASE_CONTENT_MAX);
+    }
+    return reply;
 }
 
 void refuse_request(struct service *s, const struct service_request *request, enum lease_rc rc)

@@ -3,6 +3,7 @@
 
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/reads.h"
 
 #include "paxos/base/pure.h"
@@ -225,6 +226,14 @@ static bool find_refused(const struct lease_command *txn, struct bytes results,
     return true;
 }
 
+bool txn_refused_get(const struct service_reply *reply)
+{
+    const struct lease_command txn = {.parts = reply->parts};
+    struct lease_command refused;
+    return reply->results.size > 0 && results_fit(reply->parts, reply->results) &&
+           find_refused(&txn, reply->results, &refused) && refused.type == LEASE_CMD_GET;
+}
+
 /* The quota that has refused the command.  After a retry it is one that would refuse the same
  * operation now.  False: none does any more. */
 static bool find_quota(const struct service *s, const struct lease_command *command,
@@ -268,5 +277,7 @@ void txn_explain(struct service *s, const struct lease_command *command,
     if (result->rc == LEASE_QUOTA &&
         (command->type != LEASE_CMD_SPAN || command->subject == 0)) {
         explain_quota(s, command, reply);
+    } else if (result->rc != LEASE_OK) {
+        exceeded_by_command(s, command, reply);
     }
 }

@@ -31,6 +31,9 @@ uint16_t txn_reads_kib(const struct service *s, const struct lease_command *comm
 void txn_explain(struct service *s, const struct lease_command *command,
                  const struct lease_result *result, struct service_reply *reply);
 
+/* Was the transaction of this reply refused at an operation that reads? */
+bool txn_refused_get(const struct service_reply *reply);
+
 /* Memory that replies borrow until service_advance(). */
 void *keep_bytes(struct service *s, size_t size);
 struct bytes keep_copy(struct service *s, struct bytes bytes);

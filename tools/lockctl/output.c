@@ -264,7 +264,9 @@ static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_a
                         bool creates)
 {
     const bool has_detail = answer != NULL && answer->detail != NULL && answer->detail[0] != 0;
-    put_detail(name, rc, has_detail ? answer->detail : lockd_strerror(rc));
+    const char *reason = has_detail ? answer->detail : lockd_strerror(rc);
+    const bool names_limit = strstr(reason, "at most") != NULL;
+    put_detail(name, rc, reason);
     if (rc == LOCKD_E_NO_NODE && creates) {
         const char *slash = strrchr(name, '/');
         fputs("; create the directory with: lockctl mkdir -p ", stderr);
@@ -293,14 +295,21 @@ static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_a
     } else if (rc == LOCKD_E_TOO_OLD) {
         fputs("; allow a larger --max-age, or ask the master with --level linearizable",
               stderr);
-    } else if (rc == LOCKD_E_BAD_NAME &&
+    } else if (rc == LOCKD_E_BAD_NAME && !names_limit &&
                !(has_detail && strstr(answer->detail, "top-level") != NULL)) {
         /* Otherwise the name is valid, and a group has said what it doesn't allow. */
         fputs("; after /ls/ comes local, or this cell's own name, which lockctl status shows, "
               "or that of its group",
               stderr);
-    } else if (rc == LOCKD_E_TOO_LARGE) {
-        fputs("; a file holds up to 256 KiB", stderr);
+    } else if (rc == LOCKD_E_TOO_LARGE && !has_detail) {
+        fputs("; split it", stderr);
+    } else if (rc == LOCKD_E_TOO_LARGE && !names_limit) {
+        /* A cell of version 0.3.0 doesn't name the limit. */
+        fputs("; a transaction reads at most 256 KiB, and in a group each cell's share of it "
+              "has at most 272 KiB",
+              stderr);
+    } else if (rc == LOCKD_E_OVERLOADED && answer != NULL && answer->quota != NULL) {
+        fputs("; delete something, or ask an operator to raise it with lockctl quota", stderr);
     }
 }
 

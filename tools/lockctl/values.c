@@ -95,10 +95,11 @@ bool take_duration(const struct lockctl *ctl, const char *option, const char *te
 {
     const bool ok = parse_duration(text, ret_ms) && *ret_ms >= min_ms;
     if (!ok && min_ms > 0) {
-        usage_error(ctl, "%s takes a duration of at least %llums, such as 500ms or 10s", option,
-                    (unsigned long long)min_ms);
+        usage_error(
+            ctl, "%s takes a duration of at least %llums and at most 24d, such as 500ms or 10s",
+            option, (unsigned long long)min_ms);
     } else if (!ok) {
-        usage_error(ctl, "%s takes a duration such as 500ms or 10s", option);
+        usage_error(ctl, "%s takes a duration such as 500ms or 10s, of at most 24d", option);
     }
     return ok;
 }

@@ -73,7 +73,7 @@ _NEXT: Dict[int, Tuple[Type[Error], str]] = {
     lib.LOCKD_E_STALE: (Conflict, "read it again, and decide anew"),
     lib.LOCKD_E_BAD_NAME: (Invalid, "names are like conf/port, or begin with /ls/CELL/"),
     lib.LOCKD_E_DENIED: (Denied, "`lockctl whoami` and `lockctl acl get {0}` tell why"),
-    lib.LOCKD_E_TOO_LARGE: (Invalid, "a file holds up to 256 KiB"),
+    lib.LOCKD_E_TOO_LARGE: (Invalid, "split it"),
     lib.LOCKD_E_OVERLOADED: (Unavailable, "try again later"),
     lib.LOCKD_E_CLOSED: (Invalid, "connect again after close()"),
     lib.LOCKD_E_INVALID: (Invalid, "check the arguments"),
@@ -82,6 +82,7 @@ _NEXT: Dict[int, Tuple[Type[Error], str]] = {
     lib.LOCKD_E_FORKED: (Invalid, "after a fork, connect in the child"),
     lib.LOCKD_E_PROTOCOL: (Error, "is this a replica of lockd?"),
 }
+_LIMITS = (lib.LOCKD_E_TOO_LARGE, lib.LOCKD_E_OVERLOADED, lib.LOCKD_E_BAD_NAME)
 
 
 def text_of(value: object) -> str:
@@ -99,6 +100,8 @@ def error_of(rc: int, subject: str, detail: str = "") -> Exception:
         return OSError(ffi.errno, f"{subject}: {os.strerror(ffi.errno)}")
     kind, next_step = _NEXT.get(rc, (Error, "see the log"))
     if "top-level" in detail and rc == lib.LOCKD_E_BAD_NAME:  # A rule of groups, not of names.
+        return kind(f"{subject}: {detail}")
+    if "at most" in detail and rc in _LIMITS:  # It has the limit, and the next step.
         return kind(f"{subject}: {detail}")
     if "lockctl group" in detail and rc == lib.LOCKD_E_UNKNOWN:  # It has the next step.
         return kind(f"{subject}: {detail}")

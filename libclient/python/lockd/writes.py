@@ -111,7 +111,8 @@ def _ttl_ms(ttl: Optional[float]) -> int:
     if ttl == math.inf:
         return int(lib.LOCKD_FOR_EVER)
     if not 1 <= ttl <= TTL_MAX:
-        raise Invalid(f"ttl={ttl}; it is 1 second to 10 years, or math.inf for ever")
+        raise Invalid(f"ttl={ttl}; it is 1 second to 10 years ({TTL_MAX} s), or math.inf for "
+                      "ever")
     return math.ceil(ttl * 1000)
 
 

@@ -12,6 +12,7 @@
 
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -301,6 +302,7 @@ static void answer_client(struct service *s, const struct home_span *span,
         reply->parts = span->outline.size > 0 ? keep_copy(s, owned_bytes(span->outline))
                                               : lease_no_parts();
         reply->results = keep_copy(s, result->results);
+        exceeded_by_command(s, /* command= */ NULL, reply);
         return;
     }
     precedence_refuse(s, span->rank.key,

@@ -21,6 +21,7 @@
 #include "lockd/core/access.h"
 #include "lockd/core/chain.h"
 #include "lockd/core/core.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/watch/watches.h"
@@ -374,7 +375,8 @@ static enum lease_rc page_check(const struct service *s, const struct watch_page
 static void set_page(struct service *s, const struct watch_page *page)
 {
     if (s->config.watches_max - s->watches->by_id.count < page->count) {
-        reply_add(s, page->client, page->tag, OP_WATCH_ADD, SERVICE_OVERLOADED);
+        exceeded_set(s, reply_add(s, page->client, page->tag, OP_WATCH_ADD, SERVICE_OVERLOADED),
+                     SERVICE_LIMIT_WATCHES, s->config.watches_max);
         return;
     }
     const enum lease_rc rc = page_check(s, page);

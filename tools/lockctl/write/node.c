@@ -34,7 +34,8 @@ static bool take_ttl(struct writing *w)
         return true;
     }
     if (!parse_long_duration(optarg, &ms) || ms < TTL_MS_MIN) {
-        usage_error(w->ctl, "--ttl takes a duration from 1s on, such as 30m or 7d, or none");
+        usage_error(w->ctl, "--ttl takes a duration from 1s to 3650d (10 years), such as 30m "
+                            "or 7d, or none");
         return false;
     }
     w->op.ttl_ms = (int64_t)ms;

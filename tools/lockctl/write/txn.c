@@ -123,19 +123,20 @@ static const char *reason_of(const struct refusal *refusal, const char *detail)
     return reason != NULL ? reason : detail;
 }
 
-/* The request could not be sent, or not be executed. */
+/* The library has refused to send the request. */
 static enum exit_code report_size(const struct lockctl *ctl, const struct lockd_txn *txn)
 {
     for (size_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
         const struct lockd_op *op =
             i < txn->then_count ? &txn->then[i] : &txn->otherwise[i - txn->then_count];
         if (op->content_size > FILE_SIZE_MAX) {
-            print_error(ctl, op->name, "a file holds up to 256 KiB");
+            print_error(ctl, op->name, "a file holds at most 256 KiB; split the content");
             return EXIT_USAGE;
         }
     }
     print_error(ctl, /* name= */ NULL,
-                "together, the contents are too large; some 384 KiB can be written at once");
+                "together, the contents are too large: a request has at most 768 KiB as JSON, "
+                "so some 384 KiB can be written at once; split the transaction");
     return EXIT_USAGE;
 }
 
@@ -145,7 +146,7 @@ enum exit_code report_refused(const struct lockctl *ctl, const struct lockd_txn 
     const struct refusal refusal = refusal_in(txn, answer);
     const struct lockd_op *op = refusal.op;
     const bool creates = op != NULL && (op->type == LOCKD_PUT || op->type == LOCKD_CREATE);
-    if (rc == LOCKD_E_TOO_LARGE) {
+    if (rc == LOCKD_E_TOO_LARGE && answer == NULL) {
         return report_size(ctl, txn);
     }
     if (refusal.name == NULL) {

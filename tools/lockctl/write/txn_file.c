@@ -174,7 +174,7 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
     char *content = read_file(file, WIRE_LINE_MAX, &size);
     if (content == NULL) {
         print_error(ctl, /* name= */ NULL, "%s: %s[%zu]: %s: %s", shown(path), part, at, file,
-                    strerror(errno));
+                    errno == EFBIG ? "a file holds at most 256 KiB" : strerror(errno));
     } else {
         json_object_del(item, "content_file");
         set_bytes(item, "content", content, size);
@@ -349,7 +349,10 @@ bool txn_file_read(const struct lockctl *ctl, const char *path, struct txn_file 
     *ret_file = (struct txn_file){.line = NULL};
     char *text = read_file(path, INPUT_MAX, &size);
     if (text == NULL) {
-        return refuse_file(ctl, path, strerror(errno));
+        return refuse_file(ctl, path,
+                           errno == EFBIG ? "it has more than 4 MiB, and a request at most 768 "
+                                            "KiB; split the transaction"
+                                          : strerror(errno));
     }
     const bool decoded = decode(&text, &size) || refuse_file(ctl, path, "it is damaged UTF-16");
     json_t *root = decoded ? parse(ctl, path, text, size) : NULL;
