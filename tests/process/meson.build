@@ -31,7 +31,7 @@ process_tests = [
   'client_page', 'crash', 'trees', 'elect', 'endpoints', 'failover_features', 'fencing', 'fencing_sql',
   'foreign_clients', 'handover', 'hostile', 'hostile_watch', 'lockcheck', 'lockdump', 'loops',
   'operator', 'overload', 'cert', 'pause', 'protocol', 'read_levels', 'recovery', 'released',
-  'archives',
+  'archives', 'listings',
   'sessions', 'tls', 'watch', 'audit', 'limits', 'page', 'http', 'top', 'overview', 'monitoring',
   'notify', 'old_copy', 'packages', 'builds', 'slips', 'hold', 'looking',
   'any_request', 'txn', 'group_reach', 'released_spans', 'span', 'span_links',

@@ -26,7 +26,7 @@ foreach unit : [
     'gateway_watch', 'parcel']],
   ['lockd/core', [service_lib, lease_lib, paxos_lib],
    ['access', 'cache', 'cache_bounds', 'cache_commands', 'cache_lease', 'cache_model',
-    'credentials', 'delay', 'group', 'group_cache', 'group_watch',
+    'credentials', 'delay', 'exceeded', 'group', 'group_cache', 'group_watch',
     'level', 'limits', 'lock', 'open', 'overview', 'ownership',
     'queue', 'quota', 'service', 'session', 'span', 'span_others',
     'storm', 'timers', 'txn', 'watch', 'watch_bounds',
@@ -51,7 +51,7 @@ foreach unit : [
   ['tools', [check_lib, lease_lib, paxos_lib],
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',
     'check_session', 'check_txn']],
-  ['tools', [], ['lockbench']],
+  ['tools', [], ['lockbench', 'stuck']],
   ['tools', [mover_lib, lease_lib, paxos_lib], ['mover', 'mover_faults', 'mover_spans']],
 ]
   foreach name : unit[2]

@@ -6,12 +6,16 @@
 # replicas, or the network latency between them.
 #
 #     tools/dev/bench-growth.sh [--quick] [DIMENSION...]
+#     tools/dev/bench-growth.sh --listings N
 #
 # --help lists the dimensions; by default all are measured.  Each run adds a line to
 # docs/plots/growth.tsv.  At the end the script draws the medians of all lines in that file
 # beside it, and prints them as a table.  Run it again for more certainty, or remove the file
 # to start from scratch.  A run takes four minutes; nothing else should run meanwhile.  --quick
 # only tests that everything works, and leaves no files.
+#
+# --listings prints the processor time of lockctl and of the replica for each listing, with N and
+# with 10 N elements.  It fails if one of them grows more than twentyfold.  N is at most 10000.
 #
 # Build first, with -Dtests=enabled; LOCKD_BUILD is the build's folder (default: build).  The
 # stores are below TMPDIR, or /tmp, which should be on a real disk.

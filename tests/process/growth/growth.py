@@ -19,6 +19,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.argv[1:1] = [str(LOCKD), str(LOCKCTL)]  # The harness reads them when it is imported.
 from harness.cell import Cell
+from listings import measure_listings
 from panels import Axis, Panel, draw as draw_panels, short
 from steady import steady
 del sys.argv[1:3]
@@ -47,6 +48,8 @@ def arguments():
     parser.add_argument("--quick", action="store_true", help="only test that it works")
     parser.add_argument("--steady", type=int, metavar="MINUTES", help="""instead, run
         a constant load for so long, and measure whether the memory of the replicas grows""")
+    parser.add_argument("--listings", type=int, metavar="N", help="""instead, measure what
+        each listing of lockctl costs with N elements, and with ten times as many""")
     parser.add_argument("dimensions", nargs="*", metavar="DIMENSION[=SIZE]",
                         help="only these: " + ", ".join(DIMENSIONS))
     options = parser.parse_args()
@@ -155,6 +158,8 @@ def main():
     if options.steady:
         steady(LOCKBENCH, options.steady, PLOTS)
         return
+    if options.listings:
+        sys.exit(0 if measure_listings(options.listings) else 1)
     with tempfile.TemporaryDirectory() as temporary:
         folder = pathlib.Path(temporary) if options.quick else PLOTS
         path = folder / "growth.tsv"

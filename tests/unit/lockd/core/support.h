@@ -116,6 +116,7 @@ struct cell {
     uint32_t cached_max;
     uint32_t keepalives_busy;
     uint64_t history_bytes;
+    const struct lease_limits *limits; /* NULL: the defaults. */
     uint64_t bytes_max;
     uint32_t value_max;
     uint64_t seed;        /* Cells with different seeds get different ids. */
@@ -298,7 +299,7 @@ static void disk_free(struct disk *disk)
 static void replica_start(struct cell *cell, uint32_t index)
 {
     struct replica *r = &cell->replica[index];
-    struct lease_limits limits = LEASE_LIMITS_DEFAULT;
+    struct lease_limits limits = cell->limits != NULL ? *cell->limits : LEASE_LIMITS_DEFAULT;
     limits.history_bytes = cell->history_bytes;
     const struct service_config config = {
         .paxos = {.self = (paxos_id)(index + 1),
