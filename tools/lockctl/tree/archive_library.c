@@ -9,6 +9,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define LIBRARY "libarchive.so.13"
+
 struct archive_library lib;
 
 bool archive_fail(char why[ARCHIVE_WHY_MAX], const char *format, ...)
@@ -28,36 +30,23 @@ bool archive_fail_damaged(char why[ARCHIVE_WHY_MAX], const char *how)
                         how != NULL ? how : "it can't be decoded");
 }
 
-/* Debian's libarchive13 depends on the packages of the other two libraries. */
-static bool load(const char *library, const char *name, void *ret_function,
-                 char why[ARCHIVE_WHY_MAX])
-{
-    void *handle = dlopen(library, RTLD_NOW);
-    if (handle == NULL) {
-        return archive_fail(why,
-                            "archives need the library %s, which Debian's package libarchive13 "
-                            "installs; use a folder instead, or install it",
-                            library);
-    }
-    void *function = dlsym(handle, name);
-    *(void **)ret_function = function;
-    return function != NULL ||
-           archive_fail(why, "this %s is too old: it has no %s", library, name);
-}
-
 bool archive_library_load(char why[ARCHIVE_WHY_MAX])
 {
-#define OF_LIBARCHIVE(name) {"libarchive.so.13", #name, (void *)&lib.name},
-#define OF_ZLIB(name) {"libz.so.1", #name, (void *)&lib.name},
-#define OF_LIBLZMA(name) {"liblzma.so.5", #name, (void *)&lib.name},
+#define NEEDED(name) {#name, (void **)&lib.name},
     static const struct {
-        const char *library, *name;
-        void *function;
-    } needed[] = {LIBARCHIVE_FUNCTIONS(OF_LIBARCHIVE) ZLIB_FUNCTIONS(OF_ZLIB)
-                      LIBLZMA_FUNCTIONS(OF_LIBLZMA)};
+        const char *name;
+        void **function;
+    } needed[] = {LIBARCHIVE_FUNCTIONS(NEEDED) DECODER_FUNCTIONS(NEEDED)};
+    void *handle = dlopen(LIBRARY, RTLD_NOW);
+    if (handle == NULL) {
+        return archive_fail(why, "archives need the library " LIBRARY ", in Debian's package "
+                                 "libarchive13; use a folder instead, or install it");
+    }
     for (size_t i = 0; i < sizeof needed / sizeof needed[0]; i++) {
-        if (!load(needed[i].library, needed[i].name, needed[i].function, why)) {
-            return false;
+        *needed[i].function = dlsym(handle, needed[i].name);
+        if (*needed[i].function == NULL) {
+            return archive_fail(why, "this " LIBRARY " has no %s; install another build of it",
+                                needed[i].name);
         }
     }
     /* libarchive converts names to the locale's encoding.  Names in a cell are UTF-8. */

@@ -58,14 +58,21 @@ enum {
     X(archive_entry_size_is_set)                                                               \
     X(archive_entry_set_size)                                                                  \
     X(archive_entry_set_mtime)
-#define ZLIB_FUNCTIONS(X) X(inflateInit2_) X(inflate) X(inflateReset) X(inflateEnd)
-#define LIBLZMA_FUNCTIONS(X) X(lzma_stream_decoder) X(lzma_code) X(lzma_end)
+
+/* Of zlib and liblzma, which libarchive loads. */
+#define DECODER_FUNCTIONS(X)                                                                   \
+    X(inflateInit2_)                                                                           \
+    X(inflate)                                                                                 \
+    X(inflateReset)                                                                            \
+    X(inflateEnd)                                                                              \
+    X(lzma_stream_decoder)                                                                     \
+    X(lzma_code)                                                                               \
+    X(lzma_end)
 
 #define ARCHIVE_DECLARE(name) __typeof__(name) *name;
 struct archive_library {
     LIBARCHIVE_FUNCTIONS(ARCHIVE_DECLARE)
-    ZLIB_FUNCTIONS(ARCHIVE_DECLARE)
-    LIBLZMA_FUNCTIONS(ARCHIVE_DECLARE)
+    DECODER_FUNCTIONS(ARCHIVE_DECLARE)
 };
 #undef ARCHIVE_DECLARE
 
