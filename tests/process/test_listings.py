@@ -13,6 +13,7 @@ from harness.outcome import fails, ok
 from harness.proxy import Proxy
 from harness.rpc import RpcError
 from harness.tap import case, main
+from harness.web import get, with_http
 
 USAGE, CONFLICT, UNAVAILABLE = 64, 65, 69
 
@@ -96,9 +97,9 @@ class Older(Proxy):
         return data.replace(b'"quotas_next"', b'"quotas_none"')
 
 
-@case("quota finds, keeps and lists limits beyond the first hundred, and top names what it cuts")
+@case("quota finds, keeps and lists limits beyond the first hundred, and views say what they cut")
 def _():
-    with Cell(1) as cell:
+    with with_http(Cell(1)) as cell:
         cell.start()
         names = [f"q{i}" for i in range(250)]
         with Crowd(cell) as crowd:
@@ -114,6 +115,7 @@ def _():
         top, = json_of(cell, "top", "--once")
         assert top["more"] == ["held", "quotas"] and len(top["held"]) == 50, top["more"]
         assert "and more; see: lockctl locks" in ok(cell.lockctl("top", "--once"))
+        assert "<code>lockctl quota</code> lists all" in get(cell.master(), "/").text
         with Older(cell.master().client) as older:
             done = cell.lockctl("-o", "json", "quota", endpoints=older.address)
             fails(1, done, "incomplete", "first 100")

@@ -184,6 +184,7 @@ def test_program_of_the_page_works(program: str, endpoints: str, monkeypatch: py
 @pytest.mark.parametrize("call, kind, text", [
     (lambda cell: cell.txn(), ValueError, "at least one operation"),
     (lambda cell: cell.txn(*[Get("x")] * 129), ValueError, "at most 128"),
+    (lambda cell: cell.txn(*[Put("x", "y" * 200_000)] * 4), ValueError, "768 KiB"),
     (lambda cell: cell.txn("x"), TypeError, "Put, Create, Delete, Get, not str"),
     (lambda cell: cell.txn(Get("x"), when=Get("x")), TypeError, "Get"),
     (lambda cell: cell.txn(Get("x"), when=If("x")), ValueError, "with none"),

@@ -28,8 +28,9 @@ _LEVELS = {lib.LOCKD_DEBUG: logging.DEBUG, lib.LOCKD_INFO: logging.INFO,
 class Refusal:
     """In place of an answer: the call could not begin."""
 
-    detail = ffi.new("char[]", b"")
-    left_ms = 0
+    detail = refused_part = ffi.new("char[]", b"")
+    left_ms = refused_place = 0
+    quota = ffi.NULL
 
     def __init__(self, rc: int) -> None:
         self.rc = rc
