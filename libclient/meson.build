@@ -16,7 +16,7 @@ health_lib = static_library('health', 'health/health.c', 'health/replica.c',
 # The client as a pure machine.  The simulator links it, too.
 client_engine_sources = files(
   'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c', 'engine/call.c',
-  'engine/election.c', 'engine/endpoints.c', 'engine/engine.c', 'engine/event.c',
+  'engine/deletion.c', 'engine/election.c', 'engine/endpoints.c', 'engine/engine.c', 'engine/event.c',
   'engine/group/binding.c', 'engine/group/group.c', 'engine/group/holding.c',
   'engine/group/lane.c', 'engine/group/map.c', 'engine/group/parts.c', 'engine/group/refusal.c',
   'engine/group/route.c', 'engine/group/span.c', 'engine/group/unapplied.c',

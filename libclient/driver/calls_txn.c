@@ -21,6 +21,7 @@ enum member {
     TTL = 32,
     SEQUENTIAL = 64,
     ACL = 128,
+    OWNER = 256,
 };
 
 static const struct {
@@ -29,7 +30,7 @@ static const struct {
 } types[] = {
     [LOCKD_PUT] = {OP_NODE_PUT, KIND | CONTENT | GENERATION | INSTANCE | LOCK | TTL},
     [LOCKD_CREATE] = {OP_NODE_CREATE, KIND | CONTENT | LOCK | TTL | SEQUENTIAL},
-    [LOCKD_DELETE] = {OP_NODE_DELETE, GENERATION | INSTANCE | LOCK},
+    [LOCKD_DELETE] = {OP_NODE_DELETE, GENERATION | INSTANCE | LOCK | OWNER},
     [LOCKD_SET_ACL] = {OP_NODE_SET_ACL, GENERATION | INSTANCE | LOCK | ACL},
     [LOCKD_GET] = {OP_NODE_GET, INSTANCE},
 };
@@ -45,7 +46,7 @@ static unsigned members_of(const struct lockd_op *o)
            (has_generation ? GENERATION : 0U) | (o->if_instance != 0 ? INSTANCE : 0U) |
            (o->if_lock != NULL || o->if_held != NULL ? LOCK : 0U) |
            (o->ttl_ms != 0 ? TTL : 0U) | (o->sequential ? SEQUENTIAL : 0U) |
-           (o->acl != NULL ? ACL : 0U);
+           (o->acl != NULL ? ACL : 0U) | (o->owner != NULL ? OWNER : 0U);
 }
 
 /* A generation without `generation_given` is refused, because the write would not depend on
@@ -114,6 +115,7 @@ static enum lockd_rc op_request(const struct lockd_client *client, const struct 
     r.if_instance = o.if_instance != 0 ? o.if_instance : WIRE_ANY;
     r.ttl_ms = o.ttl_ms == LOCKD_FOR_EVER ? WIRE_NO_TTL : (uint64_t)o.ttl_ms;
     r.sequential = o.sequential;
+    r.handle = (uintptr_t)o.owner;
     if (o.acl != NULL) {
         client_acl_request(o.acl, &r);
     }

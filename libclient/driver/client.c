@@ -264,6 +264,18 @@ bool client_is_inside(const struct lockd_client *client)
                             : client->processing;
 }
 
+/* The next thread usually gets the pthread_t of one that has ended, whose lock may still be in
+ * use.  The id of its clock is derived from the kernel's id, and takes no system call. */
+uint64_t client_caller(const struct lockd_client *client)
+{
+    if (client->acting_for != 0 && client_is_inside(client)) {
+        return client->acting_for;
+    }
+    clockid_t clock = 0;
+    (void)pthread_getcpuclockid(pthread_self(), &clock);
+    return UINT64_C(1) << 63 | (uint32_t)clock;
+}
+
 void client_apply(struct lockd_client *client)
 {
     driver_apply(&client->driver, client->engine);
@@ -302,6 +314,7 @@ static void discard(const struct engine_event *event)
 static void call_back(struct lockd_client *client, const struct engine_event *event)
 {
     client->calling = true;
+    client->acting_for = event->caller;
     pthread_mutex_unlock(&client->mutex);
     if (event->changed != NULL) {
         event->changed(event->context, event->session, event->state);
@@ -327,6 +340,7 @@ static void call_back(struct lockd_client *client, const struct engine_event *ev
     }
     pthread_mutex_lock(&client->mutex);
     client->calling = false;
+    client->acting_for = 0;
     pthread_cond_broadcast(&client->changed);
 }
 

@@ -31,6 +31,7 @@ struct lockd_client {
     struct engine *engine;
     struct driver driver;
     pthread_t thread; /* The library's own, or the last one that drove the client. */
+    uint64_t acting_for; /* The caller whose callback is running; 0: none. */
     bool threaded;
     bool processing;         /* In lockd_process(), or in a turn of the library's thread. */
     bool calling;            /* A callback is running. */
@@ -47,6 +48,9 @@ static inline bool client_is_forked(const struct lockd_client *client)
 /* In a forked child: takes over the copy of an unused client.  False: it was used. */
 bool client_adopt(struct lockd_client *client);
 
+/* Identifies the calling thread, or the one for which a callback acts.  It is no address. */
+uint64_t client_caller(const struct lockd_client *client);
+
 /* Locks the client for a call of the engine, and reads the clock: what is valid at
  * client->driver.looked_ms was valid during the call.  The matching client_apply_and_unlock()
  * also applies what the engine requests.  False in a forked child: nothing is locked. */
@@ -57,6 +61,7 @@ __attribute__((warn_unused_result)) static inline bool client_lock(struct lockd_
     }
     pthread_mutex_lock(&client->mutex);
     client->used = true;
+    engine_set_caller(client->engine, client_caller(client));
     driver_look(&client->driver, client->engine);
     return true;
 }

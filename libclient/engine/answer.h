@@ -30,6 +30,7 @@ struct answer {
     struct event_node event;
     lockd_done *done;
     void *context;
+    uint64_t caller; /* That began the call; see engine_set_caller(). */
     uint32_t owners; /* Reference count; atomic. */
     char detail[WIRE_DETAIL_MAX];
     _Alignas(max_align_t) char data[];

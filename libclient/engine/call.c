@@ -267,6 +267,9 @@ struct call *call_new(struct engine *e, const struct call_kind *kind,
         return NULL;
     }
     c->answer = answer;
+    if (answer != NULL) {
+        answer->caller = e->home->caller;
+    }
     return c;
 }
 
@@ -330,7 +333,7 @@ void call_free(struct call *c)
         return;
     }
     struct engine *e = c->engine;
-    assert(list_empty(&c->watches));
+    assert(list_empty(&c->watches) && c->deletion == NULL);
     call_detach(c);
     if (c->partner != NULL) {
         resume_partner(c->partner);
@@ -555,6 +558,9 @@ void call_become(struct call *c, const struct call_kind *kind,
 
 void call_end(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
+    if (c->deletion != NULL && deletion_lingers(c, now_ms, rc)) {
+        return;
+    }
     call_detach(c);
     call_acknowledge(c);
     if (c->kind->ended != NULL) {

@@ -94,7 +94,8 @@ struct call {
     struct list watches;             /* For WATCH_ADD: the watches in the page. */
     void *owner;                     /* In a group: the errand or watch that has made it. */
     uint32_t tag;                    /* For the errand. */
-    struct call *partner;            /* Links an ACQUIRE and its cancellation. */
+    struct call *partner;            /* Links a command and its cancellation. */
+    struct deletion *deletion;       /* Owned.  NULL: it has no session, or deletes nothing. */
     /* For a command of a session in a group: one place for each of its top-level names. */
     struct lane_place *places; /* Points at `only_place`, or is owned.  NULL: it has none. */
     uint32_t places_count;

@@ -366,8 +366,8 @@ void answer_report(struct engine *e, struct answer *a, enum lockd_rc rc)
 
 static void take_answer(struct answer *a, struct engine_event *ret_event)
 {
-    *ret_event =
-        (struct engine_event){.done = a->done, .context = a->context, .answer = &a->public};
+    *ret_event = (struct engine_event){
+        .done = a->done, .context = a->context, .caller = a->caller, .answer = &a->public};
     if (a->public.lock != NULL) {
         a->public.lock->answer = NULL;
     }
@@ -490,6 +490,11 @@ bool engine_is_refused(const struct engine *e)
 
 /* ---------------------------------------------------------------------- calls */
 
+void engine_set_caller(struct engine *e, uint64_t caller)
+{
+    e->caller = caller;
+}
+
 static bool may_cache(const struct lockd_session *s, const struct wire_request *r)
 {
     return s != NULL && s->whole.caches && r->level == WIRE_LINEARIZABLE &&
@@ -514,6 +519,7 @@ static bool answer_from_cache(struct lockd_session *s, uint64_t now_ms,
     if (answer != NULL) {
         answer->done = done;
         answer->context = context;
+        answer->caller = s->engine->caller;
         event_push(s->engine, &answer->event);
     }
     return answer != NULL;
@@ -540,6 +546,10 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
     if (c == NULL) {
         answer_free(answer);
         return e->calls_count >= ENGINE_CALLS_MAX ? LOCKD_E_OVERLOADED : LOCKD_E_NO_MEMORY;
+    }
+    if (session != NULL && !deletion_prepare(c)) {
+        call_free(c);
+        return LOCKD_E_NO_MEMORY;
     }
     if (arguments->after_instance > WIRE_NUMBER_MAX) {
         lock_list_split_cursor(c);

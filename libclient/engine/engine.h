@@ -183,6 +183,7 @@ void engine_paused(struct engine *e, uint64_t now_ms, uint64_t paused_ms, bool c
 struct engine_event {
     lockd_done *done;
     void *context;               /* First argument of the callback. */
+    uint64_t caller;             /* That began the call; 0: the event isn't an answer. */
     struct lockd_answer *answer; /* Owned by the caller: lockd_answer_free(). */
     lockd_state_changed *changed;
     struct lockd_session *session;
@@ -204,6 +205,10 @@ struct engine_event {
 bool engine_event(struct engine *e, struct engine_event *ret_event);
 
 /* ------------------------------------------------------------------- calls */
+
+/* Identifies the thread that makes the next calls.  It is the owner of their locks and deletes,
+ * unless they name one. */
+void engine_set_caller(struct engine *e, uint64_t caller);
 
 /* These implement the functions of lockd.h with the same names; see there.  A negative
  * timeout means LOCKD_FOR_EVER. */
@@ -261,6 +266,8 @@ struct lockd_leader *engine_observer_next(struct lockd_observer *observer, uint6
 /* Sends any request about files, or lock.list or lock.check.  `method` is OP_NODE_*,
  * OP_LOCK_LIST or OP_LOCK_CHECK.  The engine copies the members of `arguments` that the
  * method uses, and sets those about the session itself (session, secret, request, acks).
+ *
+ * `handle` of a delete is its `owner`, as in struct lockd_op.
  *
  * The daemon also sends OP_GROUP_RELAY, whose content must fit into a line.
  *

@@ -13,6 +13,7 @@
  *     session.c       leases, KeepAlives, the states of a session
  *     cache.c         a session's cache: binding, lease, invalidation
  *     lock.c          acquire, cancel, release
+ *     deletion.c      deletes of nodes on which the session has claims
  *     election.c      campaign, proclaim
  *     handle.c        open, close, and calls for one instance of a node
  *     watch.c         watches: states, events, resuming
@@ -27,12 +28,14 @@
 #include "libclient/engine/acks.h"
 #include "libclient/engine/cache_table.h"
 #include "libclient/engine/call.h"
+#include "libclient/engine/deletion.h"
 #include "libclient/engine/endpoints.h"
 #include "libclient/engine/engine.h"
 #include "libclient/engine/group/group.h"
 #include "libclient/engine/group/types.h"
 #include "libclient/engine/link.h"
 #include "libclient/engine/watch.h"
+#include "paxos/base/hash_table.h"
 
 enum {
     ENGINE_CACHING_CHAINS = 256, /* Hash chains of sessions with a cache. */
@@ -82,6 +85,7 @@ struct lockd_session {
     uint64_t last_request;
     uint64_t last_handle;
     size_t outstanding; /* Calls that have a request id or may still get one. */
+    struct hash_table lock_names; /* Of struct lock_name. */
     struct cache cache;
     struct whole whole;
     struct part part;
@@ -111,6 +115,15 @@ struct lockd_lock {
     enum lock_state state;
     bool owned;       /* The program has a pointer to it. */
     bool is_campaign; /* The lock counts as held only once the value is written. */
+    /* See deletion.h. */
+    struct lock_name *lock_name; /* NULL while IDLE. */
+    struct list name_at;
+    uint64_t owner;
+    bool owner_unclear; /* Several tasks have this `owner`. */
+    bool doomed;        /* A delete may end it, or may have. */
+    bool deleted;       /* It stays doomed. */
+    bool may_remain;    /* With `deleted`: the outcome is unknown. */
+    bool evicted;       /* While ACQUIRING: the holder's delete may end the wait. */
     uint64_t handle;
     uint64_t token;
     struct holding holding;
@@ -206,6 +219,7 @@ struct engine {
     size_t in_flight;           /* Sent and unanswered calls. */
     size_t answers_due;         /* Those of `in_flight` that aren't waiting acquires. */
     size_t one_shots;           /* Those of `in_flight` that must not be repeated. */
+    uint64_t caller;            /* Of the home; see engine_set_caller(). */
     bool closed;
     struct wire_memory memory;
     struct engine_request request; /* The last one returned by engine_request(). */
@@ -330,6 +344,9 @@ void lock_not_acquired(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 /* The lock was granted but the program doesn't get it.  Reports `rc`.  The call goes on as
  * the release. */
 void lock_give_back(struct call *c, enum lockd_rc rc);
+/* The session's deletes of a doomed lock's node have ended.  The lock is held again, unless one
+ * may have been executed. */
+void lock_after_deletes(struct lockd_lock *lock);
 
 /* election.c */
 /* The campaign's lock is granted.  Writes the value, or releases the lock. */

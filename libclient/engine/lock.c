@@ -44,6 +44,7 @@ static struct lockd_lock *lock_new(struct lockd_session *s, const char *name,
     lock->handle = ++s->last_handle;
     list_init(&lock->at);
     list_init(&lock->held_at);
+    list_init(&lock->name_at);
     list_push_back(&s->locks, &lock->at);
     return lock;
 }
@@ -59,6 +60,7 @@ void lock_destroy(struct lockd_lock *lock)
         lock->call->lock = NULL;
     }
     holding_clear(lock->session, &lock->holding);
+    deletions_remove_lock(lock);
     list_remove(&lock->held_at);
     list_remove(&lock->at);
     free(lock);
@@ -72,6 +74,12 @@ static void set_not_held(struct lockd_lock *lock)
     if (session_alive(lock->session)) {
         list_remove(&lock->held_at);
     }
+}
+
+/* Whether the cell may count it as held.  A doomed lock can still be released. */
+static bool is_releasable(const struct lockd_lock *lock)
+{
+    return lock->state == LOCK_HELD && session_usable(lock->session);
 }
 
 /* ------------------------------------------------------------------ acquire */
@@ -112,7 +120,8 @@ static enum lockd_rc begin_acquire(struct lockd_lock *lock, uint64_t now_ms,
     c->waits = timeout_ms != 0;
     lock->call = c;
     lock->state = LOCK_ACQUIRING;
-    call_begin(c, deadline_after(now_ms, timeout_ms == 0 ? ENGINE_TRY_TIMEOUT_MS : timeout_ms));
+    deletions_begin_or_defer(
+        lock, c, deadline_after(now_ms, timeout_ms == 0 ? ENGINE_TRY_TIMEOUT_MS : timeout_ms));
     return LOCKD_OK;
 }
 
@@ -157,7 +166,11 @@ enum lockd_rc lock_acquire(struct lockd_session *session, uint64_t now_ms,
         return LOCKD_E_NO_MEMORY;
     }
     lock->is_campaign = arguments->is_campaign;
-    rc = begin_acquire(lock, now_ms, arguments, timeout_ms, done, context);
+    const void *owner = arguments->options != NULL ? arguments->options->owner : NULL;
+    lock->owner = owner != NULL ? (uintptr_t)owner : session->engine->caller;
+    rc = deletions_add_lock(lock)
+             ? begin_acquire(lock, now_ms, arguments, timeout_ms, done, context)
+             : LOCKD_E_NO_MEMORY;
     if (rc != LOCKD_OK) {
         lock_destroy(lock);
         return rc;
@@ -251,6 +264,7 @@ void lock_not_acquired(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     if (lock != NULL) {
         set_not_held(lock);
         holding_clear(lock->session, &lock->holding);
+        deletions_remove_lock(lock);
         if (!lock->owned) {
             lock_destroy(lock);
         }
@@ -323,11 +337,29 @@ static void on_acquire_deadline(struct call *c, uint64_t now_ms)
     }
 }
 
+/* The holder, a lock of the same session, has deleted the node.  The acquire creates it again.
+ */
+static void acquire_again(struct call *c)
+{
+    const bool waits = c->waits;
+    c->lock->evicted = false;
+    call_become(c, &lock_acquiring, &c->request);
+    c->waits = waits;
+}
+
 /* The cell uses the same errors for an acquire that was cancelled, for one whose wait timed
  * out, and for a failed try. */
 static void on_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                        const struct wire_reply *reply)
 {
+    if (rc == LOCKD_E_NO_NODE && c->lock != NULL && c->lock->evicted && c->request.create &&
+        session_usable(c->lock->session)) {
+        if (!c->cancelling) {
+            acquire_again(c);
+            return;
+        }
+        rc = LOCKD_E_CANCELLED;
+    }
     if (rc == LOCKD_E_CANCELLED || (rc == LOCKD_E_LOCKED && c->waits)) {
         rc = c->cancelled_by_program ? LOCKD_E_CANCELLED : LOCKD_E_TIMEOUT;
     }
@@ -355,7 +387,7 @@ static struct call *release_call(struct lockd_lock *lock, struct answer *answer)
 enum lockd_rc engine_release(struct lockd_lock *lock, uint64_t now_ms, int timeout_ms,
                              lockd_done *done, void *context)
 {
-    if (!engine_lock_held(lock)) {
+    if (!is_releasable(lock)) {
         return LOCKD_E_NOT_HELD;
     }
     struct answer *answer = answer_new(done, context);
@@ -368,7 +400,7 @@ enum lockd_rc engine_release(struct lockd_lock *lock, uint64_t now_ms, int timeo
     lock->call = c;
     lock->state = LOCK_RELEASING;
     list_remove(&lock->held_at);
-    call_begin(c, deadline_after(now_ms, timeout_ms));
+    deletions_begin_or_defer(lock, c, deadline_after(now_ms, timeout_ms));
     link_update(c->engine, now_ms);
     return LOCKD_OK;
 }
@@ -399,15 +431,40 @@ static void on_release_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         set_not_held(lock);
         if (stays_held(lock, rc)) {
             lock->state = LOCK_HELD;
-            list_push_back(&lock->session->held, &lock->held_at);
+            if (!lock->doomed) {
+                list_push_back(&lock->session->held, &lock->held_at);
+            }
         } else {
             holding_clear(lock->session, &lock->holding);
+            deletions_remove_lock(lock);
         }
     }
 }
 
 static const struct call_kind lock_releasing = {
     .must_arrive = true, .timed_out = on_release_deadline, .ended = on_release_ended};
+
+/* The cell may still have a lock whose delete had an unknown outcome.  Without memory for this
+ * release, the program's own one frees it. */
+void lock_after_deletes(struct lockd_lock *lock)
+{
+    lock->doomed = lock->deleted;
+    if (lock->state != LOCK_HELD) {
+        return;
+    }
+    if (!lock->deleted) {
+        list_push_back(&lock->session->held, &lock->held_at);
+        return;
+    }
+    struct call *c = lock->may_remain ? release_call(lock, /* answer= */ NULL) : NULL;
+    if (c != NULL) {
+        lock->may_remain = false;
+        call_begin(c, TIMER_NEVER);
+    }
+    if (!lock->may_remain) {
+        holding_clear(lock->session, &lock->holding);
+    }
+}
 
 /* The program frees the lock while it is being acquired. */
 static void abandon_acquire(struct call *c, uint64_t now_ms)
@@ -438,7 +495,7 @@ void engine_lock_free(struct lockd_lock *lock, uint64_t now_ms)
     struct engine *e = lock->session->engine;
     if (lock->state == LOCK_ACQUIRING) {
         abandon_acquire(lock->call, now_ms);
-    } else if (engine_lock_held(lock)) {
+    } else if (is_releasable(lock)) {
         struct call *c = release_call(lock, NULL);
         if (c == NULL) {
             /* Out of memory: the lock stays held, and the struct allocated, until the
@@ -446,7 +503,7 @@ void engine_lock_free(struct lockd_lock *lock, uint64_t now_ms)
             list_remove(&lock->held_at);
             return;
         }
-        call_begin(c, TIMER_NEVER);
+        deletions_begin_or_defer(lock, c, TIMER_NEVER);
     }
     lock_destroy(lock);
     link_update(e, now_ms);
@@ -466,7 +523,7 @@ const char *engine_lock_name(const struct lockd_lock *lock)
 
 bool engine_lock_held(const struct lockd_lock *lock)
 {
-    return lock->state == LOCK_HELD && session_usable(lock->session);
+    return is_releasable(lock) && !lock->doomed;
 }
 
 uint64_t engine_lock_token(const struct lockd_lock *lock)

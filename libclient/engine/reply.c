@@ -203,7 +203,7 @@ static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                can_retry_in_time(c, now_ms, reply) ||
                (in_background(c) && rc == LOCKD_E_OVERLOADED)) {
         call_retry_after(c, now_ms, reply->retry_ms);
-    } else {
+    } else if (c->deletion == NULL || !deletion_answered(c, now_ms, reply)) {
         call_fail(c, now_ms, rc, reply);
     }
 }
@@ -214,6 +214,9 @@ static void apply_effect(struct call *c, uint64_t now_ms, const struct wire_repl
     const struct meaning m = meaning_of_reply(reply);
     switch (m.effect) {
     case OUTCOME:
+        if (c->deletion != NULL && deletion_answered(c, now_ms, reply)) {
+            break;
+        }
         if (m.rc == LOCKD_OK) {
             succeed(c, now_ms, reply);
         } else {

@@ -417,6 +417,9 @@ struct lockd_session *session_make(struct engine *e, uint32_t lease_ms,
         return NULL;
     }
     s->opening->answer = answer;
+    if (answer != NULL) {
+        answer->caller = e->home->caller;
+    }
     list_push_back(&e->sessions, &s->at);
     e->sessions_count++;
     e->live_sessions++;
@@ -579,6 +582,8 @@ void session_destroy(struct lockd_session *s, uint64_t now_ms)
     list_remove(&s->queue.runnable);
     list_remove(&s->at);
     acks_free(&s->acks);
+    assert(s->lock_names.count == 0);
+    free(s->lock_names.first);
     if (s->whole.is_whole) {
         whole_destroyed(s);
     } else {

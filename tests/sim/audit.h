@@ -170,9 +170,6 @@ struct bytes audit_keep(struct world *w, struct bytes bytes);
 /* A replica has read a KeepAlive of the session. */
 void audit_kept_alive(struct world *w, uint64_t session);
 
-/* Whether the session has itself deleted the node since it got the lock with this token. */
-bool audit_gave_up(const struct world *w, uint64_t session, struct bytes path, uint64_t token);
-
 /* Whether no file is left that may expire. */
 bool audit_files_expired(const struct world *w);
 

@@ -420,20 +420,6 @@ void audit_believes(struct world *w, uint64_t session)
     }
 }
 
-/* A session that deletes a node also gives up the node's lock. */
-bool audit_gave_up(const struct world *w, uint64_t session, struct bytes path, uint64_t token)
-{
-    const struct model *m = &w->audit->model;
-    for (uint32_t i = m->events_count; i > 0 && m->events[i - 1].event.revision > token; i--) {
-        const struct model_event *happened = &m->events[i - 1];
-        if (happened->by == session && happened->event.change == LEASE_DELETED &&
-            bytes_equal(happened->event.path, path)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void audit_believes_held(struct world *w, uint64_t session, struct bytes path, uint64_t token)
 {
     const struct model *m = &w->audit->model;
@@ -445,12 +431,10 @@ void audit_believes_held(struct world *w, uint64_t session, struct bytes path, u
             return;
         }
     }
-    if (!audit_gave_up(w, session, path, token)) {
-        world_fail(w, "belief",
-                   "session %016" PRIx64 " believes that it holds %.*s with token %" PRIu64
-                   ", but at slot %" PRIu64 " it doesn't",
-                   session, (int)path.size, (const char *)path.data, token, w->audit->last);
-    }
+    world_fail(w, "belief",
+               "session %016" PRIx64 " believes that it holds %.*s with token %" PRIu64
+               ", but at slot %" PRIu64 " it doesn't",
+               session, (int)path.size, (const char *)path.data, token, w->audit->last);
 }
 
 bool audit_timely(const struct world *w)

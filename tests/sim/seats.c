@@ -248,17 +248,15 @@ static void release(struct world *w, uint32_t agent, uint32_t seat, uint32_t ind
 /* A fenced resource refuses tokens below the highest it has seen.  An access at a time when
  * the client assumes to hold the lock must never be refused.  One that arrives later may be:
  * resource.c covers these. */
-static void use_lock(struct world *w, const struct agent *a, const struct seat *s,
-                     const struct seat_lock *seat_lock)
+static void use_lock(struct world *w, const struct agent *a, const struct seat_lock *seat_lock)
 {
     const uint64_t token = engine_lock_token(seat_lock->lock);
-    const uint64_t session = strtoull(engine_session_id(s->session), NULL, 16);
     if (engine_lock_valid_until_ms(seat_lock->lock) <= agent_now_ms(w, a) ||
         seat_lock->name == NAME_PLACES) { /* Its holders have different tokens. */
         return;
     }
     resource_use(w, seat_lock->name, token);
-    if (!w->agents->timely || audit_gave_up(w, session, agent_path(seat_lock->name), token)) {
+    if (!w->agents->timely) {
         return;
     }
     uint64_t *highest = &w->agents->highest_token[seat_lock->name];
@@ -290,7 +288,7 @@ static void use_seat_lock(struct world *w, uint32_t agent, uint32_t seat, uint32
             engine_acquire_cancel(seat_lock->lock, agent_now_ms(w, a));
         }
     } else {
-        use_lock(w, a, &a->seats[seat], seat_lock);
+        use_lock(w, a, seat_lock);
         if (chance_percent(rng, 40)) {
             release(w, agent, seat, index);
         } else if (chance_percent(rng, 5)) {
@@ -456,6 +454,7 @@ void seat_use(struct world *w, uint32_t agent, uint32_t seat)
         return;
     }
     const uint64_t what = rng_below(rng, 100);
+    engine_set_caller(a->engine, what % 4 == 0); /* Two threads share the session. */
     if (what < 2) {
         close_session(w, agent, seat);
     } else if (what == 2 && agent_abandons(w)) {

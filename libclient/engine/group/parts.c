@@ -145,6 +145,18 @@ static bool may_have_strays(const struct lockd_session *p, const struct list *ca
     return false;
 }
 
+/* Whether the cell may still commit a delete for the other parts, which can't cancel it. */
+static bool may_delete_elsewhere(const struct list *calls)
+{
+    for (struct list *at = calls->next; at != calls; at = at->next) {
+        const struct call *c = LIST_ELEMENT(at, struct call, at);
+        if (c->deletion != NULL && c->request.partners_count > 0 && call_maybe_received(c)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool frees_holding(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -205,7 +217,9 @@ void part_ended(struct lockd_session *p, uint64_t now_ms)
         return;
     }
     if (part_matters(p) || may_have_strays(p, &q->sent) || may_have_strays(p, &q->paused) ||
-        may_have_strays(p, &q->unsent) || may_strand_release(p)) {
+        may_have_strays(p, &q->unsent) || may_strand_release(p) ||
+        may_delete_elsewhere(&q->sent) || may_delete_elsewhere(&q->paused) ||
+        may_delete_elsewhere(&q->unsent)) {
         session_end(s, now_ms, LOCKD_EXPIRED);
         return;
     }
@@ -417,13 +431,14 @@ void whole_from_session(struct lockd_session *s, uint64_t now_ms)
         return;
     }
     hand_over(s, p);
+    const bool has_memory = deletions_join_group(s, p);
     s->whole.promised_ms = s->valid_until_ms;
     s->whole.promised_at_ms = now_ms;
     make_whole(s);
     add_part(s, p);
     session_set_timer(p);
     holdings_adopt(s);
-    if (!take_answer(s, &whole_opening, p->opening, &s->opening) ||
+    if (!has_memory || !take_answer(s, &whole_opening, p->opening, &s->opening) ||
         !take_answer(s, &whole_closing, p->closing, &s->closing) ||
         !join_lanes(&p->queue.sent) || !join_lanes(&p->queue.paused) ||
         !join_lanes(&p->queue.unsent)) {

@@ -107,11 +107,10 @@ static bool is_own_lock(const struct wire_guard *guard)
     return guard->name.data != NULL && guard->token == 0;
 }
 
-/* Only its holder may delete a locked node. */
 static bool depend_on_session(const struct wire_request *operations, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (operations[i].method == OP_NODE_DELETE || is_own_lock(&operations[i].guard)) {
+        if (is_own_lock(&operations[i].guard)) {
             return true;
         }
     }
@@ -129,13 +128,14 @@ static bool needs_sessions(const struct wire_request *txn)
            depend_on_session(txn->otherwise, txn->otherwise_count);
 }
 
-/* Takes all parts, since the home may know better than the client where a name is. */
+/* Takes all parts, since the home may know better than the client where a name is.  Only its
+ * holder may delete a locked node. */
 void span_call_add_sessions(struct call *c)
 {
     static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one part for each cell");
     struct wire_partner *partners = c->engine->group->partners;
     uint32_t count = 0;
-    if (c->session == NULL || !needs_sessions(&c->request)) {
+    if (c->session == NULL || !(deletion_dooms(c) || needs_sessions(&c->request))) {
         return;
     }
     FOR_EACH_PART(p, session_whole(c->session))

@@ -162,12 +162,10 @@ static void create_numbered(struct user *u, struct seat *seat)
     begin(op, &request);
 }
 
-/* Without a session, which could delete the node of a lock that it holds. */
 static void delete_node(struct user *u, struct seat *seat, struct node *n)
 {
     char name[NAME_SIZE];
-    struct op *op =
-        op_new(u, n->top - u->group->ledger->tops == TOP_LOCK ? NULL : seat, "delete", n);
+    struct op *op = op_new(u, seat, "delete", n);
     const struct wire_request request = request_of(op, OP_NODE_DELETE, n, name);
     op->ended = answers_check_delete;
     begin(op, &request);

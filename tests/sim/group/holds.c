@@ -180,6 +180,7 @@ static void acquire(struct user *u, struct seat *seat, struct hold *h, bool elec
     struct lockd_lock_options options = {
         .size = sizeof options,
         .create = true,
+        .owner = h,
         .delay_ms = draw_percent(g, 50) ? 0 : (uint32_t)draw_between(g, 100, DELAY_MS_MAX)};
     if (elects) {
         h->node = files_node(g, "election");
@@ -237,9 +238,8 @@ static void end_hold(struct user *u, struct seat *seat, struct hold *h)
 bool holds_doom(struct op *op)
 {
     for (struct hold *h = op->seat->holds; h < op->seat->holds + SEAT_HOLDS; h++) {
-        if (h->lock != NULL && h->op == NULL && h->exclusive && !h->elects &&
-            engine_lock_held(h->lock)) {
-            h->ending = true;
+        if (h->lock != NULL && h->op == NULL && !h->elects && engine_lock_held(h->lock)) {
+            h->promised_ms = 0; /* From now on it relies on what the library says. */
             h->op = op;
             op->hold = h;
             return true;
@@ -251,11 +251,7 @@ bool holds_doom(struct op *op)
 void holds_deleted(struct op *op)
 {
     if (op->hold->op == op && op->seat->first_op == op->first_op) {
-        free_hold(op->user, op->hold);
-    }
-    /* The node may still be deleted, when the session has locked it again. */
-    if (op->rc == LOCKD_E_UNKNOWN && op->seat->first_op == op->first_op && !op->seat->closing) {
-        close_session(op->user, op->seat);
+        op->hold->op = NULL; /* The lock is checked until it is released, as any other. */
     }
 }
 

@@ -158,6 +158,9 @@ static bool may_end_with(const struct txn *t, uint32_t at, enum lease_rc rc, uin
     if (rc == LEASE_NOT_HELD || !guard.may_hold) {
         return rc == LEASE_NOT_HELD && guard.may_fail;
     }
+    if (rc == LEASE_STALE_INSTANCE && s->method == OP_NODE_DELETE) {
+        return s->claimed;
+    }
     const enum lease_rc due = refusal_of(t, at, s);
     if (due != LEASE_OK) {
         /* A missing node and a missing directory have several codes. */

@@ -79,7 +79,9 @@ void txn_add_lock(struct txn *t)
     if (held.node == NULL || draw_percent(g, 50)) {
         return;
     }
-    if (step->method != OP_NODE_GET && draw_percent(g, 50)) {
+    /* A guard would let a delete end the lock of a hold that relies on it. */
+    const bool ends_lock = step->method == OP_NODE_DELETE && step->node == held.node;
+    if (step->method != OP_NODE_GET && !ends_lock && draw_percent(g, 50)) {
         step->guard = held;
         mention(t, held.node);
     } else {
@@ -197,11 +199,21 @@ static struct wire_text id_name_of(const struct txn *t, struct names *names)
     return text_of_string(name);
 }
 
-static void fill_list(const struct txn *t, const struct txn_list *list, struct names *names,
+static bool is_claimed(const struct seat *seat, const struct node *n)
+{
+    bool found = false;
+    for (uint32_t i = 0; seat != NULL && i < SEAT_HOLDS; i++) {
+        found |= seat->holds[i].node == n;
+    }
+    return found;
+}
+
+static void fill_list(const struct txn *t, struct txn_list *list, struct names *names,
                       struct wire_request *ret_requests)
 {
     for (uint32_t i = 0; i < list->count; i++) {
-        const struct txn_step *s = &list->steps[i];
+        struct txn_step *s = &list->steps[i];
+        s->claimed = is_claimed(t->op->seat, s->node);
         ret_requests[i] = (struct wire_request){
             .method = s->method,
             .name = s->node == NULL ? id_name_of(t, names) : name_of(t, s->node, names),
@@ -211,6 +223,7 @@ static void fill_list(const struct txn *t, const struct txn_list *list, struct n
                     : s->method == OP_NODE_CREATE ? WIRE_FILE
                                                   : WIRE_KIND_NONE,
             .guard = guard_of(t, &s->guard, names),
+            .handle = (uintptr_t)t->op->hold, /* The owner of a delete. */
             .ttl_ms = s->ttl_ms,
             .sequential = s->numbered,
             .if_generation = s->conditional ? s->if_generation : WIRE_ANY,
@@ -384,8 +397,7 @@ static void add_any_step(struct txn *t, struct txn_list *list)
             draw_between(g, 1000, 3000);
     } else if (kind < 13 && list == &t->then && group_works(g, WORK_HANDLES)) {
         add_ephemeral(t);
-    } else if (kind < 14 && t->op->seat == NULL) {
-        /* A session could delete the node of a lock that it holds. */
+    } else if (kind < 14) {
         txn_add_step(t, list, OP_NODE_DELETE, g->ledger->tops[TOP_LOCK].nodes[0]);
     } else if (kind < 15 && group_works(g, WORK_ACLS)) {
         txn_add_step(t, list, OP_NODE_PUT, files_node(g, PROTECTED));

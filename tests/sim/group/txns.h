@@ -35,6 +35,7 @@ struct txn_step {
     struct node *node; /* NULL: it reads a missing name that has the call's id. */
     bool directory, numbered;
     bool conditional;
+    bool claimed; /* The session had a hold of the node, so the library may spoil a delete. */
     uint64_t if_generation;
     uint64_t ttl_ms;
     struct txn_test guard;

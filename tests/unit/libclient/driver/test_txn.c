@@ -369,13 +369,70 @@ static void test_lock_lost(void **state)
     world_end(&w);
 }
 
+/* --------------------------------------------------------- the owner of a lock */
+
+static void *delete_locked(void *context)
+{
+    const struct world *w = context;
+    (void)lockd_delete(w->client, w->session, "/ls/local/l", LOCKD_ANY, 5000, NULL);
+    return NULL;
+}
+
+static void *acquire_again(void *context)
+{
+    struct world *w = context;
+    lockd_lock_free(w->lock);
+    (void)lockd_acquire(w->session, "/ls/local/l", NULL, 5000, &w->lock);
+    return NULL;
+}
+
+static void on_a_thread(void *(*function)(void *), struct world *w)
+{
+    pthread_t thread;
+    assert_int_equal(pthread_create(&thread, NULL, function, w), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+}
+
+static void delete_in_callback(void *context, const struct lockd_answer *answer)
+{
+    const struct world *w = context;
+    (void)answer;
+    (void)lockd_delete_async(w->client, w->session, "/ls/local/l", LOCKD_ANY, 5000, NULL, NULL);
+}
+
+static void test_owner(void **state)
+{
+    (void)state;
+    struct world w;
+    world_begin(&w);
+    on_a_thread(delete_locked, &w);
+    assert_true(lockd_lock_held(w.lock));
+    assert_int_equal(lockd_get_async(w.client, F, NULL, 5000, delete_in_callback, &w),
+                     LOCKD_OK);
+    assert_int_equal(lockd_get(w.client, F, NULL, 5000, NULL),
+                     LOCKD_OK); /* After the callback. */
+    assert_int_equal(lockd_lock_valid_for_ms(w.lock), 0);
+
+    on_a_thread(acquire_again, &w);
+    on_a_thread(delete_locked, &w); /* It probably has the same pthread_t. */
+    assert_true(lockd_lock_held(w.lock));
+
+    const struct lockd_lock_options options = {.size = sizeof options, .owner = &w};
+    assert_int_equal(lockd_acquire(w.session, F, &options, 5000, &w.lock), LOCKD_OK);
+    assert_write(&w, &OP(.type = LOCKD_DELETE, .name = F), LOCKD_OK);
+    assert_true(lockd_lock_held(w.lock));
+    assert_write(&w, &OP(.type = LOCKD_DELETE, .name = F, .owner = &w), LOCKD_OK);
+    assert_false(lockd_lock_held(w.lock));
+    world_end(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_operations),         cmocka_unit_test(test_conditions),
         cmocka_unit_test(test_transactions),       cmocka_unit_test(test_strides),
         cmocka_unit_test(test_first_lock_options), cmocka_unit_test(test_callbacks),
-        cmocka_unit_test(test_lock_lost),
+        cmocka_unit_test(test_lock_lost),          cmocka_unit_test(test_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

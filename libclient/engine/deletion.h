@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * deletion.h -- keeps a session's deletes from ending its locks unnoticed.
+ *
+ * The cell lets a session delete a node on which only this session has claims, and the claims
+ * end with the node.  But threads and tasks share a session, so the engine has three rules:
+ *
+ *   - A delete ends only the locks of its own *owner*.  If the session has another claim on the
+ *     node, the delete gets a condition that can't hold, and its refusal is reported as
+ *     LOCKD_E_LOCKED.  So a transaction still fails only if it reaches that operation.
+ *   - The owner's locks are *doomed*, and count as not held, from when the delete is submitted.
+ *     They are held again if it is certain that the delete wasn't executed.
+ *   - Later acquires and releases of the name are *deferred* until the cell can't execute the
+ *     delete any more.  Retries could reorder them, and the delete would end a new holding.
+ */
+#ifndef LIBCLIENT_ENGINE_DELETION_H
+#define LIBCLIENT_ENGINE_DELETION_H
+
+#include "libclient/engine/call.h"
+
+/* What a session has under one name.  It exists while it has a lock or a delete. */
+struct lock_name;
+/* The deletes of one call. */
+struct deletion;
+
+/* ------------------------------------------------------------------- locks */
+
+/* Call it before the lock's acquire begins.  False: out of memory. */
+bool deletions_add_lock(struct lockd_lock *lock);
+/* The lock is no longer requested or held.  May be called again. */
+void deletions_remove_lock(struct lockd_lock *lock);
+
+/* call_begin() for an acquire or a release of the lock, now or after the deletes of its name.
+ */
+void deletions_begin_or_defer(const struct lockd_lock *lock, struct call *c,
+                              uint64_t deadline_ms);
+
+/* The session has become a whole, and `part` has taken all its calls but the deferred ones.
+ * Prepares these for the group.  False: out of memory. */
+bool deletions_join_group(struct lockd_session *s, struct lockd_session *part);
+
+/* ----------------------------------------------------------------- deletes */
+
+/* Sets `deletion` of a session's new call, if it has deletes.  `handle` of a delete is its
+ * owner; 0: the engine's caller.  False: out of memory, and no lock has changed. */
+bool deletion_prepare(struct call *c);
+
+/* Whether the call may end a lock of its session. */
+bool deletion_dooms(const struct call *c);
+
+/* The reply is an outcome.  True: this has failed the call, because of a lock of its session.
+ */
+bool deletion_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+
+/* The call is about to end.  True: it has reported `rc` and stays, because the cell may still
+ * execute it.  It ends when the cell has confirmed its cancellation. */
+bool deletion_lingers(struct call *c, uint64_t now_ms, enum lockd_rc rc);
+
+#endif
