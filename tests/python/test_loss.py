@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Iterator, List
 
 import pytest
@@ -431,3 +432,27 @@ def test_thread_of_an_asyncio_program_can_check(cell: Cell, replica: Replica) ->
             replica.resume()
 
     asyncio.run(work())
+
+
+def test_endless_wait_outlasts_a_silent_cell(cell: Cell, replica: Replica,
+                                             caplog: pytest.LogCaptureFixture) -> None:
+    """The cell receives the request for a session, and doesn't answer in time."""
+    async def wait() -> int:
+        async with lockd.aio.connect(cell.endpoints, timeout=0.3) as client:
+            await client.exists("loss")
+            await asyncio.to_thread(both.wait)
+            async with client.lock("loss/endless") as held:
+                return held.token
+
+    both = threading.Barrier(2, action=replica.pause)
+    with lockd.connect(cell.endpoints, timeout=0.3) as client, ThreadPoolExecutor(2) as threads:
+        client.exists("loss")
+        waits = [threads.submit(asyncio.run, wait())]
+        both.wait()
+        waits.append(threads.submit(lambda: client.lock("loss/endless").acquire().release()))
+        try:
+            wait_for("both to fail to open a session", lambda: len(
+                {r.thread for r in caplog.records if r.getMessage().startswith("session:")}) == 2)
+        finally:
+            replica.resume()
+        assert [each.exception() for each in waits] == [None, None]

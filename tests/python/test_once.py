@@ -4,10 +4,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import datetime
+import functools
 import json
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, List, Optional
 
 import pytest
@@ -141,3 +144,51 @@ def test_coroutines(endpoints: str, monkeypatch: pytest.MonkeyPatch) -> None:
 
     assert sorted(map(str, asyncio.run(work()))) == ["5", "None", "None"]
     assert job.__doc__ == "Its text."
+
+
+async def coroutine(*_: Any) -> None:
+    raise AssertionError("ran without its lock")
+
+
+def generator() -> Any:
+    yield
+
+
+async def async_generator() -> Any:
+    yield
+
+
+class Callable:
+    __call__ = coroutine
+
+
+@pytest.mark.parametrize("job", [coroutine, generator, async_generator, Callable(),
+                                 functools.partial(Callable(), 1)])
+def test_job_that_would_run_later_is_refused(job: Any) -> None:
+    with pytest.raises(TypeError, match="without the lock"):
+        lockd.once("once/later", every=3600)(job)
+
+
+def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
+    async def in_asyncio(job: Any) -> None:
+        async def wrapper() -> Any:
+            return job()
+
+        async with lockd.aio.connect(endpoints) as cell:
+            await lockd.aio.once("once/returned", every=3600, cell=cell)(wrapper)()
+
+    with lockd.connect(endpoints) as cell:
+        decorate = lockd.once("once/returned", every=3600, cell=cell)
+        for job in (lambda: coroutine(), lambda: generator(), lambda: async_generator(),
+                    contextlib.contextmanager(generator)):
+            with pytest.raises(TypeError, match="without the lock"):
+                decorate(job)()
+            with pytest.raises(TypeError, match="without the lock"):
+                asyncio.run(in_asyncio(job))
+        with pytest.raises(TypeError, match="Task"):
+            asyncio.run(in_asyncio(lambda: asyncio.create_task(coroutine())))
+        with ThreadPoolExecutor(1) as thread, pytest.raises(ZeroDivisionError):
+            decorate(lambda: thread.submit(lambda: 1 / 0))()
+        assert cell.get("once/returned").content == b""
+        # A wrapper that runs a coroutine to its end is a job like any other.
+        assert decorate(functools.wraps(coroutine)(lambda: asyncio.run(asyncio.sleep(0, 1))))() == 1

@@ -117,7 +117,11 @@ class Cell:
 
     def delete(self, name: str, if_generation: Optional[int] = None,
                timeout: Optional[float] = None, *, if_lock: Guard = None) -> None:
-        """Deletes a file, or a directory that is empty."""
+        """Deletes a file, or a directory that is empty.
+
+        Raises NotAcquired if another client, thread or task holds or awaits its lock.  The caller's
+        own lock, or that of `if_lock`, ends with the file: `lost` is set, and its block ends
+        normally."""
         self._run(writes.delete, Delete(name, if_generation, if_lock), timeout=timeout)
 
     def txn(self, *then: Operation, when: Union[If, Iterable[If]] = (),

@@ -12,12 +12,14 @@ from __future__ import annotations
 import contextlib
 import logging
 import time
+import weakref
 from dataclasses import dataclass
-from typing import Any, Callable, Generator, List, Optional, Set, Tuple, TypeVar, Union
+from typing import (Any, Callable, ContextManager, Generator, List, Optional, Set, Tuple, TypeVar,
+                    Union)
 
 from lockd._native import ffi, lib
-from lockd.errors import (Conflict, Exists, Invalid, LockLost, answer_error, error_of,
-                          reaches_quota, text_of)
+from lockd.errors import (Conflict, Exists, Invalid, LockLost, OutcomeUnknown, answer_error,
+                          error_of, reaches_quota, text_of)
 from lockd.names import LOCAL, full_name
 from lockd.options import milliseconds
 
@@ -66,6 +68,11 @@ class Owned:
         self._owned = lib.owned_new(ffi.NULL if parent is None else parent._owned)
         if self._owned == ffi.NULL:
             raise MemoryError
+
+    @property
+    def identity(self) -> Any:
+        """An address that no other object has."""
+        return self._owned
 
     def own(self, kind: int, pointer: Any, note: Any = ffi.NULL) -> None:
         self.pointer = pointer
@@ -128,6 +135,10 @@ class Session:
         # The holder needs time to stop before the cell can grant the lock to another client.
         self.margin = min(3.0, lease / 4)
         self.holders: Set[Holder] = set()
+        # For deletes: by the path in the cell, and the token or the id() of the thread or task.
+        self.by_token: weakref.WeakValueDictionary[Tuple[bytes, int], Any]
+        self.by_user: weakref.WeakValueDictionary[Tuple[bytes, int], Any]
+        self.by_token, self.by_user = weakref.WeakValueDictionary(), weakref.WeakValueDictionary()
 
     @property
     def alive(self) -> bool:
@@ -181,8 +192,10 @@ def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadlin
 
     answer = yield start
     if answer.rc != lib.LOCKD_OK:
-        error = answer_error(answer, "session")
-        if answer.rc == lib.LOCKD_E_UNAVAILABLE:
+        # If the cell has opened a session after all, that one holds nothing and expires.
+        error = (unavailable(client, "session") if answer.rc == lib.LOCKD_E_UNKNOWN
+                 else answer_error(answer, "session"))
+        if answer.rc in (lib.LOCKD_E_UNAVAILABLE, lib.LOCKD_E_UNKNOWN):
             log(logging.WARNING, "%s", error)  # The program may wait for ever.
         raise error
     return Session(owned, lease)
@@ -225,16 +238,19 @@ def read(client: Owned, subject: str, starter: Starter, timeout: Optional[float]
 
 def write(client: Owned, error: Callable[[Any], Exception], starter: Starter,
           timeout: Optional[float],
-          missing: Callable[[Any], Optional[bytes]] = lambda answer: None) -> Steps[Any]:
+          missing: Callable[[Any], Optional[bytes]] = lambda answer: None,
+          around: Callable[[Session], ContextManager[object]] = contextlib.nullcontext
+          ) -> Steps[Any]:
     """A call that the cell executes at most once, for a session.  `error` makes the exception of an
     answer that is no success.  If a node is missing, `missing` returns the path whose directories
-    are to be created before the call is repeated."""
+    are to be created before the call is repeated.  Each attempt runs in the context `around`."""
     deadline = Deadline(timeout)
     made: Set[bytes] = set()
     while True:
         session: Session = yield NeedSession(deadline)
         pointer = session.owned.pointer
-        answer = yield lambda note: starter(client.pointer, pointer, deadline.left_ms, note)
+        with around(session):
+            answer = yield lambda note: starter(client.pointer, pointer, deadline.left_ms, note)
         path = missing(answer) if answer.rc == lib.LOCKD_E_NO_NODE else None
         if path is not None and path not in made:
             yield from make_parents(client, path, deadline)
@@ -269,12 +285,17 @@ def make_parents(client: Owned, path: bytes, deadline: Deadline) -> Steps[None]:
 class Lock:
     """A lock that was granted."""
 
-    def __init__(self, name: str, owned: Owned, session: Session) -> None:
+    def __init__(self, name: str, shared: bool, owned: Owned, session: Session) -> None:
         self.name = name
+        self.shared = shared
         self.owned = owned
         self.session = session
         self.token = int(lib.lockd_lock_token(owned.pointer))
         self.sequencer = ffi.string(lib.lockd_lock_sequencer(owned.pointer)).decode()
+
+    @property
+    def held(self) -> bool:
+        return bool(lib.lockd_lock_held(self.owned.pointer))
 
     @property
     def valid_for(self) -> float:
@@ -319,17 +340,22 @@ def acquire(client: Owned, options: LockOptions, timeout: Optional[float]) -> St
         if lock is not None:
             return lock
         if answer.rc == lib.LOCKD_E_NO_NODE and not created:
-            yield from make_parents(client, path, deadline.or_try())
-            created = True
+            try:
+                yield from make_parents(client, path, deadline.or_try())
+                created = True
+            except OutcomeUnknown:  # The session has ended meanwhile, or the time is over.
+                if deadline.left == 0:
+                    raise
         elif answer.rc == lib.LOCKD_E_CONFLICT:  # Others use the lock with other places.
             raise Conflict(f"{options.name}: {text_of(answer.detail)}")
         elif (answer.rc == lib.LOCKD_E_OVERLOADED and not reaches_quota(answer)
               and deadline.left != 0):
             yield Pause(pause)
             pause = min(1.0, 2 * pause)
-        elif session.alive or deadline.left == 0:
+        elif deadline.left == 0 or (session.alive and answer.rc != lib.LOCKD_E_UNKNOWN):
             raise answer_error(answer, options.name)
-        # Otherwise the session has ended, and whatever it may have been granted.  Ask in a new one.
+        # Otherwise the session has ended, or in a group its lease at the lock's cell, and with it
+        # whatever it may have been granted.  Ask again.
 
 
 def request(options: LockOptions, path: bytes, session: Session, deadline: Deadline
@@ -337,6 +363,7 @@ def request(options: LockOptions, path: bytes, session: Session, deadline: Deadl
     """Asks for a lock once.  Returns the answer, and the lock if it was granted."""
     owned, lock = Owned(session.owned), ffi.new("struct lockd_lock **")
     native, value, granted = options.to_native(), options.value, None
+    native.owner = owned.identity
 
     def start(note: Any) -> Any:
         if value is None:
@@ -351,7 +378,7 @@ def request(options: LockOptions, path: bytes, session: Session, deadline: Deadl
     try:
         answer = yield start
         if answer.rc == lib.LOCKD_OK and (yield from is_safe(session, deadline.or_try())):
-            granted = Lock(options.name, owned, session)
+            granted = Lock(options.name, options.shared, owned, session)
         return answer, granted
     finally:
         if granted is None:  # Also if the program was interrupted.  No object refers to this lock.
@@ -364,8 +391,7 @@ def release(lock: Lock, timeout: float) -> Steps[Optional[Exception]]:
     was_valid = lock.valid_for > 0
     answer = yield lambda note: lib.lockd_release_async(
         lock.owned.pointer, milliseconds(timeout), ANSWERED, note)
-    # NO_NODE and STALE: the program has deleted the file, and its lock ended with it.
-    if was_valid or answer.rc in (lib.LOCKD_OK, lib.LOCKD_E_NO_NODE, lib.LOCKD_E_STALE):
+    if was_valid or answer.rc == lib.LOCKD_OK:
         return None
     return lost(lock.name)
 

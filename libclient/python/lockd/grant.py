@@ -3,11 +3,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
-from typing import Dict, Generic, Optional, Protocol, TypeVar
+import sys
+import threading
+import weakref
+from typing import Any, ContextManager, Dict, Generic, Iterator, Optional, Protocol, TypeVar, Union
 
 from lockd import core
 from lockd.errors import Invalid, LockLost
+from lockd.names import full_name, path_in_cell
 
 
 class Flag(Protocol):
@@ -16,6 +21,17 @@ class Flag(Protocol):
     def is_set(self) -> bool: ...
 
     def set(self) -> None: ...
+
+    def clear(self) -> None: ...
+
+
+def _current_user() -> object:
+    """The task that runs, or else the thread."""
+    asyncio = sys.modules.get("asyncio")
+    try:
+        return (asyncio and asyncio.current_task()) or threading.current_thread()
+    except (RuntimeError, AttributeError):  # No loop runs, or asyncio is being imported.
+        return threading.current_thread()
 
 
 class Grant(core.Holder):
@@ -30,6 +46,11 @@ class Grant(core.Holder):
         self._lock: Optional[core.Lock] = lock  # None: given back.
         self._unreleased = [True]  # The thread that takes this out releases the lock.
         self._pid = os.getpid()
+        self._deleted = False  # The program deletes the lock's file, or has done so.
+        self._path = path_in_cell(full_name(lock.name))
+        self._shares_token = lock.shared
+        lock.session.by_token[self._path, lock.token] = self
+        self._adopt()
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.sequencer}, valid for {self.valid_for:.1f} s>"
@@ -45,10 +66,45 @@ class Grant(core.Holder):
         if not self.valid_for > seconds:
             raise self._loss()
 
+    def _adopt(self) -> None:
+        """Makes the lock that of this thread or task, which may then delete its file."""
+        user, lock = _current_user(), self._lock
+        self._user = weakref.ref(user)
+        if lock is not None:
+            lock.session.by_user[self._path, id(user)] = self
+
+    @contextlib.contextmanager
+    def _deleting(self, lock: core.Lock) -> Iterator[None]:
+        """Around a call that may delete the lock's file.  Another client may get the lock before
+        the answer arrives, so `lost` is set first, and cleared if the file has stayed."""
+        if self.lost.is_set():
+            yield
+            return
+        holders = lock.session.holders
+        try:
+            self._deleted = True
+            self.lost.set()
+            yield
+        finally:
+            lock.session.end_if_due()
+            if lock.held:
+                self.lost.clear()
+                self._deleted = False
+                if self not in holders:  # It has ended meanwhile.
+                    self.lost.set()
+            elif self in holders:
+                holders.discard(self)
+                self._give_up()  # If the call was interrupted, the delete may yet be refused.
+            else:
+                self._deleted = False
+
     def _loss(self) -> LockLost:
         if self._pid != os.getpid():
             return LockLost(f"{self.name}: the lock is the parent's, not this forked process's; "
                             "take one here")
+        if self._deleted:
+            return LockLost(f"{self.name}: this program has deleted the lock's file; take the "
+                            "lock again")
         if not self._unreleased:
             return LockLost(f"{self.name}: the lock was given back; take it again")
         return core.lost(self.name)
@@ -59,6 +115,9 @@ class Grant(core.Holder):
         try:
             self._unreleased.pop()
         except IndexError:
+            return None
+        if self._deleted and self._pid == os.getpid():
+            self._give_up()
             return None
         if lost:
             self._give_up()
@@ -74,6 +133,33 @@ class Grant(core.Holder):
         lock, self._lock = self._lock, None
         if lock is not None:
             core.give_up(lock)
+
+
+def _own_lock(session: core.Session, path: bytes, guard: Union[Grant, str, None]
+              ) -> Optional[Grant]:
+    """The lock that a delete of this path may end: its guard, or that of this thread or task."""
+    held: Optional[Grant] = guard if isinstance(guard, Grant) else None
+    if isinstance(guard, str):
+        name, _, token = guard.rpartition(":")
+        if token.isdecimal() and path_in_cell(name.rpartition(":")[0].encode()) == path:
+            held = session.by_token.get((path, int(token)))
+    if held is not None and held._path == path and (held is guard or not held._shares_token):
+        return held
+    user = _current_user()
+    held = session.by_user.get((path, id(user)))
+    return held if held is not None and held._user() is user else None
+
+
+def deleting(session: core.Session, name: str, guard: Union[Grant, str, None], native: Any
+             ) -> ContextManager[None]:
+    """The context for a delete.  Tells the library in `native` which lock may end with it."""
+    held = _own_lock(session, path_in_cell(full_name(name)), guard)
+    lock = None if held is None else held._lock
+    if held is None or lock is None or lock.session is not session:
+        native.owner = session.owned.identity  # No lock has this owner.
+        return contextlib.nullcontext()
+    native.owner = lock.owned.identity
+    return held._deleting(lock)
 
 
 G = TypeVar("G", bound=Grant)

@@ -75,6 +75,7 @@ class Held(Grant):
             self.release()  # Raises LockLost, unless it was released before.
             raise self._loss()
         self._in_block = True
+        self._adopt()
         return self
 
     def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],

@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import concurrent.futures
+import contextlib
 import datetime
 import functools
 import inspect
@@ -10,7 +12,7 @@ import json
 import logging
 import os
 import socket
-from typing import Callable, Dict, Optional, TypeVar
+from typing import Any, Callable, Dict, Optional, TypeVar
 
 from lockd.cell import Cell, connect
 from lockd.errors import Invalid, NotAcquired
@@ -21,6 +23,9 @@ from lockd.values import File
 R = TypeVar("R")
 
 _log = logging.getLogger("lockd")
+
+# With what @contextmanager and @asynccontextmanager make of a generator.
+_LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
 
 
 def now() -> datetime.datetime:
@@ -62,6 +67,36 @@ def arguments_for(function: Callable[..., object], held: object) -> Dict[str, ob
     return {"held": held} if "held" in inspect.signature(function).parameters else {}
 
 
+def calls_one(function: object, test: Callable[..., Any]) -> bool:
+    """Whether a function, a partial or a callable object passes a test of `inspect`.  A wrapper
+    counts by itself, since it may run what it wraps to its end."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    return bool(test(function) or test(getattr(type(function), "__call__", None)))
+
+
+def refusal(name: str, what: str) -> TypeError:
+    return TypeError(f"{name}: the job {what}, so its work would run without the lock; finish the "
+                     "work in the function, and use lockd.aio.once for an async def")
+
+
+def refuse_unfinished(name: str, result: object, awaitable: bool) -> None:
+    """Raises TypeError if the job has returned work that is still to be done, and ends that work.
+    `awaitable`: any object for `await` counts as such."""
+    if hasattr(result, "add_done_callback"):  # A future of asyncio or of an executor.
+        future: Any = result
+        if future.done():
+            future.result()  # Raises if the job has failed.
+            return
+        future.cancel()
+    elif inspect.iscoroutine(result) or inspect.isgenerator(result):
+        result.close()
+    elif not (inspect.isasyncgen(result) or isinstance(result, _LAZY)
+              or (awaitable and inspect.isawaitable(result))):
+        return
+    raise refusal(name, f"has returned a {type(result).__name__}")
+
+
 def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Optional[Cell] = None
          ) -> Callable[[Callable[..., R]], Callable[..., Optional[R]]]:
     """Of all hosts that call the function at about the same time, one runs it.
@@ -71,7 +106,8 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
 
     `every` is the time between two runs, in seconds.  The other hosts wait, take over if the first
     one fails, and else return None.  They wait for `timeout` seconds, by default half of `every`.
-    If the function raises, it doesn't count as done.
+    If the function raises, it doesn't count as done.  A coroutine or generator would run after the
+    lock is given back, so a function that is or returns one raises TypeError.
 
     The function gets the lock if it has a parameter `held`.  A long job calls held.check() before
     each step.  The lock's file tells when the job was last begun, and where.  Without `cell`, each
@@ -79,6 +115,11 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
     check_every(every)
 
     def decorate(function: Callable[..., R]) -> Callable[..., Optional[R]]:
+        if any(calls_one(function, test) for test in (
+                inspect.iscoroutinefunction, inspect.isgeneratorfunction,
+                inspect.isasyncgenfunction)):
+            raise refusal(name, "is a coroutine or generator")
+
         @functools.wraps(function)
         def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> R:
@@ -106,6 +147,9 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
         if is_done(mark, every, called):
             return None
         result = job(held)
+        if isinstance(result, concurrent.futures.Future):
+            result.result()  # Its thread can't be stopped, so it keeps the lock.
+        refuse_unfinished(name, result, awaitable=True)
         held.check()
         cell.put(name, mark_of(called), if_generation=mark.generation)
         return result

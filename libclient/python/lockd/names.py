@@ -35,6 +35,11 @@ def within(name: str, root: str) -> str:
     return "/".join(name.split("/")[len(root.split("/")):])
 
 
+def path_in_cell(name: bytes) -> bytes:
+    """The part of a full name that is the same for each spelling of the cell."""
+    return b"".join(name.split(b"/", 3)[3:])
+
+
 def shown_name(name: str, given: str) -> str:
     """An event's full name, in the form of the name that the program has `given`."""
     return name if given.startswith("/") else "/".join(name.split("/")[3:])

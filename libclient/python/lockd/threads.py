@@ -128,6 +128,8 @@ class Link:
     def hold(self, session: Session, holder: Holder) -> None:
         """Has the lock ended when the session is about to end."""
         session.holders.add(holder)
+        if self.closed:  # By another thread, which may have missed this lock.
+            session.end_holders()
         session.end_if_due()  # The thread may serve the next session already.
 
     def call_later(self, seconds: float, function: Callable[[], None]) -> None:

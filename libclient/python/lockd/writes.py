@@ -3,14 +3,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 from dataclasses import dataclass
-from typing import Any, Callable, Iterable, List, Optional, Sequence, Tuple, Union
+from typing import (Any, Callable, ContextManager, Iterable, Iterator, List, Optional, Sequence,
+                    Tuple, Union)
 
 from lockd._native import ffi, lib
-from lockd.core import ANSWERED, Owned, Steps, write
-from lockd.errors import Invalid, answer_error, text_of
-from lockd.grant import Grant
+from lockd.core import ANSWERED, Owned, Session, Steps, write
+from lockd.errors import Invalid, NotAcquired, answer_error, text_of
+from lockd.grant import Grant, deleting
 from lockd.names import encode, full_name, shown_name
 from lockd.values import Content, File, Stat, bytes_of, content_of, stat_of
 
@@ -131,6 +133,18 @@ class Native:
 
     def __init__(self) -> None:
         self._keep: List[Any] = []
+        self._deletes: List[Tuple[Delete, Any]] = []
+
+    def around(self, session: Session) -> ContextManager[object]:
+        """The context in which to send the operations."""
+        return self._deleting(session) if self._deletes else contextlib.nullcontext()
+
+    @contextlib.contextmanager
+    def _deleting(self, session: Session) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for operation, native in self._deletes:
+                stack.enter_context(deleting(session, operation.name, operation.if_lock, native))
+            yield
 
     def text(self, data: bytes) -> Any:
         self._keep.append(ffi.new("char[]", data))
@@ -162,6 +176,7 @@ class Native:
             native.if_generation = generation_of(operation.if_generation)
         if isinstance(operation, Delete):
             native.type = lib.LOCKD_DELETE
+            self._deletes.append((operation, native))
             return
         data = content_of(operation.content)
         native.content, native.content_size = self.text(data), len(data)
@@ -231,16 +246,23 @@ def _result(operation: Operation, answer: Any) -> Any:
     return None
 
 
+def _error(answer: Any, subject: str) -> Exception:
+    if answer.rc == lib.LOCKD_E_LOCKED:  # Only a delete is refused so.
+        return NotAcquired(f"{subject}: not deleted ({text_of(answer.detail) or 'it is locked'}); "
+                           "leave the file to the lock's last holder, or pass if_lock=held")
+    return answer_error(answer, subject)
+
+
 # -------------------------------------------------------------------- calls
 
 
 def _execute(client: Owned, operation: Operation, timeout: Optional[float]) -> Steps[Any]:
     native = Native()
     op = native.operations([operation])
-    answer = yield from write(client, lambda answer: answer_error(answer, operation.name),
+    answer = yield from write(client, lambda answer: _error(answer, operation.name),
                               lambda cell, session, ms, note: lib.lockd_write_async(
                                   cell, session, op, ms, ANSWERED, note),
-                              timeout, missing=lambda _: _parents(operation))
+                              timeout, missing=lambda _: _parents(operation), around=native.around)
     return _result(operation, answer)
 
 
@@ -291,11 +313,12 @@ def txn(client: Owned, then: Iterable[Operation], when: Union[If, Iterable[If]],
 
     def error(answer: Any) -> Exception:
         operation = refused(answer)
-        return answer_error(answer, "transaction" if operation is None else operation.name)
+        return _error(answer, "transaction" if operation is None else operation.name)
 
     answer = yield from write(client, error, lambda cell, session, ms, note:
                               lib.lockd_commit_async(cell, session, txn, ms, ANSWERED, note),
-                              timeout, missing=lambda answer: _parents(refused(answer)))
+                              timeout, missing=lambda answer: _parents(refused(answer)),
+                              around=native.around)
     executed = lists["then" if answer.succeeded else "else"]
     return Committed(bool(answer.succeeded),
                      tuple(_result(operation, answer.results[i])

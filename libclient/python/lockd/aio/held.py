@@ -85,6 +85,7 @@ class Held(Grant):
         if self.valid_for == 0:
             await self.release()  # Raises LockLost, unless it was released before.
             raise self._loss()
+        self._adopt()
         self._task = asyncio.current_task()
         self._cancels = _cancels(self._task)
         return self

@@ -3,14 +3,18 @@
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import functools
+import inspect
 import logging
 from typing import Awaitable, Callable, Optional, TypeVar
 
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
 from lockd.errors import NotAcquired
-from lockd.jobs import arguments_for, check_every, is_done, mark_of, now
+from lockd.jobs import (arguments_for, calls_one, check_every, is_done, mark_of, now, refusal,
+                        refuse_unfinished)
 
 R = TypeVar("R")
 
@@ -23,6 +27,9 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
     check_every(every)
 
     def decorate(function: Callable[..., Awaitable[R]]) -> Callable[..., Awaitable[Optional[R]]]:
+        if calls_one(function, inspect.isasyncgenfunction):
+            raise refusal(name, "is a generator")
+
         @functools.wraps(function)
         async def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> Awaitable[R]:
@@ -50,6 +57,9 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
         if is_done(mark, every, called):
             return None
         result = await job(held)
+        if isinstance(result, concurrent.futures.Future):
+            await asyncio.wrap_future(result)  # Its thread can't be stopped, so it keeps the lock.
+        refuse_unfinished(name, result, awaitable=False)
         held.check()
         await cell.put(name, mark_of(called), if_generation=mark.generation)
         return result

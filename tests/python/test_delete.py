@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A delete never takes a lock from another thread or task, and never ends one silently."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness.holding import wait_claims
+from harness.tap import wait_for
+
+import lockd
+import lockd.aio
+from lockd import Delete, Get, If
+
+
+def elsewhere(function):
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(function).result()
+
+
+@pytest.mark.parametrize("kind", ["exclusive", "shared", "places", "election"])
+def test_only_the_holder_deletes(endpoints, kind):
+    name = f"delete/{kind}"
+    options = {"shared": {"shared": True}, "places": {"places": 2}}.get(kind, {})
+    with lockd.connect(endpoints) as cell:
+        with (cell.elect if kind == "election" else cell.lock)(name, **options) as held:
+            for clean_up in (lambda: cell.delete(name), lambda: cell.delete(f"/ls/test/{name}"),
+                             lambda: cell.txn(Get(name), Delete(name))):
+                with pytest.raises(lockd.NotAcquired, match="another thread or task"):
+                    elsewhere(clean_up)
+            assert not elsewhere(lambda: cell.txn(Delete(name), when=If(name, locked=False)))
+            assert cell.valid(held.sequencer) and not held.lost.is_set()
+            cell.txn(Delete(name))
+            assert held.lost.is_set() and held.valid_for == 0
+            with pytest.raises(lockd.LockLost, match="has deleted"):
+                held.check()
+        assert not cell.exists(name)
+
+
+def test_refused_delete_keeps_the_lock(endpoints):
+    name = "delete/refused"
+    with lockd.connect(endpoints) as cell, cell.lock(name) as held:
+        with pytest.raises(lockd.Conflict):
+            cell.delete(name, if_generation=9)
+        assert not cell.txn(Delete(name), when=If(name, exists=False))
+        held.check()
+        assert not held.lost.is_set() and cell.valid(held.sequencer)
+
+
+def test_guard_lets_another_thread_delete(endpoints):
+    with lockd.connect(endpoints) as cell:
+        for guard in (lambda: held, lambda: held.sequencer):
+            with cell.lock("delete/guard") as held:
+                elsewhere(lambda: cell.delete("delete/guard", if_lock=guard()))
+                assert held.lost.is_set()
+
+
+def test_lock_is_lost_before_the_cell_answers(cell):
+    replica = cell.master()
+    with lockd.connect(cell.endpoints) as client, client.lock("delete/unknown") as held:
+        replica.pause()
+        try:
+            with ThreadPoolExecutor(1) as thread:
+                delete = thread.submit(client.delete, held.name, timeout=0.3, if_lock=held)
+                assert held.lost.wait(10)
+                assert isinstance(delete.exception(), lockd.OutcomeUnknown)
+        finally:
+            replica.resume()
+        assert held.valid_for == 0
+        with client.lock("delete/unknown", timeout=10) as again:
+            assert client.valid(again.sequencer)
+
+
+def test_waiting_thread_gets_the_lock_after_the_delete(cell):
+    with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as thread:
+        with client.lock("delete/awaited"):
+            waiter = thread.submit(client.lock("delete/awaited", timeout=20).acquire)
+            wait_claims(cell, "delete/awaited", 1, 1)
+            client.delete("delete/awaited")
+        assert client.valid(waiter.result().sequencer)
+
+
+def test_threads_that_clean_up_exclude_each_other(endpoints):
+    inside = threading.Lock()
+
+    def work(cell):
+        for _ in range(15):
+            with cell.lock("delete/race") as held:
+                assert inside.acquire(blocking=False) and cell.valid(held.sequencer)
+                inside.release()
+            with contextlib.suppress(lockd.NotAcquired, lockd.NotFound):
+                cell.delete("delete/race")
+
+    with lockd.connect(endpoints) as one, lockd.connect(endpoints) as other, \
+            ThreadPoolExecutor(4) as threads:
+        list(threads.map(work, (one, one, one, other)))
+        wait_for("the last thread to delete the file", lambda: not one.exists("delete/race"))
+
+
+def test_tasks(endpoints):
+    async def work():
+        async with lockd.aio.connect(endpoints) as cell:
+            async with cell.lock("delete/task") as held:
+                with pytest.raises(lockd.NotAcquired):
+                    await asyncio.create_task(cell.delete("delete/task"))
+                with pytest.raises(lockd.Conflict):
+                    await cell.delete("delete/task", if_generation=9)
+                held.check()
+                await cell.delete("delete/task")
+                assert held.lost.is_set() and held.valid_for == 0
+                return await cell.exists("delete/task")
+
+    assert asyncio.run(work()) is False
