@@ -71,13 +71,40 @@ static void lead(const struct lockd_lock *lock, int seconds)
     printf("stepping down\n");
 }
 
-static int run(struct lockd_session *session, const char *name, int seconds)
+static enum lockd_rc open_session(struct lockd_client *client, int timeout_ms,
+                                  struct lockd_session **ret_session)
 {
-    struct lockd_lock *lock = NULL;
+    const struct lockd_session_options options = {.size = sizeof options, .changed = changed};
+    return lockd_session_open(client, &options, timeout_ms, ret_session);
+}
+
+/* A wait ends with its session, if the cell is out of reach for too long.  It then continues in
+ * a new one. */
+static enum lockd_rc campaign(struct lockd_client *client, struct lockd_session **session,
+                              const char *name, struct lockd_lock **ret_lock)
+{
     char value[32];
     const int size = snprintf(value, sizeof value, "leader %ld\n", (long)getpid());
-    enum lockd_rc rc = lockd_campaign(session, name, value, (size_t)size, /* options= */ NULL,
-                                      LOCKD_FOR_EVER, &lock);
+    enum lockd_rc rc;
+    do {
+        if (lockd_session_state(*session) == LOCKD_EXPIRED) {
+            lockd_session_free(*session);
+            *session = NULL;
+            if ((rc = open_session(client, LOCKD_FOR_EVER, session)) != LOCKD_OK) {
+                return rc;
+            }
+        }
+        rc = lockd_campaign(*session, name, value, (size_t)size, /* options= */ NULL,
+                            LOCKD_FOR_EVER, ret_lock);
+    } while (rc == LOCKD_E_EXPIRED || rc == LOCKD_E_UNKNOWN);
+    return rc;
+}
+
+static int run(struct lockd_client *client, struct lockd_session **session, const char *name,
+               int seconds)
+{
+    struct lockd_lock *lock = NULL;
+    enum lockd_rc rc = campaign(client, session, name, &lock);
     if (rc != LOCKD_OK) {
         return fail("campaign", rc);
     }
@@ -99,24 +126,20 @@ int main(int argc, char **argv)
         return 2;
     }
     const struct lockd_client_options options = {.size = sizeof options, .endpoints = argv[1]};
-    const struct lockd_session_options of_session = {.size = sizeof of_session,
-                                                     .changed = changed};
     enum lockd_rc rc = lockd_client_new(&options, &client);
     if (rc != LOCKD_OK) {
         return fail("client", rc);
     }
     rc = lockd_client_start(client);
     if (rc == LOCKD_OK) {
-        rc = lockd_session_open(client, &of_session, PATIENCE_MS, &session);
+        rc = open_session(client, PATIENCE_MS, &session);
     }
-    int status;
-    if (rc == LOCKD_OK) {
-        status = run(session, argv[2], atoi(argv[3]));
+    const int status =
+        rc == LOCKD_OK ? run(client, &session, argv[2], atoi(argv[3])) : fail("session", rc);
+    if (session != NULL) {
         /* Without this, the cell ends the session when its lease is over. */
         (void)lockd_session_close(session, PATIENCE_MS);
         lockd_session_free(session);
-    } else {
-        status = fail("session", rc);
     }
     lockd_client_free(client);
     return status;

@@ -406,4 +406,33 @@ def _():
         assert not any(line.startswith("round") for line in terminal.wait_for("after 130"))
 
 
+@case("a wait continues in a new session, without a timeout or for the rest of one")
+def _():
+    with shared_cell(1) as cell, contextlib.ExitStack() as stack:
+        def wait(command, *words):
+            return stack.enter_context(
+                lockctl(cell, command, "--lease", "2s", *words, *SHOW, "ran"))
+
+        with held(cell, "cut"), held(cell, "cut-n", "-n", "1"):
+            with held(cell, "cut-late"):
+                waiters = [wait("lock", "cut", "--also", "cut-a", "--also", "also-cut"),
+                           wait("elect", "cut", "me"), wait("lock", "-n", "1", "cut-n"),
+                           wait("lock", "--timeout", "10m", "cut"), wait("lock", "cut-late")]
+                for name, count in (("cut", 3), ("cut-n", 1), ("cut-late", 1)):
+                    wait_claims(cell, name, held=1, waiting=count)
+                for waiter in waiters:
+                    waiter.send_signal(signal.SIGSTOP)
+            # The last one is granted its lock, and reads that after its session has expired.
+            wait_claims(cell, "cut-late", held=0, waiting=0)
+            wait_claims(cell, "cut", held=1, waiting=0)
+            wait_claims(cell, "cut-n", held=1, waiting=0)
+            for waiter in waiters:
+                waiter.send_signal(signal.SIGCONT)
+            wait_claims(cell, "cut", held=1, waiting=3)
+            wait_claims(cell, "also-cut", held=1, waiting=0)
+        for waiter in waiters:
+            output, errors = ended(waiter, 0)
+            assert output == "<ran>" and "waiting on in a new one" in errors, (output, errors)
+
+
 main()

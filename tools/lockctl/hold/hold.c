@@ -2,7 +2,7 @@
  *
  * hold.c -- holds a lock, a leadership or an open node while the user's command runs.
  *
- *     OPENING --> WAITING --> HELD --> RUNNING --> STOPPING
+ *     OPENING <-> WAITING --> HELD --> RUNNING --> STOPPING
  *        |           |         | \        | \          |
  *        |           |         |  '-------+--'-> KEEPING
  *        |           |         |          |         |  |
@@ -306,13 +306,13 @@ static void on_opened(void *context, const struct lockd_answer *answer)
     if (h->phase != HOLD_OPENING) {
         return;
     }
-    if (answer->rc != LOCKD_OK) {
+    if (answer->rc == LOCKD_OK) {
+        hold_wait(h);
+    } else if (!h->interrupted || !hold_not_reopened(h, answer->rc)) {
         h->exit_code =
             (int)report_failure(h->ctl, h->name, answer->rc, answer, /* creates= */ false);
         h->phase = HOLD_OVER;
-        return;
     }
-    hold_wait(h);
 }
 
 static void on_changed(void *context, struct lockd_session *session, enum lockd_state state)
@@ -333,6 +333,21 @@ static void on_changed(void *context, struct lockd_session *session, enum lockd_
         h->warned = false;
         print_error(h->ctl, h->name, "the cell answers again");
     }
+}
+
+enum lockd_rc hold_open_session(struct hold *h, int timeout_ms)
+{
+    const struct lockd_session_options options = {
+        .size = sizeof options, .lease_ms = h->lease_ms, .changed = on_changed, .context = h};
+    struct lockd_session *ended = h->session;
+    const enum lockd_rc rc = lockd_session_open_async(h->ctl->client, &options, timeout_ms,
+                                                      on_opened, h, &h->session);
+    if (rc == LOCKD_OK) {
+        h->phase = HOLD_OPENING;
+        h->warned = false;
+        lockd_session_free(ended);
+    }
+    return rc;
 }
 
 /* ----------------------------------------------------------------------- loop */
@@ -403,7 +418,8 @@ static void on_front_gone(struct hold *h)
 static uint64_t wait_ms(const struct hold *h)
 {
     const int client = lockd_timeout_ms(h->ctl->client);
-    const uint64_t report_ms = earlier_ms(hold_report_in_ms(h), hold_explain_in_ms(h));
+    const uint64_t report_ms = earlier_ms(
+        earlier_ms(hold_report_in_ms(h), hold_explain_in_ms(h)), hold_resume_in_ms(h));
     return earlier_ms(earlier_ms(earlier_ms(check_lease_in_ms(h), check_limits_in_ms(h)),
                                  job_timeout_ms(&h->job)),
                       earlier_ms(report_ms, client >= 0 ? (uint64_t)client : UINT64_MAX));
@@ -445,6 +461,7 @@ static void turn(struct hold *h)
         on_front_gone(h);
     }
     lockd_process(h->ctl->client);
+    hold_resume(h);
     check_lease(h);
     check_limits(h);
     hold_report(h);
@@ -453,14 +470,11 @@ static void turn(struct hold *h)
 
 static enum exit_code hold_in_session(struct hold *h)
 {
-    const struct lockd_session_options options = {
-        .size = sizeof options, .lease_ms = h->lease_ms, .changed = on_changed, .context = h};
     /* Reaching the cell is part of the wait. */
     const uint64_t open_ms = h->wait_ms > 0 ? (uint64_t)h->wait_ms : h->ctl->timeout_ms;
     h->began_ms = h->turn_ms = clock_now_ms();
     hold_look_for_master(h);
-    const enum lockd_rc rc = lockd_session_open_async(h->ctl->client, &options, (int)open_ms,
-                                                      on_opened, h, &h->session);
+    const enum lockd_rc rc = hold_open_session(h, (int)open_ms);
     if (rc != LOCKD_OK) {
         return report_failure(h->ctl, h->name, rc, /* answer= */ NULL, /* creates= */ false);
     }

@@ -28,6 +28,9 @@ struct hold_kind {
     void (*export)(const struct hold *h);
     /* Prints to standard output that it is held, if there is no command. */
     void (*print)(const struct hold *h);
+    /* Frees the lock that wasn't acquired, and with `all` those before it, so that `acquire`
+     * can request them again.  NULL: that is only `lock` of the hold. */
+    void (*forget)(struct hold *h, bool all);
 };
 
 enum hold_phase {
@@ -90,6 +93,9 @@ struct hold {
      * it waits for. */
     bool limit_misplaced, explains;
     uint64_t waiting_ms; /* When the wait began. */
+    bool granted;        /* But too little of the lease is left to rely on it. */
+    bool interrupted;    /* The wait has lost a session, or its place in the queue. */
+    uint64_t resume_ms;  /* When to request it again; UINT64_MAX: a call is under way. */
 };
 
 void hold_init(struct hold *h, struct lockctl *ctl, const struct hold_kind *kind,
@@ -161,6 +167,9 @@ void hold_connect_again(struct hold *h);
  * Frees the name, the session and what it held. */
 enum exit_code hold_run(struct hold *h);
 
+/* Opens a session, in place of one that has ended. */
+enum lockd_rc hold_open_session(struct hold *h, int timeout_ms);
+
 /* Closes the session, which releases all that it holds or waits for.  lockctl then exits. */
 void hold_release(struct hold *h, int exit_code);
 
@@ -173,6 +182,12 @@ uint64_t hold_valid_ms(const struct hold *h);
 void hold_look_for_master(struct hold *h);
 /* The session is open: acquires it. */
 void hold_wait(struct hold *h);
+/* A session after the first could not be opened.  False: that is an error to report. */
+bool hold_not_reopened(struct hold *h, enum lockd_rc rc);
+/* Continues a wait that has lost its session, or was granted while the lease was running out,
+ * if that is due; hold_resume_in_ms() returns how soon it is. */
+void hold_resume(struct hold *h);
+uint64_t hold_resume_in_ms(const struct hold *h);
 /* What is left of --timeout, for `kind->acquire`. */
 int hold_wait_left_ms(const struct hold *h);
 
@@ -180,6 +195,8 @@ int hold_wait_left_ms(const struct hold *h);
 void hold_acquired(struct hold *h);
 /* For `kind->acquire`: it was not acquired, and lockctl must exit with `exit_code`. */
 void hold_not_acquired(struct hold *h, int exit_code);
+/* For `kind->acquire`: the request could not begin. */
+void hold_not_requested(struct hold *h, enum lockd_rc rc);
 /* The callback for a lock or a leadership, which calls one of the two. */
 void hold_on_lock(void *context, const struct lockd_answer *answer);
 

@@ -35,6 +35,7 @@ void hold_init(struct hold *h, struct lockctl *ctl, const struct hold_kind *kind
                                         .create = true},
                        .phase = HOLD_OPENING,
                        .max_end_ms = UINT64_MAX,
+                       .resume_ms = UINT64_MAX,
                        .report_running_at_ms = UINT64_MAX};
 }
 

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * hold_wait.c -- acquires what lockctl holds, and explains the wait or why there was none.
+ *
+ * A wait ends only with its --timeout.  If its session expires first, it continues in a new
+ * one, at the end of the queue.
  */
 #include "tools/lockctl/clock.h"
 #include "tools/lockctl/hold/hold.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,11 +19,29 @@ enum {
     LOOK_MS = 200, /* A wait shorter than this needs no explanation. */
     LOOK_ON_TERMINAL_MS = 1000,
     LOOK_AGAIN_MS = 10000, /* With --verbose. */
+    RESUME_MS = 200,       /* Keeps a cell that ends each session at once from being flooded. */
 };
 
 static const char *awaited(const struct hold *h)
 {
     return h->awaited != NULL ? h->awaited : h->name;
+}
+
+/* What is left of --timeout; UINT64_MAX: there is none. */
+static uint64_t time_left_ms(const struct hold *h)
+{
+    return h->wait_ms < 0 ? UINT64_MAX : clock_until_ms(h->began_ms + (uint64_t)h->wait_ms);
+}
+
+/* Lets hold_resume() request it again.  False: the time is over. */
+static bool resume_soon(struct hold *h)
+{
+    if (!h->kind->queues || time_left_ms(h) == 0) {
+        return false;
+    }
+    h->interrupted = true;
+    h->resume_ms = clock_now_ms() + earlier_ms(RESUME_MS, time_left_ms(h));
+    return true;
 }
 
 /* -------------------------------------------------------------------- acquired */
@@ -67,6 +89,20 @@ __attribute__((format(printf, 2, 3))) static void refuse(struct hold *h, const c
         print_error(h->ctl, awaited(h), "not acquired%s", reason);
     }
     hold_not_acquired(h, h->refused_status);
+}
+
+static void refuse_late(struct hold *h)
+{
+    assert(h->wait_ms >= 0);
+    refuse(h, " within %g s", (double)h->wait_ms / 1000);
+}
+
+void hold_not_requested(struct hold *h, enum lockd_rc rc)
+{
+    if (rc != LOCKD_E_EXPIRED || !resume_soon(h)) {
+        hold_not_acquired(h, (int)report_failure(h->ctl, awaited(h), rc, /* answer= */ NULL,
+                                                 /* creates= */ true));
+    }
 }
 
 /* The lock is closed, and the cell has named no failed holder: either this client may not read
@@ -125,7 +161,8 @@ void hold_on_lock(void *context, const struct lockd_answer *answer)
     }
     switch ((int)answer->rc) {
     case LOCKD_OK:
-        hold_acquired(h);
+        h->granted = true;
+        hold_resume(h);
         return;
     case LOCKD_E_LOCK_DELAY:
         refuse_closed(h, answer);
@@ -142,16 +179,21 @@ void hold_on_lock(void *context, const struct lockd_answer *answer)
         }
         break;
     case LOCKD_E_UNKNOWN:
+    case LOCKD_E_EXPIRED:
+        if (resume_soon(h)) {
+            return;
+        }
         break;
     default:
-        if (!h->tried_again || answer->rc != LOCKD_E_UNAVAILABLE) {
+        if (answer->rc != LOCKD_E_UNAVAILABLE ||
+            !(h->tried_again || (h->interrupted && time_left_ms(h) == 0))) {
             const enum exit_code code =
                 report_failure(h->ctl, awaited(h), answer->rc, answer, /* creates= */ true);
             hold_not_acquired(h, (int)code);
             return;
         }
     }
-    refuse(h, " within %g s", (double)h->wait_ms / 1000);
+    refuse_late(h);
 }
 
 /* --------------------------------------------------------------------- the wait */
@@ -173,7 +215,8 @@ void hold_wait(struct hold *h)
     h->waiting_ms = clock_now_ms();
     h->look_at_ms = UINT64_MAX;
     if (h->kind->queues && !h->quiet) {
-        h->limit_misplaced = h->ctl->timeout_given && h->wait_ms == LOCKD_FOR_EVER;
+        h->limit_misplaced =
+            h->ctl->timeout_given && h->wait_ms == LOCKD_FOR_EVER && !h->interrupted;
         h->explains = h->ctl->verbose || on_terminal;
         h->look_at_ms = h->ctl->verbose || h->limit_misplaced ? h->waiting_ms + LOOK_MS
                         : on_terminal ? h->waiting_ms + LOOK_ON_TERMINAL_MS
@@ -181,8 +224,80 @@ void hold_wait(struct hold *h)
     }
     const enum lockd_rc rc = h->kind->acquire(h, hold_wait_left_ms(h));
     if (rc != LOCKD_OK) {
-        hold_not_acquired(h, (int)report_failure(h->ctl, awaited(h), rc, /* answer= */ NULL,
-                                                 /* creates= */ true));
+        hold_not_requested(h, rc);
+    }
+}
+
+/* ----------------------------------------------------- a wait that is interrupted */
+
+bool hold_not_reopened(struct hold *h, enum lockd_rc rc)
+{
+    if (rc != LOCKD_E_UNAVAILABLE && rc != LOCKD_E_UNKNOWN && rc != LOCKD_E_OVERLOADED) {
+        return false;
+    }
+    h->phase = HOLD_WAITING;
+    if (!resume_soon(h)) {
+        refuse_late(h);
+    }
+    return true;
+}
+
+static bool has_expired(const struct hold *h)
+{
+    return lockd_session_state(h->session) == LOCKD_EXPIRED;
+}
+
+/* In a group the session may be alive, and have lost only its lease at the lock's cell. */
+static void request_again(struct hold *h)
+{
+    const bool expired = has_expired(h);
+    if (h->kind->forget != NULL) {
+        h->kind->forget(h, /* all= */ expired);
+    } else {
+        lockd_lock_free(h->lock);
+    }
+    h->lock = NULL;
+    if (!expired) {
+        hold_wait(h);
+        return;
+    }
+    if (!h->quiet && lockd_session_id(h->session)[0] != 0) {
+        print_error(h->ctl, awaited(h), "the session has expired; waiting on in a new one");
+    }
+    h->look_at_ms = UINT64_MAX;
+    const enum lockd_rc rc = hold_open_session(h, hold_wait_left_ms(h));
+    if (rc != LOCKD_OK) {
+        hold_not_requested(h, rc);
+    }
+}
+
+uint64_t hold_resume_in_ms(const struct hold *h)
+{
+    return h->phase != HOLD_WAITING ? UINT64_MAX
+           : h->granted             ? time_left_ms(h)
+                                    : clock_until_ms(h->resume_ms);
+}
+
+/* A grant may be read long after it was sent, if lockctl was stopped or cut off.  The next
+ * KeepAlive then shows whether it still counts. */
+void hold_resume(struct hold *h)
+{
+    if (h->phase != HOLD_WAITING) {
+        return;
+    }
+    if (h->granted && (hold_valid_ms(h) > h->stop_ms || time_left_ms(h) == 0)) {
+        hold_acquired(h);
+    } else if (h->granted && has_expired(h)) {
+        h->granted = false;
+        h->interrupted = true;
+        request_again(h);
+    } else if (clock_until_ms(h->resume_ms) == 0) {
+        h->resume_ms = UINT64_MAX;
+        if (time_left_ms(h) == 0) {
+            refuse_late(h);
+        } else {
+            request_again(h);
+        }
     }
 }
 

@@ -69,13 +69,22 @@ static void on_lock(void *context, const struct lockd_answer *answer)
     if (answer->rc == LOCKD_OK && ++l->held < l->count && h->phase == HOLD_WAITING) {
         const enum lockd_rc rc = acquire_next(h, hold_wait_left_ms(h));
         if (rc != LOCKD_OK) {
-            hold_not_acquired(h, (int)report_failure(h->ctl, h->awaited, rc, /* answer= */ NULL,
-                                                     /* creates= */ true));
+            hold_not_requested(h, rc);
         }
         return;
     }
     h->lock = l->locks[0].lock;
     hold_on_lock(h, answer);
+}
+
+static void forget_locks(struct hold *h, bool all)
+{
+    struct locking *l = h->context;
+    l->held = all ? 0 : l->held;
+    for (size_t i = l->held; i < l->count; i++) {
+        lockd_lock_free(l->order[i]->lock);
+        l->order[i]->lock = NULL;
+    }
 }
 
 /* Sets LOCKD_SEQUENCERS to all sequencers, one a line. */
@@ -184,7 +193,8 @@ enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
                                           .queues = true,
                                           .acquire = acquire_next,
                                           .export = export_locks,
-                                          .print = print_locks};
+                                          .print = print_locks,
+                                          .forget = forget_locks};
     static const struct option options[] = {
         {"shared", no_argument, NULL, 's'},
         {"also", required_argument, NULL, OPTION_ALSO},
