@@ -4,7 +4,7 @@ gateway_sources = files(
   '../../lockd/clients/gateway_member.c', '../../lockd/clients/gateway_overview.c',
   '../../lockd/clients/gateway_status.c', '../../lockd/clients/gateway_txn.c',
   '../../lockd/clients/gateway_watch.c', '../../lockd/clients/gateway_group.c',
-  '../../lockd/clients/siphash.c',
+  '../../lockd/clients/gateway_limit.c', '../../lockd/clients/siphash.c',
 )
 group_sim_sources = files(
   'group/answers.c', 'group/bank.c', 'group/cells.c', 'group/copies.c', 'group/faults.c',
