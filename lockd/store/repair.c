@@ -7,7 +7,8 @@
  *     votes above it            further part under this identity.
  *
  *     tables of the state,      The other members have them too.  The replica continues as an
- *     log up to the mark        acceptor, and fetches a snapshot.
+ *     log up to the mark        acceptor, and fetches a snapshot.  It keeps the intact rows of
+ *                               the log, because the members that run may lack the newest ones.
  *
  * The intact parts of a damaged file are copied to a new file, which replaces it.  Only the WAL
  * is still written to the damaged one.  That is kept as `store.db.before`, for the operator.
@@ -146,6 +147,31 @@ static bool copy_vote(void *context, const struct paxos_entry *entry)
     return votes->rc == STORE_OK;
 }
 
+/* Copies the log up to the chosen mark, without damaged rows, in one transaction. */
+static enum store_rc copy_chosen(const struct vote_copy *votes)
+{
+    struct store *new = votes->new;
+    sqlite3_stmt *row = votes->old->stmt[STMT_LOG_GET];
+    store_bind_u64(votes->old, STMT_LOG_GET, 1, 1);
+    store_bind_u64(votes->old, STMT_LOG_GET, 2, votes->chosen_mark);
+    store_bind_u64(votes->old, STMT_LOG_GET, 3, INT64_MAX);
+    bool good = store_run(new, STMT_BEGIN);
+    while (good && sqlite3_step(row) == SQLITE_ROW) {
+        const uint64_t slot = store_column_u64(row, 0), ballot = store_column_u64(row, 1);
+        const struct bytes value = store_column_bytes(row, 2);
+        const uint64_t sum = store_sum_log(slot, ballot, value);
+        if (sum == store_column_u64(row, 3)) {
+            store_bind_u64(new, STMT_LOG_PUT, 1, slot);
+            store_bind_u64(new, STMT_LOG_PUT, 2, ballot);
+            store_bind_bytes(new, STMT_LOG_PUT, 3, value);
+            store_bind_u64(new, STMT_LOG_PUT, 4, sum);
+            good = store_run(new, STMT_LOG_PUT);
+        }
+    }
+    sqlite3_reset(row);
+    return good && store_run(new, STMT_COMMIT) ? STORE_OK : store_fail_sqlite(new, "writing");
+}
+
 static enum store_rc copy_votes(void *context, struct store *new)
 {
     struct vote_copy *votes = context;
@@ -155,6 +181,7 @@ static enum store_rc copy_votes(void *context, struct store *new)
     if (read != STORE_OK) {
         return store_fail(new, read, "%s", store_error(votes->old));
     }
+    votes->rc = votes->rc == STORE_OK ? copy_chosen(votes) : votes->rc;
     if (votes->rc != STORE_OK) {
         return votes->rc;
     }

@@ -158,7 +158,7 @@ enum store_mode {
 
 /* Opens the store in `dir`.  With STORE_SERVE, damage to the tables of the state or to chosen
  * rows of the log is repaired as far as this replica can alone: it starts without a state
- * (paxos_hard.stateless) but with its identity, promise and votes, and fetches a snapshot.
+ * (paxos_hard.stateless) but with its identity, promise and intact log, and fetches a snapshot.
  * Damage to those is final and returns STORE_DAMAGED.  `ret_detail` gets one sentence about a
  * failure or a repair; else it is empty. */
 enum store_rc store_open(const char *dir, enum store_mode mode, struct store **ret_store,

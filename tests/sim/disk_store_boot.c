@@ -148,12 +148,28 @@ static const char *difference(const struct disk *expected, const struct disk *fo
     const paxos_slot last = disk_log_last(expected) > disk_log_last(found)
                                 ? disk_log_last(expected)
                                 : disk_log_last(found);
-    for (paxos_slot slot = expected->applied_slot + 1; slot <= last; slot++) {
+    const paxos_slot first = expected->applied_slot < expected->log_base
+                                 ? expected->log_base
+                                 : expected->applied_slot + 1;
+    for (paxos_slot slot = first; slot <= last; slot++) {
         if (!same_entry(disk_log_at(expected, slot), disk_log_at(found, slot))) {
             return "the log";
         }
     }
     return NULL;
+}
+
+/* A repair keeps the chosen slots that are intact.  audit_marked() checks their values. */
+static void take_repaired_log(struct world *w, struct disk *d, const struct disk *found)
+{
+    platter_trim(d, disk_log_last(d));
+    d->log_base = found->log_base;
+    for (paxos_slot slot = found->log_base; slot <= disk_log_last(found); slot++) {
+        if (disk_log_at(found, slot) != NULL) {
+            platter_put_entry(d, disk_log_at(found, slot));
+        }
+    }
+    audit_marked(w, d);
 }
 
 /* The store must have all that was reported as durable, with or without the transaction that
@@ -186,6 +202,9 @@ static void compare(struct world *w, struct disk *d, const struct disk *found, b
                    with_interrupted ? ", with or without the interrupted transaction" : "",
                    repaired ? ", after a repair" : "", d->applied_slot, mark_of(d),
                    found->applied_slot, mark_of(found));
+    }
+    if (repaired) {
+        take_repaired_log(w, d, found);
     }
     d->incarnation = found->incarnation;
     d->peers = found->peers;

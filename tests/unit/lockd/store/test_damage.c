@@ -179,18 +179,20 @@ static bool see_vote(void *context, const struct paxos_entry *entry)
 {
     struct votes *votes = context;
     uint8_t data[300];
-    const struct paxos_entry written = scene_entry(entry->slot, 2, data, 200);
+    const size_t size = entry->slot == 1 ? 0 : entry->slot < 4 ? 300 : 200;
+    const struct paxos_entry written = scene_entry(entry->slot, entry->ballot.round, data, size);
     assert_int_equal(entry->value.checksum, written.value.checksum);
     votes->slots[votes->count++] = entry->slot;
     return true;
 }
 
-/* Promise and votes, on which others rely, survive.  The state, which they have too, is
- * dropped.  The old file is kept. */
+/* Promise and votes, on which others rely, survive, and so do the intact chosen slots.  The
+ * state, which the others have too, is dropped.  The old file is kept. */
 static void a_repaired_store_keeps_promise_and_votes(void **state)
 {
     (void)state;
     make_store();
+    damage("UPDATE log SET sum = 0 WHERE slot = 3");
     struct store *store = scene_open(dir);
     struct store_boot before;
     assert_int_equal(store_boot(store, &before), STORE_OK);
@@ -209,8 +211,8 @@ static void a_repaired_store_keeps_promise_and_votes(void **state)
     struct votes votes = {.count = 0};
     assert_int_equal(store_visit_log(store, 1, INT64_MAX, UINT32_MAX, see_vote, &votes),
                      STORE_OK);
-    assert_int_equal(votes.count, 1);
-    assert_int_equal(votes.slots[0], 5);
+    assert_int_equal(votes.count, 4);
+    assert_memory_equal(votes.slots, ((uint64_t[]){1, 2, 4, 5}), 4 * sizeof votes.slots[0]);
     store_close(store);
     assert_int_equal(access(scene_path(dir, "store.db.before"), F_OK), 0);
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
@@ -239,7 +241,7 @@ static void a_lost_sector_is_repaired_or_refused(void **state)
         if (stateless) {
             struct store *store = scene_open(dir);
             struct votes votes = {.count = 0};
-            assert_int_equal(store_visit_log(store, 1, INT64_MAX, UINT32_MAX, see_vote, &votes),
+            assert_int_equal(store_visit_log(store, 5, INT64_MAX, UINT32_MAX, see_vote, &votes),
                              STORE_OK);
             assert_int_equal(votes.count, 1);
             store_close(store);
