@@ -24,6 +24,7 @@ static enum trace_level note_level(enum paxos_note_kind kind)
     case PAXOS_NOTE_OLD_INCARNATION:
     case PAXOS_NOTE_DISK_STALLED:
     case PAXOS_NOTE_DISK_SLOW:
+    case PAXOS_NOTE_TIE_BREAKER:
     case PAXOS_NOTE_ASKS_TO_JOIN:
     case PAXOS_NOTE_JOINING:
     case PAXOS_NOTE_ROLLED_BACK:

@@ -168,6 +168,9 @@ const char *paxos_describe_message(const struct paxos_message *m, char *text, si
     if (m->chosen != 0) {
         put(&t, " chosen %" PRIu64, m->chosen);
     }
+    if (m->type == PAXOS_MSG_FETCH && m->confirmed != 0) {
+        put(&t, " bound %" PRIu64, m->confirmed);
+    }
     if (m->durable != 0 && (m->type == PAXOS_MSG_HEARTBEAT_ACK || fetches_nothing)) {
         put(&t, " durable %" PRIu64, m->durable);
     }

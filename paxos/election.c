@@ -22,7 +22,7 @@ static uint64_t jitter(struct paxos *p)
     return rng_between(&p->rng, p->config.jitter_ms_min, p->config.jitter_ms_max);
 }
 
-/* The next member behind `id` that isn't gone, in the order of their ids; the first one is
+/* The next voter behind `id` that isn't gone, in the order of their ids; the first one is
  * behind the last.  0: `id` is no member. */
 static paxos_id member_behind(const struct paxos *p, paxos_id id)
 {
@@ -32,7 +32,7 @@ static paxos_id member_behind(const struct paxos *p, paxos_id id)
     }
     do {
         i = (i + 1) % member_count(p);
-    } while (i != p->self && p->peer[i].gone);
+    } while (i != p->self && (p->peer[i].gone || (p->voting & bit(i)) == 0));
     return p->hard.members.member[i].id;
 }
 
@@ -59,6 +59,7 @@ void schedule_election(struct paxos *p)
 void postpone_election(struct paxos *p)
 {
     p->election_at_ms = p->now_ms + p->config.lease_ms + delay(p, p->lease_ballot.id);
+    postpone_probe(p);
 }
 
 /* The process of `gone` has ended.  If this replica waits for it, as a master or as a
@@ -110,8 +111,9 @@ static void send_prevotes(struct paxos *p)
 {
     p->resend_at_ms = p->now_ms + p->prevote_pause_ms;
     p->prevote_pause_ms = min_of(2 * p->prevote_pause_ms, (p->config.heartbeat_ms + 3) / 4);
+    p->tie_breaker = p->now_ms >= p->tie_break_at_ms ? find_tie_breaker(p) : 0;
     for (uint32_t i = 0; i < member_count(p); i++) {
-        if (i == p->self || p->peer[i].prevoted || (p->voting & bit(i)) == 0) {
+        if (i == p->self || p->peer[i].prevoted || (electors(p) & bit(i)) == 0) {
             continue;
         }
         struct paxos_message m = message_to(p, i, PAXOS_MSG_PREVOTE);
@@ -126,7 +128,7 @@ static void send_prepares(struct paxos *p)
 {
     p->resend_at_ms = p->now_ms + p->config.heartbeat_ms;
     for (uint32_t i = 0; i < member_count(p); i++) {
-        if (i == p->self || p->peer[i].promised || (p->voting & bit(i)) == 0) {
+        if (i == p->self || p->peer[i].promised || (electors(p) & bit(i)) == 0) {
             continue;
         }
         struct paxos_message m = message_to(p, i, PAXOS_MSG_PREPARE);
@@ -165,7 +167,7 @@ static void count_prevotes(struct paxos *p)
     for (uint32_t i = 0; i < member_count(p); i++) {
         votes |= p->peer[i].prevoted ? bit(i) : 0;
     }
-    if (is_majority(p, votes)) {
+    if (is_quorum(p, votes)) {
         start_prepare(p);
     }
 }
@@ -178,6 +180,7 @@ void start_prevote(struct paxos *p)
     p->ballot = next_ballot(p);
     p->campaign_until_ms = p->now_ms + p->config.lease_ms / 2 + jitter(p);
     p->prevote_pause_ms = PREVOTE_AGAIN_MS;
+    p->tie_break_at_ms = p->now_ms + p->config.heartbeat_ms; /* The voters answer first. */
     for (uint32_t i = 0; i < PAXOS_MEMBERS_MAX; i++) {
         p->peer[i].prevoted = i == p->self;
     }
@@ -205,14 +208,19 @@ static void count_promises(struct paxos *p)
     for (uint32_t i = 0; i < member_count(p); i++) {
         promises |= p->peer[i].promised ? bit(i) : 0;
     }
-    if (p->role != PAXOS_PREPARER || !is_majority(p, promises)) {
+    if (p->role != PAXOS_PREPARER || !is_quorum(p, promises)) {
         return;
     }
-    if (carries_loss_of_vote(p)) {
-        fail_attempt(p); /* Another replica must get that change chosen. */
-    } else {
-        become_master(p);
+    if (carries_own_removal(p)) {
+        /* Another replica must get that change chosen, and waits a lease for this one. */
+        fail_attempt(p);
+        p->election_at_ms += 2 * (uint64_t)p->config.lease_ms;
+        return;
     }
+    if (is_majority(p, promises)) {
+        p->tie_breaker = 0;
+    }
+    become_master(p);
 }
 
 /* Counts this replica's own promise once that is durable, and carries its own votes. */
@@ -279,6 +287,7 @@ enum paxos_drop on_reject(struct paxos *p, const struct paxos_message *m)
 {
     p->round_seen = max_of(p->round_seen, m->ballot.round);
     const bool outbid = ballot_below(p->ballot, m->ballot);
+    take_bound(p, m, m->chosen);
     fetch_missing(p, m->from, m->chosen);
     switch (p->role) {
     case PAXOS_PREVOTER:

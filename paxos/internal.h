@@ -13,6 +13,7 @@
  *     disk.c        write times; a master with a slow disk hands over
  *     staleness.c       how current the chosen prefix is
  *     learner.c     learning and fetching chosen entries
+ *     probe.c       finding chosen entries while there is no master
  *     snapshot.c    fetching the state, when no log has the missing entries
  *     compare.c     comparing the states of all replicas
  *     retired.c     identities that must stop for good
@@ -94,6 +95,10 @@ struct peer {
     uint64_t run_id;
     struct paxos_ballot max_promised;
     paxos_slot max_slot;
+
+    /* Its promise when the slots up to `bound_slot` were already chosen; see probe.c. */
+    struct paxos_ballot bound_ballot;
+    paxos_slot bound_slot;
 
     uint32_t level;          /* Of its build; 0: unknown. */
     uint32_t disk_ms;        /* Its slowest recent write, as last reported. */
@@ -224,6 +229,9 @@ struct paxos {
     uint64_t campaign_until_ms;
     uint64_t resend_at_ms;
     uint64_t prevote_pause_ms; /* After the next pre-votes. */
+    uint64_t tie_break_at_ms;  /* From then on the pre-vote asks the tie-breaker, too. */
+    uint32_t tie_breaker;      /* The learner whose answers this attempt or mastership counts,
+                                * as a bit; 0: none.  See members.c. */
     uint64_t found_at_ms;
     uint64_t report_missing_at_ms; /* Forming: when to report missing members next. */
     uint32_t backoff;              /* Failed elections in a row. */
@@ -268,6 +276,10 @@ struct paxos {
     uint64_t fetch_again_ms; /* Don't fetch again before. */
     bool fetch_held;         /* The last fetch was not sent, because memory is full of data
                               * that the disk hasn't written. */
+
+    /* Probes. */
+    uint64_t probe_at_ms;
+    paxos_slot chosen_elsewhere; /* The highest slot of any member's bound. */
 
     struct receiving receiving;
     struct comparison comparison;
@@ -385,6 +397,24 @@ bool is_majority(const struct paxos *p, uint32_t set);
 /* Like is_majority(), but while a change is proposed, also a majority of the new voters. */
 bool is_majority_throughout(const struct paxos *p, uint32_t set);
 
+/* The learner that may break a tie among the voters, as a bit; 0: there is none. */
+uint32_t find_tie_breaker(const struct paxos *p);
+
+/* The members whose promises and votes count for this replica's ballot. */
+static inline uint32_t electors(const struct paxos *p)
+{
+    return p->voting | p->tie_breaker;
+}
+
+/* True if `set` has a majority of electors(). */
+bool is_quorum(const struct paxos *p, uint32_t set);
+
+/* True if no master can get a value chosen without a member of `set`. */
+bool meets_every_quorum(const struct paxos *p, uint32_t set);
+
+/* Master: proposes a vote for the tie-breaker that has elected it.  False: no room. */
+bool propose_tie_breaker(struct paxos *p);
+
 /* Master: true if the member has the chosen slots on disk, except for the last PAXOS_WINDOW. */
 bool has_caught_up(const struct paxos *p, uint32_t index);
 
@@ -400,7 +430,7 @@ void members_tick(struct paxos *p);
 
 /* Called when a PAXOS_MEMBERS entry is chosen.  Its list is in force from the next slot on. */
 void members_adopt(struct paxos *p, const struct log_slot *at);
-bool carries_loss_of_vote(const struct paxos *p);
+bool carries_own_removal(const struct paxos *p);
 void members_set(struct paxos *p, const struct paxos_members *members);
 uint32_t common_level(const struct paxos *p);
 
@@ -531,8 +561,19 @@ enum paxos_drop on_fetch(struct paxos *p, const struct paxos_message *m);
 enum paxos_drop on_chosen(struct paxos *p, const struct paxos_message *m);
 enum paxos_drop on_log_read(struct paxos *p, const struct paxos_log_read *answer);
 
+/* -------------------------------------------------------------------- probe */
+void postpone_probe(struct paxos *p);
+uint64_t probe_wake(const struct paxos *p);
+void probe_tick(struct paxos *p);
+void on_probe(struct paxos *p, const struct paxos_message *m);
+
+/* The sender's promise was m->ballot when the slots up to `slot` were already chosen.  This
+ * replica may learn chosen slots from that. */
+void take_bound(struct paxos *p, const struct paxos_message *m, paxos_slot slot);
+
 /* ----------------------------------------------------------------- snapshot */
-void snapshot_ask(struct paxos *p);
+/* Asks `fetch_from` for a snapshot, unless another one is arriving. */
+void snapshot_fetch(struct paxos *p);
 void snapshot_tick(struct paxos *p);
 void snapshot_durable(struct paxos *p);
 uint64_t snapshot_wake(const struct paxos *p);

@@ -65,9 +65,7 @@ static bool has_room(const struct paxos *p)
 void send_fetch(struct paxos *p)
 {
     if (awaits_snapshot(p)) {
-        if (p->receiving.slot == 0) {
-            snapshot_ask(p);
-        }
+        snapshot_fetch(p);
         p->fetch_again_ms = p->now_ms + 2 * (uint64_t)p->config.heartbeat_ms;
         return;
     }
@@ -190,7 +188,7 @@ static void send_chosen(struct paxos *p, uint32_t peer, const struct paxos_entry
     send_at_once(p, &m);
 }
 
-enum paxos_drop on_fetch(struct paxos *p, const struct paxos_message *m)
+static enum paxos_drop answer_fetch(struct paxos *p, const struct paxos_message *m)
 {
     const uint32_t peer = member_index(p, m->from);
     if (m->slot == 0) {
@@ -227,6 +225,17 @@ enum paxos_drop on_fetch(struct paxos *p, const struct paxos_message *m)
         entries[i] = log_at(p, m->slot + i)->vote;
     }
     send_chosen(p, peer, entries, count);
+    return PAXOS_DROP_NONE;
+}
+
+/* The probe comes last: it may teach this replica that the sender is no longer a member. */
+enum paxos_drop on_fetch(struct paxos *p, const struct paxos_message *m)
+{
+    const enum paxos_drop drop = answer_fetch(p, m);
+    if (m->confirmed == 0) {
+        return drop;
+    }
+    on_probe(p, m);
     return PAXOS_DROP_NONE;
 }
 

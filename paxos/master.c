@@ -72,6 +72,11 @@ void master_propose_first(struct paxos *p)
     if (!p->first_pending || p->last >= p->chosen + PAXOS_WINDOW) {
         return;
     }
+    if (p->tie_breaker != 0) {
+        /* This master must not serve.  It campaigns again when the change is chosen. */
+        p->first_pending = p->last > p->chosen || !propose_tie_breaker(p);
+        return;
+    }
     const struct paxos_value value =
         make_value(p, PAXOS_FIRST, /* wall_ms= */ 0, bytes_of(NULL, 0));
     const bool proposed =
@@ -150,7 +155,7 @@ static void advance_chosen(struct paxos *p)
 {
     paxos_slot to = p->chosen;
     const struct log_slot *at = log_get(p, to + 1);
-    while (is_proposed(p, at) && is_majority(p, at->voters)) {
+    while (is_proposed(p, at) && is_quorum(p, at->voters)) {
         to++;
         at = log_get(p, to + 1);
     }

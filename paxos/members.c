@@ -19,13 +19,22 @@
  * remaining voters, which have the first one on disk.  Only then is the member told to stop,
  * and no majority of the remaining voters can need its vote any more.
  *
- * A master never gets a change chosen that takes its own vote.  Nor does a candidate that finds
- * such a change among the values to carry forward.
+ * A master never begins to remove itself.  If it has carried forward the change that takes its
+ * vote, it hands over when that is chosen.  Version 0.1.0 removes a voter in one change.  A
+ * candidate leaves such a removal of itself to the others, because it would stop as soon as
+ * that is chosen, and might be the only replica that knows.
  *
  * Learners receive everything, but have no vote.  The master gives a learner a vote once it has
  * the chosen entries on disk, if the responsive voters are still a majority then.  Otherwise a
  * learner that stops answering could cost the cell its majority.  So could one whose memory is
  * too small for the state.
+ *
+ * While a member joins or leaves, a cell may have an even number of voters and one learner.  If
+ * half of the voters fail then, the learner is the *tie-breaker*: a candidate may count its
+ * promise and its votes.  Such a master never serves.  It carries values forward, gives the
+ * learner a vote, and campaigns again.  All quorums of such a list are majorities of the voters
+ * and the learner together, so any two share a replica.  docs/paxos.md has the proof for the
+ * changes that lead to such a list.
  */
 #include "paxos/internal.h"
 
@@ -68,6 +77,30 @@ static bool majority_of(uint32_t voting, uint32_t set)
 bool is_majority(const struct paxos *p, uint32_t set)
 {
     return majority_of(p->voting, set);
+}
+
+/* Below this level a master may remove a voter in one change, which the proof excludes. */
+uint32_t find_tie_breaker(const struct paxos *p)
+{
+    uint32_t learners = 0;
+    for (uint32_t i = 0; i < member_count(p); i++) {
+        const struct paxos_member *member = &p->hard.members.member[i];
+        learners |= member->learner && member->identity != 0 ? bit(i) : 0;
+    }
+    const bool breaks_tie = __builtin_popcount(learners) == 1 &&
+                            __builtin_popcount(p->voting) % 2 == 0 &&
+                            p->hard.members.level >= PAXOS_LEVEL_SPANS;
+    return breaks_tie ? learners : 0;
+}
+
+bool is_quorum(const struct paxos *p, uint32_t set)
+{
+    return majority_of(electors(p), set);
+}
+
+bool meets_every_quorum(const struct paxos *p, uint32_t set)
+{
+    return !majority_of(p->voting | find_tie_breaker(p), ~set);
 }
 
 /* Returns the current members that have a vote in `members`. */
@@ -130,15 +163,16 @@ void members_set(struct paxos *p, const struct paxos_members *members)
     p->self = index_of(members, p->config.self);
     assert(p->self != NO_PEER);
     p->voting = voting_in(p, members);
+    p->tie_breaker = 0;
 }
 
-/* Sends END to members that are missing in `next`.  If that is lost, the remaining members
+/* Sends END to learners that are missing in `next`.  If that is lost, the remaining members
  * refuse them as unknown. */
 static void send_end_to_removed(struct paxos *p, const struct paxos_members *next)
 {
     for (uint32_t i = 0; i < member_count(p); i++) {
         const struct paxos_member *member = &p->hard.members.member[i];
-        if (i != p->self && member->identity != 0 && index_of(next, member->id) == NO_PEER) {
+        if (member->learner && member->identity != 0 && index_of(next, member->id) == NO_PEER) {
             send_end(p, i, PAXOS_END_REMOVED, 0, 0);
         }
     }
@@ -157,8 +191,12 @@ static void adapt_role(struct paxos *p, bool own)
         if (own) {
             return;
         }
+        if (p->hard.members.member[p->self].learner) {
+            release_now(p, PAXOS_DOWN_MEMBERS);
+            return;
+        }
         step_down(p, PAXOS_DOWN_MEMBERS);
-        if (!p->retiring && !disk_is_silent(p) && !p->hard.members.member[p->self].learner) {
+        if (!p->retiring && !disk_is_silent(p)) {
             start_prevote(p);
         }
         return;
@@ -196,7 +234,7 @@ void members_adopt(struct paxos *p, const struct log_slot *at)
     const bool own = p->change.slot == at->slot && ballot_equal(at->vote.ballot, p->ballot);
     const paxos_id leaving = own ? p->change.leaving : 0;
     p->change = (struct change){0};
-    if (p->role == PAXOS_MASTER && own) {
+    if (p->role == PAXOS_MASTER) {
         send_end_to_removed(p, &members);
     }
     if (index_of(&members, p->config.self) == NO_PEER) {
@@ -228,20 +266,34 @@ void change_begin(struct paxos *p, const struct paxos_members *next)
     p->change = (struct change){.wanted = true, .next = *next};
 }
 
+static bool propose_members(struct paxos *p, const struct paxos_members *next)
+{
+    uint8_t room[PAXOS_HARD_MAX];
+    struct writer w = writer_over(room, sizeof room);
+    paxos_members_encode(next, &w);
+    assert(!w.failed);
+    const struct paxos_value value =
+        make_value(p, PAXOS_MEMBERS, /* wall_ms= */ 0, bytes_of(room, w.size));
+    return propose_value(p, p->last + 1, &value);
+}
+
+bool propose_tie_breaker(struct paxos *p)
+{
+    struct paxos_members next = change_draft(p);
+    struct paxos_member *member = &next.member[__builtin_ctz(p->tie_breaker)];
+    member->learner = false;
+    note(p, PAXOS_NOTE_TIE_BREAKER, member->id, 0);
+    return propose_members(p, &next);
+}
+
 static void propose_change(struct paxos *p)
 {
     const bool drained = p->last == p->chosen && !p->first_pending;
     if (!p->change.wanted || p->change.slot != 0 || !p->serving || !drained) {
         return;
     }
-    uint8_t room[PAXOS_HARD_MAX];
-    struct writer w = writer_over(room, sizeof room);
-    paxos_members_encode(&p->change.next, &w);
-    assert(!w.failed);
-    const struct paxos_value value =
-        make_value(p, PAXOS_MEMBERS, /* wall_ms= */ 0, bytes_of(room, w.size));
     p->change.slot = p->last + 1;
-    if (!propose_value(p, p->last + 1, &value)) {
+    if (!propose_members(p, &p->change.next)) {
         p->change.slot = 0;
     }
 }
@@ -299,8 +351,9 @@ void members_tick(struct paxos *p)
     propose_change(p);
 }
 
-/* True if a value to carry forward takes this replica's vote. */
-bool carries_loss_of_vote(const struct paxos *p)
+/* True if a value to carry forward removes this replica.  Values after the first change aren't
+ * carried forward. */
+bool carries_own_removal(const struct paxos *p)
 {
     for (paxos_slot slot = p->chosen + 1; slot <= p->chosen + PAXOS_WINDOW; slot++) {
         const struct log_slot *at = log_get(p, slot);
@@ -309,10 +362,7 @@ bool carries_loss_of_vote(const struct paxos *p)
             continue;
         }
         struct reader r = reader_over(at->carry.value.data);
-        if (paxos_members_decode(&r, &members) &&
-            (voting_in(p, &members) & bit(p->self)) == 0) {
-            return true;
-        }
+        return paxos_members_decode(&r, &members) && !names_us(p, &members);
     }
     return false;
 }

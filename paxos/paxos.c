@@ -113,6 +113,7 @@ enum paxos_rc paxos_init(void *block, const struct paxos_config *config,
     p->disk_window_ms = p->now_ms;
     pace_start(p);
     schedule_election(p);
+    postpone_probe(p);
     *ret_paxos = p;
     return PAXOS_OK;
 }
@@ -275,6 +276,7 @@ static void on_tick(struct paxos *p)
     mastership_tick(p);
     election_tick(p);
     learner_tick(p);
+    probe_tick(p);
     snapshot_tick(p);
 }
 
@@ -357,6 +359,7 @@ static uint64_t next_wake(const struct paxos *p)
     }
     wake = min_of(wake, forming_wake(p));
     wake = min_of(wake, snapshot_wake(p));
+    wake = min_of(wake, probe_wake(p));
     if (p->fetch_to > p->chosen) {
         wake = min_of(wake, p->fetch_again_ms);
     }

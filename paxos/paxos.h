@@ -156,6 +156,7 @@ enum paxos_down {
     X(PAXOS_NOTE_MEMBERS,                                                                      \
       "the members are now those of configuration {a}, in force from slot {b} on")             \
     X(PAXOS_NOTE_PROMOTING, "replica {a} has caught up and gets a vote")                       \
+    X(PAXOS_NOTE_TIE_BREAKER, "half of the voters don't answer, so replica {a} gets a vote")   \
     X(PAXOS_NOTE_ASKS_TO_JOIN,                                                                 \
       "replica {a} asks to join, with identity {b:id}, and is no member; `lockctl member "     \
       "add` makes it one")                                                                     \

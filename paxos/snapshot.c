@@ -22,6 +22,7 @@
 
 enum {
     ATTEMPTS_MAX = 20,   /* After so many unanswered attempts, another snapshot is requested. */
+    ATTEMPTS_SILENT = 2, /* The same if the sender is silent, and another member isn't. */
     PIECES_AT_ONCE = 64, /* 16 MiB, unless some rows are large. */
 };
 
@@ -88,7 +89,7 @@ enum paxos_drop on_part_read(struct paxos *p, const struct paxos_part_read *answ
 
 /* Asks for the next piece.  If no snapshot is being received, asks the peer `fetch_from` for
  * the first piece of any snapshot that is new enough. */
-void snapshot_ask(struct paxos *p)
+static void snapshot_ask(struct paxos *p)
 {
     struct receiving *r = &p->receiving;
     const uint32_t peer = member_index(p, r->slot != 0 ? r->from : p->fetch_from);
@@ -102,6 +103,21 @@ void snapshot_ask(struct paxos *p)
     struct paxos_message m = message_to(p, peer, PAXOS_MSG_FETCH_PART);
     m.piece = piece;
     send_at_once(p, &m);
+}
+
+/* A broken connection alone doesn't end a snapshot.  But if its sender is silent while another
+ * member offers one, a new master may be waiting for this replica's vote. */
+void snapshot_fetch(struct paxos *p)
+{
+    struct receiving *r = &p->receiving;
+    const uint32_t sender = member_index(p, r->from);
+    if (r->slot != 0 && r->ticket == 0 && r->attempts > ATTEMPTS_SILENT &&
+        r->from != p->fetch_from && (responsive_members(p) & bit(sender)) == 0) {
+        *r = (struct receiving){0};
+    }
+    if (r->slot == 0) {
+        snapshot_ask(p);
+    }
 }
 
 /* Returns why the piece must be dropped, or PAXOS_DROP_NONE. */

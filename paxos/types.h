@@ -208,7 +208,7 @@ enum paxos_message_type {
     PAXOS_MSG_HEARTBEAT,     /* Renews the master lease; begins a confirmation round. */
     PAXOS_MSG_HEARTBEAT_ACK, /* The sender still follows this ballot. */
     PAXOS_MSG_FETCH,         /* Asks for the chosen entries from `slot` on.  If that is 0, it
-                              * only reports `durable`. */
+                              * only reports `durable`.  With `confirmed` it is a probe. */
     PAXOS_MSG_CHOSEN,        /* The answer to FETCH: consecutive entries. */
     PAXOS_MSG_RELEASE,       /* The master of `ballot` gives up its lease. */
     PAXOS_MSG_FETCH_PART,    /* Asks for the piece of a snapshot that begins at piece->at.
@@ -248,8 +248,8 @@ struct paxos_message {
     paxos_slot start_slot;
     uint32_t level; /* paxos_level of the sender. */
 
-    struct paxos_ballot ballot;   /* REJECT: the promised one.  Otherwise the master's
-                                   * or candidate's. */
+    struct paxos_ballot ballot;   /* REJECT, and FETCH as a probe: the promised one.  Otherwise
+                                   * the master's or candidate's. */
     struct paxos_ballot released; /* PREVOTE, PREPARE: the newest whose master gave up its
                                    * lease. */
     paxos_slot slot;              /* PREVOTE, PREPARE: the sender's first unchosen slot.  VOTE:
@@ -260,7 +260,8 @@ struct paxos_message {
     paxos_slot trim;              /* HEARTBEAT: on the disks of all members up to here. */
     uint64_t round;               /* HEARTBEAT, HEARTBEAT_ACK: the confirmation round.  END: the
                                    * run that must stop; 0: any. */
-    uint64_t confirmed;           /* HEARTBEAT: all rounds up to this one are confirmed. */
+    uint64_t confirmed;           /* HEARTBEAT: all rounds up to this one are confirmed.  FETCH
+                                   * as a probe: some member has chosen the slots up to here. */
     uint64_t stamp_ms;            /* HEARTBEAT_ACK: the sender's clock.  HEARTBEAT of a serving
                                    * master: the `stamp_ms` of the newest answer that it has
                                    * received from the receiver. */
@@ -271,8 +272,8 @@ struct paxos_message {
     bool firm;                    /* HEARTBEAT, ACCEPT: as in paxos_settings. */
     uint32_t disk_ms;             /* HEARTBEAT_ACK: the sender's slowest recent write. */
     uint8_t shortages;            /* HEARTBEAT_ACK: bits of enum paxos_shortage. */
-    bool awaits_snapshot;         /* HEARTBEAT_ACK: `chosen` won't grow before a
-                                   * snapshot comes. */
+    bool awaits_snapshot;         /* HEARTBEAT_ACK, FETCH as a probe: `chosen` won't grow before
+                                   * a snapshot comes. */
     paxos_slot check_slot;        /* HEARTBEAT_ACK: the newest PAXOS_CHECK applied there. */
     uint64_t check_digest;        /* HEARTBEAT_ACK: digest of the sender's state
                                    * after `check_slot`.  HEARTBEAT: the digest that

@@ -10,7 +10,10 @@
  *
  * Promises and votes are durable here at once: paxos.pml has shown that part.
  *
- * The property: no two masters conclude that different values were chosen in a slot.
+ * The property: no two masters conclude that different values were chosen in a slot.  Nor is a
+ * vote for another value taken as chosen because of the promises of others (paxos/probe.c).
+ *
+ * With -DTIE=1 a voter is removed in two changes, and breaks ties between them.
  */
 #ifndef SLOTS
 #define SLOTS 3
@@ -24,6 +27,8 @@
 #define members_stored_late 2
 #define wiped_votes_again 3
 #define pml_rule 4
+#define two_tie_breakers 5
+#define own_vote_trusted 6
 
 /* Who votes in which configuration, as bit sets; and whose ballot is which. */
 #if BROKEN == pml_rule
@@ -36,11 +41,24 @@
 #define CHANGES 1
 #define VOTERS(members) ((members) == 0 -> 7 : 11) /* 0 1 2, then 0 1 3. */
 #define OWNER(b) ((b) == 1 -> 0 : ((b) == 2 -> 2 : 1))
+#elif TIE
+#if BROKEN == two_tie_breakers
+#define REPLICAS 4
+#else
+#define REPLICAS 3
+#endif
+#define CHANGES 2
+#define VOTERS(members) ((members) == 0 -> 7 : 3)
+#define TIE_BREAKER(members) ((members) == 1 -> (BROKEN == two_tie_breakers -> 12 : 4) : 0)
+#define OWNER(b) ((b) == 2 -> 1 : 0)
 #else
 #define REPLICAS 4
 #define CHANGES 2
 #define VOTERS(members) ((members) == 0 -> 7 : ((members) == 1 -> 3 : 11)) /* 0 1 between. */
 #define OWNER(b) ((b) == 1 -> 0 : ((b) == 2 -> 2 : 1)) /* The middle one is removed. */
+#endif
+#ifndef TIE_BREAKER
+#define TIE_BREAKER(members) 0
 #endif
 #include "common.h"
 
@@ -64,6 +82,7 @@ votes_t reported[BALLOTS + 1]; /* The highest that the promises told of. */
 votes_t proposed[BALLOTS + 1];   /* Its values. */
 votes_t voters[BALLOTS + 1];   /* Its values are who voted for them. */
 bool changing[BALLOTS + 1];    /* It has itself proposed a change. */
+bool tied[BALLOTS + 1];        /* It counts the tie-breaker. */
 
 byte value[SLOTS + 1]; /* What was chosen, as the first master concluded. */
 
@@ -85,6 +104,12 @@ hidden byte k, last;
 #define MASTER_OF(b) OWNER(b)
 #define QUORUM(set, number)                                                                  \
     (2 * COUNT((set) & VOTERS(number)) > COUNT(VOTERS(number)))
+#define ELECTORS(number) (VOTERS(number) | TIE_BREAKER(number))
+#if BROKEN == two_tie_breakers
+#define TIE_QUORUM(set, number) (TIE_BREAKER(number) != 0 && COUNT(set) >= 2)
+#else
+#define TIE_QUORUM(set, number) (2 * COUNT((set) & ELECTORS(number)) > COUNT(ELECTORS(number)))
+#endif
 #define NEXT(who) (chosen[who] + 1)
 
 /* To propose is to vote. */
@@ -101,6 +126,7 @@ inline end_mastership(b)
     role[b] = OVER;
     promises[b] = 0;
     changing[b] = false;
+    tied[b] = false;
     for (last : 1 .. SLOTS) {
         voters[b].value[last] = 0;
         reported[b].ballot[last] = 0;
@@ -148,6 +174,7 @@ inline campaign(b)
 inline become_master(b)
 {
     role[b] = MASTER;
+    tied[b] = !QUORUM(promises[b], members[me]);
     last = chosen[me];
     for (k : 1 .. SLOTS) {
         last = (reported[b].ballot[k] != 0 && k > last -> k : last)
@@ -204,7 +231,7 @@ inline conclude(b)
     value[NEXT(me)] = proposed[b].value[NEXT(me)];
     learn();
     if
-    :: value[chosen[me]] == CHANGE && !changing[b] -> end_mastership(b)
+    :: value[chosen[me]] == CHANGE && (!changing[b] || tied[b]) -> end_mastership(b)
     :: else
     fi;
     changing[b] = false;
@@ -226,6 +253,19 @@ inline be_told()
     learn()
 }
 
+/* The next slot is chosen, and this replica has voted for another value.  Then those that have
+ * promised a higher ballot than that of its vote are a quorum, so it can't learn its vote. */
+inline doubt_own_vote()
+{
+    last = 0;
+#if BROKEN != own_vote_trusted
+    for (k : 0 .. REPLICAS - 1) {
+        last = (k != me && promised[k] > vote[me].ballot[NEXT(me)] -> last | BIT(k) : last)
+    }
+#endif
+    assert(TIE_QUORUM(last, members[me]))
+}
+
 /* The window has drained: each slot that was proposed in is chosen. */
 #define DRAINED(b, s) (proposed[b].value[s] == 0 && s == NEXT(me))
 
@@ -243,9 +283,12 @@ inline be_told()
                 members[me] == members[MASTER_OF(b)] && chosen[me] <= chosen[MASTER_OF(b)] -> \
                 on_prepare(b) }                                                              \
     :: d_step { MASTER_OF(b) == me && role[b] == PREPARER &&                                 \
-                QUORUM(promises[b], members[me]) -> become_master(b) }                       \
+                (QUORUM(promises[b], members[me]) || TIE_QUORUM(promises[b], members[me])) -> \
+                become_master(b) }                                                           \
     :: d_step { MASTER_OF(b) == me && role[b] == MASTER && chosen[me] < SLOTS &&             \
-                QUORUM(voters[b].value[NEXT(me)], members[me]) -> conclude(b) }              \
+                (QUORUM(voters[b].value[NEXT(me)], members[me]) ||                           \
+                 tied[b] && TIE_QUORUM(voters[b].value[NEXT(me)], members[me])) ->           \
+                conclude(b) }                                                                \
     EACH_SLOT(ACCEPT_COMES, b)                                                               \
     EACH_SLOT(PROPOSES, b)
 
@@ -265,6 +308,10 @@ end:
     do
     EACH_BALLOT(BALLOT)
     :: d_step { chosen[me] < SLOTS && value[NEXT(me)] != 0 -> be_told() }
+#if BROKEN == 0 || BROKEN == own_vote_trusted
+    :: d_step { chosen[me] < SLOTS && value[NEXT(me)] != 0 && vote[me].ballot[NEXT(me)] != 0 &&
+                vote[me].value[NEXT(me)] != value[NEXT(me)] -> doubt_own_vote() }
+#endif
 
 #if BROKEN == members_stored_late
     /* Votes survive a crash; the mark, and the members that follow from it, don't. */

@@ -268,6 +268,28 @@ def _():
         assert replica.terminate() == 0, "SIGTERM is ignored after the repair"
 
 
+@case("a majority serves although only the replica with a damaged state has the last writes")
+def _():
+    with Cell() as cell:
+        cell.start()
+        cell.wait_settled()
+        behind, lost = cell.followers()
+        ahead, = set(cell.replicas) - {behind, lost}
+        behind.terminate()
+        with cell.client() as client:
+            for number in range(50):
+                client.call("node.put", name=NAME, content=str(number))
+        lost.terminate()
+        ahead.terminate()
+        change_sum(ahead.folder / "store.db", "+ 1")
+        ahead.start(wait=False)
+        behind.start()
+        wait_for("a serving master", lambda: (behind.status() or {}).get("serving"), 20)
+        assert "store.mended" in ahead.log()
+        with behind.connect() as connection:
+            assert connection.call("node.get", name=NAME)["content"] == "49"
+
+
 @case("init --join: a joining replica waits to be added, and founds no cell")
 def _():
     with Cell(count=2) as cell:

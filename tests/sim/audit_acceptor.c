@@ -59,10 +59,23 @@ static uint32_t voting_members(const struct world *w)
     return members->count == 0 ? (UINT32_C(1) << w->plan.founders) - 1 : set;
 }
 
+/* The only learner counts if the number of voters is even; see paxos/members.c. */
+static uint32_t tie_breaker(const struct world *w)
+{
+    const struct paxos_members *members = &w->audit->members;
+    uint32_t set = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct paxos_member *member = &members->member[i];
+        set |= member->learner && member->identity != 0 ? UINT32_C(1) << (member->id - 1) : 0;
+    }
+    return __builtin_popcount(set) == 1 && __builtin_popcount(voting_members(w)) % 2 == 0 ? set
+                                                                                          : 0;
+}
+
 void audit_chosen(struct world *w, const struct replica *r, const struct paxos_entry *entry)
 {
     const struct audit *a = w->audit;
-    const uint32_t voting = voting_members(w);
+    const uint32_t voting = voting_members(w) | tie_breaker(w);
     uint32_t votes = 0;
     for (uint32_t i = audit_slot(w, entry->slot)->proposals; i != 0; i = a->proposals[i].next) {
         const struct audit_proposal *proposal = &a->proposals[i];
@@ -323,6 +336,9 @@ void audit_marked(struct world *w, const struct disk *d)
     const paxos_slot first = d->applied_slot > d->log_base ? d->applied_slot : d->log_base;
     for (paxos_slot slot = first; slot <= d->chosen_mark; slot++) {
         const struct paxos_entry *row = disk_log_at(d, slot);
+        if (row == NULL && d->hard.stateless && d->applied_slot == 0) {
+            continue; /* A repair has left it out. */
+        }
         if (row == NULL) {
             world_fail(w, "marked",
                        "the disk of replica %u marks slot %" PRIu64

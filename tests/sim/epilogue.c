@@ -13,10 +13,12 @@
 enum {
     ONE_IN = 8, /* Each test runs in the seeds with its own remainder modulo this. */
     ROT_SEEDS = 3,
+    AHEAD_SEEDS = 5,
     RESTORE_SEEDS = 6,
     BACKUP_WITHIN_S = 40,
     STOPS_WITHIN_S = 20,
     BACK_WITHIN_S = 60,
+    SERVES_WITHIN_S = 10,
     WRITE_EVERY_MS = 1000,
     CLOSED_MS = 60000,
     REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
@@ -27,6 +29,7 @@ enum {
 static struct epilogue {
     struct lease_state *backup;
     uint32_t rotten; /* Index of the replica. */
+    paxos_slot slot; /* The log is to grow beyond this. */
 } epilogue;
 
 /* ---------------------------------------------------------------------- rot */
@@ -122,6 +125,76 @@ static void play_rot(struct world *w)
     run_until(w, is_back, BACK_WITHIN_S,
               "the replica with the differing state has not recovered");
     sometimes(rot_noticed);
+}
+
+/* --------------------------------------------------------------------- ahead */
+
+static bool has_grown(struct world *w)
+{
+    return audit_last(w) > epilogue.slot;
+}
+
+static bool has_master(struct world *w)
+{
+    return replica_master(w) != NULL;
+}
+
+/* Stops followers for good until a bare majority runs.  False: there are learners, or
+ * no follower runs. */
+static bool leave_bare_majority(struct world *w, const struct replica *master)
+{
+    const struct paxos_members *members = audit_members(w);
+    uint32_t running = 1;
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->member[i].learner) {
+            return false;
+        }
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct replica *r = w->replicas[members->member[i].id - 1];
+        if (r != master && !world_hurt(w, r->index) && 2 * running <= members->count) {
+            running++;
+        } else if (r != master) {
+            w->hurt |= UINT32_C(1) << r->index;
+            r->finished = true;
+            if (replica_is_up(r)) {
+                replica_crash(w, r, /* dark= */ false);
+            }
+        }
+    }
+    return running > 1;
+}
+
+static void play_ahead(struct world *w)
+{
+    struct replica *master = replica_master(w);
+    if (master == NULL || world_hurt(w, master->index) || w->plan.full ||
+        !leave_bare_majority(w, master)) {
+        return;
+    }
+    if (w->tracing) {
+        world_trace(w, WORLD_ITSELF, "epilogue", "%u will lose its state", master->index + 1);
+    }
+    on_write(w, &(struct event){.run = on_write});
+    epilogue.slot = audit_last(w) + 1;
+    run_until(w, has_grown, SERVES_WITHIN_S, "a bare majority chooses nothing");
+    if (master != replica_master(w)) {
+        return;
+    }
+    const paxos_slot chosen = audit_last(w);
+    bool ahead = true;
+    for (uint32_t i = 0; i < w->plan.replicas; i++) {
+        struct replica *r = w->replicas[i];
+        if (!world_hurt(w, i) && replica_is_up(r)) {
+            replica_crash(w, r, /* dark= */ true);
+            replica_boot_later(w, r, rng_below(&w->chance, WORLD_SECOND));
+            ahead &= r == master || r->disk.chosen_mark < chosen;
+        }
+    }
+    master->disk.chosen_mark = chosen; /* As after a clean stop. */
+    platter_drop_state(&master->disk);
+    run_until(w, has_master, SERVES_WITHIN_S, "no master serves beside a voter without state");
+    sometimes_if(ahead, stateless_ahead);
 }
 
 /* ------------------------------------------------------------------- restore */
@@ -240,6 +313,8 @@ void epilogue_play(struct world *w)
 {
     if (w->seed % ONE_IN == ROT_SEEDS) {
         play_rot(w);
+    } else if (w->seed % ONE_IN == AHEAD_SEEDS) {
+        play_ahead(w);
     } else if (epilogue.backup != NULL) {
         play_restore(w, epilogue.backup);
         lease_free(epilogue.backup);

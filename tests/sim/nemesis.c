@@ -504,7 +504,7 @@ void nemesis_end(struct world *w)
     const uint32_t drawn = draw_hurt(w);
     const uint32_t lost = w->hurt; /* By nemesis_loss.c. */
     w->healed = true;
-    if (w->hurt == 0 && nemesis_disk_damaged(w) == 0) {
+    if (w->hurt == 0 && nemesis_disk_suffice(w, ~(drawn | w->absent))) {
         w->hurt = drawn;
     }
     nemesis_disk_end(w);

@@ -44,6 +44,34 @@ uint32_t nemesis_disk_damaged(const struct world *w)
     return struck;
 }
 
+/* Does the stateless replica have the chosen slots that a replica of `whole` lacks? */
+static bool completes_any(const struct world *w, const struct disk *d, uint32_t whole)
+{
+    paxos_slot lost = d->chosen_mark;
+    while (disk_log_at(d, lost) != NULL) {
+        lost--;
+    }
+    for (uint32_t i = 0; i < w->plan.replicas; i++) {
+        if ((whole >> i & 1) != 0 && w->replicas[i]->disk.chosen_mark >= lost) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool nemesis_disk_suffice(const struct world *w, uint32_t left)
+{
+    const uint32_t damaged = nemesis_disk_damaged(w);
+    for (uint32_t i = 0; i < w->plan.replicas; i++) {
+        const struct replica *r = w->replicas[i];
+        if ((damaged >> i & 1) != 0 && (r->finished || r->disk.store->struck ||
+                                        !completes_any(w, &r->disk, left & ~damaged))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void on_space_freed(struct world *w, const struct event *event)
 {
     const struct disk *d = &w->replicas[event->a]->disk;

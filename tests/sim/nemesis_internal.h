@@ -56,6 +56,9 @@ void nemesis_disk_end(struct world *w);
  * store was damaged, and have not recovered yet. */
 uint32_t nemesis_disk_damaged(const struct world *w);
 
+/* Do the replicas of `left` have all data, and can damage cost none of them its identity? */
+bool nemesis_disk_suffice(const struct world *w, uint32_t left);
+
 /* ---------------------------------------------------------- nemesis_loss.c */
 
 void nemesis_loss_start(struct world *w);

@@ -100,6 +100,7 @@
     X(old_copy_ended, "a replica on an old copy of its store is detected")                     \
     X(old_copy_restarted, "... although all others have restarted since")                      \
     X(rot_noticed, "a replica with a differing state is detected and fetches a new one")       \
+    X(stateless_ahead, "a master is elected although a voter without state was ahead")         \
     X(cell_restored, "a backup becomes a new cell")
 
 enum sometimes {

@@ -6,7 +6,8 @@
  * lost. After each step the invariants must hold, each slot must have a single value, and at
  * most one replica may have a firm lease.  A replica that has confirmed a round must have
  * applied all that was acknowledged before the round.  In the end all faults stop, and the cell
- * must serve.
+ * must serve.  Then its master dies during a change of the members, and the others must serve
+ * soon if they are a majority of the members.
  *
  *     paxos_chance FIRST COUNT [--tell]
  */
@@ -24,6 +25,7 @@ enum {
     SLOTS = LOG_MAX - 100,
     LINK_FULL = LINK_MAX - 200,
     TAIL = 12, /* Slots of the log that are never trimmed. */
+    FAIL_OVER_MS = 1500,
 };
 
 /* A waiting read.  When `round` is confirmed, the replica must have applied `floor`. */
@@ -153,9 +155,8 @@ static void ask(struct chance *c)
     cluster_drain(&c->cluster, id);
 }
 
-static void change(struct chance *c)
+static void begin_change(struct chance *c, uint32_t id, uint32_t members_min)
 {
-    const uint32_t id = serving(c);
     if (id == 0) {
         return;
     }
@@ -166,7 +167,7 @@ static void change(struct chance *c)
         .address = "somewhere"};
     uint64_t number = 0;
     struct paxos *p = c->cluster.replica[id - 1].paxos;
-    const bool taken = (adds || status_of(c, id).members->count > 3) &&
+    const bool taken = (adds || status_of(c, id).members->count > members_min) &&
                        paxos_change_members(p, c->cluster.now_ms, &change, &number) == PAXOS_OK;
     cluster_drain(&c->cluster, id);
     c->changes += taken;
@@ -223,7 +224,7 @@ static void act(struct chance *c)
     } else if (dice < 980) {
         ask(c);
     } else if (dice < 985) {
-        change(c);
+        begin_change(c, serving(c), /* members_min= */ 3);
     } else if (dice < 988) {
         transfer(c);
     } else if (dice < 992) {
@@ -273,6 +274,57 @@ static void recover(struct chance *c, uint64_t seed)
     }
 }
 
+/* Is a majority running, by the newest list that a running replica has?  With two learners it
+ * must be a majority of the voters. */
+static bool majority_runs(struct chance *c)
+{
+    const struct paxos_members *newest = NULL;
+    for (uint32_t id = 1; id <= c->cluster.count; id++) {
+        if (cluster_replica(&c->cluster, id) != NULL &&
+            (newest == NULL || status_of(c, id).members->number > newest->number)) {
+            newest = status_of(c, id).members;
+        }
+    }
+    uint32_t all[2] = {0}, running[2] = {0}; /* Voters, learners. */
+    for (uint32_t i = 0; newest != NULL && i < newest->count; i++) {
+        const struct paxos_member *member = &newest->member[i];
+        all[member->learner] += member->identity != 0;
+        running[member->learner] +=
+            member->identity != 0 && cluster_replica(&c->cluster, member->id) != NULL;
+    }
+    return 2 * running[0] > all[0] ||
+           (all[1] == 1 && 2 * (running[0] + running[1]) > all[0] + all[1]);
+}
+
+static void kill_master_in_change(struct chance *c, uint64_t seed)
+{
+    const uint32_t master = serving(c);
+    if (below(c, 4) == 0) {
+        transfer(c);
+    } else {
+        begin_change(c, master, /* members_min= */ 1);
+    }
+    for (uint32_t left = below(c, 1 << below(c, 11)); left > 0; left--) {
+        const uint32_t from = anybody(c);
+        (void)cluster_deliver(&c->cluster, from, anybody(c));
+        if (below(c, 4) == 0) {
+            write_and_read(c);
+        } else if (below(c, 40) == 0) {
+            pass_time(c);
+        }
+        look(c);
+    }
+    cluster_crash(&c->cluster, master);
+    cluster_wait(&c->cluster, FAIL_OVER_MS, /* settle= */ true);
+    look(c);
+    if (serving(c) == 0 && majority_runs(c)) {
+        printf("# seed %" PRIu64 ": no master follows replica %u\n", seed, master);
+        tell_all(c);
+        exit(1);
+    }
+    recover(c, seed);
+}
+
 static void run(struct chance *c, uint64_t seed, struct text *out)
 {
     c->rng.state = seed;
@@ -293,6 +345,7 @@ static void run(struct chance *c, uint64_t seed, struct text *out)
         }
     }
     recover(c, seed);
+    kill_master_in_change(c, seed);
     cluster_end(&c->cluster);
 }
 

@@ -685,6 +685,9 @@ static void do_damage(struct cluster *c, struct arguments *a)
 {
     const uint32_t id = crashed_at(c, a, 1);
     if (!a->wrong) {
+        if (a->count > 2) {
+            cluster_trim(c, id, number_at(a, 2));
+        }
         c->replica[id - 1].disk.hard.stateless = true;
         c->replica[id - 1].disk.state = (struct state){0};
     }

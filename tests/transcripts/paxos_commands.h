@@ -21,6 +21,7 @@
  *     answer I             answers the oldest log read from I's disk
  *     trim I               deletes the log rows of I that may be trimmed
  *     crash I | restart I  writes that were not synced are lost
+ *     damage I [SLOT]      a crashed replica loses its state, and its log up to SLOT
  *     wipe I               a crashed replica's store is replaced by an empty one
  *     gone A B             A learns that B's peer port refuses connections
  *     handover I           a clean shutdown begins
