@@ -2,7 +2,7 @@
  *
  * keeper.c -- deadlines of sessions, of waiting acquires, of lock-delays and of files.
  *
- * When a deadline passes, the keeper returns a command to propose. All deadlines are in a tree,
+ * When a deadline passes, the keeper returns a command to propose. All deadlines are in trees,
  * by id. Those that count are also in a heap, by time. Two kinds are not in a heap: a session
  * with an unanswered KeepAlive, and a deadline whose command is already proposed.
  *
@@ -52,7 +52,9 @@ struct schedule {
 
 struct keeper {
     struct lease_allocator allocator;
-    struct tree deadlines;
+    struct tree deadlines; /* Of this mastership. */
+    struct tree delays;    /* These outlast it. */
+    uint64_t next_timer;   /* Files from this instance on may lack their deadline; 0: none. */
     struct schedule files;
     struct schedule others;
     uint64_t away_ms; /* How long the event loop was blocked; extends all deadlines. */
@@ -170,7 +172,13 @@ static struct deadline *deadline_by_id(struct tree_link *link)
 
 static struct deadline *find(const struct keeper *k, struct deadline_id id)
 {
-    return deadline_by_id(tree_find(&k->deadlines, &id, compare_id));
+    const struct tree *tree = id.kind == OF_DELAY ? &k->delays : &k->deadlines;
+    return deadline_by_id(tree_find(tree, &id, compare_id));
+}
+
+static struct tree *tree_of(struct keeper *k, struct deadline_id id)
+{
+    return id.kind == OF_DELAY ? &k->delays : &k->deadlines;
 }
 
 static struct deadline *add(struct keeper *k, struct deadline_id id)
@@ -179,7 +187,7 @@ static struct deadline *add(struct keeper *k, struct deadline_id id)
     reserve(k, schedule);
     struct deadline *deadline = allocate(&k->allocator, sizeof *deadline);
     *deadline = (struct deadline){.id = id};
-    tree_insert(&k->deadlines, &id, &deadline->by_id, compare_id);
+    tree_insert(tree_of(k, id), &id, &deadline->by_id, compare_id);
     schedule->deadlines++;
     return deadline;
 }
@@ -196,7 +204,7 @@ static void remove_deadline(struct keeper *k, struct deadline *deadline)
 {
     set_proposed(k, deadline, /* proposed= */ false);
     unschedule(k, deadline);
-    tree_remove(&k->deadlines, &deadline->by_id);
+    tree_remove(tree_of(k, deadline->id), &deadline->by_id);
     schedule_of(k, deadline->id)->deadlines--;
     release(k, deadline, sizeof *deadline);
 }
@@ -239,17 +247,37 @@ struct keeper *keeper_new(const struct lease_allocator *allocator, uint32_t drif
     return k;
 }
 
-void keeper_end(struct keeper *k)
+static void release_tree(struct keeper *k, struct tree *tree)
 {
-    struct tree_link *link = tree_first_leaf(&k->deadlines);
+    struct tree_link *link = tree_first_leaf(tree);
     while (link != NULL) {
         struct deadline *deadline = deadline_by_id(link);
         link = tree_next_up(link);
         release(k, deadline, sizeof *deadline);
     }
-    release(k, k->files.heap.links, k->files.capacity * sizeof *k->files.heap.links);
-    release(k, k->others.heap.links, k->others.capacity * sizeof *k->others.heap.links);
-    *k = (struct keeper){.allocator = k->allocator, .drift_ppm = k->drift_ppm};
+    *tree = (struct tree){0};
+}
+
+static void release_schedule(struct keeper *k, struct schedule *schedule)
+{
+    release(k, schedule->heap.links, schedule->capacity * sizeof *schedule->heap.links);
+    *schedule = (struct schedule){0};
+}
+
+void keeper_end(struct keeper *k)
+{
+    release_tree(k, &k->deadlines);
+    release_schedule(k, &k->files);
+    release_schedule(k, &k->others);
+    k->next_timer = 0;
+    for (struct tree_link *link = tree_first(&k->delays); link != NULL; link = tree_next(link)) {
+        struct deadline *delay = deadline_by_id(link);
+        delay->by_due = (struct heap_link){0};
+        delay->proposed = false;
+        reserve(k, &k->others);
+        k->others.deadlines++;
+        schedule(k, delay);
+    }
 }
 
 void keeper_free(struct keeper *k)
@@ -258,6 +286,7 @@ void keeper_free(struct keeper *k)
         return;
     }
     const struct lease_allocator allocator = k->allocator;
+    release_tree(k, &k->delays);
     keeper_end(k);
     allocator.release(allocator.context, k, sizeof *k);
 }
@@ -276,13 +305,30 @@ static void begin_wait(void *context, uint64_t session, uint64_t request, uint32
 static void begin_delay(void *context, const struct lease_delay *delay)
 {
     const struct begin *begin = context;
-    keeper_delay_begun(begin->keeper, delay, begin->now_ms);
+    if (find(begin->keeper, delay_id(delay->instance, delay->number)) == NULL) {
+        keeper_delay_begun(begin->keeper, delay, begin->now_ms);
+    }
 }
 
 static void begin_timer(void *context, const struct lease_timer *timer)
 {
     const struct begin *begin = context;
-    keeper_timer_changed(begin->keeper, timer, begin->now_ms);
+    if (find(begin->keeper, file_id(timer->instance)) == NULL) { /* Else it was just written. */
+        keeper_timer_changed(begin->keeper, timer, begin->now_ms);
+    }
+}
+
+void keeper_load_delays(struct keeper *k, const struct lease_state *l, uint64_t now_ms)
+{
+    lease_delays_visit(l, begin_delay, &(struct begin){.keeper = k, .now_ms = now_ms});
+}
+
+void keeper_load_timers(struct keeper *k, const struct lease_state *l, uint64_t now_ms)
+{
+    if (k->next_timer != 0) {
+        k->next_timer = lease_timers_visit(l, k->next_timer, KEEPER_TIMERS, begin_timer,
+                                           &(struct begin){.keeper = k, .now_ms = now_ms});
+    }
 }
 
 void keeper_begin(struct keeper *k, const struct lease_state *l, uint64_t now_ms)
@@ -298,8 +344,9 @@ void keeper_begin(struct keeper *k, const struct lease_state *l, uint64_t now_ms
     }
     struct begin begin = {.keeper = k, .now_ms = now_ms};
     lease_waiting_visit(l, begin_wait, &begin);
-    lease_delays_visit(l, begin_delay, &begin);
-    lease_timers_visit(l, begin_timer, &begin);
+    keeper_load_delays(k, l, now_ms);
+    k->next_timer = 1;
+    keeper_load_timers(k, l, now_ms);
 }
 
 /* ----------------------------------------------------------------- applied */
@@ -533,6 +580,9 @@ static uint64_t next_ms(const struct keeper *k, const struct schedule *schedule)
 
 uint64_t keeper_next_ms(const struct keeper *k)
 {
+    if (k->next_timer != 0) {
+        return 0;
+    }
     const uint64_t files_ms = k->files.proposed > 0 ? UINT64_MAX : next_ms(k, &k->files);
     const uint64_t others_ms = next_ms(k, &k->others);
     return files_ms < others_ms ? files_ms : others_ms;
@@ -565,8 +615,10 @@ static void count_timer(void *context, const struct lease_timer *timer)
 {
     struct count_deadlines *count = context;
     const struct deadline *deadline = find(count->keeper, file_id(timer->instance));
-    assert(deadline != NULL && deadline->generation == timer->generation);
-    count->found++;
+    const uint64_t next = count->keeper->next_timer;
+    assert(deadline != NULL ? deadline->generation == timer->generation
+                            : next != 0 && timer->instance >= next);
+    count->found += deadline != NULL;
 }
 
 static void check_schedule(const struct schedule *schedule, bool of_files)
@@ -597,10 +649,11 @@ void keeper_check(const struct keeper *k, const struct lease_state *l)
     lease_waiting_visit(l, count_wait, &count);
     lease_delays_visit(l, count_delay, &count);
     assert(count.found == k->others.deadlines);
-    lease_timers_visit(l, count_timer, &count);
+    lease_timers_visit(l, /* instance= */ 0, UINT32_MAX, count_timer, &count);
     assert(count.found == k->others.deadlines + k->files.deadlines);
 
     tree_check(&k->deadlines);
+    tree_check(&k->delays);
     check_schedule(&k->files, /* of_files= */ true);
     check_schedule(&k->others, /* of_files= */ false);
 }

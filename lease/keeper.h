@@ -2,7 +2,8 @@
  *
  * keeper.h -- the master's deadlines, and the commands to propose when they pass.
  *
- * The keeper is volatile and belongs to one mastership. It takes `now_ms`, and never changes
+ * The keeper is volatile. Its deadlines belong to one mastership, except for lock-delays, which
+ * every replica counts from when it applied their beginning. It takes `now_ms`, and never changes
  * the replicated state. It returns commands to *propose*: a session's lease, an acquire's wait
  * limit or a lock-delay is over. So no replica applies anything by its own clock (Chubby, 2.8
  * and 2.9). The same applies to files that may live only for a time without a write.
@@ -26,6 +27,7 @@ struct keeper;
 enum {
     KEEPER_BATCH = 256,  /* Commands proposed in one turn. The rest follow in the next. */
     KEEPER_STEPS = 2048, /* Deadlines that keeper_visit_sessions() looks at. */
+    KEEPER_TIMERS = 4096, /* Timers that a new master loads in one turn. */
 };
 
 /* `drift_ppm` is the largest difference between the rates of two clocks that the cell assumes.
@@ -33,16 +35,23 @@ enum {
 struct keeper *keeper_new(const struct lease_allocator *allocator, uint32_t drift_ppm);
 void keeper_free(struct keeper *k);
 
+/* Call when a replica has loaded its state. The lock-delays in it start in full. */
+void keeper_load_delays(struct keeper *k, const struct lease_state *l, uint64_t now_ms);
+
 /* Call when a new master has applied its first entry. The old master may just have granted any
  * session the lease of lease_granted_ms_max(), so each session gets that in full. Wait limits
- * and lock-delays also start again in full, and timers with what is left by the cell's clock.
- */
+ * also start again in full, and timers with what is left by the cell's clock. */
 void keeper_begin(struct keeper *k, const struct lease_state *l, uint64_t now_ms);
 
-/* Removes all deadlines, because the mastership is over. */
+/* Loads the next timers that keeper_begin() has left out; a million at once would take longer
+ * than a master's lease. Call it before keeper_due(). */
+void keeper_load_timers(struct keeper *k, const struct lease_state *l, uint64_t now_ms);
+
+/* Removes all deadlines but lock-delays, because the mastership is over. */
 void keeper_end(struct keeper *k);
 
-/* Call these for each applied command, while this replica is master. */
+/* Call these for each applied command, while this replica is master; those for lock-delays on
+ * every replica. */
 void keeper_session_opened(struct keeper *k, uint64_t session, uint32_t lease_ms,
                            uint64_t now_ms);
 void keeper_session_closed(struct keeper *k, uint64_t session);
@@ -99,7 +108,7 @@ uint32_t keeper_due(struct keeper *k, uint64_t now_ms, uint64_t epoch,
                     struct lease_command ret_commands[KEEPER_BATCH]);
 
 /* The next deadline; UINT64_MAX: there is none. While files are proposed, others don't count.
- */
+ * 0 while timers remain to be loaded. */
 uint64_t keeper_next_ms(const struct keeper *k);
 
 /* Asserts that the keeper and the state have the same sessions, wait limits, lock-delays and

@@ -137,10 +137,11 @@ struct lease_timer {
 const struct lease_timer *lease_timers_changed(const struct lease_state *l,
                                                uint32_t *ret_count);
 
-/* Visits all timers, for the keeper of a new master. */
-void lease_timers_visit(const struct lease_state *l,
-                        void (*visit)(void *context, const struct lease_timer *timer),
-                        void *context);
+/* Visits the running ones of `count` timers, from that of `instance` on, for the keeper of a new
+ * master. Returns the instance to continue with; 0: none is left. */
+uint64_t lease_timers_visit(const struct lease_state *l, uint64_t instance, uint32_t count,
+                            void (*visit)(void *context, const struct lease_timer *timer),
+                            void *context);
 bool lease_has_timers(const struct lease_state *l);
 uint64_t lease_clock_ms(const struct lease_state *l); /* The cell's clock. */
 

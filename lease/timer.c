@@ -220,18 +220,19 @@ static struct lease_timer view(const struct lease_state *l, const struct timer *
     };
 }
 
-void lease_timers_visit(const struct lease_state *l,
-                        void (*visit)(void *context, const struct lease_timer *timer),
-                        void *context)
+uint64_t lease_timers_visit(const struct lease_state *l, uint64_t instance, uint32_t count,
+                            void (*visit)(void *context, const struct lease_timer *timer),
+                            void *context)
 {
-    struct record *record = record_from(l, (struct record_key){.kind = RECORD_TIMER});
-    for (; record != NULL; record = record_next(record)) {
+    struct record *record = record_from(l, (struct record_key){RECORD_TIMER, instance, 0});
+    for (; record != NULL && count > 0; record = record_next(record), count--) {
         const struct timer *timer = timer_of_record(record);
         if (!timer->node->expired) {
             const struct lease_timer left = view(l, timer);
             visit(context, &left);
         }
     }
+    return record == NULL ? 0 : record->key.id;
 }
 
 bool lease_has_timers(const struct lease_state *l)

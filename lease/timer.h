@@ -12,8 +12,9 @@
  *     --------|-----------------|--------------------|------------------|-------->
  *             '-- not counted --'-- certainly passed-'--- not counted --'
  *
- * The first CLOCK after the write may have counted time from before it, so that one is left
- * out. Each further one comes LEASE_CLOCK_STEP_MS after the one before it was applied.
+ * A CLOCK counts only time that has passed since the one before it was applied. The first one
+ * after the write may have counted time from before it, so the longest possible step,
+ * LEASE_CLOCK_STEP_MS, is left out.
  */
 #ifndef LEASE_TIMER_H
 #define LEASE_TIMER_H

@@ -8,6 +8,11 @@
 
 #include "paxos/base/pure.h"
 
+enum {
+    STEP_MS_MIN = 100,
+    STEPS_PER_TERM = 4, /* A step is at most this part of the time that the master has served. */
+};
+
 bool clock_is_known(const struct service *s)
 {
     return LEASE_COMMAND_VERSION - s->versions_back >= LEASE_VERSION_TRANSACTIONS;
@@ -15,14 +20,27 @@ bool clock_is_known(const struct service *s)
 
 void clock_begin(struct service *s)
 {
-    s->clock_counted_ms = s->now_ms;
+    s->clock_begun_ms = s->clock_counted_ms = s->now_ms;
     s->clock_proposed = false;
+}
+
+static uint64_t limit_step(uint64_t step_ms)
+{
+    return step_ms < LEASE_CLOCK_STEP_MS ? step_ms : LEASE_CLOCK_STEP_MS;
+}
+
+/* The time after a master's last step is lost.  So a new master takes short steps, and the
+ * clock keeps most of its pace however often the master changes. */
+static uint64_t next_step_ms(const struct service *s)
+{
+    const uint64_t step_ms = (s->clock_counted_ms - s->clock_begun_ms) / STEPS_PER_TERM;
+    return step_ms < STEP_MS_MIN ? STEP_MS_MIN : limit_step(step_ms);
 }
 
 uint64_t clock_wake_ms(const struct service *s)
 {
     return lease_has_timers(s->state) && clock_is_known(s) && !s->clock_proposed
-               ? s->clock_counted_ms + LEASE_CLOCK_STEP_MS
+               ? s->clock_counted_ms + next_step_ms(s)
                : UINT64_MAX;
 }
 
@@ -34,7 +52,7 @@ bool clock_due(struct service *s, struct lease_command *ret_command)
     *ret_command = (struct lease_command){
         .type = LEASE_CMD_CLOCK,
         .epoch = s->epoch,
-        .clock_ms = lease_clock_ms(s->state) + LEASE_CLOCK_STEP_MS,
+        .clock_ms = lease_clock_ms(s->state) + limit_step(s->now_ms - s->clock_counted_ms),
     };
     s->clock_proposed = true;
     return true;

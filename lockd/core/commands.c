@@ -537,6 +537,9 @@ static void on_applied(void *context, const struct lease_at *at,
         answer_command(s, at, command, result);
     }
     credentials_applied(s, command, result);
+    if (s->keeper != NULL) {
+        locks_count_delays(s, command, result);
+    }
     if (s->epoch != 0) {
         sessions_applied(s, at, command, result);
         locks_settled(s, at);

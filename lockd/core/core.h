@@ -74,9 +74,11 @@ struct service {
     uint64_t group_epoch;              /* Of the map in force; 0: there is none. */
     char group_name[SERVICE_CELL_MAX]; /* Of the map in force; "": there is none. */
 
-    /* The keeper has the deadlines of sessions while `epoch` is not 0. */
+    /* The keeper has the deadlines of sessions while `epoch` is not 0, and always those of
+     * lock-delays.  NULL while the log is replayed. */
     struct keeper *keeper;
 
+    uint64_t clock_begun_ms;   /* When this master began to serve. */
     uint64_t clock_counted_ms; /* From when on the next step of the cell's clock counts. */
     bool clock_proposed;       /* The command for it isn't applied yet. */
 

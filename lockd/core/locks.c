@@ -103,6 +103,15 @@ void locks_settled(struct service *s, const struct lease_at *at)
             group_direct(s, wait.path, reply);
         }
     }
+}
+
+void locks_count_delays(struct service *s, const struct lease_command *command,
+                        const struct lease_result *result)
+{
+    if (command->type == LEASE_CMD_DELAY_OVER && result->rc == LEASE_OK) {
+        keeper_delay_ended(s->keeper, command->subject, command->subject_request);
+    }
+    uint32_t count = 0;
     const struct lease_delay *begun = lease_delays_begun(s->state, &count);
     for (uint32_t i = 0; i < count; i++) {
         if (begun[i].delay_ms == 0) { /* It has moved to another cell. */

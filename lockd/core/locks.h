@@ -8,9 +8,13 @@
 #include "lockd/core/core.h"
 #include "lockd/core/queue.h"
 
-/* Answers the acquires that the last command settled.  Reports them to the keeper, and also the
- * lock-delays that the command began. */
+/* Answers the acquires that the last command settled.  Reports them to the keeper. */
 void locks_settled(struct service *s, const struct lease_at *at);
+
+/* Reports the lock-delays that the last command began or ended to the keeper.  Followers do so
+ * too, so that a new master continues the delays. */
+void locks_count_delays(struct service *s, const struct lease_command *command,
+                        const struct lease_result *result);
 
 /* Adds to refused acquires how long the lock stays closed, and which holder failed. */
 void locks_report_delays(struct service *s);

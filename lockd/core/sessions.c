@@ -349,11 +349,6 @@ void sessions_applied(struct service *s, const struct lease_at *at,
             wait_begun(s, command);
         }
         return;
-    case LEASE_CMD_DELAY_OVER:
-        if (result->rc == LEASE_OK) {
-            keeper_delay_ended(s->keeper, command->subject, command->subject_request);
-        }
-        return;
     case LEASE_CMD_STRETCH:
         stretch_applied(s, result->rc);
         return;
@@ -373,6 +368,7 @@ void sessions_applied(struct service *s, const struct lease_at *at,
     case LEASE_CMD_TIMEOUT:
     case LEASE_CMD_OPEN:
     case LEASE_CMD_CLOSE:
+    case LEASE_CMD_DELAY_OVER:
     case LEASE_CMD_CONFIGURE:
     case LEASE_CMD_SET_ACL:
     case LEASE_CMD_TXN:
@@ -484,6 +480,7 @@ static void ask_keeper(struct service *s)
     struct due_commands *due = &s->sessions->due;
     due->first = 0;
     due->again_ms = 0;
+    keeper_load_timers(s->keeper, s->state, s->now_ms);
     due->count = keeper_due(s->keeper, judged_ms(s), s->epoch, due->commands);
     due->count += stretch_due(s, &due->commands[due->count]);
     due->count += clock_due(s, &due->commands[due->count]);

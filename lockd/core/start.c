@@ -134,5 +134,6 @@ bool service_start(struct service *s, const struct paxos_restored *restored)
     }
     s->stateless = restored->hard.stateless;
     s->keeper = keeper_new(&s->allocator, restored->hard.members.settings.drift_ppm);
+    keeper_load_delays(s->keeper, s->state, s->now_ms);
     return paxos_init(s->paxos_block, &s->config.paxos, restored, &s->paxos) == PAXOS_OK;
 }

@@ -144,7 +144,7 @@ static void end_all(struct lease_state *l)
 {
     const uint64_t epoch = lease_position(l).epoch;
     struct timers timers = {.count = 0};
-    lease_timers_visit(l, keep_timer, &timers);
+    lease_timers_visit(l, /* instance= */ 0, UINT32_MAX, keep_timer, &timers);
     for (uint32_t i = 0; i < timers.count; i++) {
         apply(l, &(struct lease_command){.type = LEASE_CMD_NODE_OLD,
                                          .subject = timers.timer[i].instance,

@@ -78,12 +78,15 @@ inline expire(under)
     state = DELAYED;
     ended = under;
     since = 0;
-    delay_due[elected] = KEEPER_DELAY;
+    for (i : elected .. MASTERS - 1) {
+        delay_due[i] = KEEPER_DELAY
+    }
     SAFE
 }
 
 /* A new master knows the log alone.  An expiry that the old one had proposed is carried
- * forward before its own first entry, or never in force.  All that runs begins anew. */
+ * forward before its own first entry, or never in force.  Leases begin again.  So does the
+ * lock-delay, unless this replica has counted it as a follower. */
 inline elect(carried)
 {
     if
@@ -101,7 +104,11 @@ inline elect(carried)
 #if BROKEN == lock_delay_forgotten
     delay_due[elected] = 0
 #else
-    delay_due[elected] = KEEPER_DELAY
+    if
+    :: carried -> delay_due[elected] = KEEPER_DELAY
+    :: else
+    fi;
+    skip
 #endif
 }
 

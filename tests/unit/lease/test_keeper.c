@@ -4,6 +4,8 @@
  */
 #include "tests/unit/lease/support.h"
 
+#include <stdio.h>
+
 #include "lease/keeper.h"
 #include "paxos/base/rng.h"
 
@@ -299,7 +301,7 @@ static void test_delays(void **state)
     assert_int_equal(heap.used, 0);
 }
 
-/* The next master counts lock-delays in full, and for each session the longest lease that it
+/* The next master continues lock-delays, and counts for each session the longest lease that it
  * may have been granted. */
 static void test_begin_in_full(void **state)
 {
@@ -325,22 +327,25 @@ static void test_begin_in_full(void **state)
     assert_int_equal(keeper_lease_left_ms(k, 2, 1000), 30000);
     assert_int_equal(keeper_delay_left_ms(k, 2, 1, 1000), 20200);
     keeper_begin(k, l, 9000);
-    assert_int_equal(keeper_delay_left_ms(k, 2, 1, 9000), 20200);
+    assert_int_equal(keeper_delay_left_ms(k, 2, 1, 9000), 12200);
 
     must(l, (struct lease_command){.type = LEASE_CMD_STRETCH});
     must(l, delay_over(2, 1, 0));
+    keeper_delay_ended(k, 2, 1);
     keeper_begin(k, l, 1000);
     keeper_check(k, l);
     assert_int_equal(keeper_lease_left_ms(k, 2, 1000), 12000);
 
-    /* The time for which all locks are closed is a delay, too, and starts again in full. */
+    /* The time for which all locks are closed is a delay, too. */
     lease_convert_to_new_cell(l, 0, 1, 40000);
     keeper_begin(k, l, 1000);
     keeper_begin(k, l, 2000);
     keeper_check(k, l);
-    assert_int_equal(keeper_delay_left_ms(k, 0, 0, 2000), 40400);
-    assert_int_equal(keeper_next_ms(k), 42400);
-    assert_int_equal(keeper_due(k, 42400, /* epoch= */ 2, due), 1);
+    assert_int_equal(keeper_delay_left_ms(k, 0, 0, 2000), 39400);
+    assert_int_equal(keeper_next_ms(k), 41400);
+    assert_int_equal(keeper_due(k, 41400, /* epoch= */ 1, due), 1);
+    keeper_begin(k, l, 41500); /* That command was never chosen. */
+    assert_int_equal(keeper_due(k, 41500, /* epoch= */ 2, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_DELAY_OVER);
     assert_int_equal(due[0].subject, 0);
     assert_int_equal(due[0].epoch, 2);
@@ -564,6 +569,46 @@ static void test_model(void **state)
     }
 }
 
+/* A new master loads the timers in several turns.  A file that is written meanwhile keeps the
+ * time of that write. */
+static void test_many_timers(void **state)
+{
+    (void)state;
+    enum { FILES = 2 * KEEPER_TIMERS + 1, TTL = 5000 };
+    struct heap heap;
+    struct keeper *k = fixture(&heap);
+    struct lease_state *l = state_new(&heap, LEASE_LIMITS_DEFAULT);
+    struct lease_result result;
+    for (uint32_t i = 0; i < FILES; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "%u", i);
+        struct lease_command command = put(name, "");
+        command.ttl_ms = TTL;
+        lease_apply(l, &(struct lease_at){.slot = 1, .position = i + 1}, &command, &result);
+        assert_int_equal(result.rc, LEASE_OK);
+    }
+    keeper_begin(k, l, 1000);
+    uint32_t count;
+    keeper_timer_changed(k, lease_timers_changed(l, &count), 1001); /* The last file. */
+    for (uint32_t turn = 0; turn < 2; turn++) {
+        keeper_check(k, l);
+        assert_int_equal(keeper_next_ms(k), 0);
+        keeper_load_timers(k, l, 1002);
+    }
+    keeper_check(k, l);
+    assert_int_equal(keeper_next_ms(k), 1000 + TTL);
+    uint32_t expired = 0;
+    while ((count = keeper_due(k, 1001 + TTL, /* epoch= */ 1, due)) > 0) {
+        for (uint32_t i = 0; i < count; i++, expired++) {
+            keeper_timer_over(k, due[i].subject, due[i].subject_request);
+        }
+    }
+    assert_int_equal(expired, KEEPER_TIMERS + 1);
+    keeper_free(k);
+    lease_free(l);
+    assert_int_equal(heap.used, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -571,7 +616,8 @@ int main(void)
         cmocka_unit_test(test_waits),         cmocka_unit_test(test_away),
         cmocka_unit_test(test_batches),       cmocka_unit_test(test_postponed),
         cmocka_unit_test(test_begin),         cmocka_unit_test(test_delays),
-        cmocka_unit_test(test_begin_in_full), cmocka_unit_test(test_model),
+        cmocka_unit_test(test_begin_in_full),
+        cmocka_unit_test(test_many_timers), cmocka_unit_test(test_model),
         cmocka_unit_test(test_visit),         cmocka_unit_test(test_files),
         cmocka_unit_test(test_many_files),
     };

@@ -285,7 +285,7 @@ static void find_left(void *context, const struct lease_timer *timer)
 static uint64_t left_ms(const struct lease_state *l)
 {
     uint64_t left = 0;
-    lease_timers_visit(l, find_left, &left);
+    lease_timers_visit(l, /* instance= */ 0, UINT32_MAX, find_left, &left);
     return left;
 }
 

@@ -99,7 +99,9 @@ static void clock_delayed(void **state)
     uint32_t m = await_master(cell);
     put_ttl(cell, m, 1, "/ls/test/long", LEASE_TTL_MS_MAX);
     settle(cell);
-    while (clock_of(cell, m) < STEP) {
+    pass(cell, 5 * STEP); /* From here on all steps are whole ones. */
+    const uint64_t before_ms = clock_of(cell, m);
+    while (clock_of(cell, m) == before_ms) {
         pass(cell, 1);
     }
     pass(cell, STEP - 5);
@@ -114,7 +116,7 @@ static void clock_delayed(void **state)
     }
     settle(cell);
     assert_int_equal(outcome_of(cell, 2), SERVICE_DONE);
-    assert_int_equal(clock_of(cell, m), 2 * STEP);
+    assert_int_equal(clock_of(cell, m), before_ms + 2 * STEP);
     const uint64_t written_ms = cell->now_ms;
     pass(cell, STEP - 1400);
     m = change_master(cell, m);
@@ -141,6 +143,45 @@ static void many_masters(void **state)
         m = change_master(cell, m);
     }
     assert_true(cell->now_ms >= written_ms + 6 * STEP);
+    cell_free(cell);
+}
+
+/* No process lives for as long as the file, or for a whole step of the clock. */
+static void short_masters(void **state)
+{
+    (void)state;
+    for (uint32_t count = 1; count <= 3; count += 2) {
+        struct cell *cell = cell_start(count);
+        cell->unchecked = true;
+        uint32_t m = await_master(cell);
+        put_ttl(cell, m, 1, "/ls/test/f", STEP);
+        settle(cell);
+        const uint64_t written_ms = cell->now_ms;
+        for (uint32_t seconds = 0; has_file(cell, m, "/ls/test/f"); seconds++) {
+            assert_true(seconds < 25);
+            replica_stop(&cell->replica[m]);
+            replica_start(cell, m);
+            m = await_master(cell);
+            pass(cell, 1000);
+        }
+        assert_true(cell->now_ms >= written_ms + STEP);
+        cell_free(cell);
+    }
+}
+
+/* The steps grow, so a master that stays writes little. */
+static void few_steps(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_start(1);
+    cell->unchecked = true;
+    const uint32_t m = await_master(cell);
+    put_ttl(cell, m, 1, "/ls/test/f", LEASE_TTL_MS_MAX);
+    pass(cell, 5 * STEP);
+    const uint64_t slot = applied_slot(cell, m);
+    assert_true(slot < 35);
+    pass(cell, 3 * STEP);
+    assert_int_equal(applied_slot(cell, m), slot + 3);
     cell_free(cell);
 }
 
@@ -335,6 +376,8 @@ int main(void)
         cmocka_unit_test(clock_commands),
         cmocka_unit_test(clock_delayed),
         cmocka_unit_test(many_masters),
+        cmocka_unit_test(short_masters),
+        cmocka_unit_test(few_steps),
         cmocka_unit_test(never_early),
         cmocka_unit_test(cached),
         cmocka_unit_test(closing_master),
