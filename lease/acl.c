@@ -175,6 +175,12 @@ static struct bytes without_mark(struct bytes content)
 struct search {
     const struct node *file[LEASE_ACL_LISTS_MAX];
     uint32_t count;
+    uint64_t work; /* See lease_acl_search(). */
+};
+
+enum {
+    WORK_BYTES = 256,  /* Of lines, which cost as much as one more line. */
+    WORK_INCLUDED = 8, /* To look up an included ACL. */
 };
 
 /* Adds the ACL unless it is missing, already there, or beyond the limit. */
@@ -201,32 +207,53 @@ static bool lists(const struct lease_state *l, struct bytes content, struct byte
             (entry.size > 0 && bytes_equal(entry, principal))) {
             return true;
         }
-        const struct bytes included = search == NULL ? bytes_of(NULL, 0) : included_acl(entry);
+        if (search == NULL) {
+            continue;
+        }
+        search->work++;
+        const struct bytes included = included_acl(entry);
         if (included.size > 0) {
+            search->work += WORK_INCLUDED;
             search_add(l, search, included);
         }
     }
     return false;
 }
 
+static bool needs_no_list(struct bytes acl, struct bytes principal)
+{
+    return acl.size == 0 || bytes_equal(principal, bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)));
+}
+
+bool lease_acl_search(const struct lease_state *l, struct bytes acl, struct bytes principal,
+                      uint64_t *work)
+{
+    bool listed = needs_no_list(acl, principal);
+    struct search search = {.count = 0};
+    if (!listed) {
+        search_add(l, &search, acl);
+    }
+    for (uint32_t i = 0; i < search.count && !listed; i++) {
+        const struct bytes content = without_mark(node_content(search.file[i]));
+        search.work += WORK_INCLUDED + content.size / WORK_BYTES;
+        listed = lists(l, content, principal, &search);
+    }
+    *work += search.work;
+    return listed;
+}
+
 static bool acl_lists(const struct lease_state *l, struct bytes acl, struct bytes principal,
                       unsigned version)
 {
-    if (acl.size == 0 || bytes_equal(principal, bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)))) {
+    if (needs_no_list(acl, principal)) {
         return true;
     }
     if (version < LEASE_VERSION_PRINCIPALS) {
         const struct node *file = acl_file(l, acl);
         return file != NULL && lists(l, node_content(file), principal, /* search= */ NULL);
     }
-    struct search search = {.count = 0};
-    search_add(l, &search, acl);
-    for (uint32_t i = 0; i < search.count; i++) {
-        if (lists(l, without_mark(node_content(search.file[i])), principal, &search)) {
-            return true;
-        }
-    }
-    return false;
+    uint64_t work = 0;
+    return lease_acl_search(l, acl, principal, &work);
 }
 
 bool lease_acl_lists(const struct lease_state *l, struct bytes acl, struct bytes principal)
@@ -259,6 +286,11 @@ static const struct node *nearest(const struct lease_state *l, struct bytes path
         node = child;
     }
     return node;
+}
+
+struct bytes lease_acl_at(const struct lease_state *l, struct bytes path, enum lease_right right)
+{
+    return acls_name(nearest(l, path)->acls, right);
 }
 
 static bool is_granted(const struct granted *granted, struct bytes acl)

@@ -294,6 +294,14 @@ bool lease_has_no_acls(const struct lease_state *l);
  * LEASE_ROOT. Used for events, whose nodes may be deleted. */
 bool lease_acl_lists(const struct lease_state *l, struct bytes acl, struct bytes principal);
 
+/* The same, and adds the cost to `*work`: one for each line read, and more for long lines and
+ * for those that include a list. */
+bool lease_acl_search(const struct lease_state *l, struct bytes acl, struct bytes principal,
+                      uint64_t *work);
+
+/* The name of the ACL by which lease_check_right() decides. The path must be valid. */
+struct bytes lease_acl_at(const struct lease_state *l, struct bytes path, enum lease_right right);
+
 /* The names of a node's ACLs, borrowed until the next change. */
 enum lease_rc lease_acl(const struct lease_state *l, struct bytes path,
                         struct bytes ret_names[LEASE_RIGHTS]);
@@ -515,7 +523,8 @@ uint64_t lease_history_bytes_max(const struct lease_state *l);
 /* History has every event above this revision. It may lack events at or below it. */
 uint64_t lease_history_floor(const struct lease_state *l);
 
-/* A position between two events. Valid until the next change of the state. */
+/* A position between two events. Valid until the next change of the state; the one after an
+ * event that was read, as long as that event's revision is above the floor. */
 struct lease_history_place {
     const void *chunk;
     uint32_t offset;

@@ -10,7 +10,8 @@ service_sources = files(
   'core/cache/marks.c', 'core/cache/sweep.c', 'core/watch/index.c', 'core/watch/notify.c',
   'core/span/cells.c', 'core/span/decisions.c', 'core/span/divide.c', 'core/span/home.c',
   'core/span/parked.c', 'core/span/participant.c', 'core/span/precedence.c', 'core/span/spans.c',
-  'core/watch/moved.c', 'core/watch/watches.c',
+  'core/watch/moved.c', 'core/watch/watches.c', 'core/watch/cursor.c', 'core/watch/delayed.c',
+  'core/watch/queue.c', 'core/watch/walk.c', 'core/watch/watcher.c',
   'core/wrapped.c',
 )
 service_lib = static_library('service', service_sources,

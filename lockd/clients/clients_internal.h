@@ -65,6 +65,7 @@ struct part {
     uint32_t limit;    /* How many it accepts. */
     uint64_t heard_ms; /* AWAY: as the thread has last told. */
     uint64_t cpu_ns;   /* Of the thread, when it was last checked. */
+    size_t event_bytes; /* Of the events since the loop last waited for the thread. */
     ev_embed embed;
     pthread_t thread;
 

@@ -9,6 +9,9 @@
 
 #include <assert.h>
 #include <string.h>
+#include <unistd.h>
+
+enum { EVENT_BYTES = 256 }; /* Of a printed event, without its name and contents. */
 
 void clients_reply(struct clients *all, uint64_t client, uint64_t tag, struct wire_reply *reply)
 {
@@ -21,12 +24,28 @@ void clients_reply(struct clients *all, uint64_t client, uint64_t tag, struct wi
     }
 }
 
+/* A thread reports a slow client only between its turns, and a message for an event is much
+ * smaller than the output that it causes.  So the loop could overflow a connection before it
+ * receives that report, unless it waits for the thread from time to time. */
+static void pace_events(struct part *p, size_t bytes)
+{
+    p->event_bytes += EVENT_BYTES + bytes;
+    if (p->event_bytes > CLIENTS_REPLIES_BYTES) {
+        p->event_bytes = 0;
+        channel_send(p->replies);
+        while (channel_unread(p->replies) > 0 && !atomic_load(&p->ended)) {
+            usleep(CLIENTS_WAIT_US);
+        }
+    }
+}
+
 void clients_notify(struct clients *all, uint64_t client, const struct wire_notification *n)
 {
     struct part *p = part_of(all, client);
     if (p->away) {
         put_message(p->replies, CLIENTS_NOTIFY, client, 0);
         parcel_put_notification(p->replies, n);
+        pace_events(p, /* bytes= */ 0);
     } else {
         conns_notify(p->conns, client, n);
     }
@@ -59,7 +78,10 @@ void clients_tell(struct clients *all, uint64_t client, uint64_t watch)
         pass_event(p);
     }
     if (p->away) {
+        const struct wire_event *event = &all->event->event;
         put_message(p->replies, CLIENTS_TELL, client, watch);
+        pace_events(p, event->name.size + (event->has_content ? event->content.size : 0) +
+                           (event->has_old ? event->old.size : 0));
     } else {
         conns_tell(p->conns, client, watch);
     }

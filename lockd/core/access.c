@@ -22,13 +22,13 @@
 #include "paxos/base/pure.h"
 
 enum {
-    ACCESS_MEMOS = 64,       /* ACL decisions cached during a turn. */
+    ACCESS_MEMOS = 1024,     /* ACL decisions cached until the state changes. */
     ACCESS_SWEEP_MIN = 1024, /* Principals at which those in use are first counted. */
 };
 
 /* A cached decision: whether an ACL lists a principal. */
 struct access_memo {
-    uint64_t turn; /* In which it was made. */
+    uint64_t slot; /* Of the state in which it was made. */
     uint32_t principal;
     bool listed;
     uint8_t acl_size;
@@ -197,27 +197,35 @@ static struct access_memo *memo_of(struct service *s, uint32_t principal, struct
     return &s->access->memos[hash % ACCESS_MEMOS];
 }
 
-bool access_event(struct service *s, uint32_t principal, const struct lease_event *event)
+enum access_answer access_try(struct service *s, uint32_t principal, struct bytes acl,
+                              int64_t *work_left)
 {
-    return access_listed(s, principal, event->acl_read);
+    if (acl.size == 0) {
+        return ACCESS_LISTED;
+    }
+    assert(acl.size <= LEASE_ACL_NAME_MAX);
+    const uint64_t slot = lease_position(s->state).slot;
+    struct access_memo *memo = memo_of(s, principal, acl);
+    if (memo->slot != slot || memo->principal != principal ||
+        !bytes_equal(bytes_of(memo->acl, memo->acl_size), acl)) {
+        if (*work_left <= 0) {
+            return ACCESS_UNKNOWN;
+        }
+        uint64_t work = 0;
+        *memo = (struct access_memo){
+            .slot = slot,
+            .principal = principal,
+            .acl_size = (uint8_t)acl.size,
+            .listed = lease_acl_search(s->state, acl, access_name(s, principal), &work),
+        };
+        memcpy(memo->acl, acl.data, acl.size);
+        *work_left -= (int64_t)work;
+    }
+    return memo->listed ? ACCESS_LISTED : ACCESS_UNLISTED;
 }
 
 bool access_listed(struct service *s, uint32_t principal, struct bytes acl)
 {
-    if (acl.size == 0) {
-        return true;
-    }
-    assert(acl.size <= LEASE_ACL_NAME_MAX);
-    struct access_memo *memo = memo_of(s, principal, acl);
-    if (memo->turn != s->turn || memo->principal != principal ||
-        !bytes_equal(bytes_of(memo->acl, memo->acl_size), acl)) {
-        *memo = (struct access_memo){
-            .turn = s->turn,
-            .principal = principal,
-            .acl_size = (uint8_t)acl.size,
-            .listed = lease_acl_lists(s->state, acl, access_name(s, principal)),
-        };
-        memcpy(memo->acl, acl.data, acl.size);
-    }
-    return memo->listed;
+    int64_t work_left = INT64_MAX;
+    return access_try(s, principal, acl, &work_left) == ACCESS_LISTED;
 }

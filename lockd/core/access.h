@@ -7,12 +7,17 @@
 
 #include "lockd/core/core.h"
 
-/* May the principal be notified of the event?  Decisions are cached for the turn, because the
- * same few principals and ACLs are checked many times. */
-bool access_event(struct service *s, uint32_t principal, const struct lease_event *event);
-
-/* Does the ACL of this name list the principal?  Decisions are cached in the same way. */
+/* Does the ACL of this name list the principal?  Decisions are cached until the next entry is
+ * applied, because the same principals and ACLs are checked many times.  So don't call it while
+ * one is being applied. */
 bool access_listed(struct service *s, uint32_t principal, struct bytes acl);
+
+enum access_answer { ACCESS_LISTED, ACCESS_UNLISTED, ACCESS_UNKNOWN };
+
+/* The same within a budget, from which it subtracts the cost of lease_acl_search().
+ * ACCESS_UNKNOWN: the decision isn't cached, and nothing is left. */
+enum access_answer access_try(struct service *s, uint32_t principal, struct bytes acl,
+                              int64_t *work_left);
 
 /* Returns the number of a principal.  It is valid as long as a read or a watch has it: these
  * parts call access_mark() for each number that they have. */

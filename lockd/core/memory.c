@@ -60,14 +60,18 @@ void part_free(struct service *s, void *part, size_t size)
 
 /* --------------------------------------------------------------- hash tables */
 
+void table_resize(struct service *s, struct hash_table *t, size_t buckets, hash_function *hash)
+{
+    const size_t before = t->buckets;
+    struct hash_link **first = part_new(s, buckets * sizeof *first);
+    table_free(s, hash_table_rehash(t, first, buckets, hash, s), before, sizeof *first);
+}
+
 void table_insert(struct service *s, struct hash_table *t, struct hash_link *link,
                   hash_function *hash)
 {
     if (hash_table_full(t)) {
-        const size_t before = t->buckets;
-        const size_t buckets = before == 0 ? BUCKETS_FIRST : 2 * before;
-        struct hash_link **first = part_new(s, buckets * sizeof *first);
-        table_free(s, hash_table_rehash(t, first, buckets, hash, s), before, sizeof *first);
+        table_resize(s, t, t->buckets == 0 ? BUCKETS_FIRST : 2 * t->buckets, hash);
     }
     hash_table_add(t, link, hash(s, link));
 }

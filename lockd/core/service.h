@@ -408,6 +408,7 @@ struct service_exceeded {
     uint64_t bytes; /* SPAN_SPACE, COMMAND_QUEUE: they limit a size too. */
 };
 
+/* watch/delayed.c must copy what a member points to. */
 struct service_reply {
     uint64_t client;
     uint64_t tag;

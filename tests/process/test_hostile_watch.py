@@ -251,6 +251,39 @@ def _():
         assert cell.master() is master, "mastership changed"
 
 
+@case("watches times changes: the watcher receives them or gaps, then its reply; others go first",
+      seconds=120)
+def _():
+    """All events together exceed a connection's buffer."""
+    count, files, folder = (2 * PAGE if SANITIZED else 10 * PAGE), 128, "/ls/local/fan"
+    writes = [{"op": "put", "name": f"{folder}/{n}", "content": "x" * 2000} for n in range(files)]
+    with shared_cell(**LEASES) as cell:
+        master = cell.master()
+        with Honest(master, watching=True), master.connect() as other, master.connect() as watcher:
+            other.call("node.create", name=folder, kind="directory")
+            add(watcher, count, folder, scope="children", content=True)
+            before = master.rss_kib()
+            with measured(master):
+                watcher.request("node.txn", then=writes)
+                wait_for("the transaction",
+                         lambda: code_of(other, "node.stat", name=f"{folder}/0") is None, 20)
+                grown = master.rss_kib() - before
+                received = [0] * (count + 1)
+                while "id" not in (message := watcher.message()):
+                    if message["method"] == "watch.event":
+                        number, event = message["params"]["watch"], message["params"]["event"]
+                        if event["kind"] == "gap":
+                            received[number] = files
+                        else:
+                            assert event["name"].endswith(f"/{received[number]}"), message
+                            received[number] += 1
+            assert "result" in message, message
+            assert set(received[1:]) == {files}, "the reply overtook events"
+            assert SANITIZED or grown < 64 * 1024, f"memory grew by {grown} KiB"
+        wait_for("the watches to be gone", lambda: status(master)["watches"] == 0, 20)
+        assert cell.master() is master, "mastership changed"
+
+
 @case("thousands of watchers of one file each receive a write once", seconds=120)
 def _():
     count, connections = (1000 if SANITIZED else 4000), []

@@ -30,7 +30,7 @@ foreach unit : [
     'level', 'limits', 'lock', 'open', 'overview', 'ownership',
     'queue', 'quota', 'service', 'session', 'span', 'span_others',
     'storm', 'timers', 'txn', 'watch', 'watch_bounds',
-    'watch_model', 'wrapped']],
+    'watch_fanout', 'watch_model', 'wrapped']],
   ['lockd/http', shell_lib, ['host']],
   ['lockd/http', page_samples_lib, ['page']],
   ['lockd/metrics', shell_lib, ['meter', 'text']],

@@ -2,198 +2,240 @@
  *
  * index.c -- finds the watches of a name, of a client, and of a change.
  *
- * A watch is in three indexes.  A change finds it by name, and a WATCH_REMOVE by client and
- * number.  The list of the client's watches serves to remove them together:
+ *     targets (path, scope) ---> target ---.     by_id (watcher, number) --.
+ *                                          v                               v
+ *     interests (watcher, target) ------> interest ---------------------> watch
+ *                                                                          ^
+ *     watchers (client) -------> watcher ----------------------------------'
  *
- *     by_id (client, number) ----.
- *                                v
- *     watchers (client) -----> watch ---> next of the client
- *                                ^
- *     names (path) --> scope ----'
+ * A change of /a/b/c looks up the targets /a/b/c and /a/b.  Only if there are watches of
+ * subtrees does it look up /a and the root.  A shared walk then visits the interests of each
+ * target.  The queue looks up those of the watchers that it serves.
  *
- * A change of /a/b/c looks up /a/b/c and /a/b.  Only if there are watches of subtrees does
- * it look up /a and the root.  Watches of the same name share one copy of it.
+ * A walk detaches the interests of watchers that aren't its members when it meets them.  So a
+ * watcher leaves a walk in constant time, and each interest costs the walk one more step at
+ * most, however many watches it has and however many changes follow.
  */
 #include "lockd/core/watch/watch.h"
 
 #include "lockd/core/chain.h"
 #include "lockd/core/core.h"
-#include "lockd/core/watch/watches.h"
 
-#include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
-static_assert(sizeof(struct watch) <= 104, "a million watches take 100 MB, besides names");
+static_assert(sizeof(struct watch) <= 96 && sizeof(struct interest) <= 64,
+              "a million watches take 160 MB at most, besides targets");
 
-/* ------------------------------------------------------------------ buckets */
+enum { BUCKETS_LARGE = 128 * 1024 };
 
-static uint64_t hash_of_name(const void *context, const struct hash_link *link)
+/* All three tables may grow in the same turn, which visits each of their elements.  With half a
+ * million, that takes too long.  So a large table grows at once to the size for a million. */
+static void index_insert(struct service *s, struct hash_table *t, struct hash_link *link,
+                         hash_function *hash)
+{
+    if (t->buckets == BUCKETS_LARGE && hash_table_full(t)) {
+        table_resize(s, t, 8 * t->buckets, hash);
+    }
+    table_insert(s, t, link, hash);
+}
+
+/* ------------------------------------------------------------------ targets */
+
+struct target_key {
+    struct bytes path;
+    uint8_t scope;
+};
+
+static uint64_t hash_of_target(const void *context, const struct hash_link *link)
 {
     (void)context;
-    return HASH_ELEMENT(link, const struct watched_name, by_path)->hash;
+    return HASH_ELEMENT(link, const struct target, by_path)->hash;
 }
 
-static bool is_name(const struct hash_link *link, const void *key)
+static bool is_target(const struct hash_link *link, const void *key)
 {
-    const struct watched_name *name = HASH_ELEMENT(link, const struct watched_name, by_path);
-    return bytes_equal(*(const struct bytes *)key, bytes_of(name->path, name->path_size));
+    const struct target *target = HASH_ELEMENT(link, const struct target, by_path);
+    const struct target_key *wanted = key;
+    return target->scope == wanted->scope &&
+           bytes_equal(wanted->path, bytes_of(target->path, target->path_size));
 }
 
-static struct watched_name *find_name(const struct service *s, struct bytes path)
+static struct target *target_find(const struct service *s, struct bytes path, uint64_t hash,
+                                  uint8_t scope)
 {
-    struct hash_link *link =
-        hash_table_find(&s->watches->names, table_hash_path(s, path), is_name, &path);
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct watched_name, by_path);
+    const struct target_key key = {.path = path, .scope = scope};
+    struct hash_link *link = hash_table_find(&s->watches->targets, hash, is_target, &key);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct target, by_path);
 }
+
+static struct target *target_make(struct service *s, struct bytes path, uint8_t scope)
+{
+    assert(path.size <= LEASE_PATH_MAX);
+    assert(scope >= SERVICE_SCOPE_NODE && scope <= SERVICE_SCOPE_SUBTREE);
+    const uint64_t hash = table_hash_path(s, path);
+    struct target *target = target_find(s, path, hash, scope);
+    if (target == NULL) {
+        target = table_new(s, 1, sizeof *target + path.size);
+        *target =
+            (struct target){.hash = hash, .path_size = (uint16_t)path.size, .scope = scope};
+        if (path.size > 0) {
+            memcpy(target->path, path.data, path.size);
+        }
+        index_insert(s, &s->watches->targets, &target->by_path, hash_of_target);
+        s->watches->scopes[scope]++;
+    }
+    return target;
+}
+
+static void target_unref(struct service *s, struct target *target)
+{
+    if (--target->count > 0) {
+        return;
+    }
+    s->watches->scopes[target->scope]--;
+    table_remove(s, &s->watches->targets, &target->by_path, hash_of_target);
+    table_free(s, target, 1, sizeof *target + target->path_size);
+}
+
+/* ---------------------------------------------------------------- interests */
+
+static uint64_t hash_of_interest(const void *context, const struct hash_link *link)
+{
+    const struct interest *interest = HASH_ELEMENT(link, const struct interest, by_both);
+    return table_hash_pair(context, interest->watcher->serial, interest->target->hash);
+}
+
+static bool is_interest(const struct hash_link *link, const void *key)
+{
+    const struct interest *interest = HASH_ELEMENT(link, const struct interest, by_both);
+    const void *const *wanted = key;
+    return interest->watcher == wanted[0] && interest->target == wanted[1];
+}
+
+struct interest *interest_find(const struct service *s, const struct watcher *c,
+                               const struct target *target)
+{
+    const void *const key[2] = {c, target};
+    struct hash_link *link = hash_table_find(
+        &s->watches->interests, table_hash_pair(s, c->serial, target->hash), is_interest, key);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct interest, by_both);
+}
+
+static void interest_link(struct interest **list, struct interest *interest,
+                          enum walk_kind kind)
+{
+    CHAIN_ADD(list, interest, in[kind].next, in[kind].link);
+}
+
+static void interest_unlink(struct interest *interest, enum walk_kind kind)
+{
+    CHAIN_REMOVE(interest, in[kind].next, in[kind].link);
+}
+
+static struct interest *interest_make(struct service *s, struct watcher *c,
+                                      struct target *target)
+{
+    struct interest *interest = interest_find(s, c, target);
+    if (interest == NULL) {
+        interest = table_new(s, 1, sizeof *interest);
+        *interest = (struct interest){.watcher = c, .target = target};
+        target->count++;
+        index_insert(s, &s->watches->interests, &interest->by_both, hash_of_interest);
+        const bool swept = c->state == WATCHER_BOARDING || c->state == WATCHER_SWEPT;
+        interest_link(&target->interests[WALK_LIVE], interest, WALK_LIVE);
+        interest_link(swept ? &target->interests[WALK_SWEEP] : &c->detached[WALK_SWEEP],
+                      interest, WALK_SWEEP);
+    }
+    return interest;
+}
+
+static void interest_free(struct service *s, struct interest *interest)
+{
+    table_remove(s, &s->watches->interests, &interest->by_both, hash_of_interest);
+    interest_unlink(interest, WALK_LIVE);
+    interest_unlink(interest, WALK_SWEEP);
+    target_unref(s, interest->target);
+    table_free(s, interest, 1, sizeof *interest);
+}
+
+void interest_detach(struct interest *interest, enum walk_kind kind)
+{
+    interest_unlink(interest, kind);
+    interest_link(&interest->watcher->detached[kind], interest, kind);
+}
+
+bool interests_attach(struct service *s, struct watcher *c, enum walk_kind kind, int64_t steps)
+{
+    for (; c->detached[kind] != NULL && steps > 0; steps--) {
+        struct interest *interest = c->detached[kind];
+        interest_unlink(interest, kind);
+        interest_link(&interest->target->interests[kind], interest, kind);
+        s->watches->steps++;
+    }
+    return c->detached[kind] == NULL;
+}
+
+/* ------------------------------------------------------------------ watches */
+
+struct watch_key {
+    const struct watcher *watcher;
+    uint64_t id;
+};
 
 static uint64_t hash_of_watch(const void *context, const struct hash_link *link)
 {
-    const struct service *s = context;
     const struct watch *w = HASH_ELEMENT(link, const struct watch, by_id);
-    return table_hash_pair(s, w->watcher->client, w->id);
+    return table_hash_pair(context, w->interest->watcher->serial, w->id);
 }
 
 static bool is_watch(const struct hash_link *link, const void *key)
 {
     const struct watch *w = HASH_ELEMENT(link, const struct watch, by_id);
-    const uint64_t *wanted = key;
-    return w->watcher->client == wanted[0] && w->id == wanted[1];
-}
-
-static uint64_t client_hash(uint64_t client)
-{
-    return hash64(&client, sizeof client);
-}
-
-static uint64_t hash_of_watcher(const void *context, const struct hash_link *link)
-{
-    (void)context;
-    return client_hash(HASH_ELEMENT(link, const struct watcher, by_client)->client);
-}
-
-static bool is_watcher(const struct hash_link *link, const void *key)
-{
-    return HASH_ELEMENT(link, const struct watcher, by_client)->client ==
-           *(const uint64_t *)key;
-}
-
-/* ----------------------------------------------------------------- watchers */
-
-struct watcher *watcher_find(const struct service *s, uint64_t client)
-{
-    struct hash_link *link =
-        hash_table_find(&s->watches->watchers, client_hash(client), is_watcher, &client);
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct watcher, by_client);
-}
-
-struct watcher *watcher_make(struct service *s, uint64_t client)
-{
-    struct watcher *c = watcher_find(s, client);
-    if (c == NULL) {
-        c = table_new(s, 1, sizeof *c);
-        *c = (struct watcher){.client = client, .quiet_ms = s->now_ms};
-        list_push_back(&s->watches->quiet, &c->quiet);
-        table_insert(s, &s->watches->watchers, &c->by_client, hash_of_watcher);
-    }
-    return c;
-}
-
-void watcher_free(struct service *s, struct watcher *c)
-{
-    assert(c->count == 0 && c->behind_link == NULL);
-    list_remove(&c->quiet);
-    table_remove(s, &s->watches->watchers, &c->by_client, hash_of_watcher);
-    table_free(s, c, 1, sizeof *c);
-}
-
-void watcher_not_quiet(const struct service *s, struct watcher *c)
-{
-    if (c->quiet_ms != s->now_ms) {
-        c->quiet_ms = s->now_ms;
-        list_remove(&c->quiet);
-        list_push_back(&s->watches->quiet, &c->quiet);
-    }
-}
-
-void watchers_each(struct service *s, void (*visit)(struct service *s, struct watcher *c))
-{
-    struct hash_walk walk = {.table = &s->watches->watchers};
-    for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
-        visit(s, HASH_ELEMENT(link, struct watcher, by_client));
-    }
-}
-
-/* ------------------------------------------------------------------ watches */
-
-static struct watch **scope_first(struct watched_name *name, uint8_t scope)
-{
-    assert(scope >= SERVICE_SCOPE_NODE && scope <= SERVICE_SCOPE_SUBTREE);
-    return &name->watches[scope - SERVICE_SCOPE_NODE];
-}
-
-static struct watched_name *name_make(struct service *s, struct bytes path)
-{
-    assert(path.size <= LEASE_PATH_MAX);
-    struct watched_name *name = find_name(s, path);
-    if (name == NULL) {
-        name = table_new(s, 1, sizeof *name + path.size);
-        *name = (struct watched_name){.hash = table_hash_path(s, path),
-                                      .path_size = (uint16_t)path.size};
-        if (path.size > 0) {
-            memcpy(name->path, path.data, path.size);
-        }
-        table_insert(s, &s->watches->names, &name->by_path, hash_of_name);
-    }
-    return name;
-}
-
-static void name_unref(struct service *s, struct watched_name *name)
-{
-    if (--name->count > 0) {
-        return;
-    }
-    table_remove(s, &s->watches->names, &name->by_path, hash_of_name);
-    table_free(s, name, 1, sizeof *name + name->path_size);
+    const struct watch_key *wanted = key;
+    return w->id == wanted->id && w->interest->watcher == wanted->watcher;
 }
 
 struct watch *watch_find(const struct service *s, uint64_t client, uint64_t id)
 {
-    const uint64_t key[2] = {client, id};
-    struct hash_link *link =
-        hash_table_find(&s->watches->by_id, table_hash_pair(s, client, id), is_watch, key);
+    const struct watch_key key = {.watcher = watcher_find(s, client), .id = id};
+    if (key.watcher == NULL) {
+        return NULL;
+    }
+    struct hash_link *link = hash_table_find(
+        &s->watches->by_id, table_hash_pair(s, key.watcher->serial, id), is_watch, &key);
     return link == NULL ? NULL : HASH_ELEMENT(link, struct watch, by_id);
 }
 
 struct watch *watch_make(struct service *s, struct watcher *c, uint64_t id,
                          enum service_scope scope, struct bytes path)
 {
-    struct watches *all = s->watches;
-    assert(watch_find(s, c->client, id) == NULL);
     struct watch *w = table_new(s, 1, sizeof *w);
-    *w = (struct watch){
-        .watcher = c, .name = name_make(s, path), .id = id, .scope = (uint8_t)scope};
-    table_insert(s, &all->by_id, &w->by_id, hash_of_watch);
-    CHAIN_ADD(scope_first(w->name, w->scope), w, name_next, name_link);
-    w->name->count++;
+    *w = (struct watch){.interest = interest_make(s, c, target_make(s, path, (uint8_t)scope)),
+                        .id = id};
+    index_insert(s, &s->watches->by_id, &w->by_id, hash_of_watch);
+    CHAIN_ADD(&w->interest->watches, w, next, link);
     CHAIN_ADD(&c->watches, w, client_next, client_link);
     c->count++;
-    all->subtrees += scope == SERVICE_SCOPE_SUBTREE;
     return w;
 }
 
 void watch_free(struct service *s, struct watch *w)
 {
-    struct watches *all = s->watches;
-    table_remove(s, &all->by_id, &w->by_id, hash_of_watch);
-    CHAIN_REMOVE(w, name_next, name_link);
+    struct watcher *c = w->interest->watcher;
+    if (c->next_watch == w) {
+        c->next_watch = c->chore != CHORE_NONE ? w->client_next : NULL;
+    }
+    table_remove(s, &s->watches->by_id, &w->by_id, hash_of_watch);
+    CHAIN_REMOVE(w, next, link);
     CHAIN_REMOVE(w, client_next, client_link);
-    w->watcher->count--;
-    all->subtrees -= w->scope == SERVICE_SCOPE_SUBTREE;
-    name_unref(s, w->name);
+    c->count--;
+    if (w->interest->watches == NULL) {
+        interest_free(s, w->interest);
+    }
     table_free(s, w, 1, sizeof *w);
 }
 
-/* ------------------------------------------------------------------- changes */
+/* ------------------------------------------------------------------ changes */
 
 /* The bits of enum service_watched that a change matches for a watch of the node itself. */
 static uint32_t kinds_of_node(const struct lease_event *event)
@@ -226,56 +268,45 @@ static uint32_t kinds_of_child(const struct lease_event *event)
                : 0;
 }
 
-struct matching {
-    void (*visit)(void *context, struct watch *w, uint32_t kinds, bool is_child);
-    void *context;
-};
-
-static void visit_scope(const struct matching *m, struct watched_name *name, uint8_t scope,
-                        uint32_t kinds, bool is_child)
+static inline void match_scope(const struct service *s, struct change *change,
+                               struct bytes path, uint64_t hash, uint8_t scope, uint32_t kinds)
 {
-    for (struct watch *w = *scope_first(name, scope), *next; w != NULL; w = next) {
-        next = w->name_next;
-        m->visit(m->context, w, kinds, is_child);
+    struct target *target =
+        s->watches->scopes[scope] == 0 ? NULL : target_find(s, path, hash, scope);
+    if (target != NULL) {
+        assert(change->matches_count < MATCHES_MAX);
+        change->matches[change->matches_count++] = (struct match){
+            .target = target, .kinds = kinds, .is_child = path.size < change->event.path.size};
     }
 }
 
-/* Visits the watches of the directories above.  To a watch of the parent directory itself,
- * the change is one of a child.  To watches of children and subtrees, it is also a change of
- * the node. */
-static void match_above(const struct service *s, const struct matching *m, struct bytes path,
-                        uint32_t own, uint32_t child)
+/* To a watch of the parent directory itself, the change is one of a child.  To watches of
+ * children and subtrees, it is also a change of the node. */
+void change_match(struct service *s, struct change *change)
 {
-    bool is_parent = true;
-    while (path.size > 0 && (is_parent || s->watches->subtrees > 0)) {
-        path = lease_directory_of(path);
-        struct watched_name *name = find_name(s, path);
-        if (name != NULL && is_parent) {
-            visit_scope(m, name, SERVICE_SCOPE_NODE, child, /* is_child= */ true);
-            visit_scope(m, name, SERVICE_SCOPE_CHILDREN, own | child, /* is_child= */ true);
-        }
-        if (name != NULL) {
-            visit_scope(m, name, SERVICE_SCOPE_SUBTREE, own | child, /* is_child= */ true);
-        }
-        is_parent = false;
-    }
-}
-
-void watch_match(const struct service *s, const struct lease_event *event,
-                 void (*visit)(void *context, struct watch *w, uint32_t kinds, bool is_child),
-                 void *context)
-{
-    if (s->watches->by_id.count == 0) {
+    change->matches_count = 0;
+    if (change->event.change == LEASE_RELOCATED) {
         return;
     }
-    const struct matching m = {.visit = visit, .context = context};
-    const uint32_t own = kinds_of_node(event);
-    struct watched_name *name = find_name(s, event->path);
-    if (name != NULL) {
-        visit_scope(&m, name, SERVICE_SCOPE_NODE, own, /* is_child= */ false);
-        visit_scope(&m, name, SERVICE_SCOPE_SUBTREE, own, /* is_child= */ false);
+    const uint32_t own = kinds_of_node(&change->event);
+    const uint32_t child = kinds_of_child(&change->event);
+    struct bytes path = change->event.path;
+    uint64_t hash = table_hash_path(s, path);
+    match_scope(s, change, path, hash, SERVICE_SCOPE_NODE, own);
+    match_scope(s, change, path, hash, SERVICE_SCOPE_SUBTREE, own);
+    const bool subtrees = s->watches->scopes[SERVICE_SCOPE_SUBTREE] > 0;
+    for (bool is_parent = true; path.size > 0 && (is_parent || subtrees); is_parent = false) {
+        path = lease_directory_of(path);
+        hash = table_hash_path(s, path);
+        if (is_parent && child != 0) {
+            match_scope(s, change, path, hash, SERVICE_SCOPE_NODE, child);
+        }
+        if (is_parent) {
+            match_scope(s, change, path, hash, SERVICE_SCOPE_CHILDREN, own | child);
+        }
+        match_scope(s, change, path, hash, SERVICE_SCOPE_SUBTREE, own | child);
+        s->watches->steps += !is_parent;
     }
-    match_above(s, &m, event->path, own, kinds_of_child(event));
 }
 
 /* --------------------------------------------------------------------- life */
@@ -283,48 +314,23 @@ void watch_match(const struct service *s, const struct lease_event *event,
 void watch_index_free(struct service *s)
 {
     struct watches *all = s->watches;
-    table_end(s, &all->names);
+    table_end(s, &all->targets);
+    table_end(s, &all->interests);
     table_end(s, &all->by_id);
     table_end(s, &all->watchers);
 }
 
 /* Asserts that each watch of the client is found by its number and its name. */
-static uint32_t check_watches(const struct service *s, const struct watcher *c)
+void watch_index_check(const struct service *s, const struct watcher *c)
 {
     uint32_t count = 0;
     for (const struct watch *w = c->watches; w != NULL; w = w->client_next) {
-        assert(w->watcher == c && *w->client_link == w && *w->name_link == w);
+        const struct target *target = w->interest->target;
+        assert(*w->client_link == w && *w->link == w);
         assert(watch_find(s, c->client, w->id) == w);
-        assert(find_name(s, bytes_of(w->name->path, w->name->path_size)) == w->name);
+        assert(interest_find(s, c, target) == w->interest);
+        assert(target_find(s, watch_path(w), target->hash, target->scope) == target);
         count++;
     }
     assert(count == c->count);
-    return count;
-}
-
-void watchers_check(const struct service *s)
-{
-    const struct watches *all = s->watches;
-    uint32_t watches = 0;
-    uint32_t watchers = 0;
-    struct hash_walk walk = {.table = &all->watchers};
-    for (const struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
-        const struct watcher *c = HASH_ELEMENT(link, const struct watcher, by_client);
-        assert(c->count > 0 || (c->slow && c->behind_link == NULL));
-        assert(!c->in_sweep || (c->behind_link != NULL && all->sweep.running && !c->slow));
-        assert(!c->urgent);
-        watches += check_watches(s, c);
-        watchers++;
-    }
-    assert(watches == all->by_id.count && watchers == all->watchers.count);
-    uint64_t quiet_ms = 0;
-    for (const struct list *at = all->quiet.next; at != &all->quiet; at = at->next) {
-        const struct watcher *c = LIST_ELEMENT(at, const struct watcher, quiet);
-        assert(c->quiet_ms >= quiet_ms && c->quiet_ms <= s->now_ms);
-        quiet_ms = c->quiet_ms;
-        watchers--;
-    }
-    assert(watchers == 0);
-    assert(watches == 0 || s->epoch != 0);
-    assert(watches == 0 || all->notified <= lease_position(s->state).revision);
 }

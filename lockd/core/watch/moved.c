@@ -17,11 +17,6 @@
 
 #include "paxos/base/pure.h"
 
-static struct bytes path_of(const struct watch *w)
-{
-    return bytes_of(w->name->path, w->name->path_size);
-}
-
 bool watch_spans_cells(const struct service *s, struct bytes path, uint8_t scope)
 {
     return path.size == 0 && scope != SERVICE_SCOPE_NODE && lease_group_map(s->state) != NULL;
@@ -29,7 +24,8 @@ bool watch_spans_cells(const struct service *s, struct bytes path, uint8_t scope
 
 bool watch_is_stray(const struct service *s, const struct watch *w)
 {
-    return watch_spans_cells(s, path_of(w), w->scope) || !group_serves(s, path_of(w));
+    return watch_spans_cells(s, watch_path(w), w->interest->target->scope) ||
+           !group_serves(s, watch_path(w));
 }
 
 /* A name that exists stays in its cell when the map changes.  If it has arrived since, that has
@@ -43,10 +39,11 @@ static bool existed_at(const struct service *s, struct bytes top,
            (stat.revision <= event->revision || stat.instance <= event->instance);
 }
 
-bool watch_is_relocated(const struct service *s, const struct watch *w,
-                        const struct lease_event *event)
+/* May this LEASE_RELOCATED event have moved the name of the watch? */
+static bool is_relocated(const struct service *s, const struct watch *w,
+                         const struct lease_event *event)
 {
-    const struct bytes top = group_top(path_of(w));
+    const struct bytes top = group_top(watch_path(w));
     if (event->path.size > 0) {
         return bytes_equal(top, event->path);
     }
@@ -54,10 +51,26 @@ bool watch_is_relocated(const struct service *s, const struct watch *w,
                                 : s->in_group && watch_is_stray(s, w);
 }
 
-void notify_relocated(struct service *s, struct watch *w, uint64_t revision)
+/* Moves are too rare for an index by top-level name, so all watches are visited. */
+struct watch *notify_relocated(struct service *s, struct watch *first,
+                               const struct change *change)
 {
-    notify_gap(s, w, revision);
-    s->watches->events[w->last].top = group_top(path_of(w));
+    struct watcher *c = first->interest->watcher;
+    const struct lease_event *event = &change->event;
+    for (struct watch *w = first; w != NULL; w = w->client_next) {
+        if (!credit_left(s->watches, c, event->revision)) {
+            return w;
+        }
+        credit_use(s->watches, c, 1);
+        if (!w->ended && position_before(watch_seen(w), change->after.position) &&
+            is_relocated(s, w, event)) {
+            c->sent_revision = event->revision;
+            notify_charge(s, c, /* bytes= */ 0);
+            notify_gap(s, w, event->revision);
+            s->watches->events[w->last].top = group_top(watch_path(w));
+        }
+    }
+    return NULL;
 }
 
 void notify_moved(struct service *s, struct watch *w, uint64_t revision)
@@ -66,21 +79,11 @@ void notify_moved(struct service *s, struct watch *w, uint64_t revision)
     w->moved = true;
     s->watches->has_moved = true;
     w->last = event_add(s, &(struct service_event){
-                               .client = w->watcher->client,
+                               .client = w->interest->watcher->client,
                                .kind = SERVICE_EVENT_MOVED,
                                .watch = w->id,
                                .revision = revision,
                            });
-}
-
-/* Progress may be above the revision at which the next map lets another cell create the name. */
-void notify_strays(struct service *s, struct watcher *c)
-{
-    for (struct watch *w = c->watches; w != NULL; w = w->client_next) {
-        if (!w->ended && watch_is_stray(s, w)) {
-            notify_moved(s, w, s->watches->notified);
-        }
-    }
 }
 
 void moved_watches_remove(struct service *s)
@@ -93,7 +96,9 @@ void moved_watches_remove(struct service *s)
                               ? watch_find(s, event->client, event->watch)
                               : NULL;
         if (w != NULL && w->moved) {
-            watch_delete(s, w);
+            struct watcher *c = w->interest->watcher;
+            watch_free(s, w);
+            watcher_free_if_unused(s, c);
         }
     }
 }

@@ -6,20 +6,10 @@
  * like a read, after a confirmation round.  Its watches start from the same state as the
  * answer, so no change is lost between the answer and the first event.  A WATCH_ADD is called a
  * page.  Until its round it has an allocation of its own, because it may be large.
- *
- * A client receives events as changes happen, unless it is *behind*.  That is so if it asked
- * for earlier changes, or reads too slowly.  Then its events are read from the history until it
- * has caught up with the others (notify.c):
- *
- *                         slow, out of credit, set from an older revision
- *     current         ------------------------------------------------->   behind
- *     has events      <-------------------------------------------------   has events
- *     up to `notified`       it has received the rest of the history       up to `cursor`
  */
 #include "lockd/core/watch/watch.h"
 
 #include "lockd/core/access.h"
-#include "lockd/core/chain.h"
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
@@ -27,6 +17,13 @@
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"
+
+enum {
+    PAGE_CLIENT_BUCKETS = 256,
+    REMOVED_PLACES = 2048, /* A power of two. */
+};
+
+static_assert((int)REMOVED_PLACES >= 2 * SERVICE_WATCHES_PAGE, "the set is half empty");
 
 /* One watch of a page.  The paths of all watches follow after the last one. */
 struct page_watch {
@@ -42,6 +39,7 @@ struct page_watch {
 
 struct watch_page {
     struct watch_page *next;
+    struct client_link by_client; /* Unless `forgotten`. */
     uint64_t client;
     uint64_t tag;
     uint64_t round;
@@ -104,6 +102,17 @@ static void page_push(struct service *s, struct watch_page *page)
     *s->watches->pages_end = page;
     s->watches->pages_end = &page->next;
     s->watches->pages_bytes += page->bytes;
+    client_index_resize(s, &s->watches->page_clients, PAGE_CLIENT_BUCKETS);
+    client_index_add(&s->watches->page_clients, &page->by_client, page->client);
+}
+
+/* The client's page after `page`, or its first for NULL.  NULL: there is none. */
+static struct watch_page *page_of_client(const struct service *s, uint64_t client,
+                                         const struct watch_page *page)
+{
+    struct client_link *link = client_index_next(&s->watches->page_clients, client,
+                                                 page == NULL ? NULL : &page->by_client);
+    return link == NULL ? NULL : LIST_ELEMENT(link, struct watch_page, by_client);
 }
 
 static void page_drop(struct service *s)
@@ -114,6 +123,7 @@ static void page_drop(struct service *s)
         s->watches->pages_end = &s->watches->pages;
     }
     s->watches->pages_bytes -= page->bytes;
+    client_index_remove(&page->by_client);
     table_free(s, page, page->bytes, 1);
 }
 
@@ -156,7 +166,7 @@ void watch_request(struct service *s, uint64_t now_ms, const struct service_requ
 
 static void mark_watches(struct service *s, struct watcher *c)
 {
-    for (const struct watch *w = c->watches; w != NULL; w = w->client_next) {
+    for (const struct watch *w = c->watches; w != NULL; w = c->mixed ? w->client_next : NULL) {
         access_mark(s, w->principal);
     }
 }
@@ -169,30 +179,43 @@ void watches_mark_principals(struct service *s)
     watchers_each(s, mark_watches);
 }
 
-/* Call when the watcher has lost a watch, or is no longer slow. */
-static void free_unused_watcher(struct service *s, struct watcher *c)
+static void watch_delete(struct service *s, uint64_t client, uint64_t id)
 {
-    if (c->count == 0) {
-        watcher_set_current(c);
-        if (!c->slow) {
-            watcher_free(s, c);
-        }
+    struct watch *w = watch_find(s, client, id);
+    if (w != NULL) {
+        struct watcher *c = w->interest->watcher;
+        watch_free(s, w);
+        watcher_free_if_unused(s, c);
     }
 }
 
-void watch_delete(struct service *s, struct watch *w)
+/* `places` is a hash set of the request's numbers, as indexes from 1.  Returns the place that
+ * has the number, or else the empty one where it belongs. */
+static uint16_t *removed_place(const struct service *s, const struct service_request *request,
+                               uint16_t places[REMOVED_PLACES], uint64_t id)
 {
-    struct watcher *c = w->watcher;
-    watch_free(s, w);
-    free_unused_watcher(s, c);
+    size_t at = table_hash_pair(s, id, 0) % REMOVED_PLACES;
+    while (places[at] != 0 && request->removed_watches[places[at] - 1] != id) {
+        at = (at + 1) % REMOVED_PLACES;
+    }
+    return &places[at];
 }
 
 /* Removes watches that are not set yet. */
-static void remove_from_page(struct watch_page *page, const struct service_request *request)
+static void remove_from_pages(struct service *s, const struct service_request *request)
 {
-    for (uint32_t i = 0; i < page->count; i++) {
-        for (uint32_t j = 0; j < request->unwatch_count; j++) {
-            if (page->watches[i].watch == request->removed_watches[j]) {
+    struct watch_page *page = page_of_client(s, request->client, /* page= */ NULL);
+    if (page == NULL) {
+        return;
+    }
+    assert(request->unwatch_count <= SERVICE_WATCHES_PAGE);
+    uint16_t places[REMOVED_PLACES] = {0};
+    for (uint32_t i = 0; i < request->unwatch_count; i++) {
+        *removed_place(s, request, places, request->removed_watches[i]) = (uint16_t)(i + 1);
+    }
+    for (; page != NULL; page = page_of_client(s, request->client, page)) {
+        for (uint32_t i = 0; i < page->count; i++) {
+            if (*removed_place(s, request, places, page->watches[i].watch) != 0) {
                 page->watches[i].watched = 0;
             }
         }
@@ -207,88 +230,13 @@ void unwatch_request(struct service *s, const struct service_request *request)
         return;
     }
     for (uint32_t i = 0; i < request->unwatch_count; i++) {
-        struct watch *w = watch_find(s, request->client, request->removed_watches[i]);
-        if (w != NULL) {
-            watch_delete(s, w);
-        }
+        watch_delete(s, request->client, request->removed_watches[i]);
     }
-    for (struct watch_page *page = s->watches->pages; page != NULL; page = page->next) {
-        if (page->client == request->client) {
-            remove_from_page(page, request);
-        }
-    }
+    remove_from_pages(s, request);
     reply_from_state(s, request->client, request->tag, request->op, LEASE_OK);
 }
 
-/* --------------------------------------------------------- current and behind */
-
-void watcher_set_current(struct watcher *c)
-{
-    if (c->behind_link != NULL) {
-        CHAIN_REMOVE(c, behind_next, behind_link);
-    }
-    c->in_sweep = false;
-    c->coalesces = false;
-}
-
-void watcher_set_behind(struct service *s, struct watcher *c, uint64_t cursor)
-{
-    struct watches *all = s->watches;
-    if (c->behind_link == NULL) {
-        CHAIN_ADD(&all->behind, c, behind_next, behind_link);
-    }
-    c->cursor = cursor;
-    c->coalesces = c->coalesces || c->slow;
-    c->in_sweep = all->sweep.running && !c->slow && cursor >= all->sweep.at;
-}
-
-uint64_t watcher_cursor(const struct service *s, const struct watcher *c)
-{
-    assert(c->behind_link != NULL);
-    return c->in_sweep && s->watches->sweep.at > c->cursor ? s->watches->sweep.at : c->cursor;
-}
-
-void service_slow(struct service *s, uint64_t client, bool slow)
-{
-    struct watcher *c = slow ? watcher_make(s, client) : watcher_find(s, client);
-    if (c == NULL) {
-        return;
-    }
-    c->slow = slow;
-    c->coalesces = c->coalesces || (slow && c->behind_link != NULL);
-    if (slow && c->in_sweep) {
-        c->cursor = watcher_cursor(s, c);
-        c->in_sweep = false;
-    }
-    free_unused_watcher(s, c);
-}
-
 /* ----------------------------------------------------------------- setting */
-
-static bool has_event_in(const struct service *s, uint64_t after, uint64_t up_to)
-{
-    if (after >= up_to) {
-        return false;
-    }
-    struct lease_history_place place = lease_history_seek(s->state, after);
-    struct lease_event event;
-    return lease_history_next(s->state, &place, &event) && event.revision <= up_to;
-}
-
-/* Sends the client events from revision `from` on.  Its other watches report only what they
- * have not reported yet. */
-static void resume_from(struct service *s, struct watcher *c, uint64_t from)
-{
-    const bool behind = c->behind_link != NULL;
-    const uint64_t notified = behind ? watcher_cursor(s, c) : s->watches->notified;
-    if (!has_event_in(s, from, notified)) {
-        return;
-    }
-    for (struct watch *w = c->watches; w != NULL; w = w->client_next) {
-        w->start = w->start < notified ? notified : w->start;
-    }
-    watcher_set_behind(s, c, from);
-}
 
 /* Has the expected instance already been deleted?  This matters only for a watch that starts
  * now.  Others find the deletion in the history. */
@@ -301,55 +249,52 @@ static bool is_gone(const struct service *s, const struct page_watch *from, stru
             stat.instance != from->if_instance);
 }
 
-/* Returns the revision after which changes are reported. */
-static uint64_t set_start(struct service *s, struct watch *w, uint64_t from)
+/* Returns the revision after which changes are reported.  `from` may be older than the history,
+ * or above the cell's revision if that has lost some in a restore. */
+static uint64_t start_of(const struct service *s, uint64_t from)
 {
     const uint64_t revision = lease_position(s->state).revision;
+    if (from == LEASE_ANY || from >= revision) {
+        return revision;
+    }
     const uint64_t floor = lease_history_floor(s->state);
-    uint64_t start = from == LEASE_ANY ? revision : from;
-    const uint64_t wanted = start;
-    if (start > revision) {
-        start = revision; /* The cell has lost revisions in a restore. */
-    } else if (start < floor) {
-        start = floor;
-    }
-    if (start < s->watches->notified) {
-        resume_from(s, w->watcher, start);
-    }
-    w->start = start;
-    if (start != wanted) {
-        notify_gap(s, w, start);
-    }
-    return start;
+    return from < floor ? floor : from;
 }
 
 static uint64_t set_watch(struct service *s, const struct watch_page *page,
                           const struct page_watch *from, struct bytes path)
 {
-    struct watch *w = watch_find(s, page->client, from->watch);
-    if (w != NULL) {
-        watch_delete(s, w);
-    }
-    w = watch_make(s, watcher_make(s, page->client), from->watch,
-                   (enum service_scope)from->scope, path);
+    watch_delete(s, page->client, from->watch);
+    const bool served = group_serves(s, path);
+    const uint64_t start = start_of(s, served ? from->from : LEASE_ANY);
+    struct watcher *c = watcher_make(s, page->client);
+    watcher_rewind(s, c, start);
+    c->mixed = c->count > 0 && (c->mixed || c->watches->principal != page->principal);
+    struct watch *w = watch_make(s, c, from->watch, (enum service_scope)from->scope, path);
     w->principal = page->principal;
     w->if_instance = from->if_instance;
     w->watched = from->watched;
     w->content = from->content;
     w->old = from->old;
     w->last = UINT32_MAX;
-    if (!group_serves(s, path)) {
-        w->start = lease_position(s->state).revision;
-        notify_moved(s, w, w->start);
-        return w->start;
+    w->rewinds = c->rewinds;
+    w->start = w->seen_revision = start;
+    w->seen_index = WHOLE_REVISION;
+    if (!served) {
+        notify_moved(s, w, start);
+        return start;
     }
     w->ended = is_gone(s, from, path);
-    return set_start(s, w, from->from);
+    if (from->from != LEASE_ANY && from->from != start) {
+        notify_gap(s, w, start);
+    }
+    return start;
 }
 
 /* LEASE_DENIED unless the client may read all names of the page that this cell serves.
- * LEASE_SPANS: a watch would cover several cells. */
-static enum lease_rc page_check(const struct service *s, const struct watch_page *page)
+ * LEASE_SPANS: a watch would cover several cells.  LEASE_TOO_LARGE: `*acl_work` is used up. */
+static enum lease_rc page_check(struct service *s, const struct watch_page *page,
+                                int64_t *acl_work)
 {
     const uint8_t *paths = (const uint8_t *)&page->watches[page->count];
     for (uint32_t i = 0; i < page->count; i++) {
@@ -362,8 +307,13 @@ static enum lease_rc page_check(const struct service *s, const struct watch_page
         if (watch_spans_cells(s, path, from->scope)) {
             return LEASE_SPANS;
         }
-        if (group_serves(s, path) && access_read(s, page->principal, path) != LEASE_OK) {
-            return LEASE_DENIED;
+        if (lease_has_no_acls(s->state) || !group_serves(s, path)) {
+            continue;
+        }
+        const struct bytes acl = lease_acl_at(s->state, path, LEASE_READ);
+        const enum access_answer answer = access_try(s, page->principal, acl, acl_work);
+        if (answer != ACCESS_LISTED) {
+            return answer == ACCESS_UNKNOWN ? LEASE_TOO_LARGE : LEASE_DENIED;
         }
     }
     return LEASE_OK;
@@ -372,16 +322,20 @@ static enum lease_rc page_check(const struct service *s, const struct watch_page
 /* The reply's revision is the one after which events are reported.  If any watch starts from
  * now on, that is the current revision, because the client knows the starts of the others.  If
  * not, it is the earliest start. */
-static void set_page(struct service *s, const struct watch_page *page)
+static void set_page(struct service *s, const struct watch_page *page, int64_t *acl_work)
 {
     if (s->config.watches_max - s->watches->by_id.count < page->count) {
         exceeded_set(s, reply_add(s, page->client, page->tag, OP_WATCH_ADD, SERVICE_OVERLOADED),
                      SERVICE_LIMIT_WATCHES, s->config.watches_max);
         return;
     }
-    const enum lease_rc rc = page_check(s, page);
+    const enum lease_rc rc = page_check(s, page, acl_work);
     if (rc != LEASE_OK) {
-        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc);
+        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc)->detail =
+            rc == LEASE_TOO_LARGE
+                ? "the access lists of these names exceed the 4,000,000 lines "
+                  "that one watch.add may check; set fewer watches at a time"
+                : NULL;
         return;
     }
     const uint64_t revision = lease_position(s->state).revision;
@@ -403,20 +357,27 @@ static void set_page(struct service *s, const struct watch_page *page)
 
 uint64_t watches_answer(struct service *s, uint64_t confirmed)
 {
-    if (s->watches->by_id.count == 0) {
-        s->watches->notified = lease_position(s->state).revision;
+    struct watches *all = s->watches;
+    if (all->delaying_count > 0) {
+        delayed_limit(s); /* Not later, or it would end watches whose reply follows the END. */
     }
-    for (uint32_t set = 0; s->watches->pages != NULL; set++) {
-        const struct watch_page *page = s->watches->pages;
+    int64_t acl_used = 0;
+    for (uint32_t set = 0; all->pages != NULL; set++) {
+        const struct watch_page *page = all->pages;
         assert(page->epoch == s->epoch);
         if (page->round > confirmed) {
             return confirmed;
         }
-        if (set == PAGES_TURN) {
+        if (set == PAGES_TURN || acl_used >= STAGE_ACL_WORK) {
             return page->round - 1;
         }
+        if (all->by_id.count == 0) {
+            watches_begin(s);
+        }
         if (!page->forgotten) {
-            set_page(s, page);
+            int64_t acl_work = PAGE_ACL_WORK;
+            set_page(s, page, &acl_work);
+            acl_used += PAGE_ACL_WORK - acl_work;
         }
         page_drop(s);
     }
@@ -425,58 +386,21 @@ uint64_t watches_answer(struct service *s, uint64_t confirmed)
 
 /* --------------------------------------------------------------------- life */
 
-static void drop_watches(struct service *s, struct watcher *c)
-{
-    while (c->watches != NULL) {
-        watch_free(s, c->watches);
-    }
-    free_unused_watcher(s, c);
-}
-
-void watchers_free_gone(struct service *s)
-{
-    uint32_t left = FORGET_TURN;
-    while (s->watches->gone != NULL && left > 0) {
-        struct watcher *c = s->watches->gone;
-        for (; c->watches != NULL && left > 0; left--) {
-            watch_free(s, c->watches);
-        }
-        if (c->watches == NULL) {
-            s->watches->gone = c->behind_next;
-            watcher_free(s, c);
-        }
-    }
-}
-
-/* Only marks the watcher.  To free a million watches takes longer than a turn may last. */
 void watches_forget(struct service *s, uint64_t client)
 {
-    for (struct watch_page *page = s->watches->pages; page != NULL; page = page->next) {
-        page->forgotten = page->forgotten || page->client == client;
+    for (struct watch_page *page; (page = page_of_client(s, client, NULL)) != NULL;) {
+        page->forgotten = true;
+        client_index_remove(&page->by_client);
     }
     struct watcher *c = watcher_find(s, client);
     if (c != NULL) {
-        watcher_set_current(c);
-        c->gone = true;
-        c->behind_next = s->watches->gone;
-        s->watches->gone = c;
+        watcher_forget(s, c);
     }
 }
 
 void watches_begin(struct service *s)
 {
-    s->watches->notified = lease_position(s->state).revision;
-}
-
-static void end_watcher(struct service *s, struct watcher *c)
-{
-    if (c->gone) {
-        return;
-    }
-    if (c->count > 0) {
-        notify_end(s, c);
-    }
-    drop_watches(s, c);
+    s->watches->walks[WALK_LIVE].cursor = cursor_after(lease_position(s->state).revision);
 }
 
 void watchers_lost(struct service *s)
@@ -488,38 +412,43 @@ void watchers_lost(struct service *s)
         }
         page_drop(s);
     }
-    watchers_each(s, end_watcher);
-    s->watches->sweep.running = false;
-}
-
-static void free_watcher(struct service *s, struct watcher *c)
-{
-    c->slow = false;
-    drop_watches(s, c);
+    watchers_each(s, watcher_end);
 }
 
 void watchers_init(struct service *s)
 {
-    s->watches = part_new(s, sizeof *s->watches);
-    s->watches->pages_end = &s->watches->pages;
-    list_init(&s->watches->quiet);
+    struct watches *all = part_new(s, sizeof *all);
+    s->watches = all;
+    all->pages_end = &all->pages;
+    for (int kind = 0; kind < WALKS; kind++) {
+        all->walks[kind].cursor = cursor_after(0);
+        list_init(&all->walks[kind].members);
+    }
+    list_init(&all->newcomers);
+    list_init(&all->queue);
+    list_init(&all->boarding);
+    list_init(&all->gone);
+    list_init(&all->quiet);
+    list_init(&all->delaying);
 }
 
 void watchers_free(struct service *s)
 {
-    while (s->watches->pages != NULL) {
+    struct watches *all = s->watches;
+    while (all->pages != NULL) {
         page_drop(s);
     }
-    while (s->watches->gone != NULL) {
+    watchers_each(s, watcher_forget);
+    while (!list_empty(&all->gone)) {
         watchers_free_gone(s);
     }
-    watchers_each(s, free_watcher);
+    delayed_recycle(s);
     watch_index_free(s);
-    table_free(s, s->watches->events, s->watches->events_capacity, sizeof *s->watches->events);
-    table_free(s, s->watches->ranges, s->watches->ranges_capacity, sizeof *s->watches->ranges);
-    table_free(s, s->watches->changes, s->watches->changes_capacity,
-               sizeof *s->watches->changes);
-    part_free(s, s->watches, sizeof *s->watches);
+    client_index_free(s, &all->page_clients);
+    table_free(s, all->events, all->events_capacity, sizeof *all->events);
+    table_free(s, all->ranges, all->ranges_capacity, sizeof *all->ranges);
+    table_free(s, all->changes, all->changes_capacity, sizeof *all->changes);
+    part_free(s, all, sizeof *all);
 }
 
 bool watches_wait(const struct service *s)

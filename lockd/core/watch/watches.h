@@ -17,7 +17,8 @@ uint64_t watches_answer(struct service *s, uint64_t confirmed);
 bool watches_wait(const struct service *s); /* Does any WATCH_ADD wait for its round? */
 uint64_t watches_count(const struct service *s);
 
-/* Sends new events to the watches.  Call before the turn's replies are handed out. */
+/* Sends events to the watches, and delays the replies that would overtake others.  Call when the
+ * turn has all its replies. */
 void events_notify(struct service *s);
 
 /* Appends an event to those of this turn.  Returns its index. */

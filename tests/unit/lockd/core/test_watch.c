@@ -325,8 +325,7 @@ static void slow_and_coalesced(void **state)
     watching_free(w);
 }
 
-/* Before a reply that shows a later state, a client that is behind receives its events or a
- * gap. */
+/* Before a reply that shows a later state, a client that is behind receives its events. */
 static void events_before_a_reply(void **state)
 {
     (void)state;
@@ -345,24 +344,27 @@ static void events_before_a_reply(void **state)
     expect(w, "");
     ask(w->cell, m, OP_NODE_GET, 1, 5, W("f"), NULL);
     settle(w->cell);
-    expect(w, "1+1 created f");
     put(w, m, 6, W("f"), "2");
     expect(w, "");
-
-    put_many(w, m, 1100, 1100); /* More events than a client may receive in one turn. */
-    ask(w->cell, m, OP_NODE_PUT, 1, 9, W("f"), "2b");
+    assert_null(answer_to(w->cell, 5));
+    service_slow(s, 1, false);
+    turn(w->cell, m);
+    expect(w, "1+1 created f");
+    assert_string_equal(answer_to(w->cell, 5)->content, "1");
     settle(w->cell);
-    assert_int_equal(w->count - w->read, 1 + 1100 + 1);
-    assert_int_equal(w->received[w->count - 1].event.kind, SERVICE_EVENT_CHANGE);
-    w->read = w->count;
+    expect(w, "1+2 written f");
 
-    put_many(w, m, 20500, 1100); /* More changes than one turn searches. */
+    service_slow(s, 1, true);
+    put_many(w, m, 20500, 1100); /* More events than a client may receive in one turn. */
     ask(w->cell, m, OP_NODE_PUT, 1, 7, W("f"), "3");
     settle(w->cell);
-    assert_in_range(w->count - w->read, 20000, 20500);
-    assert_int_equal(w->received[w->count - 1].event.kind, SERVICE_EVENT_GAP);
-    assert_int_equal(w->received[w->count - 1].event.revision, reply_to(w->cell, 7)->revision);
     service_slow(s, 1, false);
+    while (answer_to(w->cell, 7) == NULL) {
+        turn(w->cell, m);
+    }
+    assert_int_equal(w->count - w->read, 20500 + 1);
+    assert_int_equal(w->received[w->count - 1].event.kind, SERVICE_EVENT_CHANGE);
+    assert_int_equal(w->received[w->count - 1].event.revision, reply_to(w->cell, 7)->revision);
     w->read = w->count;
     put(w, m, 8, W("f"), "4");
     w->base = revision_of(w, m);

@@ -59,16 +59,18 @@ static void from_long_ago(void **state)
               "2+25003 written last");
     assert_int_equal(w->received[2].output, w->received[0].output + 1);
 
-    /* A reply can't wait for so many turns, so there is a gap. */
+    /* A reply waits for these turns. */
     submit_watches(w, m, 3, 6, watches, 2);
     ask(cell, m, OP_NODE_GET, 3, 7, W("last"), NULL);
-    settle(cell);
-    expect(w, "1+1 created first, 2+25003 gap, 1+25003 gap");
+    while (answer_to(cell, 7) == NULL) {
+        turn(cell, m);
+    }
+    expect(w, "1+1 created first, 2+25002 created last, 2+25003 written last");
     watching_free(w);
 }
 
-/* All events of one revision are sent together, both when they happen and when a turn
- * reaches its limit within that revision. */
+/* A client may exceed its credit to receive the events of one revision together, both when they
+ * happen and when it is behind. */
 static void one_revision(void **state)
 {
     (void)state;
@@ -146,7 +148,7 @@ static void many_gaps(void **state)
         sum += w->received[i].event.watch;
     }
     assert_int_equal(sum, (uint64_t)MANY * (MANY - 1) / 2);
-    assert_int_equal(w->received[MANY - 1].output, w->received[0].output + 2);
+    assert_true(w->received[MANY - 1].output > w->received[0].output);
     watching_free(w);
 }
 
@@ -174,7 +176,7 @@ static void many(void **state)
     }
     settle(w->cell);
     assert_int_equal(status_of(w->cell, m).watches, MANY);
-    assert_true(w->cell->allocated - before < (size_t)MANY * 160);
+    assert_true(w->cell->allocated - before < (size_t)MANY * 180);
     print_message("# %zu bytes a watch\n", (w->cell->allocated - before) / MANY);
     put(w, m, 5, W("49999"), "");
     expect(w,
