@@ -27,9 +27,13 @@ from harness.rpc import Closed, Connection, RpcError
 from harness.tap import PATIENCE, case, main, note, wait_for
 
 OPERATIONS = pathlib.Path(__file__).resolve().parents[2] / "paxos" / "base" / "operation.h"
-FIRST, LAST = map(int, os.environ.get("LOCKD_TEST_SEEDS", "1-1").split("-"))
-ROUNDS = int(os.environ.get("LOCKD_TEST_ROUNDS", "250"))
+FIRST, LAST = map(int, os.environ.get("LOCKD_TEST_SEEDS", "1-2").split("-"))
+ROUNDS = int(os.environ.get("LOCKD_TEST_ROUNDS", "150"))
 LIMITS = {"*": {"requests": 20000, "bytes": 100_000_000}, "slow": {"requests": 20}}
+# Settings at their limits.  Each seed has about a third of them.
+EXTREMES = {"queue_commands_max": (1, 3, 70), "cached_max": (0, 1), "cache_lease_ms": (0, 20),
+            "output_max_bytes": (4096, 2_000_000), "lease_reads": (True,), "io_uring": (False,),
+            "requests_max": (30, 65_536), "poll_us": (0,)}
 
 
 class Client:
@@ -110,6 +114,9 @@ def read_pages(replica):
 
 
 def use_features(replica, seed, **fields):
+    chooser = random.Random(seed)
+    fields |= {name: chooser.choice(values) for name, values in EXTREMES.items()
+               if seed != 0 and chooser.randrange(3) == 0}
     replica.write_config(
         http=replica.http, limits=LIMITS, io_threads=2 * (seed % 2), io_busy_percent=0,
         audit={"file": f"{replica.folder}.audit", "reads": True}, **fields)
@@ -156,14 +163,14 @@ def _():
 def _():
     with protected(1, seed=0) as (_, cell):
         revoked, replica = cell.credential("web"), cell.replicas[0]
-        with replica.connect() as watcher:
-            watcher.call("client.identify", credential=revoked)
-            session = watcher.call("session.open")["session"]
-            watcher.call("lock.acquire", name="/ls/local/l", create=True, session=session, request=1)
-            watcher.request("lock.acquire", name="/ls/local/l", handle=1, session=session, request=2)
+        with replica.connect() as waiter:
+            waiter.call("client.identify", credential=revoked)
+            lock = {"name": "/ls/local/l", "session": waiter.call("session.open")["session"]}
+            waiter.call("lock.acquire", create=True, request=1, **lock)
+            waiter.request("lock.acquire", handle=1, request=2, **lock)
             cell.ctl("credential", "revoke", "web")
             with contextlib.suppress(Closed):
-                assert "error" in watcher.answer()
+                assert "error" in waiter.answer()
         for credential in (None, revoked):
             with replica.connect() as stranger:
                 if credential is not None:
