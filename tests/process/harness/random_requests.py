@@ -46,7 +46,7 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "member.add": "member address |",
     "member.remove": "member |",
     "cell.transfer": "| to",
-    "cell.backup": "| slot at",
+    "cell.backup": "snapshot | max_level",
     "cell.status": "|",
     "cell.overview": "| limit",
     "cell.configure": "setting |",
@@ -78,6 +78,7 @@ class Requests:
         self.sequencers = ["/ls/local/a/f:exclusive:1"]
         self.revision = 1
         self.request = 0
+        self.snapshot = {}  # The last piece of a backup.
         self.forges = False  # Orders and messages have the id of the cell, so they take effect.
 
     def learn(self, result):
@@ -85,6 +86,8 @@ class Requests:
             self.sessions = [*self.sessions[-1:], result["session"]]
         if "sequencer" in result:
             self.sequencers = [*self.sequencers[-3:], result["sequencer"]]
+        if "checksum" in result and "at" in result:
+            self.snapshot = result
         self.revision = result.get("revision", self.revision)
 
     def next(self):
@@ -177,6 +180,15 @@ class Requests:
         return self.pick({"history_bytes": self.pick(2**20, 2**30)}, {"name": self.name()},
                          {"name": self.name(), **quota}, {"principal": "\"" * 64, **quota})
 
+    def piece(self):
+        """Mostly a made-up position in a snapshot that is open."""
+        if not self.snapshot or self.chance(4):
+            return {}
+        size = self.pick(0, 1, 17, len(self.snapshot.get("next", "")) // 2, 24, 32, 64)
+        at = bytes(self.pick(0, 0, 0, 1, 2, 255) for _ in range(size)).hex()
+        return {"slot": self.snapshot["slot"], "at": self.snapshot.get("next", at)
+                if self.chance(4) else at}
+
     def cell(self, usual):
         return self.pick(0, 1, *self.cells) if self.chance(8) else usual if self.forges else 1
 
@@ -204,7 +216,7 @@ class Requests:
         """The members of "params" for a word of PARAMETERS."""
         several = {
             "content": self.content, "numbered": self.numbered, "level": self.level,
-            "setting": self.setting,
+            "setting": self.setting, "snapshot": self.piece,
             "cached": lambda: {"cache": True, "session": self.pick(*self.sessions)},
             "guard": lambda: self.pick({"if_held": self.sequencer()}, {"if_lock": self.name()}),
             "creation": lambda: self.pick({}, {"create": "directory", "ephemeral": True},
@@ -224,7 +236,7 @@ class Requests:
             "sequential": (True,), "create": (True, True, False), "wait_ms": (0, 1, 20, 2**31),
             "ttl_ms": (0, 999, 1000, 2**38), "lease_ms": (999, 1000, 2000, 60_000),
             "lock_delay_ms": (0, 10, 60_000), "after": ("", "a", "x" * 255, "x" * 256, "\0"),
-            "label": ("", "\"" * 128, "€" * 42, "<\x7f"), "at": ("", "00", "01" * 17, "ff" * 64),
+            "label": ("", "\"" * 128, "€" * 42, "<\x7f"), "max_level": (1, 3, 8, 9, 2**32),
             "address": ("127.0.0.1:1", "[::1]:1", "127.0.0.1:0"),
             "credential": ("x", f"lockd_{'0' * 16}_{'0' * 64}"), "ticket": ("0" * 15 + "1" * 17,),
             **dict.fromkeys(("read", "write", "change"), ("", "", "admins", "x", "\"" * 64)),
