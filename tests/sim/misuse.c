@@ -309,9 +309,12 @@ static void misuse_unheld(struct world *w, const struct agent *a, const struct s
                       LOCKD_E_INVALID, "proclaim with a size but no value");
             expect_rc(w, engine_acquire_cancel(lock, now_ms), LOCKD_E_NOT_HELD,
                       "cancel an acquire that was granted");
-        } else {
-            expect_rc(w, engine_proclaim(lock, now_ms, "x", 1, 100, must_not_run, NULL),
-                      LOCKD_E_NOT_HELD, "proclaim on a lock that is not held");
+            continue;
+        }
+        expect_rc(w, engine_proclaim(lock, now_ms, "x", 1, 100, must_not_run, NULL),
+                  LOCKD_E_NOT_HELD, "proclaim on a lock that is not held");
+        /* Otherwise its session has deleted the node, and it can still be released. */
+        if (s->locks[i].asking || s->locks[i].releasing) {
             expect_rc(w, engine_release(lock, now_ms, 100, must_not_run, NULL),
                       LOCKD_E_NOT_HELD, "release a lock that is not held");
         }
