@@ -209,6 +209,9 @@ static void put_watch(struct wire_buffer *b, const struct wire_watch *w)
     if (w->old) {
         PARAM_TRUE(b, "old_content");
     }
+    if (w->each) {
+        PARAM_TRUE(b, "each");
+    }
     WIRE_PUT(b, "}");
 }
 

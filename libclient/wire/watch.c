@@ -95,6 +95,12 @@ static bool take_old(struct wire_parse *p, const char *name, const struct wire_v
     return wire_param_bool(p, name, value, &w->old);
 }
 
+static bool take_each(struct wire_parse *p, const char *name, const struct wire_value *value,
+                      struct wire_watch *w)
+{
+    return wire_param_bool(p, name, value, &w->each);
+}
+
 static const struct member {
     const char *name;
     bool (*take)(struct wire_parse *p, const char *name, const struct wire_value *value,
@@ -102,7 +108,7 @@ static const struct member {
 } members[] = {
     {"watch", take_watch_id},  {"name", take_watch_name}, {"scope", take_scope},
     {"kinds", take_kinds},     {"from", take_from},       {"if_instance", take_instance},
-    {"content", take_content}, {"old_content", take_old},
+    {"content", take_content}, {"old_content", take_old}, {"each", take_each},
 };
 
 enum { MEMBERS = sizeof members / sizeof members[0] };

@@ -145,8 +145,8 @@ struct wire_condition {
 };
 
 /* An element of `watches` in watch.add: {"watch":1,"name":...} and optionally "scope" (default
- * node), "kinds" (a list of words; default all), "from", "if_instance", "content" and
- * "old_content" (default false). */
+ * node), "kinds" (a list of words; default all), "from", "if_instance", "content",
+ * "old_content" and "each" (default false). */
 struct wire_watch {
     uint64_t watch;
     struct wire_text name;
@@ -155,6 +155,7 @@ struct wire_watch {
     uint64_t from;        /* WIRE_ANY: from now on. */
     uint64_t if_instance; /* WIRE_ANY: any. */
     bool content, old;
+    bool each; /* Changes are never coalesced. */
 };
 
 /* A place in a snapshot.  In JSON each byte is two hexadecimal digits. */

@@ -66,6 +66,11 @@ static const struct {
          " watches; not executed, remove some, or watch a subtree instead "
          "of its nodes",
          NULL},
+    [SERVICE_LIMIT_WATCH_QUEUE] = {"at most ", true,
+                                   " of watches wait to be set; not executed, try again", NULL},
+    [SERVICE_LIMIT_METHOD_QUEUE] =
+        {"a replica works on at most ", false,
+         " requests of this method at a time; not executed, try again", NULL},
     [SERVICE_LIMIT_READ_QUEUE] =
         {"at most ", false,
          " reads wait at a replica (reads_max), fewer with long names; "

@@ -42,6 +42,7 @@ void gateway_take_watches(struct gateway *g, const struct wire_request *in,
             .if_instance = w->if_instance,
             .content = w->content,
             .old = w->old,
+            .each = w->each,
         };
     }
     out->watches = g->watches;

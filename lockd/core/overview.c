@@ -8,6 +8,7 @@
 #include "lockd/core/overview.h"
 
 #include "lockd/core/access.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/members.h"
 
 #include "paxos/base/pure.h"
@@ -57,7 +58,8 @@ void overview_request(struct service *s, const struct service_request *request)
         return;
     }
     if (o->asked_count == ASKED_MAX) {
-        reply_to(s, request, SERVICE_OVERLOADED);
+        exceeded_set(s, reply_to(s, request, SERVICE_OVERLOADED), SERVICE_LIMIT_METHOD_QUEUE,
+                     ASKED_MAX);
         return;
     }
     struct asked *asked = &o->asked[o->asked_count++];

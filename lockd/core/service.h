@@ -140,6 +140,7 @@ struct service_watch {
     uint64_t if_instance; /* SCOPE_NODE: report only this instance; LEASE_ANY: any. */
     bool content;         /* Include the new content in notifications. */
     bool old;             /* Include the old content in notifications. */
+    bool each;            /* Never coalesce changes. */
 };
 
 /* `client` identifies a connection.  The reply returns `client` and `tag`.  The service doesn't
@@ -397,6 +398,8 @@ enum service_limit {
     SERVICE_LIMIT_OUTCOMES,
     SERVICE_LIMIT_RESULTS,
     SERVICE_LIMIT_WATCHES, /* Of this replica. */
+    SERVICE_LIMIT_WATCH_QUEUE,
+    SERVICE_LIMIT_METHOD_QUEUE, /* KeepAlives, overviews, or pieces of backups. */
     SERVICE_LIMIT_READ_QUEUE,
     SERVICE_LIMIT_COMMAND_QUEUE,
 };

@@ -25,6 +25,7 @@
 #include "lockd/core/cell_clock.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/stretch.h"
@@ -179,7 +180,8 @@ void keepalive_request(struct service *s, uint64_t now_ms,
     }
     struct pending_keepalive *k = push_keepalive(s);
     if (k == NULL) {
-        reply_to(s, request, SERVICE_OVERLOADED);
+        exceeded_set(s, reply_to(s, request, SERVICE_OVERLOADED), SERVICE_LIMIT_METHOD_QUEUE,
+                     keepalives_max(s));
         return;
     }
     *k = (struct pending_keepalive){

@@ -14,6 +14,7 @@
 
 #include "lease/wrapper.h"
 #include "lockd/core/core.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/members.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/wrapped.h"
@@ -143,7 +144,8 @@ void backup_request(struct service *s, const struct service_request *request)
         return;
     }
     if (backup == NULL || s->snapshots->parts_count + PAXOS_MEMBERS_MAX >= PARTS_MAX) {
-        reply_to(s, request, SERVICE_OVERLOADED);
+        exceeded_set(s, reply_to(s, request, SERVICE_OVERLOADED), SERVICE_LIMIT_METHOD_QUEUE,
+                     BACKUPS_MAX);
         return;
     }
     backup->busy = true;

@@ -75,6 +75,13 @@ def _():
         assert page(1) == [("s3", False), ("s4", False)], "another skip counts from the head"
 
 
+class Older(Proxy):
+    """Shows a cell that knows neither pages of quotas nor watches that never merge."""
+
+    def change(self, data, to_replica):
+        return data.replace(b'"quotas_next"', b'"quotas_none"').replace(b'"each"', b'"what"')
+
+
 @case("history has every holding of a busy lock, also where the cell merges events")
 def _():
     with Cell(1) as cell:
@@ -85,16 +92,11 @@ def _():
                 crowd.hold([(sessions[0], "busy")])
                 crowd.wait([(session, "busy") for session in sessions[1:]])
                 crowd.run(("session.close", {"session": session}) for session in sessions)
-        rows = ok(cell.lockctl("history", "busy")).splitlines()
-        assert sum(" locked by " in row and "until now" not in row for row in rows) == 4000
-        assert len(rows) == 2 + 4000, "a release has lost its grant"
-
-
-class Older(Proxy):
-    """Shows a cell that doesn't list its quotas in pages."""
-
-    def change(self, data, to_replica):
-        return data.replace(b'"quotas_next"', b'"quotas_none"')
+        with Older(cell.master().client) as older:
+            for endpoints in (cell.endpoints, older.address):
+                rows = ok(cell.lockctl("history", "busy", endpoints=endpoints)).splitlines()
+                assert sum(" locked by " in row and "until now" not in row for row in rows) == 4000
+                assert len(rows) == 2 + 4000, "a release has lost its grant"
 
 
 @case("quota finds, keeps and lists limits beyond the first hundred, and views say what they cut")

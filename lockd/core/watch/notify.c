@@ -198,7 +198,7 @@ static struct service_event *coalescible(const struct service *s, const struct w
 {
     const struct watches *all = s->watches;
     struct service_event *last = last_event(s, w);
-    const bool fits = last != NULL && last->first_revision > w->start + 1 &&
+    const bool fits = last != NULL && !w->each && last->first_revision > w->start + 1 &&
                       last->revision < event->revision &&
                       can_coalesce(&all->changes[all->ranges[w->last].newest - 1].event, event);
     return fits ? last : NULL;

@@ -115,6 +115,7 @@ struct watch {
     uint8_t rewinds; /* Of its watcher, when it was set. */
     bool content : 1;
     bool old : 1;
+    bool each : 1;
     bool ended : 1; /* The expected instance is gone, or it is `moved`. */
     bool moved : 1; /* It was sent MOVED, and is removed at the end of the turn. */
 };

@@ -35,6 +35,7 @@ struct page_watch {
     uint8_t watched; /* 0: removed before it was set. */
     bool content;
     bool old;
+    bool each;
 };
 
 struct watch_page {
@@ -88,6 +89,7 @@ static void page_fill(const struct service *s, struct watch_page *page,
             .watched = (uint8_t)(from->watched & SERVICE_WATCH_ALL),
             .content = from->content,
             .old = from->old,
+            .each = from->each,
         };
         if (path.size > 0) {
             memcpy(paths, path.data, path.size);
@@ -147,7 +149,8 @@ void watch_request(struct service *s, uint64_t now_ms, const struct service_requ
     }
     bytes += sizeof(struct watch_page) + request->watches_count * sizeof(struct page_watch);
     if (PAGES_BYTES_MAX - s->watches->pages_bytes < bytes) {
-        reply_to(s, request, SERVICE_OVERLOADED);
+        exceeded_set(s, reply_to(s, request, SERVICE_OVERLOADED), SERVICE_LIMIT_WATCH_QUEUE,
+                     PAGES_BYTES_MAX);
         return;
     }
     struct watch_page *page = table_new(s, bytes, 1);
@@ -276,6 +279,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
     w->watched = from->watched;
     w->content = from->content;
     w->old = from->old;
+    w->each = from->each;
     w->last = UINT32_MAX;
     w->rewinds = c->rewinds;
     w->start = w->seen_revision = start;

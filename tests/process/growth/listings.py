@@ -45,7 +45,7 @@ def directories(connect: Connect, count: int) -> None:
 
 
 def writes(connect: Connect, count: int) -> None:
-    connect().files("f" for _ in range(count))
+    connect().files(["once", *("f" for _ in range(count))])
 
 
 def locks(connect: Connect, count: int) -> None:
@@ -83,7 +83,7 @@ def access_lists(connect: Connect, count: int) -> None:
 LISTINGS: tuple[tuple[Callable[[Connect, int], None], tuple[str, ...]], ...] = (
     (files, ("ls d", "ls -r d", "export d -", "history -r d", "rm -r d")),
     (directories, ("ls -r d", "rm -r d")),
-    (writes, ("history f",)),
+    (writes, ("history f", "history once")),
     (locks, ("locks", "locks --deadlocks", "history -r d")),
     (holders, ("locks f", "history f")),
     (waiters, ("locks f", "locks --deadlocks", "top --once")),

@@ -4,8 +4,8 @@
  *
  * The cell sends all events that a connection lacks before it answers a read there.  So a read
  * after watch.add marks the end of the past.  If that are too many events at once, a gap takes
- * the place of the rest, or several events are merged.  Then another watch goes on from the
- * last event that came by itself.
+ * the place of the rest; a cell of version 0.3.0 also merges events.  Then another watch goes
+ * on from the last event that came by itself.
  *
  * In a group, the history of a name is that of its present cell, since it came there.
  */
@@ -21,7 +21,7 @@
 
 enum {
     PAUSE_MS_MIN = 20,
-    PAUSE_MS_MAX = 900,
+    PAUSE_MS_MAX = 9000,
     SESSION_SIZE = 17,
 };
 
@@ -35,6 +35,7 @@ struct search {
     bool incomplete;               /* The present watch has left something out after that. */
     char cell[GROUP_NAME_MAX + 1]; /* Where the events are from, as in `request.followed`. */
     bool in_group;
+    bool merges;     /* The master doesn't know "each". */
     bool wants_time; /* The present watch only finds the time of the oldest event. */
 };
 
@@ -190,7 +191,8 @@ static bool run_watch(struct search *s, const char *name, enum wire_scope scope,
                                      .scope = scope,
                                      .watched = watched,
                                      .from = s->from,
-                                     .if_instance = WIRE_ANY};
+                                     .if_instance = WIRE_ANY,
+                                     .each = !s->merges && !s->wants_time};
     struct wire_request add = {.method = OP_WATCH_ADD, .watches = &watch, .watches_count = 1};
     struct wire_request read = {.method = OP_NODE_STAT, .name = text_of(name)};
     struct wire_request drop = {
@@ -259,6 +261,8 @@ static enum exit_code search(struct search *s, const char *name, enum wire_scope
             if (clock_now_ms() >= deadline_ms || !begin(s)) {
                 return admin_request_no_master(&s->request);
             }
+        } else if (reply.error == WIRE_INVALID_PARAMS && !s->merges) {
+            s->merges = true;
         } else if (reply.error != WIRE_OK) {
             print_error(s->ctl, name, "%.*s", width(reply.message), reply.message.data);
             return reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
