@@ -171,6 +171,12 @@ static struct bytes without_mark(struct bytes content)
                : content;
 }
 
+struct bytes acl_next_included(struct bytes *rest)
+{
+    *rest = without_mark(*rest);
+    return rest->size == 0 ? *rest : included_acl(next_entry(rest));
+}
+
 /* The ACLs that a check reads, in this order. */
 struct search {
     const struct node *file[LEASE_ACL_LISTS_MAX];

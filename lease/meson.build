@@ -4,6 +4,7 @@ lease_sources = files(
   'load_history.c', 'load_session.c', 'lock.c', 'longest.c', 'machine.c', 'machine_acl.c', 'machine_lock.c',
   'machine_node.c', 'machine_open.c', 'machine_session.c', 'machine_txn.c', 'memory.c', 'new_cell.c', 'node.c', 'opener.c', 'plan.c', 'quota.c',
   'outcome.c', 'path.c', 'query.c', 'query_lock.c', 'record.c', 'session.c', 'timer.c', 'tree.c',
+  'salvage.c', 'salvage_acl.c', 'salvage_clues.c',
   'group/change.c', 'group/move.c', 'group/order.c', 'group/pack.c', 'group/place.c',
   'group/records.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',
   'span/finish.c', 'span/growth.c', 'span/message.c', 'span/names.c', 'span/prepare.c',

@@ -201,6 +201,10 @@ bool acl_name_valid(struct bytes name);
 /* The file of the ACL with this name; NULL: there is none. */
 const struct node *acl_file(const struct lease_state *l, struct bytes name);
 
+/* Cuts the first line off the content of an ACL. Returns the name of the ACL that this line
+ * includes; empty: none. */
+struct bytes acl_next_included(struct bytes *rest);
+
 /* Names of ACLs that list the principal of a transaction, so that they aren't read again for
  * each of its operations. If there are more, those are read again. */
 struct granted {

@@ -14,6 +14,7 @@ foreach unit : [
    ['acl', 'acl_model', 'acl_names', 'command', 'group_change', 'group_move', 'history',
     'keeper', 'lock', 'lock_model',
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
+    'salvage',
     'session', 'span', 'span_bounds', 'span_model', 'span_orders',
     'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
