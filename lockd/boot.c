@@ -257,7 +257,8 @@ static bool fail_identity(char ret_error[BOOT_ERROR_MAX], const struct config *c
 {
     snprintf(ret_error, BOOT_ERROR_MAX,
              "%s.  So this replica may have forgotten what it promised, and takes part no "
-             "more.  " STORE_REPLACE("%u"),
+             "more.  " STORE_REPLACE("%u") ".  If the cell has no other replica: `lockd "
+                                           "recover --salvage --force --config FILE`",
              what, config->replica);
     return false;
 }
@@ -510,6 +511,11 @@ bool boot_open(const struct config *config, struct booted *ret_booted,
 void boot_close(struct booted *booted)
 {
     service_free(booted->service);
+    if (booted->store != NULL && store_finish(booted->store) != STORE_OK) {
+        trace_event(TRACE_WARN, "store.unfinished",
+                    trace_text("reason", store_error(booted->store)),
+                    trace_text("consequence", "store.db needs store.db-wal, as after a crash"));
+    }
     store_close(booted->store);
     booted->service = NULL;
     booted->store = NULL;

@@ -9,6 +9,8 @@
 #include "lockd/core/service.h"
 #include "lockd/store/store.h"
 
+#include <stdio.h>
+
 enum {
     BOOT_ERROR_MAX = 2048,
     BOOT_DETAIL_MAX = 1024,
@@ -59,19 +61,23 @@ struct boot_new_cell {
     uint64_t first_revision; /* The new cell's first revision. */
     uint64_t sessions;       /* Sessions that ended with the old cell. */
     uint32_t closed_ms;      /* No lock is granted for this time. */
+    bool is_empty;           /* No state was left. */
 };
 
 /* `lockd recover`, for a cell that has lost its majority for good.  Makes a new cell from this
  * replica's store, with this replica as the only member.  `wall_ms` is the Unix time.  The new
- * cell's numbers continue from it, so that none is issued twice. */
-bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_new_cell *ret_cell,
-                  char ret_error[BOOT_ERROR_MAX]);
+ * cell's numbers continue from it, so that none is issued twice.
+ *
+ * A store that only lacks its last transactions is accepted.  With `salvage`, so is any damage.
+ * `losses` gets a line for each of these losses. */
+bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, FILE *losses,
+                  struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
 
 /* `lockd restore`: the same from a backup, for a replica without a store. */
 bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,
                   struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
 
-/* The store and the service may be NULL. */
+/* Stops the store cleanly.  The store and the service may be NULL. */
 void boot_close(struct booted *booted);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * boot_internal.h -- shared by boot.c and boot_recover.c.
+ * boot_internal.h -- shared by boot.c, boot_recover.c and boot_salvage.c.
  */
 #ifndef LOCKD_BOOT_INTERNAL_H
 #define LOCKD_BOOT_INTERNAL_H
@@ -22,6 +22,13 @@ struct paxos_members boot_configured_members(const struct config *config, uint64
 /* Does the store belong to the configured cell and replica? */
 bool boot_check_identity(const struct config *config, const struct store_boot *boot,
                          char ret_error[BOOT_ERROR_MAX]);
+
+struct lease_entry boot_entry_of(const struct paxos_entry *entry);
+
+/* Returns the state that can be made of a damaged store, which the caller frees.  Prints a line
+ * to `out` for each loss.  `ret_wall_ms`: of the newest applied entry; 0: there is none. */
+struct lease_state *boot_salvage(struct store *store, const struct store_boot *boot, FILE *out,
+                                 uint64_t *ret_wall_ms);
 
 /* Uses malloc(), and ends the process when memory runs out. */
 extern const struct lease_allocator boot_allocator;

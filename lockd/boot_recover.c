@@ -40,12 +40,24 @@ struct recovery {
      * a backup, the time when it was made. */
     uint64_t wall_ms;
     bool failed;
+    bool salvage;
+    FILE *losses;
 };
 
 static bool load_row(void *context, const struct lease_row *row)
 {
     struct recovery *recovery = context;
     return lease_row_load(recovery->state, row);
+}
+
+struct lease_entry boot_entry_of(const struct paxos_entry *entry)
+{
+    const struct paxos_value *value = &entry->value;
+    return (struct lease_entry){.slot = entry->slot,
+                                .epoch = value->epoch,
+                                .wall_ms = value->wall_ms,
+                                .self_made = paxos_is_masters_own(value->kind),
+                                .commands = value->data};
 }
 
 /* Applies an entry as every replica does, but without clients to answer. */
@@ -56,11 +68,7 @@ static bool replay(void *context, const struct paxos_entry *entry)
     if (entry->slot != recovery->next) {
         return false; /* Entries after a gap can't be applied. */
     }
-    const struct lease_entry applied = {.slot = entry->slot,
-                                        .epoch = value->epoch,
-                                        .wall_ms = value->wall_ms,
-                                        .self_made = paxos_is_masters_own(value->kind),
-                                        .commands = value->data};
+    const struct lease_entry applied = boot_entry_of(entry);
     if (!lease_apply_entry(recovery->state, &applied, /* applied= */ NULL,
                            /* context= */ NULL)) {
         recovery->failed = true;
@@ -91,7 +99,9 @@ static bool suggest_other_data(const struct config *config, bool has_rows,
     size = strlen(ret_error);
     if (has_rows) {
         snprintf(ret_error + size, BOOT_ERROR_MAX - size,
-                 "  If there is none, `lockdump --copy %s OUT` saves what can still be read.",
+                 "  If there is none, `lockd recover --salvage --force --config FILE` makes a "
+                 "cell of what can still be read, and lists what is lost.  `lockdump --copy %s "
+                 "OUT` only saves it.",
                  config->data_dir);
         size = strlen(ret_error);
     }
@@ -100,7 +110,9 @@ static bool suggest_other_data(const struct config *config, bool has_rows,
         snprintf(
             ret_error + size, BOOT_ERROR_MAX - size,
             "\n%s is this replica's store from before its last repair or recovery, and may "
-            "have the data.  Copy it into an empty folder, as store.db.  Then try `lockd "
+            "have the data.  Copy it into an empty folder, as store.db, and "
+            "store.db.before-wal "
+            "as store.db-wal if that exists.  Then try `lockd "
             "recover` with that folder as \"data_dir\", or `lockdump --copy`.",
             before);
     }
@@ -198,23 +210,21 @@ static bool fail_reading(const struct recovery *recovery, enum store_rc rc, cons
                : false;
 }
 
+static void print_damage(void *context, const char *what)
+{
+    fprintf(context, "Damaged: %s\n", what);
+}
+
 /* Reads the tables, the log and the votes above the chosen mark.  An acknowledged command may
  * exist here only as a vote. */
-static bool load_store(struct recovery *recovery, struct store *store, struct store_boot *boot,
-                       char ret_error[BOOT_ERROR_MAX])
+static bool load_intact(struct recovery *recovery, struct store *store,
+                        const struct store_boot *boot, char ret_error[BOOT_ERROR_MAX])
 {
-    enum store_rc rc = store_boot(store, boot);
-    if (rc != STORE_OK) {
-        return fail_reading(recovery, rc, store_error(store), ret_error);
+    if (store_loss(store) == STORE_LOSS_MIDDLE) {
+        refuse(ret_error, recovery, "store.db-wal is damaged");
+        return suggest_other_data(recovery->config, /* has_rows= */ true, ret_error);
     }
-    if (!boot_check_identity(recovery->config, boot, ret_error)) {
-        return false;
-    }
-    if (boot->hard.cell == 0 || boot->hard.stateless) {
-        refuse(ret_error, recovery, "this store has no state");
-        return suggest_other_data(recovery->config, /* has_rows= */ false, ret_error);
-    }
-    rc = store_visit_rows(store, load_row, recovery);
+    enum store_rc rc = store_visit_rows(store, load_row, recovery);
     if (rc != STORE_OK) {
         return fail_reading(recovery, rc, store_error(store), ret_error);
     }
@@ -228,9 +238,53 @@ static bool load_store(struct recovery *recovery, struct store *store, struct st
     if (rc != STORE_OK) {
         return fail_reading(recovery, rc, store_error(store), ret_error);
     }
-    if (recovery->failed || recovery->next <= boot->chosen_mark || recovery->next <= 1) {
+    if (recovery->failed || recovery->next <= boot->chosen_mark) {
         refuse(ret_error, recovery, "the log can't be replayed up to its chosen mark");
         return suggest_other_data(recovery->config, /* has_rows= */ true, ret_error);
+    }
+    (void)store_visit_damage(store, print_damage, recovery->losses);
+    return true;
+}
+
+static bool refuse_stateless(const struct recovery *recovery, char ret_error[BOOT_ERROR_MAX])
+{
+    refuse(ret_error, recovery, "this store has no state");
+    return suggest_other_data(recovery->config, /* has_rows= */ false, ret_error);
+}
+
+static bool load_store(struct recovery *recovery, struct store *store, struct store_boot *boot,
+                       char ret_error[BOOT_ERROR_MAX])
+{
+    const enum store_rc rc = store_boot(store, boot);
+    if (rc != STORE_OK && !recovery->salvage) {
+        return fail_reading(recovery, rc, store_error(store), ret_error);
+    }
+    if ((boot->lacks & STORE_BOOT_IDENTITY) == 0 &&
+        !boot_check_identity(recovery->config, boot, ret_error)) {
+        return false;
+    }
+    /* All that a young cell has written may have been in the lost WAL. */
+    const bool may_be_empty = recovery->salvage || store_loss(store) == STORE_LOSS_END;
+    if (boot->hard.stateless || (boot->hard.cell == 0 && !may_be_empty)) {
+        return refuse_stateless(recovery, ret_error);
+    }
+    if (recovery->salvage) {
+        lease_free(recovery->state);
+        recovery->state = boot_salvage(store, boot, recovery->losses, &recovery->wall_ms);
+    } else if (!load_intact(recovery, store, boot, ret_error)) {
+        return false;
+    }
+    if (lease_position(recovery->state).slot == 0 && !may_be_empty) {
+        return refuse_stateless(recovery, ret_error);
+    }
+    if ((boot->lacks & STORE_BOOT_HARD) != 0) {
+        boot->hard.members = (boot->lacks & STORE_BOOT_APPLIED) == 0
+                                 ? boot->applied_members
+                                 : (struct paxos_members){.count = 0};
+    }
+    if (boot->hard.members.number == 0) {
+        boot->hard.members =
+            boot_configured_members(recovery->config, /* identity= */ 0, /* join= */ false);
     }
     return true;
 }
@@ -246,22 +300,25 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
     bool good = load_store(recovery, store, boot, ret_error);
     recovery->wall_ms = recovery->wall_ms == 0 ? written : recovery->wall_ms;
     good = good && check_clock(recovery, wall_ms, ret_error);
+    if (good && lease_position(recovery->state).slot == 0) {
+        lease_slot_done(recovery->state, 1, /* commands= */ 0); /* Slot 0 has no rows. */
+    }
     if (good) {
+        ret_cell->is_empty = lease_counts(recovery->state).nodes == 1;
         const struct paxos_hard *hard = &boot->hard;
         const uint64_t seen =
             hard->promised.round > hard->round_max ? hard->promised.round : hard->round_max;
         const uint64_t round = start_new_cell(recovery, seen, wall_ms, ret_cell);
-        ret_cell->slot_known = boot->chosen_mark;
+        ret_cell->slot_known = boot->chosen_mark > 0 ? boot->chosen_mark : ret_cell->slot;
         good = make_store(recovery, &boot->hard.members, round, store, ret_cell, ret_error);
     }
     free(boot);
     return good;
 }
 
-bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_new_cell *ret_cell,
-                  char ret_error[BOOT_ERROR_MAX])
+bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, FILE *losses,
+                  struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
 {
-    /* Before store_open(), which writes. */
     const uint64_t written_ms = store_files(config->data_dir).written_ms;
     struct store *store = NULL;
     char detail[BOOT_DETAIL_MAX] = "";
@@ -271,7 +328,10 @@ bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_new
         return fail_reading(&(struct recovery){.config = config}, rc, detail, ret_error);
     }
     const struct lease_limits limits = LEASE_LIMITS_DEFAULT;
-    struct recovery recovery = {.config = config, .state = lease_new(&boot_allocator, &limits)};
+    struct recovery recovery = {.config = config,
+                                .state = lease_new(&boot_allocator, &limits),
+                                .salvage = salvage,
+                                .losses = losses};
     const bool good = recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
     lease_free(recovery.state);
     store_close(store);

@@ -116,7 +116,7 @@ static void print_new_cell(const struct config *config, const char *file,
            file);
 }
 
-bool command_recover(const struct config *config, const char *file, bool force)
+bool command_recover(const struct config *config, const char *file, bool force, bool salvage)
 {
     if (!force) {
         return fail(
@@ -132,12 +132,16 @@ bool command_recover(const struct config *config, const char *file, bool force)
     }
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
-    if (!boot_recover(config, clock_wall_ms(), &new_cell, error)) {
+    if (!boot_recover(config, clock_wall_ms(), salvage, stdout, &new_cell, error)) {
         return fail(error);
     }
     demand_tls(config);
+    if (new_cell.is_empty) {
+        printf("Empty: no file is left, and no access list either.\n");
+    }
     print_new_cell(config, file, &new_cell);
-    printf("The old store is kept as %s/store.db.before; delete it when all is well.\n",
+    printf("The old store is kept as %s/store.db.before, with its WAL if it had one; delete it "
+           "when all is well.\n",
            config->data_dir);
     return true;
 }

@@ -19,8 +19,8 @@ bool command_init(const struct config *config, const char *file, bool join);
 bool command_adopt(const struct config *config, const char *file);
 
 /* Make a new cell from what is left of a lost one: from this replica's store, but only with
- * `force`, or from a backup. */
-bool command_recover(const struct config *config, const char *file, bool force);
+ * `force`, or from a backup.  `salvage`: even if the store is damaged. */
+bool command_recover(const struct config *config, const char *file, bool force, bool salvage);
 bool command_restore(const struct config *config, const char *file, const char *backup);
 
 /* Call after any of these.  If the superuser has made files in a folder of another user, that user

@@ -32,7 +32,8 @@ enum {
     OPTION_CHECK,
     OPTION_LEVEL,
     OPTION_JOIN,
-    OPTION_FORCE
+    OPTION_FORCE,
+    OPTION_SALVAGE
 };
 
 enum command { COMMAND_RUN, COMMAND_INIT, COMMAND_ADOPT, COMMAND_RECOVER, COMMAND_RESTORE };
@@ -48,6 +49,7 @@ struct arguments {
     enum command command;
     bool join;
     bool force;
+    bool salvage;
     const char *backup; /* For restore. */
     bool dev;
     bool check;
@@ -78,6 +80,8 @@ static const struct argp_option options[] = {
     {"http", OPTION_HTTP, "HOST:PORT", 0, "with --dev: a page for browsers, and metrics", 1},
     {"join", OPTION_JOIN, NULL, 0, "with init: for a cell that exists", 1},
     {"force", OPTION_FORCE, NULL, 0, "with recover: the majority is lost for good", 1},
+    {"salvage", OPTION_SALVAGE, NULL, 0,
+     "with recover: use what is readable of a damaged store", 1},
     {"log-level", OPTION_LEVEL, "LEVEL", 0, "error, warn, info (default) or debug", 2},
     {"h", OPTION_HELP, NULL, OPTION_HIDDEN, NULL, 0}, /* Short for --help, not for --http. */
     {0},
@@ -98,6 +102,8 @@ static void check_arguments(const struct argp_state *state, const struct argumen
         argp_error(state, "--join goes with init");
     } else if (arguments->force && arguments->command != COMMAND_RECOVER) {
         argp_error(state, "--force goes with recover");
+    } else if (arguments->salvage && arguments->command != COMMAND_RECOVER) {
+        argp_error(state, "--salvage goes with recover");
     } else if (arguments->command == COMMAND_RESTORE && arguments->backup == NULL) {
         argp_error(state, "restore needs the file that `lockctl backup` has written");
     }
@@ -151,6 +157,9 @@ static error_t parse(int key, char *value, struct argp_state *state)
     case OPTION_FORCE:
         arguments->force = true;
         return 0;
+    case OPTION_SALVAGE:
+        arguments->salvage = true;
+        return 0;
     case OPTION_LEVEL:
         if (!trace_level_parse(value, &level)) {
             argp_error(state, "--log-level %s: error, warn, info or debug is expected", value);
@@ -177,7 +186,7 @@ static bool run_subcommand(const struct arguments *arguments, const struct confi
     case COMMAND_ADOPT:
         return command_adopt(config, arguments->config);
     case COMMAND_RECOVER:
-        return command_recover(config, arguments->config, arguments->force);
+        return command_recover(config, arguments->config, arguments->force, arguments->salvage);
     case COMMAND_RESTORE:
         return command_restore(config, arguments->config, arguments->backup);
     case COMMAND_RUN:
@@ -240,7 +249,11 @@ static int run(const struct config *config, const char *file)
             "replica %u can't return "
             "under this id.  Give it one that the cell has never had: lockctl member replace "
             "%u NEW HOST:PORT; set \"replica\" to NEW in %s; then: lockd init --join "
-            "--config %s\n",
+            "--config %s\nlockd: if the cell has no other replica, use `lockd restore BACKUP`. "
+            " "
+            "Without a backup, `lockd recover --salvage --force` keeps tokens growing; in an "
+            "empty "
+            "folder it needs `lockd init` first\n",
             config->data_dir, file, config->replica, config->replica, file, file);
     } else {
         fprintf(stderr, "lockd: %s\n", error);

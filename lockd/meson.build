@@ -23,6 +23,7 @@ store_sources = files(
   'store/lock.c', 'store/receive.c', 'store/repair.c', 'store/rows.c', 'store/scrub.c',
   'store/snapshot.c', 'store/sqlite.c', 'store/state.c', 'store/vfs.c', 'store/wal.c',
   'store/writer.c', 'store/writer_copy.c',
+  'store/checkpoint.c', 'store/pages.c', 'store/survey.c', 'store/watch.c', 'store/witness.c',
 )
 store_lib = static_library('store', store_sources,
   include_directories: root, dependencies: [sqlite, threads], link_with: [lease_lib, paxos_lib])
@@ -38,6 +39,7 @@ shell_lib = static_library('shell',
   'boot.c', 'boot_recover.c', 'commands.c', 'loop.c', 'loop_http.c', 'loop_identity.c',
   'loop_limits.c', 'loop_log.c', 'loop_memory.c', 'loop_metrics.c', 'loop_notify.c',
   'loop_output.c', 'loop_page.c', 'loop_poll.c', 'loop_report.c', 'loop_tls.c',
+  'boot_salvage.c',
   'audit/audit.c', 'audit/file.c', 'audit/line.c', 'audit/writer.c',
   'base/address.c', 'base/bell.c', 'base/certificates.c',
   'base/channel.c', 'base/clock.c', 'base/config.c', 'base/config_audit.c', 'base/config_error.c',

@@ -9,7 +9,7 @@
  *     lockdump --copy DIR OUT   writes everything to a file for sqlite3(1)
  *     lockdump BACKUP           the state in a file that `lockctl backup` has written
  *
- * It never changes DIR; it also prevents SQLite from cleaning up there.
+ * It never changes DIR, and continues behind damage.
  */
 #include "lease/command.h"
 #include "lease/lease.h"
@@ -136,33 +136,59 @@ static bool take_ballot(void *context, const struct paxos_entry *entry)
     return true;
 }
 
-/* `last`: the ballot of the last entry, which shows the age of its vote. */
-static void print_boot(const struct store_boot *boot, struct paxos_ballot last)
+static void print_identity(const struct store_boot *boot)
 {
-    const struct paxos_hard *hard = &boot->hard;
     printf("cell %s", boot->identity.cell);
-    if (hard->cell == 0) {
+    if ((boot->lacks & STORE_BOOT_HARD) != 0) {
+        printf("\n");
+    } else if (boot->hard.cell == 0) {
         printf(" (not yet formed)\n");
     } else {
-        printf(" id %016" PRIx64 "\n", hard->cell);
+        printf(" id %016" PRIx64 "\n", boot->hard.cell);
     }
     printf("replica %u identity %016" PRIx64 " incarnation %" PRIu64 "\n",
            boot->identity.replica, boot->identity.identity, boot->incarnation);
+}
+
+static void print_promise(const struct paxos_hard *hard)
+{
     printf("promised %" PRIu64 ".%u round_max %" PRIu64 " firm_ms_max %" PRIu32 "\n",
            hard->promised.round, hard->promised.id, hard->round_max, hard->firm_ms_max);
     if (hard->end != PAXOS_END_NONE) {
         printf("ended: %s\n", paxos_describe_end(hard->end));
     }
-    printf("chosen %" PRIu64 " applied %" PRIu64 ":%" PRIu32 " digest %016" PRIx64 "\n",
-           boot->chosen_mark, boot->applied_slot, boot->applied_position, boot->digest);
-    printf("log %" PRIu64 "..%" PRIu64 " last ballot %" PRIu64 ".%u\n", boot->log_first,
-           boot->log_last, last.round, last.id);
+}
+
+static void print_members(const struct paxos_hard *hard)
+{
     printf("members %" PRIu64 " firm %s drift_ppm %" PRIu32 "\n", hard->members.number,
            hard->members.settings.firm ? "yes" : "no", hard->members.settings.drift_ppm);
     for (uint32_t i = 0; i < hard->members.count; i++) {
         const struct paxos_member *member = &hard->members.member[i];
         printf("member %u identity %016" PRIx64 " %s\n", member->id, member->identity,
                member->address);
+    }
+}
+
+/* Leaves out the lines of damaged parts.  `last`: the ballot of the last entry, which shows the
+ * age of its vote. */
+static void print_boot(const struct store_boot *boot, struct paxos_ballot last)
+{
+    const bool has_hard = (boot->lacks & STORE_BOOT_HARD) == 0;
+    if ((boot->lacks & STORE_BOOT_IDENTITY) == 0) {
+        print_identity(boot);
+    }
+    if (has_hard) {
+        print_promise(&boot->hard);
+    }
+    if ((boot->lacks & (STORE_BOOT_CHOSEN | STORE_BOOT_APPLIED)) == 0) {
+        printf("chosen %" PRIu64 " applied %" PRIu64 ":%" PRIu32 " digest %016" PRIx64 "\n",
+               boot->chosen_mark, boot->applied_slot, boot->applied_position, boot->digest);
+    }
+    printf("log %" PRIu64 "..%" PRIu64 " last ballot %" PRIu64 ".%u\n", boot->log_first,
+           boot->log_last, last.round, last.id);
+    if (has_hard) {
+        print_members(&boot->hard);
     }
 }
 
@@ -205,11 +231,17 @@ static bool print_row(void *context, const struct lease_row *row)
     return true;
 }
 
+static void print_error(void *context, const char *what)
+{
+    (void)context;
+    fflush(stdout);
+    fprintf(stderr, "lockdump: %s\n", what);
+}
+
 static bool report(const struct store *store, enum store_rc rc)
 {
     if (rc != STORE_OK) {
-        fflush(stdout);
-        fprintf(stderr, "lockdump: %s\n", store_error(store));
+        print_error(/* context= */ NULL, store_error(store));
     }
     return rc == STORE_OK;
 }
@@ -219,10 +251,10 @@ static bool print_store(struct store *store, const struct options *options)
 {
     struct store_boot boot = {0};
     bool good = report(store, store_boot(store, &boot));
-    if (options->meta && good) {
+    if (options->meta) {
         struct paxos_ballot last = {0};
-        good = report(store, store_visit_log(store, boot.log_last, boot.log_last, UINT32_MAX,
-                                             take_ballot, &last));
+        good &= report(store, store_visit_log(store, boot.log_last, boot.log_last, UINT32_MAX,
+                                              take_ballot, &last));
         print_boot(&boot, last);
     }
     if (options->log) {
@@ -270,7 +302,7 @@ static int print_backup(const struct options *options)
 static int run(const struct options *options)
 {
     struct store *store = NULL;
-    char detail[512] = "";
+    char detail[TEXT_MAX] = "";
     const enum store_rc rc =
         store_open(options->dir, STORE_INSPECT, &store, detail, sizeof(detail));
     if (rc != STORE_OK) {
@@ -291,8 +323,13 @@ static int run(const struct options *options)
     } else {
         good = print_store(store, options);
     }
+    /* Damage in a part that wasn't requested is only reported. */
+    const bool whole_log = options->log && options->from <= 1 && options->to == INT64_MAX;
+    const unsigned requested = STORE_DAMAGE_FILES | (whole_log ? STORE_DAMAGE_LOG : 0) |
+                               (options->nodes ? STORE_DAMAGE_STATE : 0);
+    good &= (store_visit_damage(store, print_error, /* context= */ NULL) & requested) == 0;
     store_close(store);
-    if (fflush(stdout) != 0) {
+    if (fflush(stdout) != 0 || ferror(stdout)) {
         perror("lockdump: standard output");
         good = false;
     }

@@ -144,7 +144,7 @@ enum store_rc store_check_format(struct store *store, uint32_t format)
 
 static enum store_rc check_header_bytes(struct store *store, const uint8_t *header)
 {
-    if (memcmp(header, "SQLite format 3", sizeof("SQLite format 3")) != 0) {
+    if (memcmp(header, STORE_MAGIC, sizeof(STORE_MAGIC)) != 0) {
         return store_fail(store, STORE_DAMAGED, "%s: not a SQLite file", store->path);
     }
     struct reader id = reader_over(bytes_of(header + HEADER_APPLICATION_ID, 4));
@@ -158,17 +158,13 @@ static enum store_rc check_header_bytes(struct store *store, const uint8_t *head
 
 enum store_rc store_check_header(struct store *store)
 {
-    const int fd = openat(store->dir, STORE_FILE, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        const enum store_rc rc = errno == ENOENT ? STORE_MISSING : STORE_IO;
-        return store_fail(store, rc, "%s: %s", store->path, strerror(errno));
+    if (store->file < 0) {
+        return store_fail(store, STORE_MISSING, "%s: %s", store->path, strerror(ENOENT));
     }
     uint8_t header[HEADER_BYTES];
-    const ssize_t count = pread(fd, header, sizeof(header), 0);
-    const int error = errno;
-    close(fd);
+    const ssize_t count = pread(store->file, header, sizeof(header), 0);
     if (count < 0) {
-        return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(error));
+        return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
     }
     if (count < HEADER_BYTES) {
         return store_fail(store, STORE_DAMAGED, "%s: shorter than its header", store->path);
@@ -276,11 +272,11 @@ static uint64_t sum(uint64_t table, struct bytes key, struct bytes value)
     return hash64_seeded(value.data, value.size, hash64_seeded(key.data, key.size, table));
 }
 
-static uint64_t sum_meta(enum store_meta id, struct bytes value)
+uint64_t store_sum_meta(uint64_t id, struct bytes value)
 {
     uint8_t key[8];
     struct writer w = writer_over(key, sizeof(key));
-    write_u64(&w, (uint64_t)id);
+    write_u64(&w, id);
     return sum('m', bytes_of(key, w.size), value);
 }
 
@@ -312,20 +308,27 @@ bool store_meta_put(struct store *store, enum store_meta id, struct bytes value)
 {
     store_bind_u64(store, STMT_META_PUT, 1, (uint64_t)id);
     store_bind_bytes(store, STMT_META_PUT, 2, value);
-    store_bind_u64(store, STMT_META_PUT, 3, sum_meta(id, value));
+    store_bind_u64(store, STMT_META_PUT, 3, store_sum_meta(id, value));
     return store_run(store, STMT_META_PUT);
 }
 
 enum store_rc store_meta_get(struct store *store, enum store_meta id, void *buffer, size_t size,
                              struct bytes *ret_value)
 {
+    if (store->survey != NULL) {
+        struct bytes value = bytes_of("", 0);
+        const enum store_rc rc = survey_meta(store, id, &value);
+        *ret_value = bytes_of(buffer, value.size < size ? value.size : size);
+        memcpy(buffer, value.data, ret_value->size);
+        return rc;
+    }
     sqlite3_stmt *stmt = store->stmt[STMT_META_GET];
     store_bind_u64(store, STMT_META_GET, 1, (uint64_t)id);
     const int step = sqlite3_step(stmt);
     enum store_rc rc = STORE_OK;
     if (step == SQLITE_ROW) {
         const struct bytes value = store_column_bytes(stmt, 0);
-        if (value.size > size || store_column_u64(stmt, 1) != sum_meta(id, value)) {
+        if (value.size > size || store_column_u64(stmt, 1) != store_sum_meta(id, value)) {
             rc = store_fail(store, STORE_DAMAGED, "%s: row %d of meta does not match its sum",
                             store->path, (int)id);
         } else {

@@ -104,16 +104,9 @@ static void copy_id(struct copy *copy, const char *name, uint64_t value)
     put_row(copy, COPY_STORE);
 }
 
-static void copy_boot(struct copy *copy, const struct store_boot *boot)
+static void copy_hard(struct copy *copy, const struct paxos_hard *hard)
 {
-    const struct paxos_hard *hard = &boot->hard;
-    put_text(copy, COPY_STORE, 1, "cell");
-    put_text(copy, COPY_STORE, 2, boot->identity.cell);
-    put_row(copy, COPY_STORE);
     copy_id(copy, "cell_id", hard->cell);
-    copy_number(copy, "replica", boot->identity.replica);
-    copy_id(copy, "identity", boot->identity.identity);
-    copy_number(copy, "incarnation", boot->incarnation);
     copy_number(copy, "promised_round", hard->promised.round);
     copy_number(copy, "promised_replica", hard->promised.id);
     copy_number(copy, "round_max", hard->round_max);
@@ -121,10 +114,6 @@ static void copy_boot(struct copy *copy, const struct store_boot *boot)
     copy_number(copy, "members_number", hard->members.number);
     copy_number(copy, "firm", hard->members.settings.firm);
     copy_number(copy, "drift_ppm", hard->members.settings.drift_ppm);
-    copy_number(copy, "chosen_mark", boot->chosen_mark);
-    copy_number(copy, "applied_slot", boot->applied_slot);
-    copy_number(copy, "applied_position", boot->applied_position);
-    copy_id(copy, "digest", boot->digest);
     for (uint32_t i = 0; i < hard->members.count; i++) {
         const struct paxos_member *member = &hard->members.member[i];
         char identity[32];
@@ -133,6 +122,29 @@ static void copy_boot(struct copy *copy, const struct store_boot *boot)
         put_text(copy, COPY_MEMBER, 2, identity);
         put_text(copy, COPY_MEMBER, 3, member->address);
         put_row(copy, COPY_MEMBER);
+    }
+}
+
+static void copy_boot(struct copy *copy, const struct store_boot *boot)
+{
+    if ((boot->lacks & STORE_BOOT_IDENTITY) == 0) {
+        put_text(copy, COPY_STORE, 1, "cell");
+        put_text(copy, COPY_STORE, 2, boot->identity.cell);
+        put_row(copy, COPY_STORE);
+        copy_number(copy, "replica", boot->identity.replica);
+        copy_id(copy, "identity", boot->identity.identity);
+        copy_number(copy, "incarnation", boot->incarnation);
+    }
+    if ((boot->lacks & STORE_BOOT_HARD) == 0) {
+        copy_hard(copy, &boot->hard);
+    }
+    if ((boot->lacks & STORE_BOOT_CHOSEN) == 0) {
+        copy_number(copy, "chosen_mark", boot->chosen_mark);
+    }
+    if ((boot->lacks & STORE_BOOT_APPLIED) == 0) {
+        copy_number(copy, "applied_slot", boot->applied_slot);
+        copy_number(copy, "applied_position", boot->applied_position);
+        copy_id(copy, "digest", boot->digest);
     }
 }
 
@@ -202,13 +214,15 @@ static bool copy_open(struct copy *copy, const char *out)
     return true;
 }
 
-/* Keeps the first failure. */
+/* Keeps the first result that is a failure, and the texts of all. */
 static void note_failure(const struct store *store, enum store_rc rc, enum store_rc *first,
                          char *ret_detail, size_t detail_size)
 {
-    if (*first == STORE_OK && rc != STORE_OK) {
-        *first = rc;
-        snprintf(ret_detail, detail_size, "%s", store->error);
+    if (rc != STORE_OK) {
+        const size_t size = *first == STORE_OK ? 0 : strlen(ret_detail);
+        snprintf(ret_detail + size, detail_size - size, "%s%s", size > 0 ? "; " : "",
+                 store->error);
+        *first = *first == STORE_OK ? rc : *first;
     }
 }
 
@@ -221,9 +235,7 @@ static enum store_rc copy_all(struct store *store, struct copy *copy, char *ret_
     struct store_boot boot;
     enum store_rc first = STORE_OK;
     enum store_rc rc = store_boot(store, &boot);
-    if (rc == STORE_OK) {
-        copy_boot(copy, &boot);
-    }
+    copy_boot(copy, &boot);
     note_failure(store, rc, &first, ret_detail, detail_size);
     if (!copy->failed) {
         rc = store_visit_log(store, 1, INT64_MAX, UINT32_MAX, copy_entry, copy);

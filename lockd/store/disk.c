@@ -137,9 +137,7 @@ static enum store_rc rewrite_own(struct store *store)
         store->failed = true;
         return store_fail_sqlite(store, "writing votes again");
     }
-    const enum store_rc rc = store_checkpoint(store, /* truncate= */ false);
-    store->failed = rc != STORE_OK;
-    return rc;
+    return store_restart_wal(store, /* truncate= */ false);
 }
 
 /* Handles a page that the disk may have lost. */

@@ -109,7 +109,7 @@ enum store_rc store_file_id_check(struct store *store)
 enum store_rc store_adopt(const char *dir, char *ret_detail, size_t detail_size)
 {
     struct store *store = NULL;
-    enum store_rc rc = store_open(dir, STORE_RECOVER, &store, ret_detail, detail_size);
+    enum store_rc rc = store_open(dir, STORE_ADOPT, &store, ret_detail, detail_size);
     if (rc != STORE_OK) {
         return rc;
     }
@@ -118,6 +118,9 @@ enum store_rc store_adopt(const char *dir, char *ret_detail, size_t detail_size)
         (!store_run(store, STMT_BEGIN) || !store_file_id_put(store, STORE_FILE) ||
          !store_run(store, STMT_COMMIT))) {
         rc = store_fail_sqlite(store, "adopting");
+    }
+    if (rc == STORE_OK) {
+        rc = store_finish(store);
     }
     if (rc != STORE_OK) {
         snprintf(ret_detail, detail_size, "%s", store_error(store));

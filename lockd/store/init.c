@@ -129,21 +129,56 @@ static enum store_rc check_absent(struct store *store, const char *dir)
     return STORE_OK;
 }
 
-/* Keeps the existing store under another name.  Its WAL has been copied into it, and must be
- * deleted before another file gets its name, because SQLite would replay it into that file. */
+static bool remove_file(const struct store *store, const char *name)
+{
+    return unlinkat(store->dir, name, 0) == 0 || errno == ENOENT;
+}
+
+static bool link_file(const struct store *store, const char *name, const char *second)
+{
+    return linkat(store->dir, name, store->dir, second, 0) == 0 || errno == ENOENT;
+}
+
+static bool is_linked(const struct store *store, const char *name, const char *second)
+{
+    struct stat a, b;
+    return fstatat(store->dir, name, &a, AT_SYMLINK_NOFOLLOW) == 0 &&
+           fstatat(store->dir, second, &b, AT_SYMLINK_NOFOLLOW) == 0 && a.st_ino == b.st_ino;
+}
+
+bool store_has_replaced_wal(const struct store *store)
+{
+    if (!is_linked(store, STORE_WAL, STORE_BEFORE_WAL) ||
+        is_linked(store, STORE_FILE, STORE_BEFORE)) {
+        return false;
+    }
+    const struct store_stamp file = store_stamp_read(store, /* frames= */ 0);
+    return file.known && file.incarnation == 0; /* It has never been started. */
+}
+
+/* Gives both files of the existing store a second name.  An empty WAL is deleted instead,
+ * because a power cut could undo its truncation. */
 static bool back_up_old_store(const struct store *store)
 {
-    const bool no_wal = unlinkat(store->dir, STORE_WAL, 0) == 0 || errno == ENOENT;
-    const bool no_backup = unlinkat(store->dir, STORE_BEFORE, 0) == 0 || errno == ENOENT;
-    return no_wal && no_backup &&
-           linkat(store->dir, STORE_FILE, store->dir, STORE_BEFORE, 0) == 0 &&
+    struct stat wal;
+    const bool is_empty =
+        fstatat(store->dir, STORE_WAL, &wal, /* flags= */ 0) == 0 && wal.st_size == 0;
+    const bool has_file = faccessat(store->dir, STORE_FILE, F_OK, 0) == 0;
+    return remove_file(store, STORE_BEFORE_WAL) &&
+           (!has_file ||
+            (remove_file(store, STORE_BEFORE) && link_file(store, STORE_FILE, STORE_BEFORE))) &&
+           (is_empty ? remove_file(store, STORE_WAL)
+                     : link_file(store, STORE_WAL, STORE_BEFORE_WAL)) &&
            fsync(store->dir) == 0;
 }
 
+/* The rename is the one step that changes the store.  The old file needs its WAL until then,
+ * and SQLite must never see that WAL afterwards: see store_has_replaced_wal(). */
 static bool install_file(const struct store *store, bool replace)
 {
     return (!replace || back_up_old_store(store)) &&
-           renameat(store->dir, STORE_FILE ".new", store->dir, STORE_FILE) == 0;
+           renameat(store->dir, STORE_FILE ".new", store->dir, STORE_FILE) == 0 &&
+           (!replace || (fsync(store->dir) == 0 && remove_file(store, STORE_WAL)));
 }
 
 enum store_rc store_make_file(struct store *store, const struct store_content *content,
@@ -208,6 +243,9 @@ enum store_rc store_make(const char *dir, const struct store_content *content, c
                                           : make_dir(&store, dir);
     if (rc == STORE_OK) {
         rc = check_absent(&store, dir);
+    }
+    if (rc == STORE_OK && ftruncate(store.lock, 0) != 0) { /* The witness of a deleted store. */
+        rc = store_fail(&store, STORE_IO, "%s/" STORE_LOCK ": %s", dir, strerror(errno));
     }
     if (rc == STORE_OK) {
         rc = make_ballast(&store);

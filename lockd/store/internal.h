@@ -6,7 +6,12 @@
  *     lock.c      keeps a second process out
  *     init.c      makes a new store
  *     wal.c       tells damage in the WAL from a torn tail
- *     sqlite.c    opens, checkpoints and closes
+ *     sqlite.c    opens, maintains and closes
+ *     checkpoint.c  orders commits, checkpoints and the clean stop
+ *     witness.c   detects at a start that commits are missing
+ *     watch.c     detects that the files change under a running replica
+ *     pages.c     reads rows without SQLite
+ *     survey.c    reads a store that may be damaged, and changes nothing
  *     vfs.c       writes the WAL with few system calls
  *     rows.c      reads and writes rows
  *     snapshot.c  reads a snapshot of the state while the state changes
@@ -22,6 +27,7 @@
 #define LOCKD_STORE_INTERNAL_H
 
 #include <sqlite3.h>
+#include <sys/stat.h>
 
 #include "lockd/store/store.h"
 #include "paxos/codec.h"
@@ -29,7 +35,10 @@
 #define STORE_FILE "store.db"
 #define STORE_WAL STORE_FILE "-wal"
 #define STORE_BEFORE STORE_FILE ".before" /* A store that was replaced. */
-#define STORE_LOCK "store.lock"           /* Empty; see lock.c. */
+#define STORE_BEFORE_WAL STORE_BEFORE "-wal"
+#define STORE_RESCUED STORE_FILE ".rescued" /* A file that was deleted; see watch.c. */
+#define STORE_LOCK "store.lock"             /* See lock.c and witness.c. */
+#define STORE_MAGIC "SQLite format 3"       /* The first bytes of the file. */
 
 enum {
     STORE_APPLICATION_ID = 0x6c6f636b, /* "lock" */
@@ -39,6 +48,10 @@ enum {
     STORE_IDENTITY_MAX = 10 + STORE_CELL_MAX, /* Bytes of META_IDENTITY. */
     STORE_APPLIED_MAX = 36 + PAXOS_HARD_MAX,  /* Bytes of META_APPLIED. */
     STORE_ERROR_MAX = 1024,
+    WAL_HEADER = 32,
+    WAL_FRAME_HEADER = 24,
+    WAL_FRAME = WAL_FRAME_HEADER + STORE_PAGE,
+    WAL_SECTOR = 4096, /* What SQLite's VFS for Unix assumes for every disk. */
 };
 
 /* Rows of the table `meta`.  These numbers are part of the format. */
@@ -51,6 +64,7 @@ enum store_meta {
     META_FILE_ID = 6,     /* u64 inode, u64 and u64 creation time; see file_id.c. */
     META_PEERS = 7,       /* paxos_peers_encode(); released builds neither have nor need it. */
     META_VOLUME = 8,      /* As META_FILE_ID, and the UUID of a btrfs subvolume. */
+    META_STAMP = 9,       /* See witness.c; released builds ignore it. */
 };
 
 /* The rows of `state` belong to numbered copies.  META_APPLIED has the number of the copy in
@@ -140,13 +154,40 @@ struct store_receiving {
     uint64_t total;
 };
 
+/* Where a file, with or without its WAL, stands in the history of a store.  See witness.c. */
+struct store_stamp {
+    bool known;    /* Identity and incarnation could be read. */
+    bool stamped;  /* This incarnation has written META_STAMP; else the next two are 0. */
+    bool closed;   /* It has stopped cleanly. */
+    bool one_page; /* All of `meta` is in its root page. */
+    uint64_t generation;
+    paxos_id replica;
+    uint64_t identity, incarnation;
+};
+
+/* What a WAL contains.  Frames are counted from 1. */
+struct wal_scan {
+    bool has_header;
+    uint64_t salt;          /* Differs in each generation. */
+    uint32_t frames;        /* Up to the last commit that SQLite would recover. */
+    uint32_t frames_behind; /* Up to the last commit of all, even behind damage. */
+};
+
+/* The files as the replica has left them.  See watch.c. */
+struct store_watch {
+    bool on;
+    struct stat file, wal;
+};
+
+struct survey;
+
 struct store {
     sqlite3 *db;
     sqlite3_stmt *stmt[STORE_STMTS];
     int dir;              /* Locked for this process alone, like `lock`. */
     int lock;             /* The file store.lock; -1: there is none. */
-    enum store_mode mode; /* STORE_SERVE for a store opened with STORE_RECOVER. */
-    bool recovering;      /* Opened with STORE_RECOVER. */
+    enum store_mode mode; /* STORE_SERVE for a store opened with STORE_ADOPT. */
+    bool adopting;        /* Opened with STORE_ADOPT. */
     bool failed;          /* A write or a sync failed: nothing more is written. */
     uint32_t wal_frames;  /* Frames in the WAL that no checkpoint has copied. */
     uint64_t chosen_mark; /* As stored. */
@@ -166,7 +207,15 @@ struct store {
     uint8_t *disk_block; /* A part of that file. */
     uint8_t *scratch;    /* The buffer of store_scratch(). */
     size_t scratch_size;
-    char *path; /* Of the SQLite file. */
+    char *path;   /* Of the SQLite file. */
+    char *folder; /* As given to store_open(). */
+    char *wal_path;
+    int file, wal_file;  /* To read them without SQLite; -1: missing. */
+    struct wal_scan wal; /* While serving: as of the last confirmed commit. */
+    struct store_stamp stamp;
+    struct store_watch watch;
+    struct survey *survey;        /* Instead of `db`, with STORE_INSPECT and STORE_RECOVER. */
+    bool incomplete, wal_damaged; /* What the survey has found. */
     char error[STORE_ERROR_MAX];
 };
 
@@ -202,8 +251,18 @@ enum store_rc store_check_format(struct store *store, uint32_t format);
 enum store_rc store_check_header(struct store *store);
 
 /* Returns STORE_DAMAGED if recovery would drop an acknowledged transaction from the WAL, and
- * STORE_FORMAT_UNKNOWN if the WAL has a newer header with an unsupported format.  In wal.c. */
-enum store_rc store_check_wal(struct store *store);
+ * STORE_FORMAT_UNKNOWN if the WAL has a newer header with an unsupported format.  In wal.c,
+ * like the next four. */
+enum store_rc store_scan_wal(struct store *store, struct wal_scan *ret_scan);
+
+off_t wal_frame_at(uint32_t frame);
+bool wal_read_salt(int fd, uint64_t *ret_salt);
+
+/* Returns the page that a frame contains; 0: there is no such frame with this salt. */
+uint32_t wal_frame_page(int fd, uint32_t frame, uint64_t salt);
+
+/* Gives the store's folder a synced copy of a file, atomically.  `from` -1: an empty file. */
+bool store_copy_file(const struct store *store, int from, const char *name);
 
 /* Replaces the WAL by a synced copy, or makes an empty one, and syncs the folder.  In wal.c.
  *
@@ -236,10 +295,14 @@ enum store_rc store_make(const char *dir, const struct store_content *content, c
                          size_t detail_size);
 
 /* The same in the folder that `store` has locked.  The path of `store` must be that of
- * `store.db.new`.  With `replace`, the existing store is kept as `store.db.before`.  Its WAL
- * must be checkpointed completely. */
+ * `store.db.new`.  With `replace`, the existing store is kept as `store.db.before`, with its
+ * WAL.
+ */
 enum store_rc store_make_file(struct store *store, const struct store_content *content,
                               bool replace);
+
+/* Has a crash left the WAL of a replaced store beside the new one?  In init.c. */
+bool store_has_replaced_wal(const struct store *store);
 
 /* Replaces `old`, which is open, by a new file.  `old` must then be closed without another
  * write.  In state.c. */
@@ -247,10 +310,6 @@ enum store_rc store_replace(struct store *old, const struct store_content *conte
 
 /* Is there space for a checkpoint, and for the WAL to grow again?  In sqlite.c. */
 bool store_has_room(struct store *store);
-
-/* Copies the whole WAL into the file and syncs that.  With `truncate`, the WAL is then
- * truncated to 0 bytes.  In sqlite.c. */
-enum store_rc store_checkpoint(struct store *store, bool truncate);
 
 /* Returns the name of the VFS that writes the WAL with few system calls.  The first call
  * registers it on top of the VFS that is the default at that time.  In vfs.c. */
@@ -296,9 +355,76 @@ enum store_rc store_repair_file(struct store *store);
  * returns STORE_DAMAGED.  In repair.c. */
 enum store_rc store_fail_for_good(struct store *store);
 
+/* The same for STORE_INCOMPLETE, where the right files may still exist. */
+enum store_rc store_fail_incomplete(struct store *store);
+
 /* Returns a buffer of at least `size` bytes, which keeps its contents from call to call.  NULL:
  * out of memory. */
 uint8_t *store_scratch(struct store *store, size_t size);
+
+/* ------------------------------------------------------------ checkpoint.c */
+
+/* Call after a commit, before it is reported as durable.  A failure is final. */
+enum store_rc store_confirm(struct store *store);
+
+/* Copies the whole WAL into the file and syncs that.  With `truncate`, the WAL is then
+ * truncated to 0 bytes.  The next commit must be that of a stamp. */
+enum store_rc store_checkpoint(struct store *store, bool truncate);
+
+/* Adds store->stamp to the first transaction of a WAL, and commits that. */
+enum store_rc store_commit_stamp(struct store *store);
+
+/* Runs a checkpoint, and begins the next generation of the WAL.  A failure is final. */
+enum store_rc store_restart_wal(struct store *store, bool truncate);
+
+/* --------------------------------------------------------------- witness.c */
+
+/* Sets store->stamp.  STORE_INCOMPLETE: acknowledged commits are missing.  If the WAL doesn't
+ * belong to the file, store->wal.frames is then 0. */
+enum store_rc store_check_complete(struct store *store);
+
+/* Reads the stamp of the file, with this many frames of the WAL on top. */
+struct store_stamp store_stamp_read(const struct store *store, uint32_t frames);
+bool store_stamp_put(struct store *store);
+
+/* Returns why a WAL with this stamp can't belong to the file; NULL: it can. */
+const char *store_stamp_mismatch(const struct store_stamp *file, const struct store_stamp *wal);
+
+/* Records store->stamp and store->wal, which must be durable.  `copying`: a checkpoint begins.
+ */
+enum store_rc store_witness_put(struct store *store, bool copying, bool sync);
+
+/* ----------------------------------------------------------------- watch.c */
+
+/* Accepts the files as they are.  Until the first call, the next two check nothing. */
+enum store_rc store_watch_reset(struct store *store);
+
+/* Is the WAL long enough?  Call this before a commit, which would extend it again. */
+enum store_rc store_watch_length(struct store *store);
+
+/* Are the file and the WAL in place, with their contents?  Call this outside of transactions.
+ */
+enum store_rc store_watch_files(struct store *store);
+
+/* ---------------------------------------------------------------- survey.c */
+
+enum store_rc survey_open(struct store *store);
+void survey_close(struct survey *s); /* Takes NULL. */
+
+/* The value is borrowed until the next row is read. */
+enum store_rc survey_meta(struct store *store, enum store_meta id, struct bytes *ret_value);
+
+/* Sets the ends of the log in `boot`.  Returns how many of the slots to be replayed it has. */
+uint64_t survey_log_count(const struct store *store, struct store_boot *boot);
+
+/* As store_visit_log() and store_visit_rows(). */
+enum store_rc survey_visit_log(struct store *store, uint64_t first, uint64_t last,
+                               uint32_t limit,
+                               bool (*visit)(void *context, const struct paxos_entry *entry),
+                               void *context);
+enum store_rc survey_visit_rows(struct store *store,
+                                bool (*visit)(void *context, const struct lease_row *row),
+                                void *context);
 
 /* -------------------------------------------------------------- statements */
 
@@ -320,9 +446,14 @@ struct bytes store_column_bytes(sqlite3_stmt *stmt, int index);
 
 /* The checksum that a row must have in `sum`.  It covers the table, the key and the value, so
  * that a row in the place of another one is detected too. */
+uint64_t store_sum_meta(uint64_t id, struct bytes value);
 uint64_t store_sum_log(uint64_t slot, uint64_t ballot, struct bytes value);
 uint64_t store_sum_state(struct bytes key, struct bytes value);
 uint64_t store_sum_missing(struct bytes key); /* An original: the key had no row. */
+
+/* Decodes the columns of a log row.  False: they are malformed. */
+bool store_entry_decode(uint64_t slot, uint64_t ballot, struct bytes value,
+                        struct paxos_entry *ret_entry);
 
 /* Compares keys in the order of SQLite, as bytes_compare() does. */
 int store_cursor_compare(const struct paxos_cursor *a, const struct paxos_cursor *b);

@@ -70,7 +70,7 @@ enum store_rc store_lock(struct store *store, const char *dir, bool make)
         return rc;
     }
     /* A folder without a store stays as it is, and so does one that is only inspected. */
-    const bool write = store->mode == STORE_SERVE;
+    const bool write = store->mode != STORE_INSPECT;
     const bool create = make || (write && faccessat(store->dir, STORE_FILE, F_OK, 0) == 0);
     store->lock = openat(
         store->dir, STORE_LOCK,

@@ -23,6 +23,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define LAST_RESORTS                                                                           \
+    "`lockd recover --salvage --force --config FILE` makes a new cell of what can be read; "   \
+    "`lockd restore BACKUP --config FILE` makes one of a backup, with an empty data_dir"
+
 /* Is the B-tree of this table intact? */
 static bool is_tree_intact(struct store *store, const char *table)
 {
@@ -196,9 +200,22 @@ enum store_rc store_fail_for_good(struct store *store)
     return store_fail(
         store, STORE_DAMAGED,
         "%s.  So this replica may have forgotten what it promised, and takes part "
-        "no more.  " STORE_REPLACE("OLD") ".  If the cell has no other replica: lockd restore "
-                                          "BACKUP --config FILE",
+        "no more.  " STORE_REPLACE("OLD") ".  If the cell has no other replica: " LAST_RESORTS,
         what);
+}
+
+enum store_rc store_fail_incomplete(struct store *store)
+{
+    char what[STORE_ERROR_MAX];
+    memcpy(what, store->error, sizeof(what));
+    return store_fail(
+        store, STORE_INCOMPLETE,
+        "%s.  So this replica may have lost writes and votes, and takes no part.  "
+        "If you have the right files, put them back.  If the cell has no other "
+        "replica, `lockd recover --force --config FILE` makes a new cell of what "
+        "is left, with higher tokens.  Otherwise the replica must be replaced.  " STORE_REPLACE(
+            "%u"),
+        what, store->stamp.replica);
 }
 
 enum store_rc store_repair_file(struct store *store)
@@ -214,9 +231,7 @@ enum store_rc store_repair_file(struct store *store)
     }
     if (own.hard.members.count < 2) {
         return store_fail(store, STORE_DAMAGED,
-                          "%s.  No other member has the state; `lockd restore BACKUP --config "
-                          "FILE` makes a new cell of a backup, with an empty data_dir",
-                          what);
+                          "%s.  No other member has the state: " LAST_RESORTS, what);
     }
     /* Before anything is chosen, no state can be missing. */
     own.hard.stateless = own.hard.stateless || own.chosen_mark > 0;
@@ -238,8 +253,13 @@ enum store_rc store_repair_file(struct store *store)
 enum store_rc store_repair(const char *dir, struct store **store, const char *what,
                            char *ret_detail, size_t detail_size)
 {
-    (void)store_fail(*store, STORE_DAMAGED, "%s", what);
-    const enum store_rc rc = store_repair_file(*store);
+    char damage[STORE_ERROR_MAX]; /* `what` may be the store's own error. */
+    snprintf(damage, sizeof(damage), "%s", what);
+    enum store_rc rc = store_finish(*store);
+    if (rc == STORE_OK) {
+        (void)store_fail(*store, STORE_DAMAGED, "%s", damage);
+        rc = store_repair_file(*store);
+    }
     snprintf(ret_detail, detail_size, "%s", store_error(*store));
     store_close(*store);
     *store = NULL;

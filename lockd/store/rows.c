@@ -97,10 +97,24 @@ static enum store_rc boot_applied(struct store *store, struct store_boot *boot)
     boot->applied_position = read_u32(&r);
     boot->digest = read_u64(&r);
     store->copy = read_u64(&r);
-    store->rows = read_u64(&r);
+    store->rows = boot->rows = read_u64(&r);
+    const bool has_mark = (boot->lacks & STORE_BOOT_CHOSEN) == 0;
     if (!paxos_members_decode(&r, &boot->applied_members) || !read_done(&r) ||
-        store->copy == 0 || store->copy > INT64_MAX || boot->applied_slot > boot->chosen_mark) {
+        store->copy == 0 || store->copy > INT64_MAX ||
+        (has_mark && boot->applied_slot > boot->chosen_mark)) {
         return malformed(store, "the applied position");
+    }
+    return STORE_OK;
+}
+
+static enum store_rc check_log_count(struct store *store, const struct store_boot *boot,
+                                     uint64_t found)
+{
+    if (found != boot->chosen_mark - boot->applied_slot && !boot->hard.stateless) {
+        return store_fail(store, STORE_DAMAGED,
+                          "%s: the log lacks chosen slots between %llu and %llu", store->path,
+                          (unsigned long long)boot->applied_slot + 1,
+                          (unsigned long long)boot->chosen_mark);
     }
     return STORE_OK;
 }
@@ -124,17 +138,27 @@ static enum store_rc boot_log(struct store *store, struct store_boot *boot)
     }
     const uint64_t found = store_column_u64(count, 0);
     sqlite3_reset(count);
-    if (found != boot->chosen_mark - boot->applied_slot && !boot->hard.stateless) {
-        return store_fail(store, STORE_DAMAGED,
-                          "%s: the log lacks chosen slots between %llu and %llu", store->path,
-                          (unsigned long long)boot->applied_slot + 1,
-                          (unsigned long long)boot->chosen_mark);
-    }
-    return STORE_OK;
+    return check_log_count(store, boot, found);
+}
+
+/* Reads each part that is intact.  A failure describes the last one that isn't. */
+static enum store_rc boot_survey(struct store *store, struct store_boot *boot)
+{
+    *boot = (struct store_boot){.lacks = 0};
+    boot_peers(store, boot);
+    boot->lacks |= boot_identity(store, boot) == STORE_OK ? 0 : STORE_BOOT_IDENTITY;
+    boot->lacks |= store_hard_get(store, &boot->hard) == STORE_OK ? 0 : STORE_BOOT_HARD;
+    boot->lacks |= boot_chosen(store, boot) == STORE_OK ? 0 : STORE_BOOT_CHOSEN;
+    boot->lacks |= boot_applied(store, boot) == STORE_OK ? 0 : STORE_BOOT_APPLIED;
+    const uint64_t found = survey_log_count(store, boot);
+    return boot->lacks != 0 ? STORE_DAMAGED : check_log_count(store, boot, found);
 }
 
 enum store_rc store_boot(struct store *store, struct store_boot *ret_boot)
 {
+    if (store->survey != NULL) {
+        return boot_survey(store, ret_boot);
+    }
     struct store_boot boot = {0};
     enum store_rc rc = store_boot_own(store, &boot);
     if (rc == STORE_OK) {
@@ -153,34 +177,25 @@ enum store_rc store_boot(struct store *store, struct store_boot *ret_boot)
     return rc;
 }
 
-/* For a person who looks at a damaged store, the other rows count, too. */
-static enum store_rc report_left_out(struct store *store, uint64_t count, const char *what)
-{
-    return count == 0
-               ? STORE_OK
-               : store_fail(store, STORE_DAMAGED,
-                            "%s: %llu row%s of %s left out, because of wrong sums", store->path,
-                            (unsigned long long)count, count == 1 ? "" : "s", what);
-}
-
 enum store_rc store_visit_rows(struct store *store,
                                bool (*visit)(void *context, const struct lease_row *row),
                                void *context)
 {
+    if (store->survey != NULL) {
+        return survey_visit_rows(store, visit, context);
+    }
     sqlite3_stmt *stmt = store->stmt[STMT_ROW_AFTER];
     store_bind_u64(store, STMT_ROW_AFTER, 1, store->copy);
     store_bind_bytes(store, STMT_ROW_AFTER, 2, bytes_of("", 0));
     enum store_rc rc = STORE_OK;
     int step = SQLITE_DONE;
-    uint64_t count = 0, left_out = 0;
+    uint64_t count = 0;
     store_read_ahead(store, true);
     for (; rc == STORE_OK && (step = sqlite3_step(stmt)) == SQLITE_ROW; count++) {
         const struct lease_row row = {.key = store_column_bytes(stmt, 0),
                                       .value = store_column_bytes(stmt, 1)};
         const bool damaged = store_column_u64(stmt, 2) != store_sum_state(row.key, row.value);
-        if (damaged && store->mode == STORE_INSPECT) {
-            left_out++;
-        } else if (damaged) {
+        if (damaged) {
             rc = store_fail(store, STORE_DAMAGED, "%s: a row of state does not match its sum",
                             store->path);
         } else if (!visit(context, &row)) {
@@ -196,7 +211,16 @@ enum store_rc store_visit_rows(struct store *store,
     }
     sqlite3_reset(stmt);
     store_read_ahead(store, false);
-    return rc == STORE_OK ? report_left_out(store, left_out, "state") : rc;
+    return rc;
+}
+
+bool store_entry_decode(uint64_t slot, uint64_t ballot, struct bytes value,
+                        struct paxos_entry *ret_entry)
+{
+    *ret_entry = (struct paxos_entry){
+        .slot = slot, .ballot = {.round = ballot >> 16, .id = (paxos_id)ballot}};
+    struct reader r = reader_over(value);
+    return paxos_value_decode(&r, &ret_entry->value) && read_done(&r);
 }
 
 /* Decodes the statement's current row.  False: it is damaged. */
@@ -208,14 +232,7 @@ static bool log_row_decode(sqlite3_stmt *stmt, struct paxos_entry *ret_entry)
     if (store_column_u64(stmt, 3) != store_sum_log(slot, ballot, value)) {
         return false;
     }
-    struct paxos_entry entry = {.slot = slot,
-                                .ballot = {.round = ballot >> 16, .id = (paxos_id)ballot}};
-    struct reader r = reader_over(value);
-    if (!paxos_value_decode(&r, &entry.value) || !read_done(&r)) {
-        return false;
-    }
-    *ret_entry = entry;
-    return true;
+    return store_entry_decode(slot, ballot, value, ret_entry);
 }
 
 enum store_rc store_visit_log(struct store *store, uint64_t first, uint64_t last,
@@ -223,21 +240,21 @@ enum store_rc store_visit_log(struct store *store, uint64_t first, uint64_t last
                               bool (*visit)(void *context, const struct paxos_entry *entry),
                               void *context)
 {
+    if (store->survey != NULL) {
+        return survey_visit_log(store, first, last, limit, visit, context);
+    }
     sqlite3_stmt *stmt = store->stmt[STMT_LOG_GET];
     store_bind_u64(store, STMT_LOG_GET, 1, first < INT64_MAX ? first : INT64_MAX);
     store_bind_u64(store, STMT_LOG_GET, 2, last < INT64_MAX ? last : INT64_MAX);
     store_bind_u64(store, STMT_LOG_GET, 3, limit);
     enum store_rc rc = STORE_OK;
     int step = SQLITE_DONE;
-    uint64_t left_out = 0;
     while (rc == STORE_OK && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
         struct paxos_entry entry;
         const bool damaged = !log_row_decode(stmt, &entry);
-        if (damaged && store->mode == STORE_INSPECT) {
-            left_out++;
-        } else if (damaged) {
+        if (damaged) {
             const uint64_t slot = store_column_u64(stmt, 0);
-            if (store->mode == STORE_SERVE && slot <= store->applied_slot) {
+            if (slot <= store->applied_slot) {
                 store->scrub.damaged_slot =
                     slot > store->scrub.damaged_slot ? slot : store->scrub.damaged_slot;
                 step = SQLITE_DONE; /* Counts as trimmed; a later set deletes it. */
@@ -255,7 +272,7 @@ enum store_rc store_visit_log(struct store *store, uint64_t first, uint64_t last
         rc = store_fail_sqlite(store, "reading the log");
     }
     sqlite3_reset(stmt);
-    return rc == STORE_OK ? report_left_out(store, left_out, "the log") : rc;
+    return rc;
 }
 
 /* -------------------------------------------------------------------- write */
@@ -373,9 +390,12 @@ enum store_rc store_write(struct store *store, const struct store_batch *batches
         return STORE_IO;
     }
     assert(!store->received);
+    if (store_watch_length(store) != STORE_OK) {
+        return STORE_IO;
+    }
     if (store_run(store, STMT_BEGIN) && put_batches(store, batches, count) &&
         store_run(store, STMT_COMMIT)) {
-        return STORE_OK;
+        return store_confirm(store);
     }
     store->failed = true;
     (void)store_fail_sqlite(store, "writing");

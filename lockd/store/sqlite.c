@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sqlite.c -- opens, checkpoints and closes the SQLite files.
+ * sqlite.c -- opens, maintains and closes the SQLite files.
  *
  *     store.db       three tables; only checkpoints write to it
  *     store.db-wal   transactions since the last checkpoint, each with one sync
@@ -27,7 +27,6 @@
 #include <unistd.h>
 
 enum {
-    FRAME_BYTES = STORE_PAGE + 24, /* A page in the WAL, with its header. */
     WAL_BUSY_BYTES = 4 * 1024 * 1024,
     WAL_IDLE_BYTES = 1024 * 1024,
     WAL_RESERVE_BYTES = 16 * 1024 * 1024,
@@ -43,19 +42,19 @@ struct setting {
 };
 
 /* locking_mode must be set before the WAL is first used, so it comes first. */
-static const struct setting common_settings[] = {
+static const struct setting settings[] = {
     {"locking_mode", "EXCLUSIVE", "exclusive"},
     {"mmap_size", "0", "0"},
     {"cell_size_check", "ON", "1"},
     {"trusted_schema", "OFF", "0"},
     {"temp_store", "MEMORY", "2"},
     {"cache_size", "-8192", "-8192"},
-};
-
-static const struct setting serve_settings[] = {
-    {"journal_mode", "WAL", "wal"},   {"synchronous", "FULL", "2"},
-    {"wal_autocheckpoint", "0", "0"}, {"secure_delete", "OFF", "0"},
-    {"auto_vacuum", "NONE", "0"},     {"journal_size_limit", "-1", "-1"},
+    {"journal_mode", "WAL", "wal"},
+    {"synchronous", "FULL", "2"},
+    {"wal_autocheckpoint", "0", "0"},
+    {"secure_delete", "OFF", "0"},
+    {"auto_vacuum", "NONE", "0"},
+    {"journal_size_limit", "-1", "-1"},
 };
 
 /* Runs a pragma.  If `answer` isn't NULL and the last row returned is different, returns
@@ -85,11 +84,10 @@ static enum store_rc pragma(struct store *store, const char *text, const char *a
 }
 
 /* SQLite silently ignores a pragma that it can't apply, so each one is read back. */
-static enum store_rc apply_settings(struct store *store, const struct setting *settings,
-                                    size_t count)
+static enum store_rc apply_settings(struct store *store)
 {
     enum store_rc rc = STORE_OK;
-    for (size_t i = 0; i < count && rc == STORE_OK; i++) {
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]) && rc == STORE_OK; i++) {
         char text[64];
         snprintf(text, sizeof(text), "%s=%s", settings[i].name, settings[i].value);
         rc = pragma(store, text, /* answer= */ NULL, STORE_IO);
@@ -125,16 +123,6 @@ static char *uri_of(const char *path, const char *parameters)
  * damage the rest of the sector too.  Each commit then begins in a sector of its own. */
 static const char serve_parameters[] = "?mode=rw&psow=0";
 
-/* How to open a store without changing it.  SQLite can't lock a file that it opened read-only,
- * so only our own lock protects it.  With an exclusive lock, which unix-none doesn't really
- * take, SQLite builds the index of the WAL on the heap.  If there is no WAL, immutable=1 keeps
- * SQLite from making one. */
-static const char *inspect_parameters(const struct store *store)
-{
-    const bool wal = faccessat(store->dir, STORE_WAL, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
-    return wal ? "?mode=ro&vfs=unix-none" : "?mode=ro&immutable=1";
-}
-
 static int count_frames(void *context, sqlite3 *db, const char *name, int frames)
 {
     (void)db;
@@ -146,21 +134,19 @@ static int count_frames(void *context, sqlite3 *db, const char *name, int frames
 
 static enum store_rc connect_file(struct store *store)
 {
-    const bool serve = store->mode == STORE_SERVE;
-    char *uri = uri_of(store->path, serve ? serve_parameters : inspect_parameters(store));
+    char *uri = uri_of(store->path, serve_parameters);
     if (uri == NULL) {
         return store_fail(store, STORE_IO, "out of memory");
     }
-    const int flags = (serve ? SQLITE_OPEN_READWRITE : SQLITE_OPEN_READONLY) | SQLITE_OPEN_URI |
-                      SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE;
-    const int code = sqlite3_open_v2(uri, &store->db, flags,
-                                     serve ? store_vfs_name() : /* the default */ NULL);
+    const int flags =
+        SQLITE_OPEN_READWRITE | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE;
+    const int code = sqlite3_open_v2(uri, &store->db, flags, store_vfs_name());
     free(uri);
     if (code != SQLITE_OK) {
         return store->db == NULL ? store_fail(store, STORE_IO, "out of memory")
                                  : store_fail_sqlite(store, "opening");
     }
-    /* Closing must never write, neither after a failure nor after inspecting a store. */
+    /* Closing must never write, because it also follows a failure. */
     int on = 0;
     if (sqlite3_db_config(store->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, &on) != SQLITE_OK ||
         on != 1) {
@@ -172,33 +158,12 @@ static enum store_rc connect_file(struct store *store)
 
 static enum store_rc configure(struct store *store)
 {
-    enum store_rc rc = apply_settings(store, common_settings,
-                                      sizeof(common_settings) / sizeof(common_settings[0]));
-    if (rc == STORE_OK && store->mode == STORE_SERVE) {
-        rc = apply_settings(store, serve_settings,
-                            sizeof(serve_settings) / sizeof(serve_settings[0]));
-        sqlite3_wal_hook(store->db, count_frames, store);
-    }
+    enum store_rc rc = apply_settings(store);
     if (rc == STORE_OK) {
+        sqlite3_wal_hook(store->db, count_frames, store);
         rc = store_check_schema(store);
     }
     return rc;
-}
-
-enum store_rc store_checkpoint(struct store *store, bool truncate)
-{
-    int frames = 0;
-    int copied = 0;
-    const int mode = truncate ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE;
-    if (sqlite3_wal_checkpoint_v2(store->db, "main", mode, &frames, &copied) != SQLITE_OK) {
-        return store_fail_sqlite(store, "the checkpoint");
-    }
-    if (frames != copied) { /* Only a reader on another connection could cause this. */
-        return store_fail(store, STORE_IO, "%s: the checkpoint copied %d of %d frames",
-                          store->path, copied, frames);
-    }
-    store->wal_frames = 0;
-    return STORE_OK;
 }
 
 /* Also records the identity of the file, because stores of released builds lack a part. */
@@ -221,10 +186,13 @@ static enum store_rc raise_incarnation(struct store *store)
     }
     if (!store_run(store, STMT_BEGIN) ||
         !store_meta_put(store, META_INCARNATION, bytes_of(buffer, w.size)) ||
-        !store_file_id_put(store, STORE_FILE) || !store_run(store, STMT_COMMIT)) {
+        !store_file_id_put(store, STORE_FILE)) {
         return store_fail_sqlite(store, "raising the incarnation");
     }
-    return STORE_OK;
+    store->stamp.incarnation = incarnation + 1;
+    store->stamp.generation = 0;
+    store->stamp.closed = false;
+    return store_commit_stamp(store);
 }
 
 enum store_rc store_check_ended(struct store *store)
@@ -275,7 +243,7 @@ static enum store_rc check_pages(struct store *store)
 static enum store_rc begin_serving(struct store *store)
 {
     enum store_rc rc = store_open_disk(store);
-    if (rc == STORE_OK && !store->recovering) {
+    if (rc == STORE_OK && !store->adopting) {
         rc = check_may_serve(store);
     }
     store_read_ahead(store, true);
@@ -293,25 +261,63 @@ static enum store_rc begin_serving(struct store *store)
         struct store_boot boot;
         rc = store_boot(store, &boot);
     }
+    if (rc == STORE_OK && !store->stamp.known) {
+        rc = store_fail(store, STORE_IO, "%s: reading meta has failed once", store->path);
+    }
     if (rc == STORE_OK) {
         rc = find_last_copy(store);
     }
-    if (rc == STORE_OK && !store->recovering) {
+    if (rc == STORE_OK && !store->adopting) {
         rc = raise_incarnation(store);
     }
-    return rc;
+    /* From here on the file alone shows that it needs its WAL. */
+    if (rc == STORE_OK) {
+        rc = store_restart_wal(store, /* truncate= */ false);
+    }
+    return rc == STORE_OK ? store_watch_reset(store) : rc;
+}
+
+/* Opens both files for reading without SQLite.  Either may be missing. */
+static enum store_rc open_files(struct store *store)
+{
+    /* If the file is a symbolic link, SQLite keeps the WAL beside its target. */
+    char *real = realpath(store->path, /* resolved_path= */ NULL);
+    const int size = asprintf(&store->wal_path, "%s-wal", real != NULL ? real : store->path);
+    free(real);
+    if (size < 0) {
+        store->wal_path = NULL;
+        return store_fail(store, STORE_IO, "out of memory");
+    }
+    store->file = open(store->path, O_RDONLY | O_CLOEXEC);
+    if (store->file < 0 && errno != ENOENT) {
+        return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
+    }
+    if (store_has_replaced_wal(store)) {
+        return STORE_OK; /* store_renew_wal() puts an empty one in its place. */
+    }
+    store->wal_file = open(store->wal_path, O_RDONLY | O_CLOEXEC);
+    return store->wal_file >= 0 || errno == ENOENT
+               ? STORE_OK
+               : store_fail(store, STORE_IO, "%s: %s", store->wal_path, strerror(errno));
 }
 
 static enum store_rc open_steps(struct store *store, const char *dir)
 {
     enum store_rc rc = store_lock(store, dir, /* make= */ false);
     if (rc == STORE_OK) {
-        rc = store_check_header(store);
+        rc = open_files(store);
+    }
+    if (rc != STORE_OK || store->mode != STORE_SERVE) {
+        return rc == STORE_OK ? survey_open(store) : rc;
+    }
+    rc = store_check_header(store);
+    if (rc == STORE_OK) {
+        rc = store_scan_wal(store, &store->wal);
     }
     if (rc == STORE_OK) {
-        rc = store_check_wal(store);
+        rc = store_check_complete(store);
     }
-    if (rc == STORE_OK && store->mode == STORE_SERVE) {
+    if (rc == STORE_OK) {
         rc = store_renew_wal(store);
     }
     if (rc == STORE_OK) {
@@ -323,7 +329,7 @@ static enum store_rc open_steps(struct store *store, const char *dir)
     if (rc == STORE_OK) {
         rc = store_prepare(store);
     }
-    if (rc == STORE_OK && store->mode == STORE_SERVE) {
+    if (rc == STORE_OK) {
         rc = begin_serving(store);
     }
     return rc;
@@ -336,8 +342,10 @@ static enum store_rc open_once(const char *dir, enum store_mode mode, struct sto
 {
     struct store *store = calloc(1, sizeof(*store));
     char *path = store_path(dir, "");
-    if (store == NULL || path == NULL) {
+    char *folder = strdup(dir);
+    if (store == NULL || path == NULL || folder == NULL) {
         snprintf(ret_detail, detail_size, "out of memory");
+        free(folder);
         free(path);
         free(store);
         return STORE_IO;
@@ -345,9 +353,12 @@ static enum store_rc open_once(const char *dir, enum store_mode mode, struct sto
     *store = (struct store){.dir = -1,
                             .lock = -1,
                             .disk = -1,
-                            .mode = mode == STORE_RECOVER ? STORE_SERVE : mode,
-                            .recovering = mode == STORE_RECOVER,
-                            .path = path};
+                            .file = -1,
+                            .wal_file = -1,
+                            .mode = mode == STORE_ADOPT ? STORE_SERVE : mode,
+                            .adopting = mode == STORE_ADOPT,
+                            .path = path,
+                            .folder = folder};
     enum store_rc rc = open_steps(store, dir);
     if (rc == STORE_OK) {
         *ret_store = store;
@@ -359,6 +370,8 @@ static enum store_rc open_once(const char *dir, enum store_mode mode, struct sto
         *ret_repaired = rc == STORE_OK;
     } else if (rc == STORE_DAMAGED && mode == STORE_SERVE && !readable) {
         rc = store_fail_for_good(store);
+    } else if (rc == STORE_INCOMPLETE) {
+        rc = store_fail_incomplete(store);
     }
     snprintf(ret_detail, detail_size, "%s", store->error);
     store_close(store);
@@ -392,8 +405,17 @@ void store_close(struct store *store)
     store_finalize(store);
     (void)sqlite3_close(store->db); /* Writes nothing, so nothing can be lost. */
     store_close_disk(store);        /* Not earlier: it would end SQLite's lock. */
+    survey_close(store->survey);
+    if (store->file >= 0) {
+        close(store->file);
+    }
+    if (store->wal_file >= 0) {
+        close(store->wal_file);
+    }
     store_unlock(store);
     free(store->scratch);
+    free(store->wal_path);
+    free(store->folder);
     free(store->path);
     free(store);
 }
@@ -407,18 +429,19 @@ enum store_rc store_maintain(struct store *store, bool idle)
         return STORE_IO;
     }
     const bool due = store->has_garbage && (idle || ++store->passes % GARBAGE_EVERY == 0);
+    if (due && store_watch_length(store) != STORE_OK) {
+        return STORE_IO;
+    }
     if (due && !store_delete_garbage(store)) {
         store->failed = true;
         (void)store_fail_sqlite(store, "clearing away");
         return STORE_IO;
     }
-    const uint64_t bytes = (uint64_t)store->wal_frames * FRAME_BYTES;
+    const uint64_t bytes = (uint64_t)store->wal_frames * WAL_FRAME;
     if (bytes <= (idle ? WAL_IDLE_BYTES : WAL_BUSY_BYTES)) {
         return STORE_OK;
     }
-    const enum store_rc rc = store_checkpoint(store, /* truncate= */ false);
-    store->failed = rc != STORE_OK;
-    return rc == STORE_OK ? STORE_OK : STORE_IO;
+    return store_restart_wal(store, /* truncate= */ false) == STORE_OK ? STORE_OK : STORE_IO;
 }
 
 bool store_has_room(struct store *store)
@@ -431,12 +454,7 @@ enum store_rc store_settle(struct store *store)
     if (store->failed) {
         return STORE_IO;
     }
-    if (!store_has_room(store)) {
-        return STORE_OK;
-    }
-    const enum store_rc rc = store_checkpoint(store, /* truncate= */ true);
-    store->failed = rc != STORE_OK;
-    return rc;
+    return store_has_room(store) ? store_restart_wal(store, /* truncate= */ true) : STORE_OK;
 }
 
 uint64_t store_free_bytes(struct store *store)

@@ -74,9 +74,11 @@ struct store;
     X(STORE_FORMAT_UNKNOWN, 4, "the store has a format that this build does not support")      \
     X(STORE_DAMAGED, 5, "the store is damaged")                                                \
     X(STORE_IO, 6, "reading or writing failed")                                                \
-    X(STORE_MOVED, 8, "the store was copied here; `lockd adopt --config FILE` takes "          \
-                      "it over if it is the newest and only copy")                             \
-    X(STORE_ENDED, 9, "the replica that this store belongs to takes part no more")
+    X(STORE_MOVED, 8,                                                                          \
+      "the store was copied here; `lockd adopt --config FILE` takes "                          \
+      "it over if it is the newest and only copy")                                             \
+    X(STORE_ENDED, 9, "the replica that this store belongs to takes part no more")             \
+    X(STORE_INCOMPLETE, 10, "the store lacks writes that were acknowledged")
 
 enum store_rc {
 #define STORE_RC_ENUM(name, value, text) name = (value),
@@ -110,8 +112,8 @@ enum store_rc store_init(const char *dir, const struct store_identity *identity,
 /* Makes the store of a replica that starts with a state.  Like store_init(), it makes a
  * complete store or none.  `rows` visits all rows of the state, as lease_rows_all() does, and
  * `at` is their position in the log.  `old` may be NULL, or a store opened with STORE_RECOVER.
- * That is kept as `store.db.before`, and the new store takes its place.  After this, only
- * store_close() may be called for `old`. */
+ * That is kept unchanged as `store.db.before`, with its WAL, and the new store takes its place.
+ * After this, only store_close() may be called for `old`. */
 struct store_state {
     void (*rows)(void *source, void (*visit)(void *context, const struct lease_row *row),
                  void *context);
@@ -150,17 +152,22 @@ enum store_mode {
     /* For running a replica.  Raises and syncs the incarnation.  Rewrites what a failed sync
      * may have left only in the page cache, by a TRUNCATE checkpoint. */
     STORE_SERVE,
-    STORE_INSPECT, /* Changes nothing; for lockdump. */
-    /* For `lockd recover` and `lockd adopt`.  Like STORE_SERVE, but repairs nothing, keeps the
-     * incarnation, and accepts a store that was copied or whose replica takes part no more. */
+    /* For `lockd adopt`.  Like STORE_SERVE, but repairs nothing, keeps the incarnation, and
+     * accepts a store that was copied or whose replica takes part no more. */
+    STORE_ADOPT,
+    /* For lockdump.  Changes nothing, and opens a damaged or incomplete store too. */
+    STORE_INSPECT,
+    /* For `lockd recover`.  Like STORE_INSPECT, but store_init_state() may replace the store.
+     */
     STORE_RECOVER,
 };
 
 /* Opens the store in `dir`.  With STORE_SERVE, damage to the tables of the state or to chosen
  * rows of the log is repaired as far as this replica can alone: it starts without a state
  * (paxos_hard.stateless) but with its identity, promise and intact log, and fetches a snapshot.
- * Damage to those is final and returns STORE_DAMAGED.  `ret_detail` gets one sentence about a
- * failure or a repair; else it is empty. */
+ * Damage to those is final and returns STORE_DAMAGED.  STORE_INCOMPLETE leaves the files as
+ * they are: the WAL is missing, cut off or doesn't belong to the file.  `ret_detail` gets one
+ * sentence about a failure or a repair; else it is empty. */
 enum store_rc store_open(const char *dir, enum store_mode mode, struct store **ret_store,
                          char *ret_detail, size_t detail_size);
 
@@ -169,7 +176,21 @@ enum store_rc store_open(const char *dir, enum store_mode mode, struct store **r
  * replaced; on failure it is NULL. */
 enum store_rc store_repair(const char *dir, struct store **store, const char *what,
                          char *ret_detail, size_t detail_size);
-void store_close(struct store *store); /* Takes NULL. */
+
+/* The clean stop of a store that serves: afterwards `store.db` alone is complete, and only
+ * store_close() may be called.  A failure loses nothing; the stop is then like a crash. */
+enum store_rc store_finish(struct store *store);
+
+/* Writes nothing, so without store_finish() this is like a crash.  Takes NULL. */
+void store_close(struct store *store);
+
+/* The parts of a store_boot that can be damaged separately. */
+enum store_boot_part {
+    STORE_BOOT_IDENTITY = 1, /* With the incarnation. */
+    STORE_BOOT_HARD = 2,
+    STORE_BOOT_CHOSEN = 4,
+    STORE_BOOT_APPLIED = 8, /* Slot, position, digest, rows and members. */
+};
 
 /* What is read when a replica starts. */
 struct store_boot {
@@ -182,15 +203,18 @@ struct store_boot {
     uint64_t applied_slot;
     uint32_t applied_position;
     uint64_t digest;
+    uint64_t rows;      /* Of the state. */
     uint64_t log_first; /* Lowest slot in the log; 0: the log is empty. */
     uint64_t log_last;
+    unsigned lacks; /* The parts that are damaged, whose fields are 0. */
 };
 
+/* With STORE_INSPECT and STORE_RECOVER, `ret_boot` has the intact parts after a failure too. */
 enum store_rc store_boot(struct store *store, struct store_boot *ret_boot);
 
 /* Visits all rows of the state in the order of their keys.  If the visitor returns false, this
- * stops and returns STORE_DAMAGED.  With STORE_INSPECT, this and store_visit_log() leave out
- * damaged rows, and return STORE_DAMAGED at the end. */
+ * stops and returns STORE_DAMAGED.  With STORE_INSPECT and STORE_RECOVER, this and
+ * store_visit_log() leave out damaged rows and pages, and return STORE_DAMAGED at the end. */
 enum store_rc store_visit_rows(struct store *store,
                          bool (*visit)(void *context, const struct lease_row *row),
                          void *context);
@@ -203,6 +227,29 @@ enum store_rc store_visit_log(struct store *store, uint64_t first, uint64_t last
                         bool (*visit)(void *context, const struct paxos_entry *entry),
                         void *context);
 
+enum store_damage {
+    STORE_DAMAGE_FILES = 1, /* Or `meta`; any row may be affected. */
+    STORE_DAMAGE_LOG = 2,
+    STORE_DAMAGE_STATE = 4,
+};
+
+/* The next three are for STORE_INSPECT and STORE_RECOVER.  This one visits a sentence about
+ * each damaged file, page or row.  Returns where they are, as a set of enum store_damage. */
+unsigned store_visit_damage(const struct store *store,
+                            void (*visit)(void *context, const char *what), void *context);
+
+/* Visits what is left of the damaged rows of the state.  Any byte of them may be wrong. */
+void store_visit_fragments(struct store *store,
+                           void (*visit)(void *context, const struct lease_row *row),
+                           void *context);
+
+enum store_loss {
+    STORE_LOSS_NONE,
+    STORE_LOSS_END,    /* The last transactions are missing; the others are consistent. */
+    STORE_LOSS_MIDDLE, /* The WAL is damaged, and was read behind the damage too. */
+};
+enum store_loss store_loss(const struct store *store);
+
 /* Writes `count` batches in order, as one transaction, which is synced when this returns.  Any
  * failure is final; the store must then be closed. */
 enum store_rc store_write(struct store *store, const struct store_batch *batches,
@@ -212,6 +259,10 @@ enum store_rc store_write(struct store *store, const struct store_batch *batches
  * is larger than 4 MiB or, when `idle`, 1 MiB.  Deletes a part of the garbage: rows that ended
  * snapshots have left in the tables. */
 enum store_rc store_maintain(struct store *store, bool idle);
+
+/* Are the store's files still in place?  store_write() checks that too; call this regularly for
+ * a replica without writes.  A failure is final. */
+enum store_rc store_watch(struct store *store);
 
 /* May there be more garbage? */
 bool store_has_garbage(const struct store *store);

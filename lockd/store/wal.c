@@ -10,8 +10,8 @@
  *
  * The store syncs every transaction before the next one begins.  So after a crash, at most one
  * transaction has frames after the first bad one.  If two have, the first of them was synced
- * and acknowledged, and the store is damaged.  Damage in the very last transaction still looks
- * like a crash.
+ * and acknowledged, and the store is damaged.  Damage in the very last transaction looks like a
+ * crash here; witness.c detects it.
  *
  *     header: u32 magic, version, page size, sequence, salt 1, salt 2, sum, sum
  *     frame:  u32 page number, pages of the file after a commit or 0,
@@ -29,10 +29,6 @@
 #include <unistd.h>
 
 enum {
-    WAL_HEADER = 32,
-    FRAME_HEADER = 24,
-    FRAME = FRAME_HEADER + STORE_PAGE,
-    SECTOR = 4096,          /* What SQLite's VFS for Unix assumes for every disk. */
     ATOMIC_BYTES = 512,     /* An aligned block that a disk writes completely or not at all. */
     WAL_MAGIC = 0x377f0682, /* The lowest bit set: checksums over big-endian words. */
     WAL_VERSION = 3007000,
@@ -45,14 +41,14 @@ struct sums {
 struct scan {
     int fd;
     bool big_endian;
-    uint8_t salts[8];
+    struct wal_scan found;
     struct sums chain;     /* Checksum up to the last good frame. */
     bool broken;           /* A bad frame was found. */
     uint32_t transactions; /* Transactions that ended after the bad frame. */
     uint32_t format;       /* In the newest file header before the bad frame; 0: none. */
     uint32_t format_next;  /* In the newest file header so far; 0: none. */
     bool padded;           /* The next frame only fills the sector after a commit. */
-    uint8_t frame[FRAME];
+    uint8_t frame[WAL_FRAME];
 };
 
 static uint32_t word(const uint8_t *at, bool big_endian)
@@ -60,6 +56,33 @@ static uint32_t word(const uint8_t *at, bool big_endian)
     return big_endian
                ? (uint32_t)at[0] << 24 | (uint32_t)at[1] << 16 | (uint32_t)at[2] << 8 | at[3]
                : (uint32_t)at[3] << 24 | (uint32_t)at[2] << 16 | (uint32_t)at[1] << 8 | at[0];
+}
+
+static uint64_t salt_at(const uint8_t *at)
+{
+    return (uint64_t)word(at, true) << 32 | word(at + 4, true);
+}
+
+off_t wal_frame_at(uint32_t frame)
+{
+    return WAL_HEADER + (off_t)(frame - 1) * WAL_FRAME;
+}
+
+bool wal_read_salt(int fd, uint64_t *ret_salt)
+{
+    uint8_t header[WAL_HEADER] = {0};
+    const bool read = pread(fd, header, sizeof(header), 0) == WAL_HEADER;
+    *ret_salt = salt_at(header + 16);
+    return read && word(header + 4, true) == WAL_VERSION;
+}
+
+uint32_t wal_frame_page(int fd, uint32_t frame, uint64_t salt)
+{
+    uint8_t header[WAL_FRAME_HEADER];
+    return pread(fd, header, sizeof(header), wal_frame_at(frame)) == WAL_FRAME_HEADER &&
+                   salt_at(header + 8) == salt
+               ? word(header, true)
+               : 0;
 }
 
 static struct sums sum_on(struct sums sums, const uint8_t *data, size_t size, bool big_endian)
@@ -80,9 +103,9 @@ static bool sums_match(struct sums sums, const uint8_t *at)
 /* Reads the frame at `at`.  False: there is none, or it is incomplete. */
 static bool next_frame(struct scan *scan, off_t at, int *ret_errno)
 {
-    const ssize_t count = pread(scan->fd, scan->frame, FRAME, at);
+    const ssize_t count = pread(scan->fd, scan->frame, WAL_FRAME, at);
     *ret_errno = count < 0 ? errno : 0;
-    return count == FRAME;
+    return count == WAL_FRAME;
 }
 
 /* Is the frame's header, up to the salts, in one atomic block?  If it is in two, one of them
@@ -99,7 +122,7 @@ static void read_format(struct scan *scan)
 {
     const uint8_t *frame = scan->frame;
     if (word(frame, true) == 1) {
-        scan->format_next = word(frame + FRAME_HEADER + STORE_USER_VERSION, true);
+        scan->format_next = word(frame + WAL_FRAME_HEADER + STORE_USER_VERSION, true);
     }
     if (word(frame + 4, true) != 0) {
         scan->format = scan->format_next;
@@ -112,21 +135,26 @@ static void read_format(struct scan *scan)
 static void step_frame(struct scan *scan, off_t end)
 {
     const uint8_t *frame = scan->frame;
-    const bool ours = memcmp(frame + 8, scan->salts, sizeof(scan->salts)) == 0;
+    const bool ours = salt_at(frame + 8) == scan->found.salt;
     if (!scan->broken) {
         scan->chain = sum_on(scan->chain, frame, 8, scan->big_endian);
-        scan->chain = sum_on(scan->chain, frame + FRAME_HEADER, STORE_PAGE, scan->big_endian);
+        scan->chain =
+            sum_on(scan->chain, frame + WAL_FRAME_HEADER, STORE_PAGE, scan->big_endian);
         scan->broken = !ours || !sums_match(scan->chain, frame + 16);
     }
     if (!scan->broken) {
         read_format(scan);
     }
-    const bool reliable = !scan->broken || is_header_atomic(end - FRAME);
+    const bool reliable = !scan->broken || is_header_atomic(end - WAL_FRAME);
     const bool commit = ours && reliable && word(frame + 4, true) != 0 && !scan->padded;
     if (scan->broken && commit) {
         scan->transactions++;
     }
-    scan->padded = commit && end % SECTOR != 0;
+    if (commit) {
+        scan->found.frames_behind = (uint32_t)((end - WAL_HEADER) / WAL_FRAME);
+        scan->found.frames = scan->broken ? scan->found.frames : scan->found.frames_behind;
+    }
+    scan->padded = commit && end % WAL_SECTOR != 0;
 }
 
 /* Reads the header.  False: it is damaged. */
@@ -134,52 +162,46 @@ static bool begin_scan(struct scan *scan, const uint8_t *header)
 {
     const uint32_t magic = word(header, true);
     scan->big_endian = (magic & 1) != 0;
-    memcpy(scan->salts, header + 16, sizeof(scan->salts));
+    scan->found.salt = salt_at(header + 16);
     scan->chain = sum_on((struct sums){0, 0}, header, 24, scan->big_endian);
     return (magic & ~UINT32_C(1)) == WAL_MAGIC && word(header + 4, true) == WAL_VERSION &&
            word(header + 8, true) == STORE_PAGE && sums_match(scan->chain, header + 24);
 }
 
-static enum store_rc scan_wal(struct store *store, int fd)
+enum store_rc store_scan_wal(struct store *store, struct wal_scan *ret_scan)
 {
     static const uint8_t zeros[WAL_HEADER];
-    uint8_t header[WAL_HEADER];
-    const ssize_t count = pread(fd, header, sizeof(header), 0);
+    uint8_t header[WAL_HEADER + WAL_FRAME_HEADER] = {0};
+    struct scan scan = {.fd = store->wal_file};
+    *ret_scan = scan.found;
+    const ssize_t count = scan.fd < 0 ? 0 : pread(scan.fd, header, sizeof(header), 0);
     if (count < 0) {
         return store_fail(store, STORE_IO, "%s-wal: %s", store->path, strerror(errno));
     }
     if (count < WAL_HEADER || memcmp(header, zeros, sizeof(zeros)) == 0) {
         return STORE_OK; /* The WAL was never written. */
     }
-    struct scan scan = {.fd = fd};
-    if (!begin_scan(&scan, header)) {
-        return store_fail(store, STORE_DAMAGED, "%s-wal: the header is damaged", store->path);
+    scan.found.has_header = begin_scan(&scan, header);
+    if (!scan.found.has_header) {
+        scan.broken = true;
+        scan.found.salt = salt_at(header + WAL_HEADER + 8); /* Of the first frame. */
     }
     int error = 0;
-    for (off_t at = WAL_HEADER; next_frame(&scan, at, &error); at += FRAME) {
-        step_frame(&scan, at + FRAME);
+    for (off_t at = WAL_HEADER; next_frame(&scan, at, &error); at += WAL_FRAME) {
+        step_frame(&scan, at + WAL_FRAME);
     }
+    *ret_scan = scan.found;
     if (error != 0) {
         return store_fail(store, STORE_IO, "%s-wal: %s", store->path, strerror(error));
+    }
+    if (!scan.found.has_header) {
+        return store_fail(store, STORE_DAMAGED, "%s-wal: the header is damaged", store->path);
     }
     if (scan.transactions > 1) {
         return store_fail(store, STORE_DAMAGED,
                           "%s-wal: damaged in front of acknowledged transactions", store->path);
     }
     return scan.format == 0 ? STORE_OK : store_check_format(store, scan.format);
-}
-
-enum store_rc store_check_wal(struct store *store)
-{
-    const int fd = openat(store->dir, STORE_WAL, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == ENOENT
-                   ? STORE_OK
-                   : store_fail(store, STORE_IO, "%s-wal: %s", store->path, strerror(errno));
-    }
-    const enum store_rc rc = scan_wal(store, fd);
-    close(fd);
-    return rc;
 }
 
 /* -------------------------------------------------------------------- renewal */
@@ -203,12 +225,12 @@ static bool copy_all(int from, int to)
     }
 }
 
-/* `from`: the old WAL; -1: there is none, and the new one is empty. */
-static bool replace_wal(const struct store *store, int from)
+bool store_copy_file(const struct store *store, int from, const char *name)
 {
-    (void)unlinkat(store->dir, STORE_WAL ".new", 0); /* Left by an interrupted start. */
-    const int to =
-        openat(store->dir, STORE_WAL ".new", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    char temporary[64];
+    snprintf(temporary, sizeof(temporary), "%s.new", name);
+    (void)unlinkat(store->dir, temporary, 0); /* Left by an interrupted copy. */
+    const int to = openat(store->dir, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (to < 0) {
         return false;
     }
@@ -216,19 +238,22 @@ static bool replace_wal(const struct store *store, int from)
     const int error = errno;
     close(to);
     errno = error;
-    return good && renameat(store->dir, STORE_WAL ".new", store->dir, STORE_WAL) == 0 &&
+    return good && renameat(store->dir, temporary, store->dir, name) == 0 &&
            fsync(store->dir) == 0;
 }
 
 enum store_rc store_renew_wal(struct store *store)
 {
-    const int from = openat(store->dir, STORE_WAL, O_RDONLY | O_CLOEXEC);
-    const bool good = (from >= 0 || errno == ENOENT) && replace_wal(store, from);
-    const int error = errno;
-    if (from >= 0) {
-        close(from);
+    const int fd = store_copy_file(store, store->wal_file, STORE_WAL)
+                       ? open(store->wal_path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600)
+                       : -1;
+    if (fd < 0) {
+        return store_fail(store, STORE_IO, "%s-wal: it can't be written: %s", store->path,
+                          strerror(errno));
     }
-    return good ? STORE_OK
-                : store_fail(store, STORE_IO, "%s-wal: it can't be written: %s", store->path,
-                             strerror(error));
+    if (store->wal_file >= 0) {
+        close(store->wal_file);
+    }
+    store->wal_file = fd;
+    return STORE_OK;
 }

@@ -276,14 +276,19 @@ static void read_one(struct store_writer *w)
     free(request);
 }
 
-static void maintain(struct store_writer *w, bool idle)
+static void report_result(struct store_writer *w, enum store_rc rc)
 {
-    if (store_maintain(w->store, idle) != STORE_OK) {
+    if (rc != STORE_OK) {
         pthread_mutex_lock(&w->lock);
         set_failed(w, store_error(w->store));
         pthread_mutex_unlock(&w->lock);
         w->wake(w->context);
     }
+}
+
+static void maintain(struct store_writer *w, bool idle)
+{
+    report_result(w, store_maintain(w->store, idle));
 }
 
 static void check_space(struct store_writer *w)
@@ -379,6 +384,7 @@ static void *run(void *argument)
     pthread_setname_np(pthread_self(), "lockd-store");
     while (!should_end(w)) {
         if (checked_us == 0 || now_us() - checked_us >= WRITER_SPACE_MS * UINT64_C(1000)) {
+            report_result(w, store_watch(w->store));
             check_space(w);
             checked_us = now_us();
             scrub_left = scrub_is_due(w) ? WRITER_SCRUB_ROWS : 0;
@@ -386,8 +392,8 @@ static void *run(void *argument)
         end_idle_snapshot(w, WRITER_SNAPSHOT_MS);
         maintained = maintained && !store_has_garbage(w->store);
         scrub_left = scrub_left > 0 ? scrub(w, scrub_left) : 0;
-        /* An idle replica wakes up once a second, to check its free space and look for
-         * damage. */
+        /* An idle replica wakes up once a second, to check its files and its free space, and
+         * to look for damage. */
         const uint64_t wait_ms = maintained ? WRITER_SPACE_MS : WRITER_IDLE_MS;
         if (wait_for_work(w, scrub_left > 0 ? 0 : wait_ms * 1000)) {
             commit(w, take_logs);

@@ -34,8 +34,8 @@ enum {
     WRITER_SNAPSHOT_MS = 10000,
     /* A snapshot ends after this time already if a replica needs a newer one. */
     WRITER_SNAPSHOT_BUSY_MS = 2000,
-    WRITER_SPACE_MS = 1000,   /* Interval between checks of the free space. */
-    WRITER_FAILURE_MAX = 256, /* Bytes of the failure text, with its NUL. */
+    WRITER_SPACE_MS = 1000,   /* Interval between checks of the files and the free space. */
+    WRITER_FAILURE_MAX = 512, /* Bytes of the failure text, with its NUL. */
 };
 
 struct store_writer; /* `struct writer` is the cursor of bytes.h. */

@@ -17,7 +17,7 @@ RECORDED_S = 8  # By then the others have stored what a replica had reported.
 def read_disk(replica):
     """The store's files at one moment, as a snapshot of the disk has them."""
     replica.pause()
-    files = {path: path.read_bytes() for path in replica.folder.glob("store.db*")}
+    files = {path: path.read_bytes() for path in replica.folder.glob("store.*")}
     replica.resume()
     return files
 

@@ -212,6 +212,64 @@ def _():
             assert connection.call("node.get", name=NAME)["content"] == "precious"
 
 
+@case("a cell of one that lost its WAL in a crash is refused, and recover keeps tokens growing")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica = cell.replicas[0]
+        wal = replica.folder / "store.db-wal"
+        session, token = fill(cell)
+        replica.terminate()
+        wal.unlink()  # After a clean stop it isn't needed.
+        replica.start()
+        replica.kill()
+        wal.unlink()
+        replica.start(wait=False)
+        assert replica.wait_exit() == 1
+        assert "store.db-wal is missing" in replica.log(), replica.log()
+        assert run(LOCKDUMP, replica.folder).returncode == 1
+        status, text = command(replica, "recover", "--force")
+        assert status == 0, text
+        check_new_cell(replica, session, token)
+        session.close_connection()
+
+
+@case("a replica stops when its WAL is deleted, and has lost nothing at its next start")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica = cell.replicas[0]
+        with cell.client() as client:
+            client.call("node.put", name=NAME, content="precious")
+        (replica.folder / "store.db-wal").unlink()
+        assert replica.wait_exit() == 1
+        replica.start()
+        with cell.client() as client:
+            assert client.call("node.get", name=NAME)["content"] == "precious"
+
+
+@case("recover --salvage: lists what is lost, and keeps the damaged store as it is")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica = cell.replicas[0]
+        with cell.client() as client:
+            client.call("node.put", name="/ls/local/victim", content="unlucky" * 10)
+        session, token = fill(cell)
+        replica.terminate()
+        store = replica.folder / "store.db"
+        damaged = bytearray(store.read_bytes().replace(b"unlucky", b"UNLUCKY"))
+        damaged[:8192] = bytes(8192)  # The header, the schema and the table meta.
+        store.write_bytes(damaged)
+        status, text = command(replica, "recover", "--force")
+        assert status == 1 and "lockd recover --salvage" in text, text
+        status, text = command(replica, "recover", "--salvage", "--force")
+        assert status == 0 and "Lost: victim\n" in text, text
+        assert (replica.folder / "store.db.before").read_bytes() == damaged
+        check_new_cell(replica, session, token)
+        session.close_connection()
+
+
 @case("restore: a wrong file is refused with its reason, and without its name if it is missing")
 def _():
     with Cell(1) as cell:

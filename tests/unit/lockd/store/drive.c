@@ -9,6 +9,7 @@
 #include "tests/unit/lockd/store/drive.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -396,8 +397,14 @@ void drive_damage(struct drive *drive, const char *name, size_t at, const void *
         file->cache.size) { /* Else the file was truncated, which the next sync will apply. */
         overwrite(&file->cache, at, data, size);
     }
+    struct stat before;
+    const bool exists = stat(file->path, &before) == 0;
     file->dirty = true;
     write_out(file);
+    if (exists) { /* A fault of the disk doesn't change the file's time. */
+        (void)utimensat(AT_FDCWD, file->path,
+                        (struct timespec[]){before.st_atim, before.st_mtim}, 0);
+    }
 }
 
 void drive_lose_page(struct drive *drive, const char *name, size_t page)

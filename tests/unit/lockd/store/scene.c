@@ -67,6 +67,25 @@ int fsync(int fd)
     return (int)syscall(SYS_fsync, fd);
 }
 
+static uint8_t witness[64];
+static ssize_t witness_size;
+
+/* No other file of a store is so small. */
+int fdatasync(int fd)
+{
+    struct stat file;
+    if (fstat(fd, &file) == 0 && file.st_size > 32 && file.st_size <= (off_t)sizeof(witness)) {
+        witness_size = pread(fd, witness, sizeof(witness), 0);
+    }
+    return (int)syscall(SYS_fdatasync, fd);
+}
+
+void scene_unsync_witness(const char *dir)
+{
+    assert_true(witness_size > 0);
+    scene_poke(dir, "store.lock", 0, witness, (size_t)witness_size);
+}
+
 int statx(int dir, const char *path, int flags, unsigned mask, struct statx *ret_file)
 {
     (void)mask;

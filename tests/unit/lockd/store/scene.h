@@ -31,6 +31,9 @@ extern bool scene_nfs;
 
 extern bool scene_folder_sync_fails;
 
+/* Gives store.lock the content that it had when one was last synced, as a power cut may. */
+void scene_unsync_witness(const char *dir);
+
 /* Replaces the files of `to` by those of `from`, without the large ballast file. */
 void scene_copy_dir(const char *from, const char *to);
 

@@ -526,16 +526,23 @@ static void damage_in_the_wal_is_not_taken_for_a_torn_tail(void **state)
         scene_flip(dir, "store.db-wal", 32 + (off_t)i * FRAME + 24 + 50);
         assert_int_equal(open_rc(STORE_SERVE), STORE_DAMAGED);
         assert_non_null(strstr(detail, "acknowledged"));
-        assert_int_equal(open_rc(STORE_INSPECT), STORE_DAMAGED);
+        struct store *store = NULL;
+        assert_int_equal(store_open(dir, STORE_INSPECT, &store, detail, sizeof(detail)),
+                         STORE_OK);
+        assert_int_equal(store_loss(store), STORE_LOSS_MIDDLE);
+        store_close(store);
     }
     for (off_t at = 0; at < 32; at += 4) {
         scene_copy_dir(kept, dir);
         scene_flip(dir, "store.db-wal", at);
         assert_int_equal(open_rc(STORE_SERVE), STORE_DAMAGED);
     }
-    /* Damage in the last transaction looks like a crash while it was written. */
+    /* Only the witness tells damage in the last transaction from a crash while it was written.
+     */
     scene_copy_dir(kept, dir);
     scene_flip(dir, "store.db-wal", 32 + (off_t)(frames - 2) * FRAME + 24 + 50);
+    assert_int_equal(open_rc(STORE_SERVE), STORE_INCOMPLETE);
+    unlink(scene_path(dir, "store.lock"));
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
     scene_remove_dir(kept);
 }

@@ -209,6 +209,10 @@ static void cut_power_everywhere(enum drive_keep keep, const char *when, uint64_
         const int steps = run_script(NULL);
         assert_true(drive_hit(drive));
         drive_cut(drive, &rng, keep);
+        if (at % 2 == 0 &&
+            steps >= 0) { /* The last writes of the witness weren't synced either. */
+            scene_unsync_witness(dir);
+        }
         check(steps, when, at);
     }
 }
@@ -256,6 +260,37 @@ static void a_power_cut_during_recovery_loses_nothing(void **state)
             drive_cut(drive, &rng, DRIVE_KEEP_SOME);
             check(steps, "power cut during recovery", at);
         }
+    }
+}
+
+/* Settles, writes and stops, until a call fails.  Returns the number of acknowledged steps. */
+static int settle_and_stop(enum drive_mode mode, long at)
+{
+    start_fresh(DRIVE_GOOD, 0);
+    struct store *store = scene_open(dir);
+    assert_int_equal(scene_step(store, 0), STORE_OK);
+    drive_begin(drive, mode, at);
+    const bool written = store_settle(store) == STORE_OK && scene_step(store, 1) == STORE_OK;
+    assert_true((store_finish(store) == STORE_OK) == !drive_hit(drive));
+    store_close(store);
+    return written ? 2 : 1;
+}
+
+static void an_interrupted_stop_is_a_crash(void **state)
+{
+    (void)state;
+    struct rng rng = {.state = 8};
+    bool hit = true;
+    for (long at = 1; hit; at++) {
+        for (enum drive_keep keep = DRIVE_KEEP_NONE; keep <= DRIVE_KEEP_TORN; keep++) {
+            const int steps = settle_and_stop(DRIVE_DIES, at);
+            hit = drive_hit(drive);
+            drive_cut(drive, &rng, keep);
+            check(steps, "power cut in a stop", at);
+        }
+        const int steps = settle_and_stop(DRIVE_FAILS, at);
+        drive_begin(drive, DRIVE_GOOD, 0);
+        check(steps, "failure in a stop", at);
     }
 }
 
@@ -373,6 +408,7 @@ int main(void)
         cmocka_unit_test(a_power_cut_may_keep_any_sectors),
         cmocka_unit_test(a_power_cut_may_tear_a_sector),
         cmocka_unit_test(a_power_cut_during_recovery_loses_nothing),
+        cmocka_unit_test(an_interrupted_stop_is_a_crash),
         cmocka_unit_test(init_makes_a_complete_store_or_none),
         cmocka_unit_test(a_new_cell_replaces_the_store_completely_or_not),
     };

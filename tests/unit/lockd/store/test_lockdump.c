@@ -151,7 +151,7 @@ static void all_but_damaged_rows_are_printed(void **state)
     assert_int_equal(lockdump_dir("--log"), 1);
     assert_int_equal(count_printed("put \"motd\""), 1);
     assert_prints("noop");
-    assert_prints("1 row of the log left out, because of wrong sums");
+    assert_prints("1 row of the log left out");
 
     scene_remove_dir(dir);
     scene_make_dir(dir);
@@ -161,8 +161,8 @@ static void all_but_damaged_rows_are_printed(void **state)
     const unsigned lines = count_printed("\n");
     scene_sql(dir, "store.db", "UPDATE state SET sum = sum + 1 WHERE key < x'62'");
     assert_int_equal(lockdump_dir("--nodes"), 1);
-    assert_int_equal(count_printed("\n"), lines); /* One less, and the error. */
-    assert_prints("1 row of state left out, because of wrong sums");
+    assert_int_equal(count_printed("\n"), lines + 1); /* One less, and two errors. */
+    assert_prints("1 row of state left out");
 }
 
 static void a_running_replica_is_left_alone(void **state)

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * watch.c -- detects, while the replica runs, that its files were deleted, replaced or cut off.
+ *
+ * Writes and syncs succeed on a file that has lost its name, and on one that was truncated. But
+ * the next start wouldn't find them.  So a commit counts only if the names still lead to the
+ * open files, and the WAL still has the commit before it.  That takes a few system calls, and
+ * no sync.
+ *
+ * A deleted file can be read until the process ends.  So its content is saved before that.
+ */
+#include "lockd/store/internal.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+static enum store_rc fail_changed(struct store *store, const char *what)
+{
+    store->failed = true;
+    return store_fail(store, STORE_IO, "%s: %s while the replica ran", store->folder, what);
+}
+
+static bool is_same_file(const struct stat *a, const struct stat *b)
+{
+    return a->st_ino == b->st_ino && a->st_dev == b->st_dev;
+}
+
+enum store_rc store_watch_reset(struct store *store)
+{
+    if (fstat(store->file, &store->watch.file) != 0 ||
+        fstat(store->wal_file, &store->watch.wal) != 0) {
+        return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
+    }
+    store->watch.on = true;
+    return STORE_OK;
+}
+
+/* ----------------------------------------------------------------- contents */
+
+enum store_rc store_watch_length(struct store *store)
+{
+    if (!store->watch.on || store->wal.frames == 0) {
+        return STORE_OK;
+    }
+    /* A commit is synced up to the end of its last sector. */
+    const off_t last = (wal_frame_at(store->wal.frames + 1) - 1) | (WAL_SECTOR - 1);
+    uint8_t byte;
+    return pread(store->wal_file, &byte, 1, last) == 1
+               ? STORE_OK
+               : fail_changed(store, STORE_WAL " was truncated or became unreadable");
+}
+
+static enum store_rc check_last_frame(struct store *store)
+{
+    return store->wal.frames == 0 ||
+                   wal_frame_page(store->wal_file, store->wal.frames, store->wal.salt) != 0
+               ? STORE_OK
+               : fail_changed(store, STORE_WAL " was truncated or overwritten");
+}
+
+/* Only checkpoints change the file, but touch(1) changes its time too.  Single pages that were
+ * overwritten are left to scrub.c. */
+static enum store_rc check_file(struct store *store, const struct stat *now)
+{
+    struct stat *before = &store->watch.file;
+    if (now->st_size < before->st_size) {
+        return fail_changed(store, STORE_FILE " was truncated or overwritten");
+    }
+    if (now->st_mtim.tv_sec == before->st_mtim.tv_sec &&
+        now->st_mtim.tv_nsec == before->st_mtim.tv_nsec) {
+        return STORE_OK;
+    }
+    const struct store_stamp file = store_stamp_read(store, /* frames= */ 0);
+    if (store_stamp_mismatch(&file, &store->stamp) != NULL ||
+        (!file.known && store_check_header(store) != STORE_OK)) {
+        return fail_changed(store, STORE_FILE " was overwritten");
+    }
+    *before = *now;
+    return STORE_OK;
+}
+
+/* -------------------------------------------------------------------- names */
+
+/* The file is in place, so a last checkpoint makes it complete. */
+static enum store_rc finish_without(struct store *store, const char *name)
+{
+    store->watch.on = false;
+    const bool saved = store_finish(store) == STORE_OK;
+    store->failed = true;
+    return store_fail(
+        store, STORE_IO, "%s: %s was deleted, renamed or replaced while the replica ran%s",
+        store->folder, name, saved ? "; " STORE_FILE " has all writes, so start it again" : "");
+}
+
+static enum store_rc fail_without_file(struct store *store)
+{
+    struct stat file;
+    const bool saved = fstat(store->file, &file) == 0 && file.st_nlink == 0 &&
+                       store_copy_file(store, store->file, STORE_RESCUED);
+    store->failed = true;
+    return store_fail(store, STORE_IO,
+                      "%s: " STORE_FILE " or its folder was deleted, renamed or replaced while "
+                      "the replica ran; %s",
+                      store->folder,
+                      saved ? "rename " STORE_RESCUED " to " STORE_FILE ", then `lockd adopt`"
+                            : "put it back if you can");
+}
+
+enum store_rc store_watch_files(struct store *store)
+{
+    if (!store->watch.on) {
+        return STORE_OK;
+    }
+    struct stat now;
+    if (stat(store->path, &now) != 0 || !is_same_file(&now, &store->watch.file)) {
+        return fail_without_file(store);
+    }
+    enum store_rc rc = check_file(store, &now);
+    if (rc == STORE_OK) {
+        rc = check_last_frame(store);
+    }
+    if (rc == STORE_OK &&
+        (stat(store->wal_path, &now) != 0 || !is_same_file(&now, &store->watch.wal))) {
+        rc = finish_without(store, STORE_WAL);
+    }
+    return rc;
+}
+
+enum store_rc store_watch(struct store *store)
+{
+    enum store_rc rc = store->failed ? STORE_IO : store_watch_length(store);
+    if (rc == STORE_OK) {
+        rc = store_watch_files(store);
+    }
+    if (rc != STORE_OK || !store->watch.on) {
+        return rc;
+    }
+    struct stat held, named;
+    if (fstat(store->lock, &held) != 0 ||
+        fstatat(store->dir, STORE_LOCK, &named, /* flags= */ 0) != 0 ||
+        !is_same_file(&held, &named)) {
+        return finish_without(store, STORE_LOCK);
+    }
+    return STORE_OK;
+}

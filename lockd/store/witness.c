@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * witness.c -- detects, at a start, that the files lack commits that were acknowledged.
+ *
+ * To SQLite, a WAL that is missing, cut off or old looks like one after a crash, and any WAL
+ * fits any file.  Two records tell these cases apart:
+ *
+ *     the stamp     A row of `meta`.  After each checkpoint, a transaction of its own begins
+ * the next *generation* of the WAL by raising it.  So the file alone has the stamp of its WAL
+ * or the one before.  The stamp also shows a clean stop. the witness   The content of
+ * store.lock: the generation, and how many frames it has.  It is written after each commit is
+ * synced, so it is never ahead of the disk. It is synced once in a generation: after a power
+ * cut it may lack frames.
+ *
+ * Released builds write neither, but raise the incarnation.  Both records count only in the
+ * incarnation that wrote them.  docs/storage.md has a table of the cases.
+ */
+#include "lockd/store/pages.h"
+
+#include "paxos/base/hash.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum {
+    STAMP_BYTES = 17,   /* u64 incarnation | u64 generation | u8 closed */
+    WITNESS_BYTES = 45, /* The fields of struct witness, in order | u64 checksum */
+};
+
+struct witness {
+    uint64_t identity, incarnation, generation;
+    uint64_t salt;   /* Of the WAL. */
+    uint32_t frames; /* The WAL must have this many; 0: the file has them all. */
+    bool copying;    /* A checkpoint has begun, so the file may have a part of them. */
+};
+
+/* -------------------------------------------------------------------- stamp */
+
+bool store_stamp_put(struct store *store)
+{
+    uint8_t buffer[STAMP_BYTES];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    write_u64(&w, store->stamp.incarnation);
+    write_u64(&w, store->stamp.generation);
+    write_u8(&w, store->stamp.closed);
+    return store_meta_put(store, META_STAMP, bytes_of(buffer, w.size));
+}
+
+struct stamp_search {
+    struct store_stamp stamp;
+    bool has_incarnation;
+    uint64_t stamped_in; /* The incarnation that wrote the stamp. */
+};
+
+static void take_meta_row(void *context, const struct pages_row *row)
+{
+    struct stamp_search *search = context;
+    struct reader r = reader_over(row->value);
+    if (row->intact && row->id == META_IDENTITY) {
+        search->stamp.replica = read_u16(&r);
+        search->stamp.identity = read_u64(&r);
+    } else if (row->intact && row->id == META_INCARNATION) {
+        search->stamp.incarnation = read_u64(&r);
+        search->has_incarnation = true;
+    } else if (row->intact && row->id == META_STAMP) {
+        search->stamped_in = read_u64(&r);
+        search->stamp.generation = read_u64(&r);
+        search->stamp.closed = read_u8(&r) != 0;
+        search->stamp.stamped = read_done(&r);
+    }
+}
+
+struct store_stamp store_stamp_read(const struct store *store, uint32_t frames)
+{
+    struct stamp_search search = {.has_incarnation = false};
+    struct pages *p = pages_new(store->file, store->wal_file, frames, store->wal.salt);
+    if (p != NULL) {
+        const struct pages_visitor visitor = {.row = take_meta_row, .context = &search};
+        search.stamp.one_page = pages_walk(p, TREE_META, &visitor) == 1;
+    }
+    pages_free(p);
+    struct store_stamp stamp = search.stamp;
+    stamp.known = stamp.identity != 0 && search.has_incarnation;
+    stamp.stamped = stamp.stamped && search.stamped_in == stamp.incarnation;
+    stamp.generation = stamp.stamped ? stamp.generation : 0;
+    stamp.closed = stamp.stamped && stamp.closed;
+    return stamp;
+}
+
+const char *store_stamp_mismatch(const struct store_stamp *file, const struct store_stamp *wal)
+{
+    if (!file->known || !wal->known) {
+        return NULL;
+    }
+    if (file->identity != wal->identity) {
+        return STORE_FILE " and " STORE_WAL " belong to different stores";
+    }
+    const bool same_run =
+        file->incarnation == wal->incarnation && file->stamped && wal->stamped;
+    if (wal->incarnation < file->incarnation ||
+        (same_run && wal->generation < file->generation)) {
+        return STORE_WAL " is an old copy, older than " STORE_FILE;
+    }
+    const bool is_next =
+        wal->incarnation == file->incarnation
+            ? !same_run || wal->generation <= file->generation + 1
+            : wal->incarnation == file->incarnation + 1 && wal->generation == 0;
+    /* In an interrupted checkpoint, a new root may lead to a page that was free, with old rows.
+     */
+    return is_next || !file->one_page ? NULL
+                                      : STORE_FILE " is an old copy, older than " STORE_WAL;
+}
+
+/* ------------------------------------------------------------------ witness */
+
+enum store_rc store_witness_put(struct store *store, bool copying, bool sync)
+{
+    if (!store->stamp.known) {
+        return STORE_OK; /* The start is about to fail, and must leave the witness as it is. */
+    }
+    uint8_t buffer[WITNESS_BYTES];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    write_u64(&w, store->stamp.identity);
+    write_u64(&w, store->stamp.incarnation);
+    write_u64(&w, store->stamp.generation);
+    write_u64(&w, store->wal.salt);
+    write_u32(&w, store->wal.frames);
+    write_u8(&w, copying);
+    write_u64(&w, hash64(buffer, w.size));
+    assert(!w.failed && w.size == sizeof(buffer));
+    ssize_t count = 0;
+    for (size_t done = 0; done < sizeof(buffer) && count >= 0; done += (size_t)count) {
+        count = pwrite(store->lock, buffer + done, sizeof(buffer) - done, (off_t)done);
+    }
+    if (count < 0 || (sync && fdatasync(store->lock) != 0)) {
+        return store_fail(store, STORE_IO, "%s: writing " STORE_LOCK " failed: %s", store->path,
+                          strerror(errno));
+    }
+    return STORE_OK;
+}
+
+/* Returns a witness of zeros if there is none, or if it is damaged. */
+static enum store_rc read_witness(struct store *store, struct witness *ret_witness)
+{
+    uint8_t buffer[WITNESS_BYTES] = {0};
+    if (store->lock >= 0 && pread(store->lock, buffer, sizeof(buffer), 0) < 0) {
+        return store_fail(store, STORE_IO, "%s: reading " STORE_LOCK " failed: %s", store->path,
+                          strerror(errno));
+    }
+    struct reader r = reader_over(bytes_of(buffer, sizeof(buffer)));
+    struct witness witness = {.identity = read_u64(&r)};
+    witness.incarnation = read_u64(&r);
+    witness.generation = read_u64(&r);
+    witness.salt = read_u64(&r);
+    witness.frames = read_u32(&r);
+    witness.copying = read_u8(&r) != 0;
+    const bool intact = read_u64(&r) == hash64(buffer, sizeof(buffer) - 8);
+    *ret_witness = intact ? witness : (struct witness){.identity = 0};
+    return STORE_OK;
+}
+
+/* -------------------------------------------------------------------- start */
+
+/* `file` is the stamp of store.db alone; store->stamp is the one with the WAL on top. */
+static bool lacks_commits(const struct store *store, const struct store_stamp *file,
+                          const struct witness *witness)
+{
+    const struct store_stamp *both = &store->stamp;
+    const struct wal_scan *wal = &store->wal;
+    const bool ours = witness->identity == both->identity;
+    if (ours && witness->incarnation > both->incarnation) {
+        return true;
+    }
+    if (!ours || witness->incarnation < both->incarnation ||
+        (file->incarnation == both->incarnation && witness->generation < file->generation)) {
+        /* Only the stamp is left.  While a replica runs, its WAL has at least that. */
+        return both->stamped && !both->closed && wal->frames == 0;
+    }
+    if (wal->has_header && wal->salt == witness->salt && witness->frames > 0) {
+        return wal->frames < witness->frames;
+    }
+    /* The witnessed WAL is gone, so a checkpoint must have copied all of it.  That may have
+     * been one of sqlite3(1).  SQLite writes a new header only after a complete checkpoint. */
+    const struct store_stamp *copied = file->known && file->one_page ? file : both;
+    return (witness->copying && !wal->has_header) || copied->incarnation < both->incarnation ||
+           (copied->stamped && copied->generation < witness->generation);
+}
+
+static const char *describe_loss(const struct store *store, const struct store_stamp *file,
+                                 const struct witness *witness)
+{
+    const struct store_stamp *both = &store->stamp;
+    if (witness->identity == both->identity &&
+        (both->closed || witness->incarnation > both->incarnation ||
+         witness->generation > file->generation + 1)) {
+        return "the store is an old copy: " STORE_LOCK " has recorded later writes";
+    }
+    if (store->wal_file < 0) {
+        return STORE_WAL " is missing, and the replica was not stopped cleanly";
+    }
+    return store->wal.frames == 0
+               ? STORE_WAL " is empty or wiped, and the replica was not stopped cleanly"
+               : STORE_WAL " lacks its last transactions: it was cut off, damaged or replaced";
+}
+
+enum store_rc store_check_complete(struct store *store)
+{
+    struct witness witness = {.identity = 0};
+    const enum store_rc rc = read_witness(store, &witness);
+    if (rc != STORE_OK) {
+        return rc;
+    }
+    const struct store_stamp file = store_stamp_read(store, /* frames= */ 0);
+    store->stamp = store_stamp_read(store, store->wal.frames);
+    const char *why = store_stamp_mismatch(&file, &store->stamp);
+    if (why != NULL) {
+        store->stamp = file;
+        store->wal.frames = 0;
+    } else if (store->stamp.known && lacks_commits(store, &file, &witness)) {
+        why = describe_loss(store, &file, &witness);
+    }
+    return why == NULL ? STORE_OK
+                       : store_fail(store, STORE_INCOMPLETE, "%s: %s", store->folder, why);
+}
