@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * boot_salvage.c -- `lockd recover --salvage`: reads what is left of a damaged store, and lists
- * what is lost.  lease/salvage.h makes the state valid again.
+ * what is lost.
+ *
+ * The state comes from the tables if they match their digest, else from the log if that still
+ * begins with slot 1, else from the intact rows, which lease/salvage.h makes valid again.
  */
 #include "lockd/boot_internal.h"
 
@@ -109,20 +112,78 @@ static void print_unidentified(FILE *out, uint64_t count)
     }
 }
 
+static bool load_intact_tables(struct lease_state *state, struct store *store,
+                               const struct store_boot *boot)
+{
+    return (boot->lacks & STORE_BOOT_APPLIED) == 0 &&
+           store_visit_rows(store, load_intact, state) == STORE_OK &&
+           lease_loaded(state, boot->applied_slot, boot->applied_position, boot->digest);
+}
+
+static void load_rows(struct salvaging *s, struct store *store, lease_loss_report *report)
+{
+    s->salvage = lease_salvage_new(s->state, report, s->out);
+    (void)store_visit_rows(store, scan_row, s);
+    store_visit_fragments(store, scan_fragment, s->salvage);
+    (void)store_visit_rows(store, load_row, s->salvage);
+}
+
+static bool apply_next(void *context, const struct paxos_entry *entry)
+{
+    const struct lease_entry applied = boot_entry_of(entry);
+    return entry->slot == lease_position(context).slot + 1 &&
+           lease_apply_entry(context, &applied, /* applied= */ NULL, /* context= */ NULL);
+}
+
+/* Does the log yield what the tables had?  Without their digest, all of it must be intact. */
+static bool rebuild_tables(struct lease_state *state, struct store *store,
+                           const struct store_boot *boot)
+{
+    const bool has_digest = (boot->lacks & STORE_BOOT_APPLIED) == 0;
+    const uint64_t last = has_digest ? boot->applied_slot : UINT64_MAX;
+    const bool intact =
+        store_visit_log(store, 1, last, UINT32_MAX, apply_next, state) == STORE_OK;
+    const uint64_t slot = lease_position(state).slot;
+    return has_digest
+               ? slot == last && lease_digest(state) == boot->digest
+               : intact && slot > 0 && slot == boot->log_last && slot >= boot->chosen_mark;
+}
+
+static void print_rebuilt(void *context, enum lease_loss loss, struct bytes path)
+{
+    if ((loss == LEASE_LOST_FILE || loss == LEASE_LOST_DIRECTORY) && path.size > 0) {
+        fprintf(context, "Rebuilt from the log: %.*s\n", (int)path.size,
+                (const char *)path.data);
+    }
+}
+
+/* Salvages the rows only to learn which nodes the tables lack. */
+static void list_rebuilt(struct store *store, FILE *out)
+{
+    struct salvaging s = {.state = new_state(), .out = out};
+    load_rows(&s, store, print_rebuilt);
+    (void)lease_salvage_loaded(s.salvage, /* slot= */ 1, /* position= */ 0, /* missing= */ 0);
+    lease_salvage_end(s.salvage);
+    lease_free(s.state);
+    fprintf(out, "Nothing of the tables is lost, because the log has all their writes\n");
+}
+
 static void load_tables(struct salvaging *s, struct store *store, const struct store_boot *boot)
 {
-    const bool has_position = (boot->lacks & STORE_BOOT_APPLIED) == 0;
     s->state = new_state();
-    if (has_position && store_visit_rows(store, load_intact, s->state) == STORE_OK &&
-        lease_loaded(s->state, boot->applied_slot, boot->applied_position, boot->digest)) {
+    if (load_intact_tables(s->state, store, boot)) {
         return;
     }
     lease_free(s->state);
     s->state = new_state();
-    s->salvage = lease_salvage_new(s->state, print_loss, s->out);
-    (void)store_visit_rows(store, scan_row, s);
-    store_visit_fragments(store, scan_fragment, s->salvage);
-    (void)store_visit_rows(store, load_row, s->salvage);
+    if (rebuild_tables(s->state, store, boot)) {
+        list_rebuilt(store, s->out);
+        return;
+    }
+    lease_free(s->state);
+    s->state = new_state();
+    load_rows(s, store, print_loss);
+    const bool has_position = (boot->lacks & STORE_BOOT_APPLIED) == 0;
     uint64_t missing = UINT64_MAX;
     uint64_t slot = boot->log_last > boot->chosen_mark ? boot->log_last : boot->chosen_mark;
     if (has_position) {

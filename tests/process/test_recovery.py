@@ -270,6 +270,22 @@ def _():
         session.close_connection()
 
 
+@case("recover --salvage: a log that begins with slot 1 replaces damaged tables")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica = cell.replicas[0]
+        session, token = fill(cell)
+        replica.terminate()
+        with open(replica.folder / "store.db", "r+b") as store:
+            store.seek(3 * 4096)  # The root of the table state, which is its only page.
+            store.write(bytes(4096))
+        status, text = command(replica, "recover", "--salvage", "--force")
+        assert status == 0 and "Lost:" not in text, text
+        check_new_cell(replica, session, token)
+        session.close_connection()
+
+
 @case("restore: a wrong file is refused with its reason, and without its name if it is missing")
 def _():
     with Cell(1) as cell:
