@@ -38,8 +38,9 @@ enum {
     KEEPER_BYTES = 64 * KEEPER_BATCH + 256, /* Size of the due commands of one turn. */
     DUE_MAX = KEEPER_BATCH + 3, /* With one each for stretched leases, clock and group. */
     POSTPONED_MS = 20,          /* Retry delay for postponed commands of the keeper. */
-    AWAY_MS = 20,               /* A turn that comes this much later than requested
-                                 * extends all deadlines. */
+    /* A turn that comes this much later than requested extends all deadlines.  Turns under a
+     * flood stay below it, or their delays would add up and postpone every expiry. */
+    AWAY_MS = 250,
 };
 
 /* A KeepAlive or CACHE_BEGIN that waits for its confirmation round. */
@@ -202,7 +203,8 @@ void keepalive_request(struct service *s, uint64_t now_ms,
 static void renew_lease(struct service *s, const struct pending_keepalive *k,
                         const struct lease_session *session)
 {
-    const uint32_t lease_ms = stretch_grant(s, session->lease_ms);
+    const uint64_t left_ms = keeper_lease_left_ms(s->keeper, session->id, s->now_ms);
+    const uint32_t lease_ms = stretch_grant(s, session->lease_ms, left_ms);
     keeper_keepalive_answered(s->keeper, session->id, lease_ms, s->now_ms);
     struct service_reply *reply = reply_from_state(s, k->client, k->tag, k->op, LEASE_OK);
     reply->lease_ms = lease_ms;
@@ -390,9 +392,12 @@ void sessions_applied(struct service *s, const struct lease_at *at,
 
 void sessions_add_away(struct service *s, uint64_t late_ms)
 {
-    if (s->epoch != 0 && late_ms > AWAY_MS) {
+    if (s->epoch == 0 || late_ms == 0) {
+        return;
+    }
+    stretch_late(s, late_ms);
+    if (late_ms > AWAY_MS) {
         keeper_extend_all(s->keeper, late_ms);
-        stretch_late(s, late_ms);
     }
 }
 

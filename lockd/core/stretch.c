@@ -21,7 +21,7 @@
 /* The load of the master, and the leases that it grants because of it. */
 struct stretch {
     uint64_t second_ms;  /* When the second began for which load is counted. */
-    uint32_t answered;   /* KeepAlives answered in this second. */
+    uint32_t answered;   /* KeepAlives answered in this second, but not early ones. */
     uint32_t late;       /* Turns in this second that came much too late. */
     uint32_t granted_ms; /* Longest lease granted now.  It is below the ceiling while that is
                           * being lowered. */
@@ -125,13 +125,16 @@ static void update_second(struct service *s)
     st->late = 0;
 }
 
-uint32_t stretch_grant(struct service *s, uint32_t lease_ms)
+uint32_t stretch_grant(struct service *s, uint32_t lease_ms, uint64_t left_ms)
 {
     struct stretch *st = s->stretch;
     update_second(s);
-    st->answered++;
     const uint32_t longest_ms = lease_granted_ms_max(s->state, lease_ms);
     const uint32_t granted_ms = st->granted_ms < longest_ms ? st->granted_ms : longest_ms;
+    /* Longer leases wouldn't slow down a client that sends KeepAlives far too early.  If those
+     * counted, its flood would delay the expiry of other sessions. */
+    const uint32_t whole_ms = granted_ms > lease_ms ? granted_ms : lease_ms;
+    st->answered += left_ms <= whole_ms - whole_ms / 8;
     if (granted_ms <= lease_ms) {
         return lease_ms;
     }

@@ -10,8 +10,9 @@
 /* Call when this replica begins to serve as master. */
 void stretch_begin(struct service *s);
 
-/* Returns the lease to grant with a KeepAlive to a session that asked for `lease_ms`. */
-uint32_t stretch_grant(struct service *s, uint32_t lease_ms);
+/* Returns the lease to grant with a KeepAlive to a session that asked for `lease_ms`, and has
+ * `left_ms` of its last lease left. */
+uint32_t stretch_grant(struct service *s, uint32_t lease_ms, uint64_t left_ms);
 
 /* Call when a turn comes this much later than requested. */
 void stretch_late(struct service *s, uint64_t late_ms);

@@ -246,14 +246,21 @@ static uint32_t lease_after(struct cell *cell, uint32_t m, uint64_t *tag, uint64
     return lease_ms;
 }
 
-/* Passes a second in which `keepalives` KeepAlives are answered. */
-static void second_of(struct cell *cell, uint32_t m, uint64_t *tag, uint32_t keepalives)
+/* Passes a second in which this many new sessions send a KeepAlive each. */
+static void second_of(struct cell *cell, uint32_t m, uint64_t *tag, uint32_t sessions)
 {
-    for (uint32_t i = 0; i < keepalives; i++) {
-        keepalive(cell, m, ++*tag, 100);
+    const uint64_t first = cell->now_ms * 1000;
+    for (uint32_t i = 0; i < sessions; i++) {
+        struct service_request request = request_of(OP_SESSION_OPEN, /* tag= */ 0, first + i);
+        request.lease_ms = LEASE;
+        submit(cell, m, &request);
+    }
+    pass(cell, LEASE / 3);
+    for (uint32_t i = 0; i < sessions; i++) {
+        keepalive(cell, m, ++*tag, first + i);
         *tag = *tag > 3000 ? 1000 : *tag;
     }
-    pass(cell, 1000);
+    pass(cell, 1000 - LEASE / 3);
     cell->answers_count = 0;
 }
 
@@ -323,6 +330,23 @@ static void stretched(void **state)
     cell_free(cell);
 }
 
+/* Otherwise one client could delay the expiry of all sessions. */
+static void early_keepalives_stretch_no_lease(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_new(1);
+    cell->keepalives_busy = 100;
+    replica_start(cell, 0);
+    const uint32_t m = await_master(cell);
+    open_long(cell, m, 100, 12000);
+    for (uint64_t tag = 1000; tag < 4000; tag++) {
+        keepalive(cell, m, tag, 100);
+        pass(cell, 1);
+    }
+    assert_int_equal(status_of(cell, m).stretch_ms, 0);
+    cell_free(cell);
+}
+
 /* Late turns also count as load.  Leases are stretched up to the maximum. */
 static void late_turns(void **state)
 {
@@ -349,10 +373,14 @@ static void late_turns(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(closed_and_opened), cmocka_unit_test(over_many_masters),
+        cmocka_unit_test(closed_and_opened),
+        cmocka_unit_test(over_many_masters),
         cmocka_unit_test(over_a_restart),
-        cmocka_unit_test(all_closed),        cmocka_unit_test(stretched),
-        cmocka_unit_test(late_turns),        cmocka_unit_test(places),
+        cmocka_unit_test(all_closed),
+        cmocka_unit_test(stretched),
+        cmocka_unit_test(late_turns),
+        cmocka_unit_test(places),
+        cmocka_unit_test(early_keepalives_stretch_no_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

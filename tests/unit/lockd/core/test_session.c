@@ -431,6 +431,22 @@ static void blocked_event_loop(void **state)
     cell_free(cell);
 }
 
+/* Under a flood every turn is a little late.  That doesn't add up to a longer lease. */
+static void long_turns_delay_no_expiry(void **state)
+{
+    (void)state;
+    enum { LATE_MS = 80 };
+    struct cell *cell = cell_start(1);
+    const uint32_t m = await_master(cell);
+    open_session(cell, m, 1, 11);
+    for (const uint64_t end_ms = cell->now_ms + LEASE; cell->now_ms <= end_ms;) {
+        cell->now_ms = cell->replica[m].wake_at_ms + LATE_MS;
+        settle(cell);
+    }
+    assert_false(session_exists(cell, m, 11));
+    cell_free(cell);
+}
+
 /* It gets the stored outcome of that request, which is a success. */
 static void a_close_under_a_used_number_keeps_the_deadline(void **state)
 {
@@ -468,6 +484,7 @@ int main(void)
         cmocka_unit_test(many_expire),
         cmocka_unit_test(expiry_under_load),
         cmocka_unit_test(blocked_event_loop),
+        cmocka_unit_test(long_turns_delay_no_expiry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
