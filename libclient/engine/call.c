@@ -87,8 +87,17 @@ static void send_if_admitted(struct call *c, uint64_t now_ms)
     }
 }
 
-/* Sends urgent calls first, then watches, then one call of each queue in turn.  The queues
- * wait while ENGINE_OUTPUT_HIGH bytes are unsent. */
+/* Commands that a busy cell can't take yet wait better here than in the socket.  There they
+ * would delay KeepAlives, and the cell would refuse them to reach those.  Each refusal costs a
+ * call a random pause, and a few in a row cost its deadline. */
+static bool has_sent_enough(const struct engine *e, uint64_t now_ms)
+{
+    return link_unsent(&e->link) >= ENGINE_OUTPUT_HIGH ||
+           e->command_bytes_due >= ENGINE_COMMAND_BYTES ||
+           (e->commands_due >= ENGINE_OVERLOAD_COMMANDS && now_ms < e->overloaded_until_ms);
+}
+
+/* Sends urgent calls first, then watches, then one call of each queue in turn. */
 void call_queues_pump(struct engine *e, uint64_t now_ms)
 {
     struct call *c;
@@ -97,7 +106,7 @@ void call_queues_pump(struct engine *e, uint64_t now_ms)
     }
     list_remove(&e->urgent.runnable);
     watches_pump(e, now_ms);
-    while (!list_empty(&e->runnable) && link_unsent(&e->link) < ENGINE_OUTPUT_HIGH) {
+    while (!list_empty(&e->runnable) && !has_sent_enough(e, now_ms)) {
         struct call_queue *queue = LIST_ELEMENT(e->runnable.next, struct call_queue, runnable);
         list_remove(&queue->runnable);
         c = call_queue_next(queue);
@@ -411,6 +420,8 @@ static void count_sent(struct call *c, bool sent)
     const size_t one = sent ? 1 : (size_t)-1;
     e->in_flight += one;
     e->answers_due += c->waits ? 0 : one;
+    e->commands_due += c->command_bytes > 0 ? one : 0;
+    e->command_bytes_due += c->command_bytes * one;
     e->one_shots += call_may_repeat(c) ? 0 : one;
     c->queue->in_flight += c->waits ? 0 : (uint32_t)one;
 }
@@ -487,7 +498,10 @@ void call_send(struct call *c, uint64_t now_ms)
     if (call_is_replica_read(c) && c->request.level == WIRE_SEQUENTIAL) {
         add_min_revision(c, now_ms);
     }
+    const size_t line_begin = l->out.size;
     wire_print_request(&l->out, &c->request);
+    const bool counts = !c->waits && operation_is(c->request.method, OP_IS_COMMAND);
+    c->command_bytes = counts ? l->out.size - line_begin : 0;
     c->request.id = (struct wire_text){.data = NULL};
     c->line_end = l->out_before + l->out.size;
     c->sent_ms = now_ms;

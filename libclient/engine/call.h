@@ -108,6 +108,7 @@ struct call {
     uint32_t slot;        /* While SENT: index in engine->slots. */
     uint64_t wire_id;     /* Id on the wire of the last attempt; 0: it was never sent. */
     uint64_t line_end;    /* While SENT: where its line ends in the link's output, in bytes. */
+    size_t command_bytes; /* While SENT: the size of its line if it counts in `commands_due`. */
     uint64_t sent_ms;     /* Of the last attempt. */
     uint64_t deadline_ms; /* When the call times out; TIMER_NEVER. */
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */

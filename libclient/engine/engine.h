@@ -62,6 +62,11 @@ enum {
     ENGINE_SESSION_WINDOW = 100,      /* Unanswered calls per session, without waiting
                                        * acquires.  Below the number of outcomes that the
                                        * cell stores. */
+    /* Calls wait while this many bytes of commands are unanswered... */
+    ENGINE_COMMAND_BYTES = 768 * 1024,
+    /* ...or this many commands, for ENGINE_OVERLOAD_MS after the cell has asked for a retry. */
+    ENGINE_OVERLOAD_COMMANDS = 256,
+    ENGINE_OVERLOAD_MS = 10000,
     ENGINE_WATCHES_MAX = 1 << 20,     /* Per client. */
     ENGINE_WATCH_EVENTS = 1024,   /* Untaken events per watch.  At the limit the cell removes
                                    * the watch; it is set again when all are taken. */

@@ -219,6 +219,9 @@ struct engine {
     size_t in_flight;           /* Sent and unanswered calls. */
     size_t answers_due;         /* Those of `in_flight` that aren't waiting acquires. */
     size_t one_shots;           /* Those of `in_flight` that must not be repeated. */
+    size_t commands_due;        /* Those of `answers_due` that are commands... */
+    size_t command_bytes_due;   /* ...and the size of their lines. */
+    uint64_t overloaded_until_ms; /* See ENGINE_OVERLOAD_MS. */
     uint64_t caller;            /* Of the home; see engine_set_caller(). */
     bool closed;
     struct wire_memory memory;

@@ -197,6 +197,9 @@ static bool is_settled(const struct call *c, const struct wire_reply *reply)
 static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                     const struct wire_reply *reply)
 {
+    if (reply->error == WIRE_OVERLOADED && reply->retry_ms > 0) {
+        c->engine->overloaded_until_ms = now_ms + ENGINE_OVERLOAD_MS;
+    }
     if (reply->error == WIRE_SESSION_EXPIRED && c->session != NULL) {
         on_session_expired(c, now_ms, reply);
     } else if ((c->maybe_executed && !is_settled(c, reply)) ||

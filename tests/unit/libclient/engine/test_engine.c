@@ -215,6 +215,60 @@ static void test_overloaded(void **state)
     world_free(w);
 }
 
+/* After a refusal, each reply lets one more command out. */
+static void test_overloaded_window(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct outcome o = {.times = 0};
+    put(w, NULL, &o);
+    connect_to_master(w);
+    struct wire_request r = expect(w, OP_NODE_PUT);
+    reply(w, &r, (struct wire_reply){.error = WIRE_OVERLOADED, .retry_ms = 700});
+    for (unsigned i = 0; i < ENGINE_OVERLOAD_COMMANDS; i++) {
+        put(w, NULL, &o);
+        r = expect(w, OP_NODE_PUT);
+    }
+    put(w, NULL, &o);
+    put(w, NULL, &o);
+    expect_nothing(w);
+    reply_ok(w, &r);
+    expect(w, OP_NODE_PUT);
+    expect_nothing(w);
+    world_free(w);
+}
+
+/* Large commands wait in the client, even if the socket takes them. */
+static void test_window_of_bytes(void **state)
+{
+    (void)state;
+    enum { PUTS = 12 };
+    static char content[ENGINE_COMMAND_BYTES / PUTS];
+    memset(content, 'x', sizeof content);
+    const struct wire_request large = {.method = OP_NODE_PUT,
+                                       .name = {.data = "/ls/local/f", .size = 11},
+                                       .has_content = true,
+                                       .content = {.data = content, .size = sizeof content},
+                                       .if_generation = WIRE_ANY,
+                                       .if_instance = WIRE_ANY};
+    struct world *w = world_new("10.0.0.1");
+    struct outcome o = {.times = 0};
+    struct wire_request r;
+    open_session(w);
+    for (unsigned i = 0; i <= PUTS; i++) {
+        assert_int_equal(engine_call(w->engine, w->now_ms, NULL, &large, 5000, done, &o),
+                         LOCKD_OK);
+        flush(w);
+        if (i < PUTS) {
+            r = expect(w, OP_NODE_PUT);
+        }
+    }
+    expect_nothing(w);
+    reply_ok(w, &r);
+    expect(w, OP_NODE_PUT);
+    world_free(w);
+}
+
 static void test_reads(void **state)
 {
     (void)state;
@@ -447,6 +501,8 @@ int main(void)
         cmocka_unit_test(test_deadline),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_overloaded),
+        cmocka_unit_test(test_window_of_bytes),
+        cmocka_unit_test(test_overloaded_window),
         cmocka_unit_test(test_reads),
         cmocka_unit_test(test_any_order_of_members),
         cmocka_unit_test(test_malformed_reply),
