@@ -369,6 +369,7 @@ static bool open_port(struct loop *l, const struct config_listener *config,
         return false;
     }
     listener_set_busy(port->listener, clients_busy);
+    listener_limit_segments(port->listener, CONN_SEGMENT_BYTES);
     l->ports_count++;
     memcpy(own_address->principal, config->principal, sizeof own_address->principal);
     own_address->tls = config->tls.on;

@@ -1,7 +1,7 @@
 # One replica as a pure machine.
 service_sources = files(
   'core/access.c', 'core/cell_clock.c', 'core/commands.c', 'core/credentials.c', 'core/limits.c', 'core/locks.c',
-  'core/group.c', 'core/group_orders.c',
+  'core/backlog.c', 'core/group.c', 'core/group_orders.c',
   'core/members.c', 'core/memory.c', 'core/ownership.c', 'core/overview.c', 'core/queue.c',
   'core/exceeded.c', 'core/read_levels.c',
   'core/reads.c', 'core/replies.c', 'core/service.c', 'core/sessions.c', 'core/shutdown.c',
@@ -52,7 +52,8 @@ shell_lib = static_library('shell',
   'base/tls_only.c', 'base/trace.c', 'clients/clients.c', 'clients/clients_balance.c',
   'clients/clients_output.c', 'clients/clients_thread.c', 'clients/conn.c',
   'clients/conn_heard.c', 'clients/conn_input.c', 'clients/conn_output.c', 'clients/conn_print.c',
-  'clients/conn_read.c', 'clients/conn_tls.c', 'clients/gateway.c', 'clients/gateway_lock.c',
+  'clients/conn_read.c', 'clients/conn_tls.c', 'clients/conn_window.c',
+  'clients/gateway.c', 'clients/gateway_lock.c',
   'clients/gateway_member.c', 'clients/gateway_overview.c', 'clients/gateway_status.c', 'clients/gateway_txn.c',
   'clients/gateway_group.c', 'clients/gateway_limit.c',
   'clients/gateway_watch.c', 'clients/identities.c', 'clients/parcel.c', 'clients/siphash.c',

@@ -283,6 +283,11 @@ bool listener_is_local(const struct listener *l)
     return address_is_loopback(&l->address);
 }
 
+void listener_limit_segments(const struct listener *l, int bytes)
+{
+    (void)setsockopt(l->fd, IPPROTO_TCP, TCP_MAXSEG, &bytes, sizeof bytes);
+}
+
 void listener_set_busy(struct listener *l, listener_busy *busy)
 {
     l->busy = busy;

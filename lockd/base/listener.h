@@ -48,6 +48,9 @@ void listener_address(const struct listener *l, char ret_text[ADDRESS_MAX]);
 /* Can only programs on this machine connect? */
 bool listener_is_local(const struct listener *l);
 
+/* Limits the size of the TCP segments of connections that are made from now on. */
+void listener_limit_segments(const struct listener *l, int bytes);
+
 void listener_set_busy(struct listener *l, listener_busy *busy); /* Optional. */
 void listener_start(struct listener *l);
 void listener_close(struct listener *l); /* Takes NULL. */

@@ -144,13 +144,6 @@ static const char *reason_to_close(const struct conn *c, uint64_t now_ms)
     return NULL;
 }
 
-/* True if a full connection made no progress for a while, for example because the disk stalls.
- * Its next requests may be KeepAlives and status requests, which don't need the disk. */
-static bool is_stalled(const struct conn *c, uint64_t now_ms)
-{
-    return c->held && conn_is_full(c) && now_ms - c->active_ms >= CONN_SWEEP_MS;
-}
-
 static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
@@ -162,7 +155,6 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
     HASH_ITER(hh, all->table, c, next)
     {
         const char *reason = reason_to_close(c, now_ms);
-        c->stalled = c->stalled || is_stalled(c, now_ms);
         if (reason != NULL) {
             conn_kill(c, reason);
         } else if (c->state != CONN_SHAKING && c->in_size == 0 && conn_unsent(c) == 0 &&
@@ -375,6 +367,7 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     c->active_ms = clock_boottime_ms();
     detect_dead_client(fd);
     limit_send_buffer(fd);
+    conn_limit_receive_buffer(fd);
     ev_io_init(&c->reader, conn_on_readable, fd, EV_READ);
     ev_io_init(&c->writer, conn_on_writable, fd, EV_WRITE);
     c->reader.data = c;
@@ -418,18 +411,17 @@ bool conns_resume(struct conns *all)
     /* At least one continues in each turn, even if connections with little input have used it
      * up. */
     bool any = all->resumed > 0;
+    const uint64_t now_ms = all->held != NULL ? clock_boottime_ms() : 0;
     DL_FOREACH_SAFE2(all->held, c, next, held_next)
     {
         if (any && (conns_turn_is_over(all) || has_resumed_enough(all))) {
             break;
         }
-        if (!conn_takes_requests(c)) {
-            if (!all->paused) {
-                conn_unmark(c); /* It waits for replies. */
-            }
-            continue;
+        if (!all->paused && !conn_takes_requests(c)) {
+            conn_unmark(c); /* It waits for replies. */
+            conn_check_deadline(c, now_ms);
         }
-        if (!conn_has_share(c)) {
+        if (!conn_takes_requests(c) || !conn_has_share(c)) {
             continue;
         }
         any = true;

@@ -6,8 +6,8 @@
  *
  *     a line that is too long             an error reply, then the connection is closed
  *     a line that isn't valid JSON        an error reply
- *     requests_max outstanding            reading pauses until one is answered, or until
- *                                         nothing has moved for CONN_SWEEP_MS
+ *     requests_max outstanding, or        reading pauses until one is answered, or until the
+ *     CONN_COMMAND_BYTES of commands      connection is overdue; see conn_window.c
  *     CONN_WAITING_MAX acquires waiting   further ones are refused with `overloaded`
  *     CONN_OUTPUT_PAUSE bytes of output   reading pauses until the client has read some
  *     that are unsent or expected
@@ -64,6 +64,13 @@ enum {
     CONN_FEW = 8,
     CONN_FEW_MS = 100,
     CONN_UNIT = 2048, /* Bytes of a line or large reply that count as another request. */
+    CONN_COMMAND_BYTES = 512 * 1024, /* Outstanding commands at which reading pauses. */
+    CONN_OVERDUE_MS = 500,           /* How long reading may pause for outstanding requests. */
+    CONN_OVERDUE_REQUESTS = 384,     /* After that, commands taken beyond requests_max. */
+    CONN_DRAIN_BYTES = 640 * 1024,   /* Bytes a second that are served or refused then. */
+    /* The largest TCP segment from a client.  Linux sizes a send buffer by segments, so with
+     * the 64 KiB of the loopback device a client would buffer 4 MB before a KeepAlive. */
+    CONN_SEGMENT_BYTES = 15 * 1024,
     CONN_OUTPUT_PAUSE = 256 * 1024, /* Unsent bytes at which reading requests pauses. */
     CONN_REPLY_ASSUMED = 16 * 1024, /* Assumed size of a large reply until there is one. */
     CONN_EVENTS_PAUSE = 128 * 1024, /* Unsent bytes above which events are held back. */

@@ -10,8 +10,8 @@
  * Connections with more input than a turn has time for are deferred, and marked.  When none of
  * them has input left, everything is taken that was here when they were marked.  Then the next
  * marks are made.  A client may always send more than is read.  So a connection is also excused
- * after CONN_MARK_REQUESTS: a flood may delay its own KeepAlives, but not the end of others'
- * sessions.
+ * after CONN_MARK_REQUESTS, or with its first request after CONN_MARK_MS: a flood may delay its
+ * own KeepAlives, but not the end of others' sessions.
  */
 #include "lockd/clients/conn_internal.h"
 

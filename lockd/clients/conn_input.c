@@ -8,25 +8,9 @@
  */
 #include "lockd/clients/conn_internal.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-bool conn_is_full(const struct conn *c)
-{
-    assert(c->tags.patient <= c->tags.count);
-    return c->tags.count - c->tags.patient >= c->all->config->requests_max;
-}
-
-/* Expected large replies count as unsent output.  Otherwise requests_max large files could be
- * sent before it shows that the client doesn't read.  Replies to writes don't count.  They are
- * small and may wait for a disk, and KeepAlives must not wait for them. */
-bool conn_takes_requests(const struct conn *c)
-{
-    return !c->all->paused && (!conn_is_full(c) || c->stalled) &&
-           conn_unsent(c) + c->tags.large * c->reply_bytes < CONN_OUTPUT_PAUSE;
-}
 
 bool conn_has_share(const struct conn *c)
 {
@@ -65,7 +49,8 @@ static void refuse_patient(struct conn *c, const struct wire_request *request)
     conn_refuse(c, &refusal);
 }
 
-static void handle_request(struct conn *c, uint64_t now_ms, const struct wire_request *request)
+static void handle_request(struct conn *c, uint64_t now_ms, const struct wire_request *request,
+                           size_t bytes)
 {
     struct conns *all = c->all;
     const uint32_t patient_limit = patient_limit_of(request);
@@ -74,11 +59,17 @@ static void handle_request(struct conn *c, uint64_t now_ms, const struct wire_re
         refuse_patient(c, request);
         return;
     }
+    if (c->overdue && conn_must_refuse(c, request->method)) {
+        conn_refuse_overdue(c, request);
+        return;
+    }
     c->used_session = c->used_session || request->has_session ||
                       request->method == OP_SESSION_OPEN || request->method == OP_WATCH_ADD;
     const bool is_large = operation_is(request->method, OP_IS_LARGE);
     const enum tag_kind kind = patient ? TAG_PATIENT : is_large ? TAG_LARGE : TAG_PLAIN;
-    const uint32_t tag = tags_take(all->tags, &c->tags, c->number, request->id, kind);
+    const uint32_t tag =
+        tags_take(all->tags, &c->tags, c->number, request->id, kind,
+                  operation_is(request->method, OP_IS_COMMAND) ? (uint32_t)bytes : 0);
     if (tag == 0) {
         conn_kill(c, "out of memory");
         return;
@@ -103,7 +94,7 @@ static void handle_line(struct conn *c, uint64_t now_ms, struct wire_text line)
     struct wire_request request;
     struct wire_refusal refusal;
     if (wire_parse_request(&all->memory, line, &request, &refusal)) {
-        handle_request(c, now_ms, &request);
+        handle_request(c, now_ms, &request, line.size);
     } else {
         conn_refuse(c, &refusal);
     }
@@ -129,10 +120,13 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
             break;
         }
         use_share(c, 1 + (uint32_t)(line / CONN_UNIT));
-        if (c->marked && --c->mark_left == 0) {
+        if (c->marked && (--c->mark_left == 0 || now_ms >= c->all->mark_ms + CONN_MARK_MS)) {
             conn_unmark(c);
         }
         handle_line(c, now_ms, (struct wire_text){.data = data + at, .size = line});
+        if (c->due_us != 0) {
+            conn_on_taken(c, now_ms, line + 1);
+        }
         at += line + 1;
     }
     return c->state == CONN_OPEN ? at : size;

@@ -5,6 +5,7 @@
  *     conn.c         opening, closing, deadlines
  *     conn_read.c    reading from sockets
  *     conn_input.c   parsing lines
+ *     conn_window.c  how many requests may be outstanding
  *     conn_output.c  sending
  *     conn_print.c   printing replies and notifications
  *     conn_heard.c   up to when all requests are taken
@@ -41,6 +42,7 @@ enum {
     CONN_SPARE_BYTES = 16 * 1024 * 1024, /* Bytes in unused output buffers, at most. */
     CONN_POLLS = 16,       /* See conn_heard.c. */
     CONN_MARK_REQUESTS = 1024, /* The same. */
+    CONN_MARK_MS = 200,        /* The same. */
     CONN_PROBE_S = 30, /* After so much silence the kernel probes whether the client exists. */
 };
 
@@ -78,7 +80,9 @@ struct conn {
     uint32_t mark_left; /* It may have so many requests more from before then. */
     uint64_t turn;      /* conns.turn when it last took a request. */
     uint32_t taken;     /* Requests in that turn. */
-    bool stalled;       /* Is full and made no progress for long, so it is read nevertheless. */
+    uint64_t due_us;    /* The deadline of conn_window.c; 0: there is none. */
+    bool overdue;       /* It is read although its window is full... */
+    bool deep;          /* ...and although many large replies are expected. */
     bool used_session;  /* Has carried a session's requests or watches. */
     bool slow;          /* Has much unread output, as reported to handler.slow. */
     bool has_replied;   /* A large reply has been sent. */
@@ -177,6 +181,9 @@ void conn_linger(struct conn *c, uint64_t now_ms);
 
 void conn_refuse(struct conn *c, const struct wire_refusal *refusal);
 
+/* Refuses the request with `overloaded`, and asks the client to retry later. */
+void conn_refuse_overdue(struct conn *c, const struct wire_request *request);
+
 /* Sends an error reply that concerns no single request, and then conn_linger(). */
 void conn_refuse_all(struct conn *c, uint64_t now_ms, enum wire_error error,
                      const char *detail);
@@ -212,13 +219,26 @@ void conn_shared_release(struct conn_shared *shared); /* Takes NULL. */
 void conn_notify(struct conns *all, uint64_t client, struct wire_text head,
                  struct conn_shared *shared);
 
-/* conn_input.c */
+/* conn_window.c */
 
-/* True if requests_max requests are outstanding, not counting the patient ones. */
-bool conn_is_full(const struct conn *c);
+void conn_limit_receive_buffer(int fd);
 
 /* True if more requests of this connection may be taken now. */
 bool conn_takes_requests(const struct conn *c);
+
+/* True if this request of an overdue connection must be refused, to reach later ones. */
+bool conn_must_refuse(const struct conn *c, enum operation method);
+
+/* Call it in each turn in which the connection takes no requests.  It may take some then. */
+void conn_check_deadline(struct conn *c, uint64_t now_ms);
+
+/* Call these while the connection has a deadline: for each line, for each reply, and when its
+ * socket is empty. */
+void conn_on_taken(struct conn *c, uint64_t now_ms, size_t bytes);
+void conn_on_answered(struct conn *c, bool was_command);
+void conn_on_drained(struct conn *c);
+
+/* conn_input.c */
 
 /* False: this turn has taken enough requests of the connection. */
 bool conn_has_share(const struct conn *c);

@@ -339,15 +339,35 @@ static void on_printed(struct conn *c, size_t capacity)
     }
 }
 
-void conn_refuse(struct conn *c, const struct wire_refusal *refusal)
+static void report_refusal(const struct conn *c, enum operation method, enum wire_error error)
 {
     const struct conns_handler *handler = &c->all->handler;
     if (handler->refused != NULL) {
-        handler->refused(handler->context, c->number, refusal->method, refusal->error);
+        handler->refused(handler->context, c->number, method, error);
     }
+}
+
+void conn_refuse(struct conn *c, const struct wire_refusal *refusal)
+{
+    report_refusal(c, refusal->method, refusal->error);
     borrow_buffer(c);
     const size_t capacity = c->out.capacity;
     wire_print_refusal(&c->out, refusal);
+    on_printed(c, capacity);
+}
+
+void conn_refuse_overdue(struct conn *c, const struct wire_request *request)
+{
+    static const char message[] = "this connection sends more than its share; not executed";
+    const struct wire_reply reply = {.id = request->id,
+                                     .method = request->method,
+                                     .error = WIRE_OVERLOADED,
+                                     .message = {.data = message, .size = sizeof message - 1},
+                                     .retry_ms = CONN_OVERDUE_MS};
+    report_refusal(c, reply.method, reply.error);
+    borrow_buffer(c);
+    const size_t capacity = c->out.capacity;
+    wire_print_reply(&c->out, &reply);
     on_printed(c, capacity);
 }
 
@@ -386,8 +406,11 @@ void conn_reply_end(struct conns *all, uint64_t client, uint64_t tag)
     struct conn *c = conn_find(all, client);
     assert(c != NULL);
     const uint32_t large = c->tags.large;
+    const size_t command_bytes = c->tags.command_bytes;
     tags_release(all->tags, &c->tags, tag);
-    c->stalled = c->stalled && conn_is_full(c);
+    if (c->due_us != 0) {
+        conn_on_answered(c, /* was_command= */ c->tags.command_bytes < command_bytes);
+    }
     if (c->tags.large < large) {
         expect_reply_size(c, c->out.size - all->reply_at);
     }

@@ -172,6 +172,9 @@ static void take_input(struct conn *c, char *at, ssize_t got, size_t size, bool 
         conn_defer(c);
     } else {
         conn_unmark(c);
+        if (c->due_us != 0) {
+            conn_on_drained(c);
+        }
         if (got > 0 && c->taken <= CONN_FEW) {
             c->all->few_ms = c->all->read_ms;
         }

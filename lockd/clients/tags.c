@@ -16,6 +16,7 @@ enum { CHUNK = 256 }; /* Slots in a chunk. */
 struct slot {
     uint64_t client; /* 0: free. */
     uint32_t next, previous;
+    uint32_t command_bytes;
     uint16_t size;
     uint8_t kind;
     char id[WIRE_ID_MAX];
@@ -71,7 +72,7 @@ static bool grow(struct tags *t)
 }
 
 uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struct wire_text id,
-                   enum tag_kind kind)
+                   enum tag_kind kind, uint32_t command_bytes)
 {
     assert(client != 0);
     assert(id.size <= WIRE_ID_MAX);
@@ -85,6 +86,7 @@ uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struc
     slot->client = client;
     slot->size = (uint16_t)id.size;
     slot->kind = (uint8_t)kind;
+    slot->command_bytes = kind == TAG_PATIENT ? 0 : command_bytes;
     memcpy(slot->id, id.data, id.size);
 
     slot->previous = 0;
@@ -96,6 +98,7 @@ uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struc
     list->count++;
     list->patient += kind == TAG_PATIENT;
     list->large += kind == TAG_LARGE;
+    list->command_bytes += slot->command_bytes;
     return tag;
 }
 
@@ -118,6 +121,8 @@ void tags_be_patient(struct tags *t, struct tag_list *list, uint64_t tag)
     assert(slot->client != 0);
     list->patient += slot->kind != TAG_PATIENT;
     list->large -= slot->kind == TAG_LARGE;
+    list->command_bytes -= slot->command_bytes;
+    slot->command_bytes = 0;
     slot->kind = TAG_PATIENT;
 }
 
@@ -138,6 +143,7 @@ void tags_release(struct tags *t, struct tag_list *list, uint64_t tag)
     list->count--;
     list->patient -= slot->kind == TAG_PATIENT;
     list->large -= slot->kind == TAG_LARGE;
+    list->command_bytes -= slot->command_bytes;
     assert(list->patient + list->large <= list->count);
     slot->client = 0;
     slot->next = t->free;

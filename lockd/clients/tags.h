@@ -27,14 +27,16 @@ struct tag_list {
     uint32_t first;
     uint32_t count;          /* Tags of all kinds. */
     uint32_t patient, large; /* Tags of these kinds. */
+    size_t command_bytes;    /* Size of the commands that aren't patient. */
 };
 
 struct tags *tags_new(void); /* NULL: out of memory. */
 void tags_free(struct tags *t);
 
-/* Stores a copy of `id` for `client`, and returns its tag.  0: out of memory. */
+/* Stores a copy of `id` for `client`, and returns its tag.  `command_bytes` is the size of the
+ * request if it is a command, else 0.  Returns 0 if there is no memory. */
 uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struct wire_text id,
-                   enum tag_kind kind);
+                   enum tag_kind kind, uint32_t command_bytes);
 
 /* Returns the id stored under `tag`, borrowed until the tag is released.  False: `client` has
  * no such tag. */

@@ -19,6 +19,7 @@
  */
 #include "lockd/core/commands.h"
 
+#include "lockd/core/backlog.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
@@ -247,6 +248,7 @@ void commands_push(struct service *s, const struct pending *pending,
 {
     uint8_t *at = pending_push(&s->commands->queue, pending);
     assert(at != NULL);
+    backlog_queued(s, pending);
     struct writer w = writer_over(at, pending->size);
     lease_command_encode(command, &w);
     assert(!w.failed && w.size == pending->size);
@@ -264,6 +266,15 @@ static inline enum queued admit(struct service *s, struct pending *pending,
     return queued;
 }
 
+/* The backlog counts towards the limits of the queue. */
+static bool has_room(const struct service *s, size_t size)
+{
+    const uint32_t delayed = backlog_count(s);
+    return delayed == 0 ? cache_has_room(s, size)
+                        : cache_has_room(s, backlog_bytes(s) + size) &&
+                              caches_held(s) + delayed < commands_room(s);
+}
+
 enum queued commands_queue(struct service *s, const struct service_request *request,
                            const struct lease_command *command)
 {
@@ -272,8 +283,9 @@ enum queued commands_queue(struct service *s, const struct service_request *requ
         reply_to(s, request, SERVICE_TOO_LARGE);
         return QUEUE_REFUSED;
     }
-    if (!cache_has_room(s, size)) {
-        reply_to(s, request, SERVICE_OVERLOADED);
+    if (!has_room(s, size)) {
+        reply_to(s, request, SERVICE_OVERLOADED)->retry_ms =
+            backlog_count(s) > 0 ? SERVICE_QUEUE_MS : 0;
         return QUEUE_REFUSED;
     }
     const uint64_t retry_ms =
@@ -290,6 +302,13 @@ enum queued commands_queue(struct service *s, const struct service_request *requ
         .reads_kib = txn_reads_kib(s, command),
         .op = (uint8_t)request->op,
     };
+    if (backlog_delays(s, &pending, command)) {
+        if (backlog_add(s, &pending, command)) {
+            return QUEUE_HELD;
+        }
+        reply_to(s, request, SERVICE_OVERLOADED)->retry_ms = SERVICE_QUEUE_MS;
+        return QUEUE_REFUSED;
+    }
     const enum queued queued = admit(s, &pending, command);
     if (queued == QUEUE_REFUSED) {
         reply_to(s, request, SERVICE_OVERLOADED);
@@ -404,6 +423,7 @@ static struct pending take(struct service *s)
 {
     const struct pending p = pending_take(&s->commands->queue);
     cache_settled(s, p.intent);
+    backlog_settled(s, &p);
     return p;
 }
 
@@ -497,6 +517,7 @@ void commands_lost(struct service *s)
     for (uint32_t i = 0; i < s->commands->queue.queued; i++) {
         const struct pending *p = pending_queued(&s->commands->queue, i);
         cache_settled(s, p->intent);
+        backlog_settled(s, p);
         if (p->op != 0) {
             reply_add(s, p->client, p->tag, p->op, SERVICE_NOT_MASTER);
         }
@@ -597,7 +618,28 @@ void commands_push_encoded(struct service *s, const struct pending *pending,
     s->commands->propose_now = true;
     uint8_t *at = pending_push(&s->commands->queue, pending);
     assert(at != NULL);
+    backlog_queued(s, pending);
     memcpy(at, bytes, pending->size);
+}
+
+enum queued commands_admit_encoded(struct service *s, struct pending *pending,
+                                   const uint8_t *bytes)
+{
+    struct reader r = reader_over(bytes_of(bytes, pending->size));
+    struct lease_command command;
+    const bool decoded = lease_command_decode(&r, &command);
+    assert(decoded); /* We encoded it. */
+    (void)decoded;
+    const enum queued queued = cache_admit_request(s, pending, &command);
+    if (queued == QUEUE_JOINED) {
+        commands_push_encoded(s, pending, bytes);
+    }
+    return queued;
+}
+
+const struct pending_queue *commands_pending(const struct service *s)
+{
+    return &s->commands->queue;
 }
 
 void commands_end_delay(struct service *s)

@@ -58,6 +58,13 @@ void commands_give_up(struct service *s);
 void commands_push_encoded(struct service *s, const struct pending *pending,
                            const uint8_t *bytes);
 
+/* Queues an encoded command, unless the caches hold or refuse it.  A refusal is not answered.
+ */
+enum queued commands_admit_encoded(struct service *s, struct pending *pending,
+                                   const uint8_t *bytes);
+
+const struct pending_queue *commands_pending(const struct service *s);
+
 /* commands_count() counts all commands whose outcome is unknown, commands_unproposed() only
  * those that were not proposed yet. */
 uint32_t commands_count(const struct service *s);

@@ -5,6 +5,7 @@
  * Each part owns its state, which no other part can see, and has a header with its functions:
  *
  *     commands.h       commands from their arrival to their outcome
+ *     backlog.h        fair queueing of commands
  *     txn.h            transactions, and what else replies must copy
  *     reads.h          linearizable reads
  *     read_levels.h    reads of older states
@@ -83,6 +84,7 @@ struct service {
     bool clock_proposed;       /* The command for it isn't applied yet. */
 
     struct access *access;
+    struct backlog *backlog;
     struct overview *overview;
     struct ownership *ownership;
     struct caches *caches;

@@ -78,6 +78,14 @@ static size_t reads_of(const struct pending *command)
     return (size_t)command->reads_kib * 1024;
 }
 
+static void uncount_bulk(struct pending_queue *q, const struct pending *command)
+{
+    if (command->is_bulk) {
+        q->bulk_count--;
+        q->bulk_cost -= command->cost;
+    }
+}
+
 uint8_t *pending_push(struct pending_queue *q, const struct pending *command)
 {
     assert(command->size > 0);
@@ -92,6 +100,10 @@ uint8_t *pending_push(struct pending_queue *q, const struct pending *command)
     q->count++;
     q->queued++;
     q->reads += reads_of(command);
+    if (command->is_bulk) {
+        q->bulk_count++;
+        q->bulk_cost += command->cost;
+    }
     *command_at(q, q->count - 1) = *command;
     return at;
 }
@@ -158,6 +170,7 @@ struct pending pending_take(struct pending_queue *q)
     const struct pending command = *command_at(q, 0);
     q->first = q->first + 1 == q->capacity ? 0 : q->first + 1;
     q->count--;
+    uncount_bulk(q, &command);
     slot->count--;
     if (slot->count == 0) {
         q->slots_first = (q->slots_first + 1) % PENDING_SLOTS_MAX;
@@ -175,6 +188,9 @@ const struct pending *pending_queued(const struct pending_queue *q, uint32_t ind
 
 void pending_drop_queued(struct pending_queue *q)
 {
+    for (uint32_t i = 0; i < q->queued; i++) {
+        uncount_bulk(q, pending_queued(q, i));
+    }
     q->count -= q->queued;
     q->queued = 0;
     q->reads = 0;
@@ -215,5 +231,6 @@ void pending_check(const struct pending_queue *q)
         reads += reads_of(pending_queued(q, i));
     }
     assert(reads == q->reads);
+    assert(q->bulk_count <= q->count && (q->bulk_count == 0) == (q->bulk_cost == 0));
     assert(bytes == q->bytes.used && q->bytes.used <= q->bytes_max);
 }

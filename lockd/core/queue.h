@@ -56,13 +56,15 @@ struct pending {
     uint64_t since_ms;     /* When the command was queued. */
     uint32_t size;         /* Of the encoded command. */
     uint16_t reads_kib;    /* Content that it returns, about. */
+    uint16_t cost;         /* See backlog.h; 0: no client has sent the command. */
+    bool is_bulk;
     uint8_t op;
 };
 
 /* What has become of a new command. */
 enum queued {
     QUEUE_JOINED = 1,
-    QUEUE_HELD, /* It joins the queue when clients have dropped what it may change. */
+    QUEUE_HELD, /* It waits in the backlog, or until clients have dropped what it may change. */
     QUEUE_REFUSED,
 };
 
@@ -83,6 +85,8 @@ struct pending_queue {
     uint32_t first;
     uint32_t count;
     uint32_t queued; /* The newest `queued` commands are not yet proposed. */
+    uint32_t bulk_count; /* Commands that are bulk... */
+    uint64_t bulk_cost;  /* ...and their cost. */
 
     struct byte_ring bytes;
     size_t next;      /* Offset in `bytes` of the oldest queued command. */

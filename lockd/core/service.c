@@ -8,6 +8,7 @@
  * Work that results from it is left for the next turn, which `more` requests.
  */
 #include "lockd/core/access.h"
+#include "lockd/core/backlog.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
@@ -63,6 +64,7 @@ void service_update_mastership(struct service *s)
     const bool lost = s->epoch != 0;
     s->epoch = epoch;
     if (lost) {
+        backlog_lost(s);
         commands_lost(s);
         reads_lost(s);
         sessions_lost(s);
@@ -269,6 +271,7 @@ static void forget_all(struct service *s)
         return;
     }
     commands_forget(s);
+    backlog_forget(s);
     reads_forget(s);
     keepalives_forget(s);
     levels_forget(s);
@@ -369,6 +372,7 @@ void service_check(const struct service *s)
     }
     lease_check(s->state);
     commands_check(s);
+    backlog_check(s);
     reads_check(s);
     levels_check(s);
     sessions_check(s);
@@ -471,6 +475,7 @@ static uint64_t wake_at(const struct service *s)
     at_ms = earlier(at_ms, tables_wake_ms(s));
     at_ms = earlier(at_ms, shutdown_wake_ms(s));
     at_ms = earlier(at_ms, commands_wake_ms(s));
+    at_ms = earlier(at_ms, backlog_wake_ms(s));
     at_ms = earlier(at_ms, sessions_wake_ms(s));
     at_ms = earlier(at_ms, events_wake_ms(s));
     at_ms = earlier(at_ms, caches_wake_ms(s));
@@ -496,6 +501,7 @@ static void propose(struct service *s, uint64_t wall_ms)
         spans_tick(s);
     }
     cache_release(s);
+    backlog_release(s);
     sessions_propose(s, wall_ms);
     commands_propose(s, wall_ms);
     sessions_ask_keeper(s);
@@ -530,7 +536,8 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     events_notify(s);
 
     /* Chosen slots make room in the window for queued commands. */
-    const bool room = commands_unproposed(s) > 0 && s->epoch != 0 && ready->chosen_count > 0;
+    const bool room = ready->chosen_count > 0 && s->epoch != 0 &&
+                      commands_unproposed(s) + backlog_count(s) > 0;
     s->output = (struct service_output){
         .at_once = ready->at_once,
         .released = ready->released,

@@ -5,6 +5,7 @@
  * Paxos first waits until all proposed slots are chosen.  Then it hands the mastership over by
  * itself.
  */
+#include "lockd/core/backlog.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
@@ -42,8 +43,9 @@ void service_hand_over(struct service *s, uint64_t now_ms)
  * no later than release_by_ms. */
 static uint64_t release_at_ms(const struct service *s)
 {
-    const bool drained = commands_unproposed(s) == 0 && caches_held(s) == 0 && !reads_wait(s) &&
-                         !keepalives_wait(s) && !watches_wait(s) && !spans_wait(s);
+    const bool drained = commands_unproposed(s) == 0 && backlog_count(s) == 0 &&
+                         caches_held(s) == 0 && !reads_wait(s) && !keepalives_wait(s) &&
+                         !watches_wait(s) && !spans_wait(s);
     return s->epoch == 0 || drained ? s->now_ms : s->release_by_ms;
 }
 

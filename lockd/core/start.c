@@ -6,6 +6,7 @@
  * memory on a page only when it is first written, so unused queues cost nothing.
  */
 #include "lockd/core/access.h"
+#include "lockd/core/backlog.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
@@ -35,7 +36,7 @@ static void (*const inits[])(struct service *s) = {
     access_init,   commands_init, reads_init,   levels_init,    locks_init,
     stretch_init,  sessions_init, waiting_init, members_init,   snapshots_init,
     tables_init,   watchers_init, caches_init,  ownership_init, credentials_init,
-    overview_init, group_init,    orders_init,  spans_init,
+    overview_init, group_init,    orders_init,  spans_init,     backlog_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -71,6 +72,7 @@ void service_free(struct service *s)
     if (s == NULL) {
         return;
     }
+    backlog_free(s);
     spans_free(s);
     txn_free(s);
     orders_free(s);

@@ -451,6 +451,7 @@ static void expected_large_replies_pause_reading(void **state)
 static void patient_requests_hold_back_no_others(void **state)
 {
     struct world *w = *state;
+    stop_clock(w, 0);
     send_requests(w, get, 1);
     answer(w, CONN_OUTPUT_PAUSE);
     conns_flush(w->conns);
@@ -473,10 +474,7 @@ static void patient_requests_hold_back_no_others(void **state)
 
     /* Without any progress, all other requests are read, too, as they may be KeepAlives. */
     conns_flush(w->conns);
-    for (unsigned i = 0; i < 3; i++) {
-        usleep(CONN_SWEEP_MS * 1000);
-        read_clients(w);
-    }
+    stopped_ms += CONN_OVERDUE_MS;
     assert_true(conns_resume(w->conns));
     assert_int_equal(w->requests, 70);
     send_requests(w, status, 1);
@@ -624,6 +622,27 @@ static void a_flood_does_not_stop_what_is_heard(void **state)
     assert_int_equal(w->requests, 1);
 }
 
+/* Requests that take long, such as large lists, don't stop it for long either. */
+static void slow_requests_do_not_stop_what_is_heard(void **state)
+{
+    struct world *w = *state;
+    static char lines[CONN_MARK_REQUESTS * (sizeof status - 1)];
+    for (size_t at = 0; at < sizeof lines; at += sizeof status - 1) {
+        memcpy(lines + at, status, sizeof status - 1);
+    }
+    w->config.requests_max = CONN_MARK_REQUESTS;
+    stop_clock(w, 1);
+    assert_int_equal(write(w->fd[0], lines, sizeof lines), sizeof lines);
+    while (w->requests < CONN_MARK_REQUESTS) {
+        conns_polling(w->conns, stopped_ms);
+        read_clients(w);
+        conns_resume(w->conns);
+        const uint64_t heard_ms = conns_heard_ms(w->conns);
+        assert_true(w->requests < 3 * CONN_MARK_MS || stopped_ms - heard_ms < 3 * CONN_MARK_MS);
+        conns_flush(w->conns);
+    }
+}
+
 /* Connects another client, whose end is `ret_fd`.  True: it was accepted. */
 static bool connect_client(struct world *w, sa_family_t family, int *ret_fd)
 {
@@ -747,6 +766,7 @@ int main(void)
         IN_A_WORLD(only_readable_connections_are_behind),
         IN_A_WORLD(a_turn_takes_a_share_of_each_connection),
         IN_A_WORLD(a_flood_does_not_stop_what_is_heard),
+        IN_A_WORLD(slow_requests_do_not_stop_what_is_heard),
         IN_A_WORLD(turns_are_short_for_those_that_send_few),
         TOGETHER(output_of_many_vectors),
         TOGETHER(events_precede_the_reply),
