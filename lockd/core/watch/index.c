@@ -326,8 +326,9 @@ void watch_index_check(const struct service *s, const struct watcher *c)
     uint32_t count = 0;
     for (const struct watch *w = c->watches; w != NULL; w = w->client_next) {
         const struct target *target = w->interest->target;
+        const struct watch *found = watch_find(s, c->client, w->id);
         assert(*w->client_link == w && *w->link == w);
-        assert(watch_find(s, c->client, w->id) == w);
+        assert(found == w);
         assert(interest_find(s, c, target) == w->interest);
         assert(target_find(s, watch_path(w), target->hash, target->scope) == target);
         count++;
