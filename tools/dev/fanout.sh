@@ -3,7 +3,7 @@
 #
 # fanout.sh -- measures what many watches times many changes cost a master, as a table.
 #
-#     tools/dev/fanout.sh [--only TEXT] [--watches N,...] [--seconds S]
+#     tools/dev/fanout.sh [--only PATTERN] [--watches N,...] [--seconds S]
 #
 # --help lists all options; docs/testing.md describes the measurement.  Build first, without
 # sanitizers; LOCKD_BUILD is the build's folder (default: build).  Nothing else should run on

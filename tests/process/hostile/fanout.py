@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """fanout.py -- what watches times changes cost a master; tools/dev/fanout.sh starts it.
 
-    fanout.py LOCKD LOCKCTL [--only TEXT] [--watches N,...] [--seconds S]
+    fanout.py LOCKD LOCKCTL [--only PATTERN] [--watches N,...] [--seconds S]
 
 Each row has a new cell of one replica.  Its watchers set their watches, and one transaction
 changes what they watch.  Meanwhile another client writes a file that it watches itself.
@@ -62,8 +62,8 @@ def arguments() -> argparse.Namespace:
         watches times many changes cost a master, and its other clients.""")
     parser.add_argument("lockd", help=argparse.SUPPRESS)
     parser.add_argument("lockctl", help=argparse.SUPPRESS)
-    parser.add_argument("--only", metavar="TEXT", default="",
-                        help="only the rows with this text in their names")
+    parser.add_argument("--only", metavar="PATTERN", default="",
+                        help="only the rows whose names match this regular expression")
     parser.add_argument("--watches", metavar="N,...", default=[10000, 100000, 998000],
                         type=lambda text: [int(number) for number in text.split(",")],
                         help="the numbers of watches (default: 10000,100000,998000)")
@@ -152,6 +152,7 @@ def measure(replica: Replica, shape: Shape, watches: int, seconds: float) -> lis
             time.sleep(0.01)
         events, keepalive_s, closed = received.recv()
         reader.join()
+        other.call("cell.status")  # A turn is logged after its replies are sent.
         processor = replica.cpu_seconds() - processor
         turns = [int(ms) for ms in re.findall(r"loop\.slow\b.*?\bms=(\d+)", replica.log()[logged:])]
         waits.sort()
@@ -167,7 +168,7 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     rows = []
     for shape in SHAPES:
-        for watches in options.watches if options.only in shape.name else ():
+        for watches in options.watches if re.search(options.only, shape.name) else ():
             with Cell(1) as cell:
                 rows.append(measure(cell.start(), shape, watches, options.seconds))
     show(["watchers", "watches", "longest turn", "memory", "other writes, median / longest",
