@@ -542,6 +542,21 @@ static void history_is_replayed(void **state)
     fanout_free(f);
 }
 
+static void a_watch_joins_a_change_that_is_partly_reported(void **state)
+{
+    (void)state;
+    enum { WATCHES = 40000 };
+    struct fanout *f = fanout_start();
+    const uint64_t from = f->revision;
+    add_file(f, 0, WATCHES, 0, LEASE_ANY);
+    execute(f, OP_NODE_PUT, W("d/0"), "");
+    add_file(f, 0, 1, 0, from);
+    assert_in_range(f->clients[0].events, 1, WATCHES - 1);
+    finish(f);
+    assert_int_equal(f->clients[0].events, WATCHES + 1);
+    fanout_free(f);
+}
+
 /* As after a fail-over.  The work is far from clients times changes. */
 static void resuming_clients_share_the_search(void **state)
 {
@@ -807,6 +822,7 @@ int main(void)
         cmocka_unit_test(long_access_lists_count),
         cmocka_unit_test(a_page_checks_few_long_access_lists),
         cmocka_unit_test(history_is_replayed),
+        cmocka_unit_test(a_watch_joins_a_change_that_is_partly_reported),
         cmocka_unit_test(resuming_clients_share_the_search),
         cmocka_unit_test(a_reply_waits_and_a_keepalive_does_not),
         cmocka_unit_test(a_reply_that_waits_too_long_follows_gaps),
