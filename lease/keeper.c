@@ -37,7 +37,10 @@ struct deadline {
     struct heap_link by_due;
     struct deadline_id id;
     int64_t due;         /* The time without the keeper's `away_ms`. */
-    uint64_t generation; /* Of a file: what must not have been written since. */
+    union {
+        uint64_t generation; /* Of a file: what must not have been written since. */
+        int64_t due_max;     /* Of a lock-delay: no new master extends it beyond this. */
+    };
     uint32_t keepalives; /* How many are read and not yet answered. */
     bool proposed;       /* Its command is proposed, and not yet applied. */
 };
@@ -270,7 +273,8 @@ void keeper_end(struct keeper *k)
     release_schedule(k, &k->files);
     release_schedule(k, &k->others);
     k->next_timer = 0;
-    for (struct tree_link *link = tree_first(&k->delays); link != NULL; link = tree_next(link)) {
+    struct tree_link *link = tree_first(&k->delays);
+    for (; link != NULL; link = tree_next(link)) {
         struct deadline *delay = deadline_by_id(link);
         delay->by_due = (struct heap_link){0};
         delay->proposed = false;
@@ -302,12 +306,26 @@ static void begin_wait(void *context, uint64_t session, uint64_t request, uint32
     keeper_wait_begun(begin->keeper, session, request, wait_ms, begin->now_ms);
 }
 
+static uint64_t delay_span_ms(const struct keeper *k, const struct lease_delay *delay)
+{
+    return delay->delay_ms + ((uint64_t)delay->delay_ms * k->drift_ppm + (PPM - 1)) / PPM;
+}
+
+/* A new master starts a lock-delay again, but it ends however often the master changes. */
 static void begin_delay(void *context, const struct lease_delay *delay)
 {
     const struct begin *begin = context;
-    if (find(begin->keeper, delay_id(delay->instance, delay->number)) == NULL) {
-        keeper_delay_begun(begin->keeper, delay, begin->now_ms);
+    struct keeper *k = begin->keeper;
+    struct deadline *deadline = find(k, delay_id(delay->instance, delay->number));
+    if (deadline == NULL) {
+        keeper_delay_begun(k, delay, begin->now_ms);
+        return;
     }
+    const int64_t due =
+        (int64_t)(begin->now_ms + delay_span_ms(k, delay)) - (int64_t)k->away_ms;
+    unschedule(k, deadline);
+    deadline->due = due < deadline->due_max ? due : deadline->due_max;
+    schedule(k, deadline);
 }
 
 static void begin_timer(void *context, const struct lease_timer *timer)
@@ -385,8 +403,10 @@ void keeper_wait_ended(struct keeper *k, uint64_t session, uint64_t request)
 
 void keeper_delay_begun(struct keeper *k, const struct lease_delay *delay, uint64_t now_ms)
 {
-    const uint64_t drift_ms = ((uint64_t)delay->delay_ms * k->drift_ppm + (PPM - 1)) / PPM;
-    start(k, delay_id(delay->instance, delay->number), delay->delay_ms + drift_ms, now_ms);
+    const uint64_t span_ms = delay_span_ms(k, delay);
+    struct deadline *deadline =
+        start(k, delay_id(delay->instance, delay->number), span_ms, now_ms);
+    deadline->due_max = deadline->due + (int64_t)span_ms;
 }
 
 void keeper_delay_ended(struct keeper *k, uint64_t instance, uint64_t number)

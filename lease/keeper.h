@@ -3,10 +3,12 @@
  * keeper.h -- the master's deadlines, and the commands to propose when they pass.
  *
  * The keeper is volatile. Its deadlines belong to one mastership, except for lock-delays, which
- * every replica counts from when it applied their beginning. It takes `now_ms`, and never changes
- * the replicated state. It returns commands to *propose*: a session's lease, an acquire's wait
- * limit or a lock-delay is over. So no replica applies anything by its own clock (Chubby, 2.8
- * and 2.9). The same applies to files that may live only for a time without a write.
+ * every replica counts from when it applied their beginning.
+ *
+ * The keeper takes `now_ms`, and never changes the replicated state. It returns commands to
+ * *propose*: a session's lease, an acquire's wait limit or a lock-delay is over. So no replica
+ * applies anything by its own clock (Chubby, 2.8 and 2.9). The same applies to files that may
+ * live only for a time without a write.
  *
  *              opened, begun            due
  *     (none) ---------------> counting -----> expiring --(applied)--> (none)
@@ -40,7 +42,8 @@ void keeper_load_delays(struct keeper *k, const struct lease_state *l, uint64_t 
 
 /* Call when a new master has applied its first entry. The old master may just have granted any
  * session the lease of lease_granted_ms_max(), so each session gets that in full. Wait limits
- * also start again in full, and timers with what is left by the cell's clock. */
+ * also start again in full, and timers with what is left by the cell's clock. Lock-delays start
+ * again, but end at twice their length after this replica began to count them. */
 void keeper_begin(struct keeper *k, const struct lease_state *l, uint64_t now_ms);
 
 /* Loads the next timers that keeper_begin() has left out; a million at once would take longer

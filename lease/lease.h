@@ -137,8 +137,8 @@ struct lease_timer {
 const struct lease_timer *lease_timers_changed(const struct lease_state *l,
                                                uint32_t *ret_count);
 
-/* Visits the running ones of `count` timers, from that of `instance` on, for the keeper of a new
- * master. Returns the instance to continue with; 0: none is left. */
+/* For the keeper of a new master: visits at most `count` timers from that of `instance` on,
+ * except expired ones. Returns the instance to continue with; 0: none is left. */
 uint64_t lease_timers_visit(const struct lease_state *l, uint64_t instance, uint32_t count,
                             void (*visit)(void *context, const struct lease_timer *timer),
                             void *context);

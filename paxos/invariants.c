@@ -33,7 +33,7 @@ void paxos_check(const struct paxos *p)
         assert(p->ballot.round == p->hard.round_max);
     }
 
-    /* P4  Only a master serves that the voters have elected, and only after its own first entry. */
+    /* P4  Only a master serves: after its own first entry, and never by a tie-breaker's vote. */
     if (p->serving) {
         assert(p->role == PAXOS_MASTER && p->tie_breaker == 0);
         assert(p->first_slot != 0 && p->applied >= p->first_slot);

@@ -10,7 +10,7 @@
 
 enum {
     STEP_MS_MIN = 100,
-    STEPS_PER_TERM = 4, /* A step is at most this part of the time that the master has served. */
+    STEPS_PER_TERM = 4, /* A step is this fraction of the time that the master has served. */
 };
 
 bool clock_is_known(const struct service *s)

@@ -12,7 +12,7 @@
 void locks_settled(struct service *s, const struct lease_at *at);
 
 /* Reports the lock-delays that the last command began or ended to the keeper.  Followers do so
- * too, so that a new master continues the delays. */
+ * too, so that changes of the master can't extend a delay forever. */
 void locks_count_delays(struct service *s, const struct lease_command *command,
                         const struct lease_result *result);
 

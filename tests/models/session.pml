@@ -85,8 +85,8 @@ inline expire(under)
 }
 
 /* A new master knows the log alone.  An expiry that the old one had proposed is carried
- * forward before its own first entry, or never in force.  Leases begin again.  So does the
- * lock-delay, unless this replica has counted it as a follower. */
+ * forward before its own first entry, or never in force.  Leases begin again.  The
+ * lock-delay may too, but lasts at least as long as this replica has counted as a follower. */
 inline elect(carried)
 {
     if

@@ -301,7 +301,7 @@ static void test_delays(void **state)
     assert_int_equal(heap.used, 0);
 }
 
-/* The next master continues lock-delays, and counts for each session the longest lease that it
+/* The next master counts lock-delays in full, up to a limit, and for each session the longest lease that it
  * may have been granted. */
 static void test_begin_in_full(void **state)
 {
@@ -327,7 +327,9 @@ static void test_begin_in_full(void **state)
     assert_int_equal(keeper_lease_left_ms(k, 2, 1000), 30000);
     assert_int_equal(keeper_delay_left_ms(k, 2, 1, 1000), 20200);
     keeper_begin(k, l, 9000);
-    assert_int_equal(keeper_delay_left_ms(k, 2, 1, 9000), 12200);
+    assert_int_equal(keeper_delay_left_ms(k, 2, 1, 9000), 20200);
+    keeper_begin(k, l, 30000);
+    assert_int_equal(keeper_delay_left_ms(k, 2, 1, 30000), 1000 + 2 * 20200 - 30000);
 
     must(l, (struct lease_command){.type = LEASE_CMD_STRETCH});
     must(l, delay_over(2, 1, 0));
@@ -341,11 +343,11 @@ static void test_begin_in_full(void **state)
     keeper_begin(k, l, 1000);
     keeper_begin(k, l, 2000);
     keeper_check(k, l);
-    assert_int_equal(keeper_delay_left_ms(k, 0, 0, 2000), 39400);
-    assert_int_equal(keeper_next_ms(k), 41400);
-    assert_int_equal(keeper_due(k, 41400, /* epoch= */ 1, due), 1);
-    keeper_begin(k, l, 41500); /* That command was never chosen. */
-    assert_int_equal(keeper_due(k, 41500, /* epoch= */ 2, due), 1);
+    assert_int_equal(keeper_delay_left_ms(k, 0, 0, 2000), 40400);
+    assert_int_equal(keeper_next_ms(k), 42400);
+    assert_int_equal(keeper_due(k, 42400, /* epoch= */ 1, due), 1);
+    keeper_begin(k, l, 90000); /* That command was never chosen. */
+    assert_int_equal(keeper_due(k, 90000, /* epoch= */ 2, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_DELAY_OVER);
     assert_int_equal(due[0].subject, 0);
     assert_int_equal(due[0].epoch, 2);

@@ -147,6 +147,39 @@ static void places(void **state)
     cell_free(cell);
 }
 
+/* A new master counts the whole lock-delay again, and the next one doesn't shorten that. */
+static void over_two_masters(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_start(3);
+    uint32_t m = await_master(cell);
+    open_session(cell, m, 1, 11);
+    acquire_delayed(cell, m, 2, 11);
+    pass(cell, LEASE + 100);
+    assert_false(session_exists(cell, m, 11));
+    uint64_t begun_ms = 0;
+    for (uint32_t i = 0; i < 2; i++) {
+        pass(cell, DELAY / 4);
+        cell->replica[m].cut = true;
+        const uint32_t n = await_master(cell);
+        begun_ms = i == 0 ? cell->now_ms : begun_ms;
+        pass(cell, 600);
+        cell->replica[m].cut = false;
+        m = n;
+        open_session(cell, m, 10 + i, 20 + i);
+        try_lock(cell, m, 20 + i, 20 + i);
+        assert_refused(cell, 20 + i, LEASE_LOCK_DELAY);
+    }
+    uint64_t tag = 100;
+    acquire(cell, m, 30, 21, "/ls/test/lock");
+    while (answer_to(cell, 30) == NULL) {
+        keep_session_alive(cell, m, &tag, 21, 1);
+    }
+    assert_int_equal(outcome_of(cell, 30), SERVICE_DONE);
+    assert_true(answer_to(cell, 30)->at_ms >= begun_ms + DELAY_DRIFT);
+    cell_free(cell);
+}
+
 static uint32_t transfer(struct cell *cell, uint32_t old)
 {
     const struct service_request request = request_of(OP_CELL_TRANSFER, 99, /* session= */ 0);
@@ -162,7 +195,7 @@ static bool is_delayed(const struct cell *cell, uint32_t index)
     return lease_counts(service_state(cell->replica[index].s)).delayed > 0;
 }
 
-/* Each new master continues the lock-delay, which ends neither earlier nor later for that. */
+/* However often the master changes, the lock-delay ends at twice its length. */
 static void over_many_masters(void **state)
 {
     (void)state;
@@ -173,7 +206,7 @@ static void over_many_masters(void **state)
     while (!is_delayed(cell, m)) {
         pass(cell, 1);
     }
-    const uint64_t over_ms = cell->now_ms + DELAY_DRIFT;
+    const uint64_t over_ms = cell->now_ms + 2 * DELAY_DRIFT;
     while (cell->now_ms + DELAY / 4 < over_ms) {
         m = transfer(cell, m);
         pass(cell, DELAY / 5);
@@ -185,32 +218,13 @@ static void over_many_masters(void **state)
     cell_free(cell);
 }
 
-/* A replica can't know how long it was down, so it counts the whole lock-delay again. */
-static void over_a_restart(void **state)
-{
-    (void)state;
-    struct cell *cell = cell_start(1);
-    const uint32_t m = await_master(cell);
-    open_session(cell, m, 1, 11);
-    acquire_delayed(cell, m, 2, 11);
-    pass(cell, LEASE + DELAY / 2);
-    replica_stop(&cell->replica[m]);
-    replica_start(cell, m);
-    pass(cell, DELAY_DRIFT - 1);
-    assert_true(is_delayed(cell, m));
-    pass(cell, 2);
-    assert_false(is_delayed(cell, m));
-    cell_free(cell);
-}
-
 /* ------------------------------------------------------------- all locks closed */
 
-/* After a restore all locks are closed.  Each replica counts the delay from its start. */
+/* After a restore all locks are closed.  Each new master counts the whole delay again. */
 static void all_closed(void **state)
 {
     (void)state;
     struct cell *cell = cell_restored(3, DELAY);
-    const uint64_t begun_ms = cell->now_ms;
     uint32_t m = await_master(cell);
     open_session(cell, m, 1, 11);
     try_lock(cell, m, 2, 11);
@@ -223,6 +237,7 @@ static void all_closed(void **state)
     keep_session_alive(cell, m, &tag, 11, DELAY / 2);
     cell->replica[m].cut = true;
     m = await_master(cell);
+    const uint64_t begun_ms = cell->now_ms;
     acquire(cell, m, 3, 11, "/ls/test/lock");
     while (answer_to(cell, 3) == NULL) {
         keep_session_alive(cell, m, &tag, 11, 1);
@@ -375,7 +390,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(closed_and_opened),
         cmocka_unit_test(over_many_masters),
-        cmocka_unit_test(over_a_restart),
+        cmocka_unit_test(over_two_masters),
         cmocka_unit_test(all_closed),
         cmocka_unit_test(stretched),
         cmocka_unit_test(late_turns),

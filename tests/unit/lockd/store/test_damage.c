@@ -180,7 +180,8 @@ static bool see_vote(void *context, const struct paxos_entry *entry)
     struct votes *votes = context;
     uint8_t data[300];
     const size_t size = entry->slot == 1 ? 0 : entry->slot < 4 ? 300 : 200;
-    const struct paxos_entry written = scene_entry(entry->slot, entry->ballot.round, data, size);
+    const struct paxos_entry written =
+        scene_entry(entry->slot, entry->ballot.round, data, size);
     assert_int_equal(entry->value.checksum, written.value.checksum);
     votes->slots[votes->count++] = entry->slot;
     return true;
