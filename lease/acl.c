@@ -7,6 +7,7 @@
  * ACLs are part of the replicated state: all replicas decide alike, at the same place of the
  * log.
  */
+#include "lease/acl_index.h"
 #include "lease/quota.h"
 #include "paxos/base/pure.h"
 
@@ -121,9 +122,7 @@ static bool is_blank(uint8_t byte)
     return byte == ' ' || byte == '\t' || byte == '\r';
 }
 
-/* Cuts the first line off `rest`, which must not be empty. Returns the line without its comment
- * and without blanks at both ends. */
-static struct bytes next_entry(struct bytes *rest)
+struct bytes acl_next_entry(struct bytes *rest)
 {
     const uint8_t *newline = memchr(rest->data, '\n', rest->size);
     const size_t line_size = newline == NULL ? rest->size : (size_t)(newline - rest->data);
@@ -174,33 +173,40 @@ static struct bytes without_mark(struct bytes content)
 struct bytes acl_next_included(struct bytes *rest)
 {
     *rest = without_mark(*rest);
-    return rest->size == 0 ? *rest : included_acl(next_entry(rest));
+    return rest->size == 0 ? *rest : included_acl(acl_next_entry(rest));
 }
 
-/* The ACLs that a check reads, in this order. */
-struct search {
-    const struct node *file[LEASE_ACL_LISTS_MAX];
-    uint32_t count;
-    uint64_t work; /* See lease_acl_search(). */
-};
-
-enum {
-    WORK_BYTES = 256,  /* Of lines, which cost as much as one more line. */
-    WORK_INCLUDED = 8, /* To look up an included ACL. */
-};
+struct bytes acl_lines(const struct node *file)
+{
+    return without_mark(node_content(file));
+}
 
 /* Adds the ACL unless it is missing, already there, or beyond the limit. */
-static void search_add(const struct lease_state *l, struct search *search, struct bytes name)
+static void add_file(struct acl_files *files, const struct node *file)
 {
-    const struct node *file =
-        search->count < LEASE_ACL_LISTS_MAX && acl_name_valid(name) ? acl_file(l, name) : NULL;
-    for (uint32_t i = 0; i < search->count && file != NULL; i++) {
-        file = search->file[i] == file ? NULL : file;
+    for (uint32_t i = 0; i < files->count && file != NULL; i++) {
+        file = files->file[i] == file ? NULL : file;
     }
-    if (file != NULL) {
-        search->file[search->count++] = file;
+    if (file != NULL && files->count < LEASE_ACL_LISTS_MAX) {
+        files->file[files->count++] = file;
     }
 }
+
+void acl_follow_entry(const struct lease_state *l, struct bytes entry, struct acl_files *files,
+                      uint64_t *work)
+{
+    const struct bytes included = included_acl(entry);
+    *work += included.size > 0 ? 1 + ACL_WORK_INCLUDED : 1;
+    if (included.size > 0 && files->count < LEASE_ACL_LISTS_MAX && acl_name_valid(included)) {
+        add_file(files, acl_file(l, included));
+    }
+}
+
+/* The ACLs that a check reads. */
+struct search {
+    struct acl_files files;
+    uint64_t work; /* See lease_acl_search(). */
+};
 
 /* Does the ACL list the principal? Other ACLs that it includes are added to `search`, which is
  * NULL for versions that can't include any. */
@@ -208,22 +214,27 @@ static bool lists(const struct lease_state *l, struct bytes content, struct byte
                   struct search *search)
 {
     while (content.size > 0) {
-        const struct bytes entry = next_entry(&content);
+        const struct bytes entry = acl_next_entry(&content);
         if (bytes_equal(entry, bytes_of("*", 1)) ||
             (entry.size > 0 && bytes_equal(entry, principal))) {
             return true;
         }
-        if (search == NULL) {
-            continue;
-        }
-        search->work++;
-        const struct bytes included = included_acl(entry);
-        if (included.size > 0) {
-            search->work += WORK_INCLUDED;
-            search_add(l, search, included);
+        if (search != NULL) {
+            acl_follow_entry(l, entry, &search->files, &search->work);
         }
     }
     return false;
+}
+
+static bool index_lists(const struct lease_state *l, const struct node *file,
+                        struct bytes principal, struct search *search)
+{
+    const struct acl_index *index = acl_index_of(l, file, &search->work);
+    for (uint32_t i = 0; i < index->included.count; i++) {
+        add_file(&search->files, index->included.file[i]);
+    }
+    search->work += index->included.count;
+    return acl_index_has(index, bytes_of("*", 1)) || acl_index_has(index, principal);
 }
 
 static bool needs_no_list(struct bytes acl, struct bytes principal)
@@ -235,14 +246,16 @@ bool lease_acl_search(const struct lease_state *l, struct bytes acl, struct byte
                       uint64_t *work)
 {
     bool listed = needs_no_list(acl, principal);
-    struct search search = {.count = 0};
-    if (!listed) {
-        search_add(l, &search, acl);
+    struct search search = {.work = 0};
+    if (!listed && acl_name_valid(acl)) {
+        add_file(&search.files, acl_file(l, acl));
     }
-    for (uint32_t i = 0; i < search.count && !listed; i++) {
-        const struct bytes content = without_mark(node_content(search.file[i]));
-        search.work += WORK_INCLUDED + content.size / WORK_BYTES;
-        listed = lists(l, content, principal, &search);
+    for (uint32_t i = 0; i < search.files.count && !listed; i++) {
+        const struct node *file = search.files.file[i];
+        search.work += ACL_WORK_INCLUDED;
+        listed = file->content_size < ACL_INDEXED_MIN
+                     ? lists(l, acl_lines(file), principal, &search)
+                     : index_lists(l, file, principal, &search);
     }
     *work += search.work;
     return listed;

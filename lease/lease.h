@@ -295,7 +295,7 @@ bool lease_has_no_acls(const struct lease_state *l);
 bool lease_acl_lists(const struct lease_state *l, struct bytes acl, struct bytes principal);
 
 /* The same, and adds the cost to `*work`: one for each line read, and more for long lines and
- * for those that include a list. */
+ * for those that include a list.  A long list is read only by the first check after a change. */
 bool lease_acl_search(const struct lease_state *l, struct bytes acl, struct bytes principal,
                       uint64_t *work);
 

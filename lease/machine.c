@@ -10,6 +10,7 @@
  */
 #include "lease/machine.h"
 
+#include "lease/acl_index.h"
 #include "lease/history.h"
 #include "lease/longest.h"
 #include "lease/outcome.h"
@@ -54,6 +55,7 @@ void lease_free(struct lease_state *l)
         return;
     }
     const struct lease_allocator allocator = l->allocator;
+    acl_indexes_release(l);
     record_release_all(l);
     sessions_release(l);
     longest_release(l);

@@ -12,6 +12,7 @@
  */
 #include "lease/node.h"
 
+#include "lease/acl_index.h"
 #include "lease/history.h"
 #include "lease/lock.h"
 #include "lease/quota.h"
@@ -195,12 +196,21 @@ struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
     return node;
 }
 
+/* Most cells have no index, and pay only for the first comparison. */
+static void update_indexes(struct lease_state *l, const struct node *node, bool exists_changed)
+{
+    if (l->acl_indexes.root != NULL && node->parent != NULL) {
+        acl_indexes_update(l, node, exists_changed);
+    }
+}
+
 void node_attach(struct lease_state *l, struct node *parent, struct node *node)
 {
     const struct bytes name = node_name(node);
     tree_insert(&parent->children, &name, &node->by_name, compare_name);
     node->parent = parent;
     parent->children_count++;
+    update_indexes(l, node, /* exists_changed= */ true);
     l->counts.nodes++;
     usage_add(l, node, /* nodes= */ 1, /* bytes= */ 0);
 }
@@ -213,6 +223,7 @@ void node_detach(struct lease_state *l, struct node *node)
     assert(node->openers == NULL);
     assert(node->children_count == 0);
     assert(parent->children_count > 0);
+    update_indexes(l, node, /* exists_changed= */ true);
     node_set_content(l, node, bytes_of(NULL, 0));
     usage_add(l, node, /* nodes= */ -1, /* bytes= */ 0);
     acls_unref(l, node->acls);
@@ -252,6 +263,7 @@ size_t content_capacity(size_t content_size)
 void node_set_content(struct lease_state *l, struct node *node, struct bytes content)
 {
     assert(content.size <= LEASE_CONTENT_MAX);
+    update_indexes(l, node, /* exists_changed= */ false);
     const size_t old_capacity = content_capacity(node->content_size);
     const size_t capacity = content_capacity(content.size);
     if (capacity != old_capacity) {

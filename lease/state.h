@@ -77,6 +77,7 @@ struct lease_state {
     uint64_t digest;                           /* Sum of all records' hashes. */
     struct tree acls;                          /* All structs acls in use, by names. */
     uint64_t acls_named;                       /* Those of them that name an ACL. */
+    struct tree acl_indexes;                   /* By the key of their file. */
     struct tree owners;                        /* By name. */
     uint64_t limited_directories;              /* How many have a quota. */
     struct tree caching;                       /* Sessions with a cache, by id. */

@@ -11,7 +11,7 @@ engine_libs = [client_engine_lib, wire_lib]
 foreach unit : [
   ['paxos', paxos_lib, ['ballot', 'codec', 'group_map', 'heap_walk', 'memory', 'nearest', 'retired']],
   ['lease', lease_lib,
-   ['acl', 'acl_model', 'acl_names', 'command', 'group_change', 'group_move', 'history',
+   ['acl', 'acl_index', 'acl_model', 'acl_names', 'command', 'group_change', 'group_move', 'history',
     'keeper', 'lock', 'lock_model',
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
     'salvage',

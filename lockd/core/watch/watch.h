@@ -41,7 +41,6 @@ enum {
     CREDIT_OVERDRAFT = 3, /* This many times as much again, to complete a revision. */
 
     PAGES_BYTES_MAX = 16 * 1024 * 1024, /* WATCH_ADD requests that wait for their rounds. */
-    PAGE_ACL_WORK = 4 * 1000 * 1000,    /* To check the rights of one of them. */
 
     /* Limits for one turn. */
     PAGES_TURN = 8,       /* WATCH_ADD requests executed. */

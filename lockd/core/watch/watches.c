@@ -296,7 +296,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
 }
 
 /* LEASE_DENIED unless the client may read all names of the page that this cell serves.
- * LEASE_SPANS: a watch would cover several cells.  LEASE_TOO_LARGE: `*acl_work` is used up. */
+ * LEASE_SPANS: a watch would cover several cells.  Subtracts its cost from `*acl_work`. */
 static enum lease_rc page_check(struct service *s, const struct watch_page *page,
                                 int64_t *acl_work)
 {
@@ -315,9 +315,8 @@ static enum lease_rc page_check(struct service *s, const struct watch_page *page
             continue;
         }
         const struct bytes acl = lease_acl_at(s->state, path, LEASE_READ);
-        const enum access_answer answer = access_try(s, page->principal, acl, acl_work);
-        if (answer != ACCESS_LISTED) {
-            return answer == ACCESS_UNKNOWN ? LEASE_TOO_LARGE : LEASE_DENIED;
+        if (access_try(s, page->principal, acl, acl_work) != ACCESS_LISTED) {
+            return LEASE_DENIED;
         }
     }
     return LEASE_OK;
@@ -335,11 +334,7 @@ static void set_page(struct service *s, const struct watch_page *page, int64_t *
     }
     const enum lease_rc rc = page_check(s, page, acl_work);
     if (rc != LEASE_OK) {
-        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc)->detail =
-            rc == LEASE_TOO_LARGE
-                ? "the access lists of these names exceed the 4,000,000 lines "
-                  "that one watch.add may check; set fewer watches at a time"
-                : NULL;
+        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc);
         return;
     }
     const uint64_t revision = lease_position(s->state).revision;
@@ -365,23 +360,21 @@ uint64_t watches_answer(struct service *s, uint64_t confirmed)
     if (all->delaying_count > 0) {
         delayed_limit(s); /* Not later, or it would end watches whose reply follows the END. */
     }
-    int64_t acl_used = 0;
+    int64_t acl_work = INT64_MAX; /* A page that has begun is checked to its end. */
     for (uint32_t set = 0; all->pages != NULL; set++) {
         const struct watch_page *page = all->pages;
         assert(page->epoch == s->epoch);
         if (page->round > confirmed) {
             return confirmed;
         }
-        if (set == PAGES_TURN || acl_used >= STAGE_ACL_WORK) {
+        if (set == PAGES_TURN || INT64_MAX - acl_work >= STAGE_ACL_WORK) {
             return page->round - 1;
         }
         if (all->by_id.count == 0) {
             watches_begin(s);
         }
         if (!page->forgotten) {
-            int64_t acl_work = PAGE_ACL_WORK;
             set_page(s, page, &acl_work);
-            acl_used += PAGE_ACL_WORK - acl_work;
         }
         page_drop(s);
     }

@@ -465,20 +465,19 @@ static void watches_of_other_kinds_count(void **state)
     fanout_free(f);
 }
 
-/* Each file has a list of its own, which includes one with many lines and then `last`. */
+/* Each file has a list of its own, with many lines and then `last`. */
 static void guard_files(struct fanout *f, uint32_t files, const char *last)
 {
     static char lines[LEASE_CONTENT_MAX];
     memset(lines, '\n', sizeof lines - 8);
     snprintf(lines + sizeof lines - 8, 8, "%s", last);
     execute(f, OP_NODE_CREATE, W("acl"), NULL);
-    execute(f, OP_NODE_PUT, W("acl/long"), lines);
     (void)await(f, write_together(f, WRITER, files, 0));
     for (uint32_t i = 0; i < files; i++) {
         char list[32], name[32];
         snprintf(list, sizeof list, W("acl/%u"), i);
         snprintf(name, sizeof name, W("d/%u"), i);
-        execute(f, OP_NODE_PUT, list, "list long");
+        execute(f, OP_NODE_PUT, list, lines);
         struct service_request guarding = request_of(OP_NODE_SET_ACL, ++f->tag, 0);
         guarding.client = WRITER;
         guarding.name = bytes_of(name, strlen(name));
@@ -505,7 +504,7 @@ static void long_access_lists_count(void **state)
     fanout_free(f);
 }
 
-static void a_page_checks_few_long_access_lists(void **state)
+static void long_access_lists_refuse_no_page(void **state)
 {
     (void)state;
     enum { FILES = 24 };
@@ -522,8 +521,7 @@ static void a_page_checks_few_long_access_lists(void **state)
     adding.watches_count = FILES;
     submit(f->cell, 0, &adding);
     (void)await(f, f->tag);
-    assert_refused(f->cell, f->tag, LEASE_TOO_LARGE);
-    add_file(f, 1, SERVICE_WATCHES_PAGE, FILES - 1, LEASE_ANY); /* One list is read once. */
+    assert_int_equal(outcome_of(f->cell, f->tag), SERVICE_DONE);
     fanout_free(f);
 }
 
@@ -820,7 +818,7 @@ int main(void)
         cmocka_unit_test(a_large_session_ends),
         cmocka_unit_test(watches_of_other_kinds_count),
         cmocka_unit_test(long_access_lists_count),
-        cmocka_unit_test(a_page_checks_few_long_access_lists),
+        cmocka_unit_test(long_access_lists_refuse_no_page),
         cmocka_unit_test(history_is_replayed),
         cmocka_unit_test(a_watch_joins_a_change_that_is_partly_reported),
         cmocka_unit_test(resuming_clients_share_the_search),
