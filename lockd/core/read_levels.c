@@ -58,6 +58,11 @@ void levels_paused(struct service *s)
     s->levels->paused_ms = s->now_ms;
 }
 
+bool levels_paused_since(const struct service *s, uint64_t since_ms)
+{
+    return s->levels->paused_ms >= since_ms;
+}
+
 /* A lease counts from a heartbeat.  One that was sent before the pause no longer counts. */
 bool levels_have_lease(const struct service *s, uint64_t now_ms)
 {
@@ -142,7 +147,7 @@ bool levels_age(const struct service *s, uint64_t now_ms, uint64_t *ret_age_ms)
 {
     uint64_t as_of_ms;
     paxos_slot slot;
-    if (!paxos_staleness(s->paxos, &as_of_ms, &slot) || as_of_ms <= s->levels->paused_ms ||
+    if (!paxos_staleness(s->paxos, &as_of_ms, &slot) || levels_paused_since(s, as_of_ms) ||
         lease_position(s->state).slot < slot) {
         return false;
     }

@@ -19,6 +19,7 @@
 
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
+#include "lockd/core/read_levels.h"
 
 #include "paxos/base/pure.h"
 
@@ -257,7 +258,8 @@ static void release_first(struct service *s, struct watcher *c)
     struct delayed_reply *delayed = take_first(s, c);
     struct service_reply *reply = &delayed->reply;
     if (reply->has_age && reply->level != SERVICE_LEASE) {
-        reply->age_ms += s->now_ms - delayed->since_ms;
+        reply->has_age = !levels_paused_since(s, delayed->since_ms);
+        reply->age_ms = reply->has_age ? reply->age_ms + (s->now_ms - delayed->since_ms) : 0;
     }
     *reply_add(s, reply->client, reply->tag, reply->op, reply->outcome) = *reply;
     delayed->next = s->watches->released;

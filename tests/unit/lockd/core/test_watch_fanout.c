@@ -619,6 +619,29 @@ static void a_reply_waits_and_a_keepalive_does_not(void **state)
     fanout_free(f);
 }
 
+static void a_reply_that_waits_through_a_pause_has_no_age(void **state)
+{
+    (void)state;
+    for (int pauses = 0; pauses < 2; pauses++) {
+        struct fanout *f = fanout_start();
+        add(f, 1, 5000, watch_of_files(SERVICE_SCOPE_CHILDREN));
+        (void)await(f, write_together(f, WRITER, 8, 0));
+        struct service_request get = request_of(OP_NODE_GET, ++f->tag, 0);
+        get.client = 1;
+        get.name = bytes_of(W("d/0"), strlen(W("d/0")));
+        get.level = SERVICE_STALE;
+        submit(f->cell, 0, &get);
+        step(f);
+        assert_null(answer_to(f->cell, get.tag));
+        if (pauses == 1) {
+            service_paused(f->s, f->cell->now_ms);
+        }
+        (void)await(f, get.tag);
+        assert_int_equal(answer_to(f->cell, get.tag)->reply.has_age, pauses == 0);
+        fanout_free(f);
+    }
+}
+
 static void a_reply_that_waits_too_long_follows_gaps(void **state)
 {
     (void)state;
@@ -823,6 +846,7 @@ int main(void)
         cmocka_unit_test(a_watch_joins_a_change_that_is_partly_reported),
         cmocka_unit_test(resuming_clients_share_the_search),
         cmocka_unit_test(a_reply_waits_and_a_keepalive_does_not),
+        cmocka_unit_test(a_reply_that_waits_through_a_pause_has_no_age),
         cmocka_unit_test(a_reply_that_waits_too_long_follows_gaps),
         cmocka_unit_test(delayed_replies_have_a_limit),
         cmocka_unit_test(watches_end_over_several_turns),
