@@ -210,11 +210,10 @@ enum store_rc store_fail_incomplete(struct store *store)
     memcpy(what, store->error, sizeof(what));
     return store_fail(
         store, STORE_INCOMPLETE,
-        "%s.  So this replica may have lost writes and votes, and takes no part.  "
-        "If you have the right files, put them back.  If the cell has no other "
-        "replica, `lockd recover --force --config FILE` makes a new cell of what "
-        "is left, with higher tokens.  Otherwise the replica must be replaced.  " STORE_REPLACE(
-            "%u"),
+        "%s.  So this replica may have lost writes and votes, and takes part no more, unless "
+        "you put the right files back.  If the cell has no other replica, `lockd recover "
+        "--force --config FILE` makes a new cell of what is left, with higher tokens.  "
+        "Otherwise replace the replica.  " STORE_REPLACE("%u"),
         what, store->stamp.replica);
 }
 

@@ -13,7 +13,10 @@
 
 #include <errno.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
+
+enum { RESCUE_DELAY_MS = 200 };
 
 static enum store_rc fail_changed(struct store *store, const char *what)
 {
@@ -28,12 +31,15 @@ static bool is_same_file(const struct stat *a, const struct stat *b)
 
 enum store_rc store_watch_reset(struct store *store)
 {
+    const off_t size = store->watch.file.st_size;
     if (fstat(store->file, &store->watch.file) != 0 ||
         fstat(store->wal_file, &store->watch.wal) != 0) {
         return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
     }
     store->watch.on = true;
-    return STORE_OK;
+    /* The file never shrinks, so this happened during the checkpoint. */
+    return store->watch.file.st_size >= size ? STORE_OK
+                                             : fail_changed(store, STORE_FILE " was truncated");
 }
 
 /* ----------------------------------------------------------------- contents */
@@ -93,11 +99,24 @@ static enum store_rc finish_without(struct store *store, const char *name)
         store->folder, name, saved ? "; " STORE_FILE " has all writes, so start it again" : "");
 }
 
-static enum store_rc fail_without_file(struct store *store)
+static bool is_deleted(int fd)
 {
     struct stat file;
-    const bool saved = fstat(store->file, &file) == 0 && file.st_nlink == 0 &&
-                       store_copy_file(store, store->file, STORE_RESCUED);
+    return fstat(fd, &file) == 0 && file.st_nlink == 0;
+}
+
+static bool rescue_file(struct store *store)
+{
+    /* A new file would make an `rm -r` of the folder fail, so let that finish. */
+    (void)nanosleep(&(struct timespec){.tv_nsec = RESCUE_DELAY_MS * 1000000L}, NULL);
+    store->watch.on = false;
+    return (!is_deleted(store->wal_file) || store_finish(store) == STORE_OK) &&
+           store_copy_file(store, store->file, STORE_RESCUED);
+}
+
+static enum store_rc fail_without_file(struct store *store)
+{
+    const bool saved = is_deleted(store->file) && rescue_file(store);
     store->failed = true;
     return store_fail(store, STORE_IO,
                       "%s: " STORE_FILE " or its folder was deleted, renamed or replaced while "

@@ -195,14 +195,16 @@ static const char *describe_loss(const struct store *store, const struct store_s
     if (witness->identity == both->identity &&
         (both->closed || witness->incarnation > both->incarnation ||
          witness->generation > file->generation + 1)) {
-        return "the store is an old copy: " STORE_LOCK " has recorded later writes";
+        return STORE_LOCK
+            " has recorded later writes of this replica, so its store is an old copy";
     }
     if (store->wal_file < 0) {
         return STORE_WAL " is missing, and the replica was not stopped cleanly";
     }
-    return store->wal.frames == 0
-               ? STORE_WAL " is empty or wiped, and the replica was not stopped cleanly"
-               : STORE_WAL " lacks its last transactions: it was cut off, damaged or replaced";
+    return store->wal.frames == 0 ? STORE_WAL
+               " is empty or wiped, and the replica was not stopped cleanly"
+                                  : STORE_WAL " lacks its last transactions: it was cut off or "
+                                              "damaged, or its store is an old copy";
 }
 
 enum store_rc store_check_complete(struct store *store)

@@ -123,12 +123,12 @@ static void a_start_refuses_exactly_the_stores_that_lack_commits(void **state)
         {true, "cp $foreign/store.db-wal .", "different stores"},
         {true, "cp $old/store.db .", "store.db is an old copy"},
         {true, "cp $start/store.db .", "store.db is an old copy"},
-        {true, "cp $start/store.db* .", "the store is an old copy"},
+        {true, "cp $start/store.db* .", "has recorded later writes"},
         {false, "rm store.db-wal", NULL},
         {false, "rm store.db-wal store.lock", NULL},
         {false, "cp $last/store.db-wal .", "store.db-wal is an old copy"},
         {false, "cp $foreign/store.db-wal .", "different stores"},
-        {false, "cp $last/store.db* .", "the store is an old copy"},
+        {false, "cp $last/store.db* .", "has recorded later writes"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         make_stores();
@@ -165,6 +165,7 @@ static void no_commit_counts_after_the_files_have_changed(void **state)
         {"truncate -s -2000 store.db-wal", "truncated", NULL},
         {"cp $foreign/store.db-wal .; truncate -s 1M store.db-wal", "overwritten", NULL},
         {"rm store.db", "store.db.rescued", "mv store.db.rescued store.db"},
+        {"rm store.*", "store.db.rescued", "mv store.db.rescued store.db"},
         {"mv store.db x", "put it back", "mv x store.db"},
         {"truncate -s 8192 store.db", "truncated", NULL},
         {"cp $old/store.db .; touch -d @1 store.db", "overwritten", NULL},
