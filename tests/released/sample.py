@@ -277,7 +277,8 @@ def make(target):
         (cell.folder / "answers.json").write_text(json.dumps(answers, ensure_ascii=False))
         with tarfile.open(target, "w:xz", preset=9) as archive:
             for path in ("answers.json", "backup",
-                         *(f"{n}/store.db{end}" for n in (1, 2, 3) for end in ("", "-wal"))):
+                         *(f"{n}/store.{end}" for n in (1, 2, 3)
+                           for end in ("db", "db-wal", "lock"))):
                 archive.add(cell.folder / path, path, filter=anonymous)
     print(f"{target}: {target.stat().st_size} bytes")
 
