@@ -348,7 +348,7 @@ static void tags_are_reused(void **state)
         char id[16];
         snprintf(id, sizeof id, "%u", i);
         tag[i] = tags_take(tags, i % 2 == 0 ? &one : &two, 7 + i % 2, text_of(id),
-                           i % 4 == 0 ? TAG_PATIENT : TAG_LARGE);
+                           i % 4 == 0 ? TAG_PATIENT : TAG_LARGE, /* command_bytes= */ 0);
         assert_int_not_equal(tag[i], 0);
     }
     assert_int_equal(one.count, 500);
@@ -376,7 +376,8 @@ static void tags_are_reused(void **state)
 
     /* Released tags are used again before the pool grows. */
     for (uint32_t i = 0; i < 500; i++) {
-        assert_true(tags_take(tags, &one, 9, text_of("1"), TAG_PLAIN) <= tag[999]);
+        assert_true(tags_take(tags, &one, 9, text_of("1"), TAG_PLAIN, /* command_bytes= */ 0) <=
+                    tag[999]);
     }
     assert_int_equal(two.count, 500);
     tags_release_all(tags, &two);
