@@ -85,7 +85,7 @@ bool conn_must_refuse(const struct conn *c, enum operation method)
     }
     return operation_is(method, OP_IS_COMMAND) &&
            (outstanding(c) >= c->all->config->requests_max + CONN_OVERDUE_REQUESTS ||
-            c->tags.command_bytes >= 2 * CONN_COMMAND_BYTES);
+            c->tags.command_bytes >= 2 * (size_t)CONN_COMMAND_BYTES);
 }
 
 /* ----------------------------------------------------------------- deadline */

@@ -307,16 +307,21 @@ static bool run(struct noisy *n, int epoll)
     }
 }
 
+static long number_of(const char *text)
+{
+    return strtol(text, NULL, 10);
+}
+
 /* False: the arguments are wrong. */
 static bool read_arguments(struct noisy *n, int argc, char **argv, struct tls_files *ret_files,
                            struct sockaddr_in *ret_address)
 {
-    int value_size = 256;
+    long value_size = 256;
     for (int option; (option = getopt(argc, argv, "v:kt:c:p:")) != -1;) {
         if (option == '?') {
             return false;
         }
-        value_size = option == 'v' ? atoi(optarg) : value_size;
+        value_size = option == 'v' ? number_of(optarg) : value_size;
         n->keepalives = n->keepalives || option == 'k';
         ret_files->ca = option == 't' ? optarg : ret_files->ca;
         ret_files->cert = option == 'c' ? optarg : ret_files->cert;
@@ -324,13 +329,13 @@ static bool read_arguments(struct noisy *n, int argc, char **argv, struct tls_fi
     }
     char **rest = argv + optind;
     if (argc - optind != 4 || inet_pton(AF_INET, rest[0], &ret_address->sin_addr) != 1 ||
-        atoi(rest[2]) < 1 || atoi(rest[2]) > CONNECTIONS_MAX ||
+        number_of(rest[2]) < 1 || number_of(rest[2]) > CONNECTIONS_MAX ||
         strchr("pglats", rest[3][0]) == NULL || value_size < 0 || value_size > VALUE_MAX) {
         return false;
     }
     n->host = rest[0];
-    ret_address->sin_port = htons((uint16_t)atoi(rest[1]));
-    n->count = (uint32_t)atoi(rest[2]);
+    ret_address->sin_port = htons((uint16_t)number_of(rest[1]));
+    n->count = (uint32_t)number_of(rest[2]);
     n->kind = rest[3];
     memset(n->value, 'x', (size_t)value_size);
     return true;
