@@ -276,6 +276,9 @@ void conn_on_readable(struct ev_loop *loop, ev_io *io, int events)
     struct conn *c = io->data;
     struct conns *all = c->all;
     all->readable++;
+    if (c->ready) {
+        return; /* The sweep of a part polls its loop a second time before the turn. */
+    }
     if (c->state == CONN_SHAKING) {
         conn_tls_queue(c);
         return;

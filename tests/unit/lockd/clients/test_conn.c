@@ -622,6 +622,28 @@ static void a_flood_does_not_stop_what_is_heard(void **state)
     assert_int_equal(w->requests, 1);
 }
 
+/* A part's loop may be polled twice before a turn.  Two reads of one socket in a batch would
+ * overwrite each other behind the unfinished line. */
+static void two_polls_cause_one_read(void **state)
+{
+    struct world *w = *state;
+    enum { LINES = 200, HALF = 10 };
+    w->config.requests_max = LINES + 1;
+    stop_clock(w, 0);
+    assert_int_equal(write(w->fd[0], status, HALF), HALF);
+    read_clients(w);
+    write_lines(w->fd[0], status + HALF, 1);
+    ask(w->fd[0], LINES);
+    ev_run(w->loop, EVRUN_NOWAIT);
+    for (unsigned turn = 0; turn < LINES; turn++) {
+        read_clients(w);
+        conns_resume(w->conns);
+        conns_flush(w->conns);
+    }
+    assert_int_equal(w->requests, LINES + 1);
+    assert_int_equal(take_replies(w, 0), 0); /* No line was refused. */
+}
+
 /* Requests that take long, such as large lists, don't stop it for long either. */
 static void slow_requests_do_not_stop_what_is_heard(void **state)
 {
@@ -767,6 +789,7 @@ int main(void)
         IN_A_WORLD(a_turn_takes_a_share_of_each_connection),
         IN_A_WORLD(a_flood_does_not_stop_what_is_heard),
         IN_A_WORLD(slow_requests_do_not_stop_what_is_heard),
+        IN_A_WORLD(two_polls_cause_one_read),
         IN_A_WORLD(turns_are_short_for_those_that_send_few),
         TOGETHER(output_of_many_vectors),
         TOGETHER(events_precede_the_reply),
