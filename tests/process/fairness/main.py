@@ -95,6 +95,7 @@ def made(noise: Noise, cell: Cell, tls: dict[str, str], result: dict[str, float]
         ["setpriv", "--pdeathsig", "KILL", str(NOISY), *options, host, port,
          str(noise.connections), noise.kind],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=ENVIRONMENT)
+    assert process.stdout is not None and process.stdout.readline(), "the noise didn't begin"
     start = time.monotonic()
     time.sleep(LEAD_S)
     yield

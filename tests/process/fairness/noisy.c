@@ -10,7 +10,9 @@
  *
  * It waits for no reply, and ignores refusals.  KIND is put, get, list, txn (of 32 puts),
  * session (opens sessions with the shortest lease) or acquire (of a lock that another handle
- * holds, without waiting for it).  At the end of its input the program prints how many replies
+ * holds, without waiting for it).  An empty line shows that the noise begins.
+ *
+ * At the end of its input the program prints how many replies
  * it has received, how many of them were `overloaded`, and the longest wait of a KeepAlive:
  *
  *     {"replies":N,"refused":N,"keepalive_ms":N}
@@ -152,7 +154,11 @@ static void print_batch(const struct noisy *n, struct link *l)
 static bool flush(struct link *l, int flags)
 {
     if (l->tls != NULL && l->out_sent < l->out_size) {
-        tls_stream_send(l->tls, l->out, l->out_size);
+        if (!tls_stream_send(l->tls, l->out, l->out_size)) {
+            fprintf(stderr, "noisy: the replica: %s\n", tls_stream_why(l->tls));
+            errno = EPROTO;
+            return false;
+        }
         l->out_sent = l->out_size;
     }
     while (true) {
@@ -370,7 +376,7 @@ int main(int argc, char **argv)
             return fail("connect");
         }
     }
-    if (!run(&n, epoll)) {
+    if (puts("") < 0 || fflush(stdout) != 0 || !run(&n, epoll)) {
         return fail("connection");
     }
     for (uint32_t i = 0; i < n.count; i++) {
