@@ -56,10 +56,22 @@ static bool numbers_valid(const struct lockd_op *o)
     const bool generation_valid =
         o->if_generation == LOCKD_ANY ||
         o->if_generation <= (o->generation_given ? WIRE_NUMBER_MAX : UINT64_C(0));
-    const bool ttl_valid =
-        o->ttl_ms == 0 || o->ttl_ms == LOCKD_FOR_EVER ||
-        (o->ttl_ms >= (int64_t)WIRE_TTL_MS_MIN && o->ttl_ms <= (int64_t)WIRE_TTL_MS_MAX);
-    return generation_valid && ttl_valid && o->if_instance <= WIRE_NUMBER_MAX;
+    return generation_valid && o->if_instance <= WIRE_NUMBER_MAX;
+}
+
+static bool ttl_valid(int64_t ttl_ms)
+{
+    return ttl_ms == 0 || ttl_ms == LOCKD_FOR_EVER ||
+           (ttl_ms >= (int64_t)WIRE_TTL_MS_MIN && ttl_ms <= (int64_t)WIRE_TTL_MS_MAX);
+}
+
+static enum lockd_rc refuse(struct lockd_client *client, const char *limit)
+{
+    if (client_lock(client)) {
+        engine_refuse(client->engine, LOCKD_E_INVALID, limit);
+        client_apply_and_unlock(client);
+    }
+    return LOCKD_E_INVALID;
 }
 
 static bool op_valid(const struct lockd_op *o)
@@ -95,12 +107,16 @@ static enum lockd_rc guard_of_lock(const struct lockd_client *client,
     return guard_of_sequencer(sequencer, ret_guard);
 }
 
-static enum lockd_rc op_request(const struct lockd_client *client, const struct lockd_op *given,
+static enum lockd_rc op_request(struct lockd_client *client, const struct lockd_op *given,
                                 struct wire_request *ret_request)
 {
     struct lockd_op o;
     if (given == NULL || !client_copy_options(&o, sizeof o, given) || !op_valid(&o)) {
         return LOCKD_E_INVALID;
+    }
+    if (!ttl_valid(o.ttl_ms)) {
+        return refuse(client, "ttl_ms is from 1000 to 315360000000 (10 years), or "
+                              "LOCKD_FOR_EVER");
     }
     struct wire_request r = client_request(types[o.type].method, o.name);
     r.has_content = o.type == LOCKD_PUT || o.content != NULL;
@@ -196,7 +212,7 @@ static bool array_of(const void *first, size_t count, struct array *ret_array)
     if (count == 0) {
         return true;
     }
-    if (first == NULL || count > WIRE_TXN_MAX) {
+    if (first == NULL) {
         return false;
     }
     ret_array->stride = size_at(first);
@@ -219,9 +235,9 @@ struct translation {
     void *memory;
 };
 
-static enum lockd_rc translate(const struct lockd_client *client,
-                               const struct array *conditions, const struct array *then,
-                               const struct array *otherwise, struct translation *t)
+static enum lockd_rc translate(struct lockd_client *client, const struct array *conditions,
+                               const struct array *then, const struct array *otherwise,
+                               struct translation *t)
 {
     const size_t operations = then->count + otherwise->count;
     struct wire_request *operation = calloc(
@@ -251,20 +267,28 @@ static enum lockd_rc translate(const struct lockd_client *client,
 }
 
 /* Free `t->memory` in any case. */
-static enum lockd_rc txn_request(const struct lockd_client *client,
-                                 const struct lockd_txn *given, struct translation *t)
+static enum lockd_rc txn_request(struct lockd_client *client, const struct lockd_txn *given,
+                                 struct translation *t)
 {
     struct lockd_txn txn;
     struct array conditions;
     struct array then;
     struct array otherwise;
     t->memory = NULL;
-    if (given == NULL || !client_copy_options(&txn, sizeof txn, given) ||
-        !array_of(txn.conditions, txn.conditions_count, &conditions) ||
+    if (given == NULL || !client_copy_options(&txn, sizeof txn, given)) {
+        return LOCKD_E_INVALID;
+    }
+    /* The sum alone could overflow. */
+    if (txn.conditions_count > WIRE_TXN_MAX || txn.then_count > WIRE_TXN_MAX ||
+        txn.otherwise_count > WIRE_TXN_MAX ||
+        txn.conditions_count + txn.then_count + txn.otherwise_count > WIRE_TXN_MAX) {
+        return refuse(client,
+                      "a transaction has at most 128 conditions and operations; split it");
+    }
+    if (!array_of(txn.conditions, txn.conditions_count, &conditions) ||
         !array_of(txn.then, txn.then_count, &then) ||
         !array_of(txn.otherwise, txn.otherwise_count, &otherwise) ||
-        then.count + otherwise.count == 0 ||
-        conditions.count + then.count + otherwise.count > WIRE_TXN_MAX) {
+        then.count + otherwise.count == 0) {
         return LOCKD_E_INVALID;
     }
     return translate(client, &conditions, &then, &otherwise, t);
@@ -299,7 +323,7 @@ enum lockd_rc lockd_commit(struct lockd_client *client, struct lockd_session *se
 
 /* ------------------------------------------------------------- single writes */
 
-static enum lockd_rc write_request(const struct lockd_client *client, const struct lockd_op *op,
+static enum lockd_rc write_request(struct lockd_client *client, const struct lockd_op *op,
                                    struct wire_request *ret_request)
 {
     const enum lockd_rc rc = op_request(client, op, ret_request);

@@ -531,6 +531,9 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
 {
     enum lockd_rc rc = e->closed ? LOCKD_E_CLOSED : check_session(session, arguments);
     rc = rc == LOCKD_OK ? request_check(arguments) : rc;
+    if (rc == LOCKD_E_BAD_NAME) {
+        return engine_refuse(e, rc, "a name is UTF-8 text, and a path has at most 1024 bytes");
+    }
     if (rc != LOCKD_OK) {
         return rc;
     }
@@ -545,7 +548,11 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
     struct call *c = answer == NULL ? NULL : call_new(e, kind, session, arguments, answer);
     if (c == NULL) {
         answer_free(answer);
-        return e->calls_count >= ENGINE_CALLS_MAX ? LOCKD_E_OVERLOADED : LOCKD_E_NO_MEMORY;
+        return e->calls_count < ENGINE_CALLS_MAX
+                   ? LOCKD_E_NO_MEMORY
+                   : engine_refuse(e, LOCKD_E_OVERLOADED,
+                                   "a client has at most 1048576 unfinished calls; wait for "
+                                   "answers");
     }
     if (session != NULL && !deletion_prepare(c)) {
         call_free(c);

@@ -215,6 +215,10 @@ bool engine_event(struct engine *e, struct engine_event *ret_event);
  * unless they name one. */
 void engine_set_caller(struct engine *e, uint64_t caller);
 
+/* Returns `rc` for a call that exceeds a limit of the library.  Such a call has no answer, so
+ * this logs `limit`, which names the limit and its value. */
+enum lockd_rc engine_refuse(struct engine *e, enum lockd_rc rc, const char *limit);
+
 /* These implement the functions of lockd.h with the same names; see there.  A negative
  * timeout means LOCKD_FOR_EVER. */
 enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,

@@ -144,9 +144,13 @@ static enum wire_mode mode_of(const struct lockd_lock_options *o)
 static enum lockd_rc check_acquire(const struct lockd_session *s,
                                    const struct acquire_arguments *arguments)
 {
-    if (arguments->name == NULL ||
-        (arguments->options != NULL && !options_valid(arguments->options))) {
+    if (arguments->name == NULL) {
         return LOCKD_E_INVALID;
+    }
+    if (arguments->options != NULL && !options_valid(arguments->options)) {
+        return engine_refuse(s->engine, LOCKD_E_INVALID,
+                             "a lock has a delay_ms of at most 60000, and either a mode or at "
+                             "most 10000 places");
     }
     const enum lockd_rc rc = check_name(arguments->name);
     return rc == LOCKD_OK ? session_check_usable(s) : rc;

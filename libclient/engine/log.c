@@ -40,6 +40,12 @@ void log_parts(struct engine *e, enum lockd_severity severity, const char *const
     e->log_lines++;
 }
 
+enum lockd_rc engine_refuse(struct engine *e, enum lockd_rc rc, const char *limit)
+{
+    LOG(e, LOCKD_WARNING, "a call is refused: ", limit);
+    return rc;
+}
+
 void log_take(struct engine *e, struct log_line *line, struct engine_event *ret_event)
 {
     assert(e->log_lines > 0);

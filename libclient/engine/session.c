@@ -433,14 +433,18 @@ enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,
 {
     const uint32_t asked_ms = options == NULL ? 0 : options->lease_ms;
     const uint32_t lease_ms = asked_ms == 0 ? (uint32_t)LEASE_MS_DEFAULT : asked_ms;
-    if (ret_session == NULL || lease_ms < LEASE_MS_MIN || lease_ms > LEASE_MS_MAX) {
+    if (ret_session == NULL) {
         return LOCKD_E_INVALID;
+    }
+    if (lease_ms < LEASE_MS_MIN || lease_ms > LEASE_MS_MAX) {
+        return engine_refuse(e, LOCKD_E_INVALID, "lease_ms is from 1000 to 60000");
     }
     if (e->closed) {
         return LOCKD_E_CLOSED;
     }
     if ((e->group != NULL ? wholes_count(e) : e->sessions_count) >= ENGINE_SESSIONS_MAX) {
-        return LOCKD_E_OVERLOADED;
+        return engine_refuse(e, LOCKD_E_OVERLOADED,
+                             "a client has at most 100000 sessions; free some");
     }
     struct answer *answer = answer_new(done, context);
     const uint64_t deadline_ms = deadline_after(now_ms, timeout_ms);

@@ -166,7 +166,7 @@ void watch_begin(struct lockd_watch *w)
     }
 }
 
-static enum lockd_rc check_watch(const struct engine *e, const char *name,
+static enum lockd_rc check_watch(struct engine *e, const char *name,
                                  const struct lockd_watch_options *o)
 {
     if (name == NULL || o->watched > LOCKD_WATCH_ALL || o->scope > LOCKD_SCOPE_SUBTREE ||
@@ -177,7 +177,10 @@ static enum lockd_rc check_watch(const struct engine *e, const char *name,
     if (e->closed) {
         return LOCKD_E_CLOSED;
     }
-    return e->watches.wanted < ENGINE_WATCHES_MAX ? check_name(name) : LOCKD_E_OVERLOADED;
+    return e->watches.wanted < ENGINE_WATCHES_MAX
+               ? check_name(name)
+               : engine_refuse(e, LOCKD_E_OVERLOADED,
+                               "a client has at most 1048576 watches; watch a subtree instead");
 }
 
 enum lockd_rc engine_watch(struct engine *e, uint64_t now_ms, const char *name,

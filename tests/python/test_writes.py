@@ -192,6 +192,7 @@ def test_program_of_the_page_works(program: str, endpoints: str, monkeypatch: py
      "exists and locked"),
     (lambda cell: cell.txn(Get("x"), when=If("x", held="y")), ValueError, "only held"),
     (lambda cell: cell.txn(Get("x"), when=If(exists=True)), ValueError, "it has a name"),
+    (lambda cell: cell.put(3000 * "d/" + "x", ""), ValueError, "at most 1024 bytes"),
     (lambda cell: cell.put("x", "", ttl=0.5), ValueError, "1 second to 10 years"),
     (lambda cell: cell.put("x", "", ttl=math.nan), ValueError, "1 second to 10 years"),
     (lambda cell: cell.put("x", "", ttl="1"), TypeError, "a number of seconds"),

@@ -15,7 +15,10 @@ def full_name(name: str) -> bytes:
     full = name if name.startswith("/") else f"{LOCAL}/{name}" if name else LOCAL
     if full != LOCAL and not full.startswith("/ls/"):
         raise Invalid(f"{name!r}: names are like conf/port, or begin with /ls/CELL/")
-    return encode(full.rstrip("/"))
+    encoded = encode(full.rstrip("/"))
+    if len(encoded) > 4096:  # The cell names the limit for a shorter one.
+        raise Invalid(f"{name[:60]}...: a path has at most 1024 bytes; shorten it")
+    return encoded
 
 
 def encode(name: str) -> bytes:

@@ -426,6 +426,41 @@ static void test_owner(void **state)
     world_end(&w);
 }
 
+static void keep_warning(void *context, enum lockd_severity severity, const char *text)
+{
+    if (severity == LOCKD_WARNING) {
+        snprintf(context, 256, "%s", text);
+    }
+}
+
+static void test_limits_are_logged(void **state)
+{
+    char warning[256] = "";
+    struct lockd_client *client = NULL;
+    struct lockd_session *session = NULL;
+    const struct lockd_client_options options = {
+        .size = sizeof options, .log = keep_warning, .log_context = warning};
+    const struct lockd_op op = OP(.type = LOCKD_PUT, .name = F, .ttl_ms = INT64_MAX);
+    const struct lockd_txn txn = {
+        .size = sizeof txn, .then = &op, .then_count = SIZE_MAX, .otherwise_count = 2};
+    const struct lockd_session_options lease = {.size = sizeof lease, .lease_ms = 60001};
+    (void)state;
+    assert_int_equal(lockd_client_new(&options, &client), LOCKD_OK);
+    assert_int_equal(lockd_write_async(client, NULL, &op, 1, must_not_run, NULL),
+                     LOCKD_E_INVALID);
+    lockd_process(client);
+    assert_non_null(strstr(warning, "315360000000"));
+    assert_int_equal(lockd_commit_async(client, NULL, &txn, 1, must_not_run, NULL),
+                     LOCKD_E_INVALID);
+    lockd_process(client);
+    assert_non_null(strstr(warning, "at most 128"));
+    assert_int_equal(lockd_session_open_async(client, &lease, 1, must_not_run, NULL, &session),
+                     LOCKD_E_INVALID);
+    lockd_process(client);
+    assert_non_null(strstr(warning, "to 60000"));
+    lockd_client_free(client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -433,6 +468,7 @@ int main(void)
         cmocka_unit_test(test_transactions),       cmocka_unit_test(test_strides),
         cmocka_unit_test(test_first_lock_options), cmocka_unit_test(test_callbacks),
         cmocka_unit_test(test_lock_lost),          cmocka_unit_test(test_owner),
+        cmocka_unit_test(test_limits_are_logged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
