@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import datetime
 import functools
+import itertools
 import json
 import threading
 import time
@@ -180,7 +181,9 @@ def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
     with lockd.connect(endpoints) as cell:
         decorate = lockd.once("once/returned", every=3600, cell=cell)
         for job in (lambda: coroutine(), lambda: generator(), lambda: async_generator(),
-                    contextlib.contextmanager(generator)):
+                    contextlib.contextmanager(generator), lambda: [coroutine(), coroutine()],
+                    lambda: enumerate(generator()), lambda: {"rest": (1, generator())},
+                    lambda: itertools.islice(generator(), 5)):
             with pytest.raises(TypeError, match="without the lock"):
                 decorate(job)()
             with pytest.raises(TypeError, match="without the lock"):
@@ -189,6 +192,17 @@ def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
             asyncio.run(in_asyncio(lambda: asyncio.create_task(coroutine())))
         with ThreadPoolExecutor(1) as thread, pytest.raises(ZeroDivisionError):
             decorate(lambda: thread.submit(lambda: 1 / 0))()
+        with ThreadPoolExecutor(1) as thread:
+            def several() -> Any:
+                return [thread.submit(time.sleep, 0.05), thread.submit(lambda: 1 / 0)]
+
+            with pytest.raises(ZeroDivisionError):
+                decorate(several)()
+            with pytest.raises(ZeroDivisionError):
+                asyncio.run(in_asyncio(several))
         assert cell.get("once/returned").content == b""
+        cycle: List[Any] = [zip("ab", "cd")]
+        cycle.append(cycle)
+        assert lockd.once("once/data", every=3600, cell=cell)(lambda: cycle)() is cycle
         # A wrapper that runs a coroutine to its end is a job like any other.
         assert decorate(functools.wraps(coroutine)(lambda: asyncio.run(asyncio.sleep(0, 1))))() == 1

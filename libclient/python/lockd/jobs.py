@@ -7,12 +7,13 @@ import concurrent.futures
 import contextlib
 import datetime
 import functools
+import gc
 import inspect
 import json
 import logging
 import os
 import socket
-from typing import Any, Callable, Dict, Optional, TypeVar
+from typing import Any, Callable, Dict, List, Optional, TypeVar
 
 from lockd.cell import Cell, connect
 from lockd.errors import Invalid, NotAcquired
@@ -26,6 +27,7 @@ _log = logging.getLogger("lockd")
 
 # With what @contextmanager and @asynccontextmanager make of a generator.
 _LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
+_CONTAINERS = (list, tuple, set, frozenset, dict, enumerate, zip)
 
 
 def now() -> datetime.datetime:
@@ -80,21 +82,51 @@ def refusal(name: str, what: str) -> TypeError:
                      "work in the function, and use lockd.aio.once for an async def")
 
 
-def refuse_unfinished(name: str, result: object, awaitable: bool) -> None:
+def parts_of(result: object) -> List[Any]:
+    """The result, and what the built-in containers and iterators in it hold."""
+    parts, seen = [result], {id(result)}
+    for part in parts:
+        if type(part) in _CONTAINERS or type(part).__module__ == "itertools":
+            inner = {id(each): each for each in gc.get_referents(part)
+                     if gc.is_tracked(each) and id(each) not in seen}
+            seen.update(inner)
+            parts.extend(inner.values())
+    return parts
+
+
+def futures_in(parts: List[Any]) -> List[concurrent.futures.Future[Any]]:
+    """Their threads can't be stopped, so the job keeps the lock until they are done."""
+    return [part for part in parts if isinstance(part, concurrent.futures.Future)]
+
+
+def _is_future(part: object) -> bool:
+    """Of asyncio or of an executor."""
+    return hasattr(type(part), "add_done_callback")
+
+
+def _stop(part: Any) -> bool:
+    """Ends work that is still to be done.  False: the part isn't such work."""
+    if _is_future(part):
+        unfinished = not part.done()
+        if unfinished:
+            part.cancel()
+        return unfinished
+    if inspect.iscoroutine(part) or inspect.isgenerator(part):
+        part.close()
+        return True
+    return inspect.isasyncgen(part) or isinstance(part, _LAZY)
+
+
+def refuse_unfinished(name: str, parts: List[Any], awaitable: bool) -> None:
     """Raises TypeError if the job has returned work that is still to be done, and ends that work.
-    `awaitable`: any object for `await` counts as such."""
-    if hasattr(result, "add_done_callback"):  # A future of asyncio or of an executor.
-        future: Any = result
-        if future.done():
-            future.result()  # Raises if the job has failed.
-            return
-        future.cancel()
-    elif inspect.iscoroutine(result) or inspect.isgenerator(result):
-        result.close()
-    elif not (inspect.isasyncgen(result) or isinstance(result, _LAZY)
-              or (awaitable and inspect.isawaitable(result))):
-        return
-    raise refusal(name, f"has returned a {type(result).__name__}")
+    `awaitable`: a result that is any object for `await` counts as such."""
+    unfinished = [part for part in parts if _stop(part)]
+    if awaitable and inspect.isawaitable(parts[0]) and not _is_future(parts[0]):
+        unfinished.append(parts[0])
+    if unfinished:
+        raise refusal(name, f"has returned a {type(unfinished[0]).__name__}")
+    for future in filter(_is_future, parts):
+        future.result()  # Raises if the job has failed.
 
 
 def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Optional[Cell] = None
@@ -147,9 +179,11 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
         if is_done(mark, every, called):
             return None
         result = job(held)
-        if isinstance(result, concurrent.futures.Future):
-            result.result()  # Its thread can't be stopped, so it keeps the lock.
-        refuse_unfinished(name, result, awaitable=True)
+        parts = parts_of(result)
+        for future in futures_in(parts):
+            with contextlib.suppress(concurrent.futures.CancelledError):
+                future.exception()  # Waits.
+        refuse_unfinished(name, parts, awaitable=True)
         held.check()
         cell.put(name, mark_of(called), if_generation=mark.generation)
         return result

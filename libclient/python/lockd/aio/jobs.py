@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import functools
 import inspect
 import logging
@@ -13,8 +12,8 @@ from typing import Awaitable, Callable, Optional, TypeVar
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
 from lockd.errors import NotAcquired
-from lockd.jobs import (arguments_for, calls_one, check_every, is_done, mark_of, now, refusal,
-                        refuse_unfinished)
+from lockd.jobs import (arguments_for, calls_one, check_every, futures_in, is_done, mark_of, now,
+                        parts_of, refusal, refuse_unfinished)
 
 R = TypeVar("R")
 
@@ -57,9 +56,9 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
         if is_done(mark, every, called):
             return None
         result = await job(held)
-        if isinstance(result, concurrent.futures.Future):
-            await asyncio.wrap_future(result)  # Its thread can't be stopped, so it keeps the lock.
-        refuse_unfinished(name, result, awaitable=False)
+        parts = parts_of(result)
+        await asyncio.gather(*map(asyncio.wrap_future, futures_in(parts)), return_exceptions=True)
+        refuse_unfinished(name, parts, awaitable=False)
         held.check()
         await cell.put(name, mark_of(called), if_generation=mark.generation)
         return result
