@@ -91,6 +91,16 @@ def _():
         fails(NO_NODE, cell.lockctl("stat", "refused"))
 
 
+@case("a file that was overwritten with zeros isn't taken for an empty archive")
+def _():
+    with shared_cell(count=1) as cell:
+        for suffix in ("tar", "tar.xz"):
+            refuses(cell, bytes(len(exported(cell, suffix))), "damaged", "nothing but zeros")
+        refuses(cell, bytes(20480), "nothing but zeros")
+        for empty in (tar_of({}), bytes(1024), gzip.compress(bytes(20480))):
+            imports(cell, empty, {})
+
+
 @case("the checksums of other programs are verified to the end, in each member and each layer")
 def _():
     with shared_cell(count=1) as cell:

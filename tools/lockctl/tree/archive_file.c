@@ -88,7 +88,9 @@ static bool finish_tar(struct archive_file *f)
     do {
         size = feed_tar(f->archive, f, &data);
     } while (size > 0);
-    const char *how = tar_seal_check(f->seal, (uint64_t)entries_size);
+    const char *how = tar_seal_is_wiped(f->seal) && !unpack_is_compressed(f->input)
+                          ? "it has nothing but zeros"
+                          : tar_seal_check(f->seal, (uint64_t)entries_size);
     return size == 0 && (how == NULL || archive_fail_damaged(f->why, how));
 }
 

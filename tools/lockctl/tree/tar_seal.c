@@ -106,6 +106,11 @@ size_t tar_seal_finish(struct tar_seal *s, uint8_t ret_blocks[TAR_SEAL_MAX])
     return padding + TAR_BLOCK;
 }
 
+bool tar_seal_is_wiped(const struct tar_seal *s)
+{
+    return s->data_end == 0 && s->size != (uint64_t)2 * TAR_BLOCK && s->size != RECORD;
+}
+
 const char *tar_seal_check(const struct tar_seal *s, uint64_t entries_size)
 {
     if (s->data_end <= entries_size) {

@@ -14,6 +14,7 @@
 #ifndef TOOLS_LOCKCTL_TREE_TAR_SEAL_H
 #define TOOLS_LOCKCTL_TREE_TAR_SEAL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -38,6 +39,10 @@ void tar_seal_mark(uint8_t header[TAR_BLOCK]);
 
 /* The blocks to write after the archive's end.  Returns their size. */
 size_t tar_seal_finish(struct tar_seal *s, uint8_t ret_blocks[TAR_SEAL_MAX]);
+
+/* Whether an archive that was read completely has only zeros, as a crash may leave a file, and
+ * isn't as long as an empty archive: two blocks, or one record. */
+bool tar_seal_is_wiped(const struct tar_seal *s);
 
 /* Checks an archive that was read completely, and whose entries end at `entries_size`.  Returns
  * how it is damaged; NULL: it isn't. */
