@@ -145,6 +145,16 @@ def _():
             assert len(json_of(group, "locks", far)[0]["claims"]) == 1100
         cells = [quota["cell"] for quota in json_of(group, "quota")]
         assert cells == 111 * ["east"] + 111 * ["west"], cells
+        local = group["west"].master().local
+        group.ctl("quota", "--principal", "bob", "--nodes", "1", endpoints=local)
+        for arguments, endpoints, count in (([], local, 112),
+                                            (["--principal", "bob"], group["west"].endpoints, 1)):
+            done = group.lockctl("-o", "json", "quota", *arguments, endpoints=endpoints)
+            assert done.returncode == 0 and b"incomplete" in done.stderr, done
+            assert [(each["cell"], each["more"]) for each in objects(done)] == count * [
+                ("west", True)]
+        assert "cells" in json_of(group, "top", "--once")[0]["more"]
+        assert "only, of the group prod" in group.ctl("top", "--once")
         for top, other in ((near, far), (far, near)):
             puts = [{"op": "put", "name": f"{top}/{name}", "content": 150_000 * "x"}
                     for name in "ab"]

@@ -253,11 +253,14 @@ static json_t *quota_of(const struct lockd_quota *quota)
     return object;
 }
 
-void print_json_quota(const struct lockd_quota *quota, const char *cell)
+void print_json_quota(const struct lockd_quota *quota, const char *cell, bool more)
 {
     json_t *object = quota_of(quota);
     if (cell[0] != 0) {
         set_text(object, "cell", cell);
+    }
+    if (more) {
+        json_object_set_new(object, "more", json_true());
     }
     print_line(object);
 }

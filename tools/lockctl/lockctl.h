@@ -285,8 +285,9 @@ enum result {
 };
 void print_json_result(const struct lockd_answer *answer, enum result result);
 
-/* A limit and how much of it is used. */
-void print_json_quota(const struct lockd_quota *quota, const char *cell); /* "": left out. */
+/* A limit and how much of it is used.  `cell` "": left out.  `more`: other cells of the group
+ * may have quotas that aren't listed. */
+void print_json_quota(const struct lockd_quota *quota, const char *cell, bool more);
 
 /* The result of node.txn. */
 void print_json_results(const struct lockd_answer *answer);

@@ -18,8 +18,9 @@ struct quota {
     char *name;            /* Of the directory, in full; malloc'ed; NULL: none. */
     const char *principal; /* NULL: none. */
     bool sets_nodes, sets_bytes;
-    uint64_t nodes, bytes; /* LOCKD_ANY: no limit. */
+    uint64_t nodes, bytes;         /* LOCKD_ANY: no limit. */
     char cell[GROUP_NAME_MAX + 1]; /* Whose quotas are shown, among those of a group; or "". */
+    bool omits_cells;              /* The other cells of the group aren't asked. */
     size_t found;
     bool is_set; /* The cell has accepted the new limits. */
 };
@@ -128,7 +129,7 @@ static void print_one(struct quota *q, const struct wire_quota *quota)
                                       .used_nodes = quota->used_nodes,
                                       .used_bytes = quota->used_bytes};
     if (q->ctl->output == OUTPUT_JSON) {
-        print_json_quota(&shown, q->cell);
+        print_json_quota(&shown, q->cell, q->omits_cells);
     } else {
         if (shown.principal[0] != 0) {
             printf("principal %s%s%s  ", shown.principal, q->cell[0] != 0 ? " in " : "",
@@ -160,9 +161,7 @@ static enum exit_code show_group(struct quota *q)
     }
     /* First the cell of --endpoints, which the map may have with other addresses. */
     char first[GROUP_NAME_MAX + 1];
-    const struct wire_text name = a->cell_status.master->cell;
-    snprintf(first, sizeof first, "%.*s", width(name), name.data);
-    memcpy(q->cell, first, sizeof q->cell);
+    memcpy(first, q->cell, sizeof first);
     enum exit_code code = read_quotas(q, print_one);
     for (uint32_t i = 0; i < map.cells_count; i++) {
         if (strcmp(cells[i].name, first) == 0) {
@@ -189,18 +188,25 @@ static enum exit_code show(struct quota *q)
     if (master == NULL) {
         return admin_request_no_master(&q->request);
     }
-    const bool of_group = !is_single(q) && master->group.size > 0;
+    const bool of_group = q->name == NULL && master->group.size > 0;
     /* The rights of a local socket don't reach other cells. */
     const bool local = strncmp(q->ctl->endpoints, "unix:", strlen("unix:")) == 0;
+    if (of_group) {
+        snprintf(q->cell, sizeof q->cell, "%.*s", width(master->cell), master->cell.data);
+    }
+    q->omits_cells = of_group && (local || q->principal != NULL);
     q->found = 0;
-    const enum exit_code code = of_group && !local ? show_group(q) : read_quotas(q, print_one);
+    const enum exit_code code =
+        of_group && !q->omits_cells ? show_group(q) : read_quotas(q, print_one);
     if (code != EXIT_DONE && q->found > 0 && q->ctl->output == OUTPUT_JSON) {
         puts("{\"more\":true}");
-    } else if (code == EXIT_DONE && of_group && local) {
+    } else if (code == EXIT_DONE && q->omits_cells && !q->is_set) {
         print_error(q->ctl, /* name= */ NULL,
-                    "a local socket shows the quotas of its own cell only; repeat this in the "
-                    "other cells of: lockctl group show");
-    } else if (code == EXIT_DONE && q->found == 0 && !q->is_set) {
+                    "the answer is incomplete: it has the quotas of the cell %s only; repeat "
+                    "this in the other cells of: lockctl group show",
+                    q->cell);
+    }
+    if (code == EXIT_DONE && q->found == 0 && !q->is_set) {
         print_error(q->ctl, q->name != NULL ? q->name : q->principal,
                     "there is no quota that you may see; root sees them, on the machine of the "
                     "master%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock quota",

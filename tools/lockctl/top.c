@@ -165,6 +165,9 @@ static void cut_lists(json_t *result, const struct top_data *data)
     if (master != NULL && master->reservations > data->overview->reservations_count) {
         json_array_append_new(more, json_string("reservations"));
     }
+    if (master != NULL && master->group.size > 0) {
+        json_array_append_new(more, json_string("cells"));
+    }
     json_object_del(result, "quotas_next");
     if (json_array_size(more) > 0) {
         json_object_set(result, "more", more);

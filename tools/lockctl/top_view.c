@@ -69,6 +69,10 @@ static void draw_title(struct frame *f, const struct top_data *data, uint64_t la
     if (status != NULL) {
         frame_addf(f, "cell ");
         frame_add(f, status->cell);
+        if (status->group.size > 0) {
+            frame_addf(f, " only, of the group ");
+            frame_add(f, status->group);
+        }
     }
     frame_addf(f, "%s", f->terminal ? "  (q: quit)" : "");
     frame_end_row(f);
