@@ -37,12 +37,14 @@ struct overlay {
     uint32_t page, frame;
 };
 
+enum page_use { UNSEEN, IN_USE, FREE };
+
 struct pages {
     int db, wal;
     uint32_t db_pages;
     struct overlay *overlays; /* By page. */
     uint32_t overlays_count;
-    bool *seen;      /* For each page of the file, then for each overlay; see place_of(). */
+    uint8_t *seen;   /* enum page_use, by place_of(). */
     uint8_t *record; /* RECORD_MAX bytes. */
 };
 
@@ -107,7 +109,8 @@ void pages_free(struct pages *p)
     }
 }
 
-/* Returns the page's index in `seen`, from 1 on; 0: neither file has the page. */
+/* Returns the page's index in `seen`, from 1 on: the file's pages, then the overlays.  0:
+ * neither file has the page. */
 static size_t place_of(const struct pages *p, uint32_t page)
 {
     const struct overlay wanted = {.page = page};
@@ -311,7 +314,7 @@ static bool enter_page(struct pages *p, struct level *level,
     const size_t place = place_of(p, range.page);
     const bool is_other_root = range.page <= TREE_KEYS && range.page != range.tree;
     const bool read =
-        !is_other_root && !p->seen[place] && read_page(p, range.page, level->data);
+        !is_other_root && p->seen[place] == UNSEEN && read_page(p, range.page, level->data);
     const bool leaf = read && level->data[0] == (is_index ? INDEX_LEAF : TABLE_LEAF);
     const bool interior =
         read && level->data[0] == (is_index ? INDEX_INTERIOR : TABLE_INTERIOR);
@@ -319,7 +322,7 @@ static bool enter_page(struct pages *p, struct level *level,
         report_gap(visitor, range);
         return false;
     }
-    p->seen[place] = true;
+    p->seen[place] = IN_USE;
     level->next = 0;
     if (leaf && !is_index) {
         walk_leaf(p, level->data, range, visitor);
@@ -368,7 +371,7 @@ unsigned pages_walk(struct pages *p, enum pages_tree tree, const struct pages_vi
 
 /* ------------------------------------------------------------------- strays */
 
-/* Marks the free pages as seen.  A trunk page has the next trunk, a count, and that many free
+/* Marks the free pages.  A trunk page has the next trunk, a count, and that many free
  * pages.  False: the list is damaged. */
 static bool skip_free_pages(struct pages *p)
 {
@@ -378,8 +381,8 @@ static bool skip_free_pages(struct pages *p)
     }
     uint32_t trunk = (uint32_t)number_at(data, FREELIST_AT, 4);
     uint64_t left = number_at(data, FREELIST_AT + 4, 4);
-    while (left > 0 && !p->seen[place_of(p, trunk)] && read_page(p, trunk, data)) {
-        p->seen[place_of(p, trunk)] = true;
+    while (left > 0 && p->seen[place_of(p, trunk)] == UNSEEN && read_page(p, trunk, data)) {
+        p->seen[place_of(p, trunk)] = FREE;
         struct reader r = reader_at(data, 0);
         trunk = read_u32(&r);
         const uint64_t count = read_u32(&r);
@@ -391,21 +394,41 @@ static bool skip_free_pages(struct pages *p)
             if (page == 0) {
                 return false;
             }
-            p->seen[place_of(p, page)] = true;
+            p->seen[place_of(p, page)] = FREE;
         }
         left -= count + 1;
     }
     return left == 0 && trunk == 0;
 }
 
+/* Without the list, its trunk pages are known by their form: all their entries are pages that
+ * no tree has. */
+static void skip_if_trunk(struct pages *p, uint32_t page)
+{
+    uint8_t data[STORE_PAGE];
+    if (p->seen[place_of(p, page)] == IN_USE || !read_page(p, page, data)) {
+        return;
+    }
+    const uint32_t next = (uint32_t)number_at(data, 0, 4);
+    const uint64_t count = number_at(data, 4, 4);
+    bool is_trunk = (next == 0 || place_of(p, next) != 0) && count <= (STORE_PAGE - 8) / 4;
+    for (size_t i = 0; i < count && is_trunk; i++) {
+        const uint32_t entry = (uint32_t)number_at(data, 8 + 4 * i, 4);
+        is_trunk = entry > TREE_KEYS && p->seen[place_of(p, entry)] != IN_USE;
+    }
+    for (size_t i = 0; i < count && is_trunk; i++) {
+        p->seen[place_of(p, (uint32_t)number_at(data, 8 + 4 * i, 4))] = FREE;
+    }
+}
+
 static void visit_stray(struct pages *p, uint32_t page, const struct pages_visitor *visitor)
 {
     uint8_t data[STORE_PAGE];
     const size_t place = place_of(p, page);
-    if (p->seen[place] || !read_page(p, page, data) || data[0] != TABLE_LEAF) {
+    if (p->seen[place] != UNSEEN || !read_page(p, page, data) || data[0] != TABLE_LEAF) {
         return;
     }
-    p->seen[place] = true;
+    p->seen[place] = IN_USE;
     for (uint16_t cell = 0; cell < cells_of(data); cell++) {
         struct pages_row row = {.page = page, .cell = cell};
         for (enum pages_tree tree = TREE_META; tree <= TREE_STATE && !row.intact; tree++) {
@@ -418,16 +441,26 @@ static void visit_stray(struct pages *p, uint32_t page, const struct pages_visit
     }
 }
 
-bool pages_walk_strays(struct pages *p, const struct pages_visitor *visitor)
+bool pages_skip_free(struct pages *p)
 {
-    if (!skip_free_pages(p)) {
-        return false;
+    if (skip_free_pages(p)) {
+        return true;
     }
+    for (uint32_t page = p->db_pages; page > TREE_KEYS; page--) {
+        skip_if_trunk(p, page);
+    }
+    for (uint32_t i = 0; i < p->overlays_count; i++) {
+        skip_if_trunk(p, p->overlays[i].page);
+    }
+    return false;
+}
+
+void pages_walk_strays(struct pages *p, const struct pages_visitor *visitor)
+{
     for (uint32_t page = p->db_pages; page > 1; page--) {
         visit_stray(p, page, visitor);
     }
     for (uint32_t i = 0; i < p->overlays_count; i++) {
         visit_stray(p, p->overlays[i].page, visitor);
     }
-    return true;
 }

@@ -50,10 +50,12 @@ struct pages_visitor {
  * `p`.  TREE_KEYS is an index, and has only gaps.  Returns the depth: 1 for a single page. */
 unsigned pages_walk(struct pages *p, enum pages_tree tree, const struct pages_visitor *visitor);
 
-/* After all trees were walked, visits the intact rows of pages that damage has cut off from
- * their tree.  Free pages still have their old rows, so this visits nothing and returns false
- * if the list of free pages is damaged. */
-bool pages_walk_strays(struct pages *p, const struct pages_visitor *visitor);
+/* After all trees were walked, finds the free pages, which still have their old rows.  False:
+ * their list is damaged, so some may not have been found. */
+bool pages_skip_free(struct pages *p);
+
+/* Then visits the intact rows of all other pages, which damage has cut off from their tree. */
+void pages_walk_strays(struct pages *p, const struct pages_visitor *visitor);
 
 /* Reads a row again that was visited.  False: that failed. */
 bool pages_row(struct pages *p, enum pages_tree tree, uint32_t page, uint16_t cell,

@@ -31,6 +31,8 @@ struct survey {
     struct array fragments;              /* struct place, of damaged rows of `state`. */
     struct array gaps;                   /* struct pages_gap */
     bool has_strays[TREE_STATE + 1];     /* The tree has lost pages, whose rows were found. */
+    bool lacks_root[TREE_KEYS + 1];
+    bool knows_free_pages;               /* Otherwise strays may be deleted or old rows. */
     bool in_trees;                       /* The walk of the strays hasn't begun. */
     bool exhausted;
     char flaws[2][STORE_ERROR_MAX]; /* Of the file and of the WAL; empty: none. */
@@ -56,6 +58,9 @@ static void append(struct survey *s, struct array *array, const void *item, size
 static void take_row(void *context, const struct pages_row *row)
 {
     struct survey *s = context;
+    if (!s->in_trees && !s->knows_free_pages && !s->lacks_root[row->tree]) {
+        return; /* Doubtful rows are better only than losing the whole table. */
+    }
     const bool is_state = row->tree == TREE_STATE;
     struct array *array = row->intact ? &s->places[row->tree] : &s->fragments;
     struct place place = {.id = is_state ? row->number : row->id,
@@ -76,6 +81,9 @@ static void take_gap(void *context, const struct pages_gap *gap)
 {
     struct survey *s = context;
     append(s, &s->gaps, gap, sizeof(*gap));
+    if (gap->page == gap->tree && !gap->is_row) {
+        s->lacks_root[gap->tree] = true;
+    }
 }
 
 static int compare_keys(const struct place *a, const struct place *b)
@@ -136,7 +144,9 @@ static enum store_rc find_rows(struct store *store, struct survey *s)
         (void)pages_walk(s->pages, tree, &visitor);
     }
     s->in_trees = false;
-    if (!pages_walk_strays(s->pages, &visitor) && *s->flaws[0] == '\0') {
+    s->knows_free_pages = pages_skip_free(s->pages);
+    pages_walk_strays(s->pages, &visitor);
+    if (!s->knows_free_pages && *s->flaws[0] == '\0') {
         snprintf(s->flaws[0], STORE_ERROR_MAX, "%s: the list of free pages is damaged",
                  store->path);
     }
@@ -368,8 +378,12 @@ unsigned store_visit_damage(const struct store *store,
     }
     for (enum pages_tree tree = TREE_META; tree <= TREE_STATE; tree++) {
         if (s->has_strays[tree]) {
-            snprintf(text, sizeof(text), "%s: rows of %s were read from pages outside its tree",
-                     store->path, tree_names[tree]);
+            snprintf(text, sizeof(text),
+                     "%s: rows of %s were read from pages outside its tree%s", store->path,
+                     tree_names[tree],
+                     s->knows_free_pages ? ""
+                                         : ", and may include deleted or old ones; check "
+                                           "credentials and access lists");
             visit(context, text);
             found |= damage_in(tree);
         }

@@ -130,6 +130,16 @@ static void a_lost_page_costs_only_its_own_rows(void **state)
     assert_true(lost >= KEPT);
 }
 
+/* The header leads to the list of free pages, which have the deleted rows. */
+static void the_header_and_all_roots_cost_no_row(void **state)
+{
+    (void)state;
+    static const uint8_t zeros[5 * PAGE];
+    scene_copy_dir(kept, dir);
+    scene_poke(dir, "store.db", 0, zeros, sizeof(zeros));
+    assert_int_equal(read_store(), KEPT);
+}
+
 static void a_misplaced_page_yields_no_row_twice(void **state)
 {
     (void)state;
@@ -164,6 +174,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lost_page_costs_only_its_own_rows),
+        cmocka_unit_test(the_header_and_all_roots_cost_no_row),
         cmocka_unit_test(a_misplaced_page_yields_no_row_twice),
         cmocka_unit_test(a_truncated_file_has_the_rows_before_the_cut),
     };
