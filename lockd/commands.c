@@ -186,8 +186,10 @@ void command_give_files(const struct config *config)
     if (folder == NULL) {
         return;
     }
-    if (fstatat(dirfd(folder), "..", &owner, /* flags= */ 0) == 0 && owner.st_uid != 0 &&
-        !give_all(folder, &owner)) {
+    const bool has_owner =
+        (fstatat(dirfd(folder), "..", &owner, /* flags= */ 0) == 0 && owner.st_uid != 0) ||
+        (fstat(dirfd(folder), &owner) == 0 && owner.st_uid != 0);
+    if (has_owner && !give_all(folder, &owner)) {
         perror("lockd: the files of the store still belong to the superuser");
     }
     closedir(folder);

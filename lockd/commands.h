@@ -25,7 +25,7 @@ bool command_restore(const struct config *config, const char *file, const char *
 
 /* Call after any of these.  If the superuser has made files in a folder of another user, that user
  * runs the replica, and gets them: all in `data_dir` then belongs to the owner of the folder above
- * it. */
+ * it or, if that is the superuser, to its own. */
 void command_give_files(const struct config *config);
 
 #endif

@@ -321,5 +321,10 @@ def _():
                           "other": 0, "link": 0}
         assert (replica.folder.stat().st_uid, replica.config_path.stat().st_uid) == (65534, 0)
 
+        os.chown(cell.folder, 0, 0)  # As with /var/lib/lockd for data_dir.
+        done = run(LOCKD, "recover", "--salvage", "--force", "--config", replica.config_path)
+        assert done.returncode == 0, done
+        assert (replica.folder / "store.db").stat().st_uid == 65534
+
 
 main()
