@@ -446,6 +446,7 @@ static bool open_peers(struct loop *l, const struct booted *booted,
                                        .clients_count = l->addresses_count,
                                        .tls_only = demands_tls(l->config),
                                        .seed = booted->seed};
+    l->old_builds = store_has_old_builds(l->config->data_dir);
     l->peers = peers_new(l->ev, &peers, &handler);
     if (l->peers == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "out of memory or descriptors");

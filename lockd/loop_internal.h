@@ -97,6 +97,7 @@ struct loop {
     uint64_t memory_next; /* It is checked again when the state has this size. */
     uint64_t memory_trimmed; /* The largest size of the state since memory was last returned. */
     bool single;             /* The cell has no other replica. */
+    bool old_builds;         /* See store_has_old_builds(). */
     bool announced;          /* The line "ready" was printed. */
     bool stopping;
     uint64_t stop_at_ms;
@@ -140,6 +141,9 @@ bool loop_is_short(const struct loop *l, enum paxos_shortage low, uint64_t free_
  * Returns true if the shortage has begun or ended. */
 bool loop_report_free(struct loop *l, enum paxos_shortage low, enum paxos_shortage critical,
                       uint64_t free_bytes, uint64_t reserve);
+
+/* Tells the service and the store whether a member may run an old build.  Call regularly. */
+void loop_check_builds(struct loop *l);
 
 /* Call in each turn. */
 void loop_check_memory(struct loop *l, uint64_t now_ms);

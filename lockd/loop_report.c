@@ -7,6 +7,7 @@
 #include "lockd/base/clock.h"
 #include "lockd/base/trace.h"
 
+#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -50,10 +51,21 @@ static void check_space(struct loop *l, uint64_t free_bytes)
     }
 }
 
+void loop_check_builds(struct loop *l)
+{
+    const bool any = peers_have_old_build(l->peers, /* if_unknown= */ l->old_builds);
+    if (any != l->old_builds && !store_set_old_builds(l->config->data_dir, any)) {
+        trace_event(TRACE_WARN, "store.old_builds", trace_text("reason", strerror(errno)),
+                    trace_text("consequence", "the next start assumes the earlier builds"));
+    }
+    l->old_builds = any;
+    service_set_old_builds(l->service, any);
+}
+
 static void pass_read(struct loop *l, uint64_t now_ms, const struct writer_read *read)
 {
     if (read->is_part) {
-        service_set_old_builds(l->service, peers_have_old_build(l->peers));
+        loop_check_builds(l);
         service_part_read(l->service, now_ms, &read->wanted, read->tag, &read->part);
     } else {
         service_log_read(l->service, now_ms, &read->answer);

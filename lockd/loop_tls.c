@@ -199,6 +199,7 @@ static void on_update(struct ev_loop *ev, ev_timer *timer, int events)
     (void)ev;
     (void)events;
     update_all(timer->data, /* now= */ false);
+    loop_check_builds(timer->data);
 }
 
 static void on_sighup(struct ev_loop *ev, ev_signal *signal, int events)

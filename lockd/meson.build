@@ -24,6 +24,7 @@ store_sources = files(
   'store/snapshot.c', 'store/sqlite.c', 'store/state.c', 'store/vfs.c', 'store/wal.c',
   'store/writer.c', 'store/writer_copy.c',
   'store/checkpoint.c', 'store/pages.c', 'store/survey.c', 'store/watch.c', 'store/witness.c',
+  'store/old_builds.c',
 )
 store_lib = static_library('store', store_sources,
   include_directories: root, dependencies: [sqlite, threads], link_with: [lease_lib, paxos_lib])

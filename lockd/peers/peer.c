@@ -43,7 +43,7 @@ static const char *on_hello(void *context, const struct hello *hello, bool with_
     }
     memcpy(p->clients, hello->clients, sizeof p->clients);
     p->clients_count = hello->clients_count;
-    p->has_old_build = hello->build != HELLO_BUILD;
+    p->build = hello->build;
     p->calls_with_tls = with_tls;
     p->has_hung_up = false;
     if (with_tls) {
@@ -202,10 +202,11 @@ void peers_start(struct peers *all)
     }
 }
 
-bool peers_have_old_build(const struct peers *all)
+bool peers_have_old_build(const struct peers *all, bool if_unknown)
 {
     for (uint32_t i = 0; i < PEERS_MAX; i++) {
-        if (all->peer[i].has_old_build) {
+        const struct peer *p = &all->peer[i];
+        if (p->id != 0 && (p->build == 0 ? if_unknown : p->build != HELLO_BUILD)) {
             return true;
         }
     }

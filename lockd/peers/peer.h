@@ -73,8 +73,9 @@ void peers_accept(struct peers *all, int fd, const struct address *from);
 void peers_send(struct peers *all, const struct paxos_message *message);
 void peers_flush(struct peers *all);
 
-/* Did any member run a build before 0.4.0 when it last connected to this replica? */
-bool peers_have_old_build(const struct peers *all);
+/* Did any member run a build before 0.4.0 when it last connected to this replica?
+ * `if_unknown` is the answer for a member that hasn't connected yet. */
+bool peers_have_old_build(const struct peers *all, bool if_unknown);
 
 /* Is each member connected with TLS in both directions, while others may still connect without
  * it?  peers_demand_tls() ends that. */

@@ -31,7 +31,7 @@ struct peer {
     char address[ADDRESS_MAX];
     struct hello_client clients[HELLO_CLIENTS_MAX]; /* Its addresses for clients. */
     uint32_t clients_count;
-    bool has_old_build;  /* According to its last hello. */
+    uint64_t build;      /* According to its last hello; 0: none has arrived. */
     bool calls_with_tls; /* Its last connection to this replica used TLS. */
     bool has_hung_up;    /* That has ended, and this replica hasn't dialled since. */
 

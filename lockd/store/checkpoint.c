@@ -110,6 +110,8 @@ enum store_rc store_finish(struct store *store)
     struct wal_scan scan;
     enum store_rc rc = store_scan_wal(store, &scan);
     if (rc == STORE_OK && scan.frames < store->wal.frames) {
+        /* store.lock may have been overwritten too. */
+        (void)store_witness_put(store, /* copying= */ false, /* sync= */ true);
         rc = store_fail(store, STORE_DAMAGED, "%s: it was damaged while the replica ran",
                         store->wal_path);
     }

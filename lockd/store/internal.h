@@ -21,6 +21,7 @@
  *     disk.c      compares the file on the disk with what was written, for scrub.c
  *     repair.c    replaces a damaged store by one without a state
  *     state.c     makes a store that starts with a state; reads backups
+ *     old_builds.c  remembers that a member may run an old build
  *     copy.c      makes the readable copy for sqlite3(1)
  */
 #ifndef LOCKD_STORE_INTERNAL_H
@@ -38,6 +39,8 @@
 #define STORE_BEFORE_WAL STORE_BEFORE "-wal"
 #define STORE_RESCUED STORE_FILE ".rescued" /* A file that was deleted; see watch.c. */
 #define STORE_LOCK "store.lock"             /* See lock.c and witness.c. */
+#define STORE_SOCKET "lockd.sock"           /* The default of `local_socket`. */
+#define STORE_OLD_BUILDS "old-builds"       /* See store_has_old_builds(). */
 #define STORE_MAGIC "SQLite format 3"       /* The first bytes of the file. */
 
 enum {
@@ -192,6 +195,7 @@ struct store {
     uint32_t wal_frames;  /* Frames in the WAL that no checkpoint has copied. */
     uint64_t chosen_mark; /* As stored. */
     uint64_t applied_slot;
+    bool stateless; /* As at the start: no chosen slot of the log will be applied. */
     struct paxos_members applied_members;
     uint64_t log_first; /* No log row is below this slot; 0: the log is empty. */
     uint64_t copy;      /* The copy of the state that is in use. */
@@ -213,6 +217,7 @@ struct store {
     int file, wal_file;  /* To read them without SQLite; -1: missing. */
     struct wal_scan wal; /* While serving: as of the last confirmed commit. */
     struct store_stamp stamp;
+    bool after_old_build; /* A build before 0.4.0 ran it last. */
     struct store_watch watch;
     struct survey *survey;        /* Instead of `db`, with STORE_INSPECT and STORE_RECOVER. */
     bool incomplete, wal_damaged; /* What the survey has found. */

@@ -170,6 +170,7 @@ enum store_rc store_boot(struct store *store, struct store_boot *ret_boot)
     if (rc == STORE_OK) {
         store->chosen_mark = boot.chosen_mark;
         store->applied_slot = boot.applied_slot;
+        store->stateless = boot.hard.stateless;
         store->applied_members = boot.applied_members;
         store->log_first = boot.log_first;
         *ret_boot = boot;
@@ -254,7 +255,7 @@ enum store_rc store_visit_log(struct store *store, uint64_t first, uint64_t last
         const bool damaged = !log_row_decode(stmt, &entry);
         if (damaged) {
             const uint64_t slot = store_column_u64(stmt, 0);
-            if (slot <= store->applied_slot) {
+            if (slot <= (store->stateless ? store->chosen_mark : store->applied_slot)) {
                 store->scrub.damaged_slot =
                     slot > store->scrub.damaged_slot ? slot : store->scrub.damaged_slot;
                 step = SQLITE_DONE; /* Counts as trimmed; a later set deletes it. */

@@ -246,6 +246,10 @@ static enum store_rc begin_serving(struct store *store)
     if (rc == STORE_OK && !store->adopting) {
         rc = check_may_serve(store);
     }
+    /* If this fails, the next hello of an old build sets it. */
+    if (rc == STORE_OK && store->after_old_build) {
+        (void)store_set_old_builds(store->folder, /* any= */ true);
+    }
     store_read_ahead(store, true);
     if (rc == STORE_OK) {
         rc = check_pages(store);

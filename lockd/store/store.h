@@ -96,6 +96,11 @@ struct store_files {
 
 struct store_files store_files(const char *dir);
 
+/* May a member of the cell run a build before 0.4.0?  A file in `dir` keeps the answer across
+ * restarts.  Opening a store that such a build ran last sets it.  False: see errno. */
+bool store_has_old_builds(const char *dir);
+bool store_set_old_builds(const char *dir, bool any);
+
 /* The owner of a store; fixed by store_init(). */
 struct store_identity {
     char cell[STORE_CELL_MAX]; /* The cell's name, NUL-terminated. */

@@ -16,10 +16,19 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { RESCUE_DELAY_MS = 200 };
+enum { COMMAND_MS = 200 };
 
+/* Lets the cp(1) or rm(1) that has changed one file finish with the others. */
+static void wait_for_command(void)
+{
+    (void)nanosleep(&(struct timespec){.tv_nsec = COMMAND_MS * 1000000L}, NULL);
+}
+
+/* Old contents of all three files would agree with each other, so this renews the witness. */
 static enum store_rc fail_changed(struct store *store, const char *what)
 {
+    wait_for_command();
+    (void)store_witness_put(store, /* copying= */ false, /* sync= */ true);
     store->failed = true;
     return store_fail(store, STORE_IO, "%s: %s while the replica ran", store->folder, what);
 }
@@ -94,9 +103,15 @@ static enum store_rc finish_without(struct store *store, const char *name)
     store->watch.on = false;
     const bool saved = store_finish(store) == STORE_OK;
     store->failed = true;
-    return store_fail(
-        store, STORE_IO, "%s: %s was deleted, renamed or replaced while the replica ran%s",
-        store->folder, name, saved ? "; " STORE_FILE " has all writes, so start it again" : "");
+    struct stat wal;
+    const bool has_other_wal =
+        stat(store->wal_path, &wal) == 0 && !is_same_file(&wal, &store->watch.wal);
+    const char *next = has_other_wal ? "; " STORE_FILE " has all writes, so delete " STORE_WAL
+                                       ", and start the replica again"
+                                     : "; " STORE_FILE " has all writes, so start it again";
+    return store_fail(store, STORE_IO,
+                      "%s: %s was deleted, renamed or replaced while the replica ran%s",
+                      store->folder, name, saved ? next : "");
 }
 
 static bool is_deleted(int fd)
@@ -107,8 +122,7 @@ static bool is_deleted(int fd)
 
 static bool rescue_file(struct store *store)
 {
-    /* A new file would make an `rm -r` of the folder fail, so let that finish. */
-    (void)nanosleep(&(struct timespec){.tv_nsec = RESCUE_DELAY_MS * 1000000L}, NULL);
+    wait_for_command(); /* A new file would make an `rm -r` of the folder fail. */
     store->watch.on = false;
     return (!is_deleted(store->wal_file) || store_finish(store) == STORE_OK) &&
            store_copy_file(store, store->file, STORE_RESCUED);

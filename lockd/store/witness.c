@@ -5,12 +5,13 @@
  * To SQLite, a WAL that is missing, cut off or old looks like one after a crash, and any WAL
  * fits any file.  Two records tell these cases apart:
  *
- *     the stamp     A row of `meta`.  After each checkpoint, a transaction of its own begins
- * the next *generation* of the WAL by raising it.  So the file alone has the stamp of its WAL
- * or the one before.  The stamp also shows a clean stop. the witness   The content of
- * store.lock: the generation, and how many frames it has.  It is written after each commit is
- * synced, so it is never ahead of the disk. It is synced once in a generation: after a power
- * cut it may lack frames.
+ * The *stamp* is a row of `meta`.  After each checkpoint, a transaction of its own begins the
+ * next *generation* of the WAL by raising it.  So the file alone has the stamp of its WAL or
+ * the one before.  The stamp also shows a clean stop.
+ *
+ * The *witness* is the content of store.lock: the generation, and how many frames it has.  It
+ * is written after each commit is synced, so it is never ahead of the disk.  It is synced once
+ * in a generation: after a power cut it may lack frames.
  *
  * Released builds write neither, but raise the incarnation.  Both records count only in the
  * incarnation that wrote them.  docs/storage.md has a table of the cases.
@@ -20,6 +21,7 @@
 #include "paxos/base/hash.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -207,6 +209,24 @@ static const char *describe_loss(const struct store *store, const struct store_s
                                               "damaged, or its store is an old copy";
 }
 
+/* Builds before 0.4.0 leave a WAL at every stop.  But all of their last run may be in it, so
+ * that only the local socket of a killed replica shows that run. */
+static bool lacks_wal_of_old_build(const struct store *store)
+{
+    struct stat file, socket;
+    if (store->wal_file >= 0 || fstat(store->file, &file) != 0) {
+        return false;
+    }
+    if (store->after_old_build) {
+        return true;
+    }
+    return fstatat(store->dir, STORE_SOCKET, &socket, AT_SYMLINK_NOFOLLOW) == 0 &&
+           S_ISSOCK(socket.st_mode) &&
+           (socket.st_mtim.tv_sec != file.st_mtim.tv_sec
+                ? socket.st_mtim.tv_sec > file.st_mtim.tv_sec
+                : socket.st_mtim.tv_nsec > file.st_mtim.tv_nsec);
+}
+
 enum store_rc store_check_complete(struct store *store)
 {
     struct witness witness = {.identity = 0};
@@ -216,12 +236,19 @@ enum store_rc store_check_complete(struct store *store)
     }
     const struct store_stamp file = store_stamp_read(store, /* frames= */ 0);
     store->stamp = store_stamp_read(store, store->wal.frames);
+    /* A repair also leaves a store without a stamp, but with a witness. */
+    store->after_old_build = store->stamp.incarnation > 0 && !store->stamp.stamped &&
+                             (witness.identity != store->stamp.identity ||
+                              witness.incarnation != store->stamp.incarnation);
     const char *why = store_stamp_mismatch(&file, &store->stamp);
     if (why != NULL) {
         store->stamp = file;
         store->wal.frames = 0;
     } else if (store->stamp.known && lacks_commits(store, &file, &witness)) {
         why = describe_loss(store, &file, &witness);
+    } else if (store->stamp.known && lacks_wal_of_old_build(store)) {
+        why = STORE_WAL " is missing, and builds before 0.4.0 need it even after a clean stop "
+                        "(if sqlite3 has merged it into " STORE_FILE ", create an empty one)";
     }
     return why == NULL ? STORE_OK
                        : store_fail(store, STORE_INCOMPLETE, "%s: %s", store->folder, why);

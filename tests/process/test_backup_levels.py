@@ -148,8 +148,15 @@ def _():
         assert first_piece(master)["wrapped"]
         greet_as_old_build(old, master)
         wait_for("the true state", lambda: "wrapped" not in first_piece(master))
+        master.kill()
+        master.start()
+        assert "wrapped" not in first_piece(master), "the restart has forgotten the old build"
         old.start()
         wait_for("a wrapper", lambda: "wrapped" in first_piece(master))
+        old.kill()
+        master.kill()
+        master.start()
+        assert first_piece(master)["wrapped"]
 
 
 @case("lockctl keeps a backup of a higher level, and reports that it couldn't load it")

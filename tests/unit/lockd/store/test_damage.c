@@ -216,6 +216,14 @@ static void a_repaired_store_keeps_promise_and_votes(void **state)
     assert_memory_equal(votes.slots, ((uint64_t[]){1, 2, 4, 5}), 4 * sizeof votes.slots[0]);
     store_close(store);
     assert_int_equal(access(scene_path(dir, "store.db.before"), F_OK), 0);
+
+    /* Further damage to a chosen slot only ends what a peer can fetch. */
+    damage("UPDATE log SET sum = 0 WHERE slot = 2");
+    store = scene_open(dir);
+    votes.count = 0;
+    assert_int_equal(store_visit_log(store, 1, 4, UINT32_MAX, see_vote, &votes), STORE_OK);
+    assert_int_equal(votes.count, 1);
+    store_close(store);
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
 }
 

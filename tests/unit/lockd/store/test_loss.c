@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <cmocka.h>
 
@@ -152,6 +153,38 @@ static void a_checkpoint_by_another_program_loses_nothing(void **state)
     remove_stores();
 }
 
+/* Such a build raises the incarnation, but writes neither stamp nor witness. */
+static void the_wal_of_an_old_build_is_missed(void **state)
+{
+    (void)state;
+    make_stores();
+    store_close(store);
+    scene_sql(dir, "store.db", "DELETE FROM meta WHERE id = 9");
+    shell("test ! -e store.db-wal; rm store.lock");
+    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_INCOMPLETE);
+    assert_non_null(strstr(detail, "create an empty one"));
+    assert_false(store_has_old_builds(dir));
+    shell("touch store.db-wal");
+    check_start("touch", /* refusal= */ NULL);
+    assert_true(store_has_old_builds(dir));
+    remove_stores();
+}
+
+static void a_socket_shows_a_run_that_the_file_lacks(void **state)
+{
+    (void)state;
+    make_stores();
+    assert_int_equal(store_finish(store), STORE_OK);
+    store_close(store);
+    assert_int_equal(mknod(scene_path(dir, "lockd.sock"), S_IFSOCK | 0600, 0), 0);
+    shell("rm store.db-wal; touch -d @2 lockd.sock; touch -d @1 store.db");
+    check_start("a later socket", "store.db-wal is missing");
+    shell("touch -d @3 store.db");
+    check_start("an earlier socket", /* refusal= */ NULL);
+    assert_false(store_has_old_builds(dir));
+    remove_stores();
+}
+
 static void no_commit_counts_after_the_files_have_changed(void **state)
 {
     (void)state;
@@ -160,7 +193,7 @@ static void no_commit_counts_after_the_files_have_changed(void **state)
         const char *remedy; /* After this the store has everything; NULL: there is none. */
     } cases[] = {
         {"rm store.db-wal", "store.db has all writes", "true"},
-        {"cp store.db-wal x; mv x store.db-wal", "store.db has all writes", "rm store.db-wal"},
+        {"cp store.db-wal x; mv x store.db-wal", "so delete store.db-wal", "rm store.db-wal"},
         {"truncate -s 0 store.db-wal", "truncated", NULL},
         {"truncate -s -2000 store.db-wal", "truncated", NULL},
         {"cp $foreign/store.db-wal .; truncate -s 1M store.db-wal", "overwritten", NULL},
@@ -189,6 +222,19 @@ static void no_commit_counts_after_the_files_have_changed(void **state)
     }
 }
 
+static void old_contents_of_all_files_are_refused_if_the_replica_saw_them(void **state)
+{
+    (void)state;
+    for (int stops = 0; stops < 2; stops++) {
+        make_stores();
+        shell("cp $start/store.* .");
+        assert_int_not_equal(stops ? store_finish(store) : store_watch(store), STORE_OK);
+        store_close(store);
+        check_start("cp", "has recorded later writes");
+        remove_stores();
+    }
+}
+
 static void harmless_changes_stop_nothing(void **state)
 {
     (void)state;
@@ -208,7 +254,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_start_refuses_exactly_the_stores_that_lack_commits),
         cmocka_unit_test(a_checkpoint_by_another_program_loses_nothing),
+        cmocka_unit_test(the_wal_of_an_old_build_is_missed),
+        cmocka_unit_test(a_socket_shows_a_run_that_the_file_lacks),
         cmocka_unit_test(no_commit_counts_after_the_files_have_changed),
+        cmocka_unit_test(old_contents_of_all_files_are_refused_if_the_replica_saw_them),
         cmocka_unit_test(harmless_changes_stop_nothing),
     };
     return cmocka_run_group_tests_name("loss", tests, NULL, NULL);
