@@ -14,6 +14,7 @@
 #include "paxos/describe.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -412,7 +413,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
     l->gateway = gateway_new(&gateway);
     l->clients = clients_new(l->ev, l->config, &handler);
     if (l->gateway == NULL || l->clients == NULL || !loop_open_limits(l)) {
-        snprintf(ret_error, CONFIG_ERROR_MAX, "out of memory");
+        snprintf(ret_error, CONFIG_ERROR_MAX, "can't serve clients: %s", strerror(errno));
         return false;
     }
     for (uint32_t i = 0; i < l->config->listeners_count; i++) {

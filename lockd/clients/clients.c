@@ -7,6 +7,7 @@
 #include "lockd/base/clock.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -403,7 +404,9 @@ struct clients *clients_new(struct ev_loop *loop, const struct config *config,
         opened = opened && open_part(all, p);
     }
     if (!opened) {
+        const int error = errno;
         clients_free(all);
+        errno = error;
         return NULL;
     }
     all->batches = conns_use_batches(all->parts[0].conns);

@@ -44,7 +44,7 @@ enum {
 
 struct clients;
 
-/* Borrows the configuration.  NULL: out of memory. */
+/* Borrows the configuration.  NULL, with errno: out of memory or descriptors. */
 struct clients *clients_new(struct ev_loop *loop, const struct config *config,
                             const struct conns_handler *handler);
 void clients_free(struct clients *all); /* Closes all connections.  Takes NULL. */
