@@ -168,6 +168,7 @@ static void count_prevotes(struct paxos *p)
         votes |= p->peer[i].prevoted ? bit(i) : 0;
     }
     if (is_quorum(p, votes)) {
+        p->tie_breaker &= votes;
         start_prepare(p);
     }
 }
@@ -197,7 +198,9 @@ enum paxos_drop on_prevote_ok(struct paxos *p, const struct paxos_message *m)
     if (!ballot_equal(m->ballot, p->ballot)) {
         return PAXOS_DROP_OTHER_BALLOT;
     }
-    p->peer[member_index(p, m->from)].prevoted = true;
+    /* A tie-breaker gets a vote, so it must have caught up like any other learner. */
+    const uint32_t peer = member_index(p, m->from);
+    p->peer[peer].prevoted = (p->voting & bit(peer)) != 0 || m->chosen + PAXOS_WINDOW >= p->chosen;
     count_prevotes(p);
     return PAXOS_DROP_NONE;
 }
