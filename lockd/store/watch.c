@@ -12,7 +12,9 @@
 #include "lockd/store/internal.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -140,6 +142,16 @@ static enum store_rc fail_without_file(struct store *store)
                             : "put it back if you can");
 }
 
+/* Unlike stat(), this doesn't request the file's times.  Since Linux 6.13, a request for them
+ * makes the next write update the inode, which costs a lone put a quarter of its speed. */
+static bool is_wal_in_place(const struct store *store)
+{
+    struct statx named;
+    return statx(AT_FDCWD, store->wal_path, /* flags= */ 0, STATX_INO, &named) == 0 &&
+           named.stx_ino == store->watch.wal.st_ino &&
+           makedev(named.stx_dev_major, named.stx_dev_minor) == store->watch.wal.st_dev;
+}
+
 enum store_rc store_watch_files(struct store *store)
 {
     if (!store->watch.on) {
@@ -153,8 +165,7 @@ enum store_rc store_watch_files(struct store *store)
     if (rc == STORE_OK) {
         rc = check_last_frame(store);
     }
-    if (rc == STORE_OK &&
-        (stat(store->wal_path, &now) != 0 || !is_same_file(&now, &store->watch.wal))) {
+    if (rc == STORE_OK && !is_wal_in_place(store)) {
         rc = finish_without(store, STORE_WAL);
     }
     return rc;

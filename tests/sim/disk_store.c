@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -70,9 +71,9 @@ int fstatvfs(int fd, struct statvfs *fs)
 int statx(int dir, const char *restrict path, int flags, unsigned mask,
           struct statx *restrict file)
 {
-    (void)dir;
-    (void)path;
-    (void)flags;
+    if ((mask & STATX_BTIME) == 0) { /* Only the file's id has the time of its creation. */
+        return (int)syscall(SYS_statx, dir, path, flags, mask, file);
+    }
     *file = (struct statx){.stx_mask = mask, .stx_ino = 1};
     return 0;
 }

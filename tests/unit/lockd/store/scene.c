@@ -17,6 +17,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -88,7 +89,9 @@ void scene_unsync_witness(const char *dir)
 
 int statx(int dir, const char *path, int flags, unsigned mask, struct statx *ret_file)
 {
-    (void)mask;
+    if ((mask & STATX_BTIME) == 0) { /* Only the file's id has the time of its creation. */
+        return (int)syscall(SYS_statx, dir, path, flags, mask, ret_file);
+    }
     *ret_file = (struct statx){.stx_mask = STATX_INO, .stx_ino = scene_inode};
     return faccessat(dir, path, F_OK, flags);
 }
