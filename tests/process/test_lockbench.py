@@ -10,7 +10,7 @@ import sys
 sys.dont_write_bytecode = True
 
 from harness.cell import LOCKCTL, LOCKD, Cell, run, shared_cell
-from harness.tap import Threads, case, main, note
+from harness.tap import Threads, case, main, note, wait_for
 
 LOCKBENCH = LOCKCTL.with_name("lockbench")
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "lockbench.1"
@@ -142,8 +142,10 @@ def _():
 
 @case("refused operations are counted by error code", seconds=60)
 def _():
-    with Cell(count=1, queue_max_bytes=1 << 20) as cell:
+    with Cell(count=1) as cell:
         cell.start()
+        wait_for("the quota", lambda: cell.lockctl("quota", "/ls/local", "--bytes",
+                                                   "1MiB").returncode == 0)
         bench_until(lambda result: result["errors_by_code"].get("LOCKD_E_OVERLOADED"),
                     "put", "--clients", "24", "--value-bytes", "262144", *target(cell))
 
