@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# test.sh -- all checks that a commit must pass, in about a quarter of an hour on two processors.
+# test.sh -- all checks that a commit must pass, in about twenty minutes on two processors.
 #
 # Each thing runs once, in the build where it finds most.  Tests of real processes mostly wait,
 # so they run beside the checks that compute.  What takes volume is left to tools/nightly.sh.
