@@ -48,6 +48,10 @@ void lease_salvage_load(struct lease_salvage *s, const struct lease_row *row);
  * unknown number.  Returns how many of these could not be identified. */
 uint64_t lease_salvage_loaded(struct lease_salvage *s, uint64_t slot, uint32_t position,
                               uint64_t missing);
+
+/* Empties the files of all credentials.  Call it before lease_salvage_end() if deleted rows may
+ * have returned, because any credential may then be a revoked one. */
+void lease_salvage_revoke_credentials(struct lease_salvage *s);
 void lease_salvage_end(struct lease_salvage *s);
 
 /* Does a node name an ACL, or does the directory of ACLs exist? */

@@ -131,6 +131,26 @@ static void ensure_lists(const struct lease_salvage *s)
     }
 }
 
+void lease_salvage_revoke_credentials(struct lease_salvage *s)
+{
+    const struct node *lists = node_child(s->l->root, salvage_acl_directory());
+    if (!s->closes || lists == NULL || lists->kind != LEASE_DIRECTORY) {
+        return;
+    }
+    const struct node *directory = node_child(lists, bytes_of("credentials", 11));
+    if (directory == NULL || directory->kind != LEASE_DIRECTORY) {
+        return;
+    }
+    for (struct node *node = node_first_after(directory, bytes_of(NULL, 0)); node != NULL;
+         node = node_next(node)) {
+        if (node->kind == LEASE_FILE) {
+            node_set_content(s->l, node, bytes_of("", 0));
+            close_node(s, node);
+            salvage_report(s, LEASE_LOST_LIST, node);
+        }
+    }
+}
+
 void salvage_close_rest(struct lease_salvage *s)
 {
     if (s->closes) {

@@ -287,6 +287,9 @@ struct lease_state *boot_salvage(struct store *store, const struct store_boot *b
         fprintf(out, "Lost: any writes from slot %" PRIu64 " of the log on\n", last + 1);
     }
     if (s.salvage != NULL) {
+        if (store_may_have_old_rows(store)) {
+            lease_salvage_revoke_credentials(s.salvage);
+        }
         lease_salvage_end(s.salvage);
     }
     lease_check(s.state);

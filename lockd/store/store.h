@@ -238,10 +238,13 @@ enum store_damage {
     STORE_DAMAGE_STATE = 4,
 };
 
-/* The next three are for STORE_INSPECT and STORE_RECOVER.  This one visits a sentence about
+/* The next four are for STORE_INSPECT and STORE_RECOVER.  This one visits a sentence about
  * each damaged file, page or row.  Returns where they are, as a set of enum store_damage. */
 unsigned store_visit_damage(const struct store *store,
                             void (*visit)(void *context, const char *what), void *context);
+
+/* Were rows of the state read from pages that may be free?  These may be deleted or old rows. */
+bool store_may_have_old_rows(const struct store *store);
 
 /* Visits what is left of the damaged rows of the state.  Any byte of them may be wrong. */
 void store_visit_fragments(struct store *store,

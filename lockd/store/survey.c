@@ -383,12 +383,17 @@ unsigned store_visit_damage(const struct store *store,
                      tree_names[tree],
                      s->knows_free_pages ? ""
                                          : ", and may include deleted or old ones; check "
-                                           "credentials and access lists");
+                                           "the access lists");
             visit(context, text);
             found |= damage_in(tree);
         }
     }
     return found;
+}
+
+bool store_may_have_old_rows(const struct store *store)
+{
+    return store->survey->has_strays[TREE_STATE] && !store->survey->knows_free_pages;
 }
 
 enum store_loss store_loss(const struct store *store)

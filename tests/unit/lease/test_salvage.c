@@ -15,6 +15,7 @@ struct damage {
     uint64_t rows;  /* A bit for each row, in the order of the keys. */
     bool fragments; /* Their bytes are still there. */
     bool no_history;
+    bool old_rows; /* Deleted rows may have returned. */
     char report[8192]; /* A line for each loss: its number as a letter, and the path. */
 
     struct lease_salvage *salvage;
@@ -70,6 +71,9 @@ static struct lease_state *salvaged(struct heap *heap, const struct lease_state 
         struct lease_result result;
         lease_apply(l, &at, later, &result);
         lease_slot_done(l, at.slot, 1);
+    }
+    if (d->old_rows) {
+        lease_salvage_revoke_credentials(d->salvage);
     }
     lease_salvage_end(d->salvage);
     lease_check(l);
@@ -190,6 +194,26 @@ static void test_successors_of_lost_files_are_closed(void **state)
     lease_free(old);
 }
 
+static void test_credentials_end_if_deleted_rows_may_return(void **state)
+{
+    (void)state;
+    struct heap heap = heap_new();
+    struct lease_state *old = old_cell(&heap, /* protected= */ true);
+    must(old, as(LEASE_ROOT, create("acl/credentials", LEASE_DIRECTORY, "")));
+    must(old, as(LEASE_ROOT, put("acl/credentials/1", "web")));
+    for (int old_rows = 0; old_rows < 2; old_rows++) {
+        struct damage d = {.old_rows = old_rows == 1};
+        struct lease_state *l = salvaged(&heap, old, &d, /* later= */ NULL);
+        struct lease_stat stat;
+        struct bytes content;
+        assert_int_equal(lease_get(l, text("acl/credentials/1"), &stat, &content), LEASE_OK);
+        assert_int_equal(content.size, d.old_rows ? 0 : 3);
+        assert_int_equal(reports(&d, LEASE_LOST_LIST, "acl/credentials/1"), d.old_rows);
+        lease_free(l);
+    }
+    lease_free(old);
+}
+
 static void check_member(const struct lease_state *old)
 {
     struct heap heap = heap_new();
@@ -219,6 +243,7 @@ int main(void)
         cmocka_unit_test(test_any_rows_may_be_lost),
         cmocka_unit_test(test_lost_directories_come_back),
         cmocka_unit_test(test_successors_of_lost_files_are_closed),
+        cmocka_unit_test(test_credentials_end_if_deleted_rows_may_return),
         group_test(test_a_member_of_a_group_serves_no_name),
     };
     return cmocka_run_group_tests_name("salvage", tests, NULL, NULL);
