@@ -218,7 +218,7 @@ void lease_salvage_load(struct lease_salvage *s, const struct lease_row *row)
 
 /* -------------------------------------------------------------------- after */
 
-/* Is the clue that of a node which is lost?  A lost directory is created again. */
+/* Does the clue describe a lost node?  A lost directory is created again. */
 static bool follow_node_clue(struct lease_salvage *s, struct clue *clue)
 {
     if (clue->stands_in || node_find_instance(s->l, clue->key.id) != NULL) {

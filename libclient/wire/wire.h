@@ -543,7 +543,7 @@ struct wire_snapshot_piece {
         next;          /* `next` is empty, and not printed, for the last piece. */
     uint64_t total;    /* Only in the last piece: the sum of all checksums. */
     uint64_t cell_level; /* 0, and not printed: the replica is older than 0.4.0. */
-    bool wrapped;        /* The rows are those of a wrapper.  Printed when true. */
+    bool wrapped;        /* The rows belong to a wrapper.  Printed when true. */
     uint64_t checksum;   /* Of `data`. */
     struct wire_text data;
 };

@@ -3,7 +3,7 @@
 
     python3 tests/released/abbreviations.py BUILD_FOLDER
 
-adds those of a new release to abbreviations.txt.  That file has a line for each program or
+adds a new release's prefixes to abbreviations.txt.  That file has a line for each program or
 subcommand.  `i[f-generation]=` stands for --i, --if and so on up to --if-generation, which takes
 an argument.
 """

@@ -6,7 +6,7 @@
         "$(tools/dev/released.sh)/tools/lockctl"
 
 makes tests/released/wrappers/RELEASE.tar.xz.  It has two backups of the same state: `wrapper`, by
-the lockctl of the first release, and `plain`, by that of RELEASE.
+the lockctl of the first release, and `plain`, by the lockctl of RELEASE.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ struct quota {
     const char *principal; /* NULL: none. */
     bool sets_nodes, sets_bytes;
     uint64_t nodes, bytes;         /* LOCKD_ANY: no limit. */
-    char cell[GROUP_NAME_MAX + 1]; /* Whose quotas are shown, among those of a group; or "". */
+    char cell[GROUP_NAME_MAX + 1]; /* In a group, the cell whose quotas are shown; else "". */
     bool omits_cells;              /* The other cells of the group aren't asked. */
     size_t found;
     bool is_set; /* The cell has accepted the new limits. */

@@ -137,7 +137,7 @@ class Grant(core.Holder):
 
 def _own_lock(session: core.Session, path: bytes, guard: Union[Grant, str, None]
               ) -> Optional[Grant]:
-    """The lock that a delete of this path may end: its guard, or that of this thread or task."""
+    """The lock that a delete of this path may end: its guard, or this thread's or task's."""
     held: Optional[Grant] = guard if isinstance(guard, Grant) else None
     if isinstance(guard, str):
         name, _, token = guard.rpartition(":")

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * zip_check.c -- see zip_check.h.  The offsets are those of PKWARE's APPNOTE.TXT, section 4.3.
+ * zip_check.c -- see zip_check.h.  The offsets come from PKWARE's APPNOTE.TXT, section 4.3.
  */
 #include "tools/lockctl/tree/zip_check.h"
 
