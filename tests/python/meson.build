@@ -26,7 +26,9 @@ if python_with_pytest.found() and is_variable('python_native')
     forks = name in python_fork_tests
     if not (forks and python_sanitized)
       test('python-' + name, python_with_pytest,
-           args: ['-m', 'pytest', '-p', 'no:terminalreporter', '-p', 'no:cacheprovider',
+           args: [files('../process/harness/user.py'), meson.project_build_root(),
+                  python_with_pytest.full_path(), '-B',
+                  '-m', 'pytest', '-p', 'no:terminalreporter', '-p', 'no:cacheprovider',
                   '--capture=no', files('test_' + name + '.py')],
            depends: [lockd_exe, lockctl_exe, python_native], env: python_env,
            suite: forks ? ['python', 'unsanitized'] : 'python', protocol: 'tap', timeout: 0)

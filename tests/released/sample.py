@@ -6,7 +6,7 @@
 
 makes tests/released/RELEASE.tar.xz.  A sample has the stores of a cell of three, whose replicas
 were killed; a backup; and answers.json, what the release itself answered about all that.
-tests/process/test_released.py compares these answers with those of today's build.
+tests/process/releases/test_released.py compares these answers with those of today's build.
 """
 
 import json

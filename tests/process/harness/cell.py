@@ -6,6 +6,11 @@
         master = cell.master()
         master.kill()
 
+A cell has the shape of one in production: TLS on all ports with a revocation list, no rights
+without an identity, access lists, limits, an audit log, an HTTP port and I/O threads.  Its replicas
+run without privileges, in the folder /.  protection.py has the principals.  `Cell(plain=True)` has
+only the settings that a test names, and is for tests about such a cell.
+
 Every cell has its own loopback address, derived from the process id.  Test
 programs that run at the same time therefore never compete for a port, and a
 restarted replica finds its port free.  Leaving the `with` kills every replica.
@@ -26,11 +31,13 @@ import tempfile
 import threading
 import time
 
-from harness.rpc import CellClient, Closed, Connection, RpcError
+from harness import protection
+from harness.programs import BUILD, ENVIRONMENT, LOCKCTL, LOCKD, export, run
+from harness.protection import ADMIN, USER
+from harness.rpc import SECURE, CellClient, Closed, Connection, RpcError
 from harness.tap import PATIENCE, complain, wait_for
+from harness.user import give_away, unprivileged
 
-LOCKD = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else None
-LOCKCTL = pathlib.Path(sys.argv[2]).resolve() if len(sys.argv) > 2 else None
 # Built for these tests only: a lockd of the previous level, and a library that makes disks fail.
 PREVIOUS = LOCKD.parents[1] / "tests" / "process" / "lockd-previous" if LOCKD else None
 FAULTY_DISK = LOCKD.parents[1] / "tests" / "process" / "faulty_disk.so" if LOCKD else None
@@ -39,46 +46,18 @@ LOCKDUMP = LOCKCTL.with_name("lockdump") if LOCKCTL else None
 SANITIZED = LOCKD is not None and any(
     sign in LOCKD.read_bytes() for sign in (b"__asan_init", b"__tsan_init"))
 
-# With its default quarantine, the sanitizer would dominate every measurement of memory.
-ENVIRONMENT = {
-    **os.environ,
-    "ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=8:verify_asan_link_order=0",
-    "UBSAN_OPTIONS": "halt_on_error=1:exitcode=99:print_stacktrace=1",
-}
-# Meson sets MALLOC_PERTURB_: malloc() would fill every allocation, which takes a replica seconds.
-for _name in ("LOCKD_ENDPOINTS", "LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_TLS_NAME",
-              "XDG_STATE_HOME", "MALLOC_PERTURB_"):
-    ENVIRONMENT.pop(_name, None)
-
 # A parent such as nohup(1) may have ignored these signals, and children inherit
 # that.  The processes that we start must obey them.
 for _signal in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
     if signal.getsignal(_signal) == signal.SIG_IGN:
         signal.signal(_signal, signal.SIG_DFL)
 
-# If this is set, so many threads serve the clients of each replica.  On a machine with two
-# processors, none would by default.
-THREADS = os.environ.get("LOCKD_TEST_IO_THREADS")
-THREADED = {"io_threads": int(THREADS), "io_busy_percent": 0} if THREADS else {}
-
 # Settings for a cell that must keep its master on a busy machine.  The default lease is 500 ms.
 STEADY = {"master_lease_ms": 2000}
 
-BAD_LOG = ("AddressSanitizer", "LeakSanitizer", "runtime error:", "Assertion `")
+BAD_LOG = ("AddressSanitizer", "LeakSanitizer", "ThreadSanitizer", "runtime error:", "Assertion `")
 
 _cells = 0
-
-
-def run(*command, timeout=20, stdin=b""):
-    """Runs a command until it exits; input and output are bytes."""
-    return subprocess.run(
-        [str(part) for part in command],
-        input=stdin,
-        capture_output=True,
-        timeout=PATIENCE * timeout,
-        env=ENVIRONMENT,
-        check=False,
-    )
 
 
 class Replica:
@@ -92,13 +71,14 @@ class Replica:
         self.log_path = cell.folder / f"{number}.log"
         self.client = f"{cell.host}:{cell.port + number}"
         self.peer = f"{cell.host}:{cell.port + 10 + number}"
-        self.http = f"{cell.host}:{cell.port + 90 + number}"  # Only if a test configures it.
-        # A port for each further principal, and the local socket for the machine's administrator.
+        self.http = f"{cell.host}:{cell.port + 90 + number}"
+        self.audit_path = cell.folder / f"{number}.audit"
+        # A plain cell has a port for each further principal.
         self.ports = {
             principal: f"{cell.host}:{cell.port + 20 * place + number}"
-            for place, principal in enumerate(cell.principals, 1)
+            for place, principal in enumerate(cell.principals if cell.plain else (), 1)
         }
-        self.local = f"unix:{self.folder}/lockd.sock"
+        self.local = f"unix:{self.folder}/lockd.sock"  # For the machine's administrator.
         self.process = None
         self.ready_line = None
         self.killed = False
@@ -120,11 +100,17 @@ class Replica:
                 {"listen": address, "advertise": address, "principal": principal}
                 for principal, address in self.ports.items()
             ] or None,
-            **THREADED,
+            **({} if self.cell.plain else self._protection()),
             **self.cell.settings,
             **changes,
         }
         return {name: value for name, value in fields.items() if value is not None}
+
+    def _protection(self):
+        files = protection.replica_files(self.cell.name, self.number, self.cell.host)
+        SECURE[self.client] = protection.context(USER)
+        return {**protection.SETTINGS, "tls": files, "peer_tls": files, "http": self.http,
+                "audit": {"file": str(self.audit_path)}}
 
     def write_config(self, **changes):
         """Writes the configuration; a field that is changed to None is left out."""
@@ -138,8 +124,13 @@ class Replica:
         return f"0.0.0.0:{port}"
 
     def init(self, binary=None):
-        done = run(binary or LOCKD, "init", "--config", self.config_path)
+        done = self.lockd("init", binary=binary)
         assert done.returncode == 0, done.stderr.decode()
+
+    def lockd(self, *arguments, binary=None, **options):
+        """Runs a command of lockd, such as "recover", as the replica's user."""
+        return run(*unprivileged(BUILD), binary or LOCKD, *arguments, "--config", self.config_path,
+                   **options)
 
     def wipe(self):
         shutil.rmtree(self.folder)
@@ -159,11 +150,12 @@ class Replica:
         with open(self.log_path, "ab") as log:
             # The kernel kills the daemon if this process dies without cleaning up.
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *under,
+                [*unprivileged(BUILD), "setpriv", "--pdeathsig", "KILL", *under,
                  str(binary or LOCKD), "--config", str(self.config_path)],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=log,
+                cwd="/",
                 env=ENVIRONMENT,
             )
         threading.Thread(target=self._read_stdout, args=(self.process,), daemon=True).start()
@@ -240,13 +232,13 @@ class Replica:
     # ---------------------------------------------------------- requests
 
     def address(self, principal=None):
-        """The address for clients of a principal; None stands for the first port."""
+        """The address for clients of a principal; None stands for the usual one."""
         if principal == "root":
             return self.local
-        return self.client if principal is None else self.ports[principal]
+        return self.ports[principal] if principal and self.cell.plain else self.client
 
     def connect(self, timeout=10.0 * PATIENCE, principal=None):
-        return Connection(self.address(principal), timeout)
+        return Connection(self.address(principal), timeout, self.cell.context(principal))
 
     def status(self, timeout=5.0 * PATIENCE):
         """The replica's cell.status, or None if it does not answer."""
@@ -268,10 +260,13 @@ class Replica:
 
 
 class Cell:
-    """Replicas with a temporary folder.  Besides its first port, each has one for each of
-    `principals`.  The principal of the first port is an ordinary setting."""
+    """Replicas with a temporary folder.
 
-    def __init__(self, count=3, name="test", principals=(), **settings):
+    Methods with a parameter `principal` act as that one: by a certificate, in a plain cell by its
+    port, and for "root" by the local socket.  `principals` get the rights of USER, or in a plain
+    cell their ports.  Until the cell ends, ENVIRONMENT has the identity of its user."""
+
+    def __init__(self, count=3, name="test", principals=(), plain=False, **settings):
         global _cells
         _cells += 1
         pid = os.getpid()
@@ -280,14 +275,18 @@ class Cell:
         self.principals = tuple(principals)
         assert len(self.principals) <= 4, "a cell has only 100 ports"
         self.name = name
+        self.plain = plain
+        self.restricted = False  # Whether the cell has its access lists.
         # A busy machine must not cost the only replica its mastership: nobody could take over.
         self.settings = {"master_lease_ms": 20000, **settings} if count == 1 else settings
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="lockd-test-"))
+        give_away(BUILD, self.folder)
         self.replicas = []
         for number in range(1, count + 1):
             self.replicas.append(Replica(self, number))
         for replica in self.replicas:
             replica.write_config()
+        self.outer_identity = export(self.identity())
 
     def __enter__(self):
         return self
@@ -311,6 +310,7 @@ class Cell:
             if replica.process is not None:
                 replica.kill()
         shutil.rmtree(self.folder, ignore_errors=True)
+        export(self.outer_identity)
 
     def _show_logs(self):
         for replica in self.replicas:
@@ -329,7 +329,32 @@ class Cell:
             replica.start(wait=False, binary=binary)
         for replica in self.replicas:
             replica.wait_ready()
+        if not self.plain:
+            self.restrict()
         return self.master()
+
+    def restrict(self):
+        """Gives the running cell its access lists.  All replicas know the credential afterwards."""
+        with self.client(ADMIN) as client:
+            protection.restrict(client, self.principals)
+        for replica in self.running():
+            self.wait_caught_up(replica)
+        self.restricted = True
+        export(self.identity())
+
+    def identity(self, principal=None):
+        """The environment variables with which a program acts as the principal."""
+        if self.plain:
+            return {}
+        if principal == "root":  # Replicas other than the local one require a certificate.
+            return protection.certificate(ADMIN)
+        if principal is None and self.restricted:
+            return protection.credential()
+        return protection.certificate(principal or USER)
+
+    def context(self, principal):
+        """For a Connection of the principal."""
+        return None if self.plain or principal in (None, "root") else protection.context(principal)
 
     def restart_killed(self):
         """Starts the replicas that don't run; returns the master once it serves."""
@@ -373,7 +398,7 @@ class Cell:
         return [replica for replica in self.running() if replica is not master]
 
     def client(self, principal=None, **options):
-        return CellClient(self.addresses_of(principal), **options)
+        return CellClient(self.addresses_of(principal), context=self.context(principal), **options)
 
     def settled(self):
         """The statuses of all running replicas if they agree on slot, digest and master."""
@@ -398,22 +423,34 @@ class Cell:
 
         wait_for(f"{replica} to catch up", look, seconds)
 
-    def lockctl(self, *arguments, stdin=b"", timeout=30, endpoints=None):
+    def lockctl(self, *arguments, stdin=b"", timeout=30, endpoints=None, principal=None):
         return run(
             LOCKCTL,
             "--endpoints",
-            endpoints or self.endpoints,
+            endpoints or ",".join(self.addresses_of(principal)),
             *arguments,
             stdin=stdin,
             timeout=timeout,
+            identity=self.identity(principal),
         )
+
+    def admin(self, *arguments, **options):
+        """lockctl, for what takes an administrator: access lists, credentials, quotas, groups."""
+        return self.lockctl(*arguments, principal=None if self.plain else ADMIN, **options)
+
+    def root(self, *arguments, **options):
+        """lockctl at the master's local socket, for backups, members, transfers and settings."""
+        if self.plain:
+            return self.lockctl(*arguments, **options)
+        options.setdefault("endpoints", self.master().local)
+        return self.lockctl(*arguments, principal="root", **options)
 
     def transfer(self, *arguments, **options):
         """`lockctl transfer`.  On a busy machine, it may take a while until another member can
         take over."""
 
         def attempt():
-            done = self.lockctl("-o", "json", "transfer", *arguments, **options)
+            done = self.root("-o", "json", "transfer", *arguments, **options)
             return None if b"can take over now" in done.stderr else done
 
         return wait_for("a member that can take over", attempt, 20)
@@ -440,6 +477,7 @@ def shared_cell(count=3, **settings):
         shared.cell = Cell(count, **settings)
         start = shared.cell.start
     else:
+        shared.cell.outer_identity = export(shared.cell.identity())
         start = shared.cell.restart_killed
     shared.used = True
     try:
@@ -447,6 +485,7 @@ def shared_cell(count=3, **settings):
         yield shared.cell
         troubles = shared.cell.troubles()
         assert not troubles, "; ".join(troubles)
+        export(shared.cell.outer_identity)
     except BaseException:
         cell, shared.cell = shared.cell, None
         cell.__exit__(*sys.exc_info())

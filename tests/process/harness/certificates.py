@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from harness import rpc
-from harness.cell import LOCKCTL, run
+from harness.programs import LOCKCTL, run
 
 
 class Authority:
@@ -60,7 +60,7 @@ class Authority:
         return context
 
     def protect(self, cell, peers=True):
-        """Gives all ports of a cell's replicas TLS, before they start."""
+        """Gives all ports of a plain cell's replicas TLS, before they start."""
         self.client("test")
         for replica in cell.replicas:
             files = self.replica(replica)

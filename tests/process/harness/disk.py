@@ -42,5 +42,5 @@ def fill(folder, leave_mib):
 
 def faulty(control):
     """The command to start a daemon with so that the file `control` can make its disk slow or
-    fail; see tests/process/faulty_disk.c."""
+    fail; see tests/process/shims/faulty_disk.c."""
     return "env", f"LD_PRELOAD={FAULTY_DISK}", f"LOCKD_TEST_DISK={control}"

@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 from harness.cell import LOCKD, Cell, Replica, run
 from harness.certificates import Authority
 from harness.outcome import ok
+from harness.protection import ADMIN
 from harness.rpc import SECURE, CellClient, RpcError
 from harness.tap import wait_for
 
@@ -102,7 +103,7 @@ class Group:
         return self.cells[name]
 
     def protect(self, authority: Authority) -> None:
-        """Gives the client ports of all cells TLS, before they start.  They share one host, and
+        """Gives the client ports of plain cells TLS, before they start.  They share one host, and
         so the certificates."""
         authority.protect(self.root, peers=False)
         for replica in (replica for cell in self.cells.values() for replica in cell.replicas):
@@ -124,6 +125,8 @@ class Group:
     def form(self, *names: str) -> None:
         """Starts the cells, and makes a group of the root and `names`; by default, of all."""
         self.start()
+        if not self.root.plain and not self.root.restricted:
+            self.root.restrict()
         self.ctl("group", "create", self.name)
         for name in names or self.cells:
             if self[name] is not self.root:
@@ -172,7 +175,10 @@ class Group:
     # ----------------------------------------------------------- lockctl
 
     def lockctl(self, *arguments: Any, **options: Any) -> subprocess.CompletedProcess[bytes]:
-        """Runs lockctl with the root's endpoints, unless `endpoints` names others."""
+        """Runs lockctl with the root's endpoints, unless `endpoints` names others.  The
+        administrator runs `lockctl group`, unless `principal` names another client."""
+        if "group" in arguments[:3] and not self.root.plain:
+            options.setdefault("principal", ADMIN)
         return self.root.lockctl(*self.options, *arguments, **options)
 
     def ctl(self, *arguments: Any, **options: Any) -> str:

@@ -9,7 +9,7 @@ import select
 import socket
 import threading
 
-from harness.rpc import parse_address
+from harness.rpc import SECURE, parse_address
 
 
 class Proxy:
@@ -19,6 +19,7 @@ class Proxy:
         self.target = parse_address(target)
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=64)
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        SECURE[self.address] = SECURE.get(target)
         self.silent = threading.Event()
         self.closed = threading.Event()
 
@@ -29,6 +30,7 @@ class Proxy:
     def __exit__(self, *_):
         self.closed.set()
         self.listener.close()
+        del SECURE[self.address]
 
     def cut(self):
         """Stops forwarding, for good."""

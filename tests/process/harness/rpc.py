@@ -8,6 +8,7 @@ not notice a mistake that daemon and library share.
 import collections
 import json
 import socket
+import ssl
 import time
 
 from harness.tap import PATIENCE
@@ -42,14 +43,15 @@ def parse_address(text):
     return host, int(port)
 
 
-def _connect(address, timeout):
+def _connect(address, timeout, context):
     """A socket connected to "host:port", or to the local socket "unix:PATH"."""
     if not address.startswith("unix:"):
         connected = socket.create_connection(parse_address(address), timeout=timeout)
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if address in SECURE:
+        context = context or SECURE.get(address)
+        if context is not None:
             host, _ = parse_address(address)
-            connected = SECURE[address].wrap_socket(connected, server_hostname=host)
+            connected = context.wrap_socket(connected, server_hostname=host)
         return connected
     local = socket.socket(socket.AF_UNIX)
     try:
@@ -62,10 +64,10 @@ def _connect(address, timeout):
 
 
 class Connection:
-    """One connection to one replica."""
+    """One connection to one replica.  `context` replaces the address's entry in SECURE."""
 
-    def __init__(self, address, timeout=10.0 * PATIENCE):
-        self.socket = _connect(address, timeout)
+    def __init__(self, address, timeout=10.0 * PATIENCE, context=None):
+        self.socket = _connect(address, timeout, context)
         self.timeout = timeout
         self.buffer = bytearray()
         self.next_id = 1
@@ -106,7 +108,7 @@ class Connection:
             self.socket.settimeout(max(0.001, deadline - time.monotonic()))
             try:
                 data = self.socket.recv(65536)
-            except ConnectionError as error:
+            except (ConnectionError, ssl.SSLEOFError) as error:
                 raise Closed(str(error)) from error
             if not data:
                 raise Closed("end of stream")
@@ -177,7 +179,8 @@ _RETRYABLE = ("not_master", "unavailable", "overloaded")
 class CellClient:
     """Follows the master.  Retries a request only if it certainly was not executed."""
 
-    def __init__(self, addresses, timeout=10.0 * PATIENCE, exchange=2.0 * PATIENCE):
+    def __init__(self, addresses, timeout=10.0 * PATIENCE, exchange=2.0 * PATIENCE, context=None):
+        self.context = context
         self.addresses = list(addresses)
         self.timeout = timeout    # For a call with all its retries.
         self.exchange = exchange  # For one attempt.
@@ -203,7 +206,7 @@ class CellClient:
             self.turn += 1
         self.hint = None
         left = max(0.05, min(1.0, deadline - time.monotonic()))
-        self.connection = Connection(address, timeout=left)
+        self.connection = Connection(address, timeout=left, context=self.context)
 
     def call(self, method, timeout=None, **params):
         """Returns the result.  Raises RpcError if the request was refused, and Unknown if it

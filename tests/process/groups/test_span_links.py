@@ -1,0 +1,234 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The connections between the masters of a group: whom a cell accepts, what clients and
+operators see when it refuses, and how messages follow masters and the map."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from typing import Any
+
+from harness import rpc
+from harness.cell import LOCKD, Cell, run
+from harness.certificates import Authority
+from harness.group import Group
+from harness.outcome import fails, ok
+from harness.rpc import Connection, RpcError
+from harness.tap import case, main, wait_for
+
+LEVEL_SPANS = 8
+LONG_NAME = "w" * 63
+
+
+class Pair:
+    """A top-level file in each of the two cells of a group."""
+
+    def __init__(self, group: Group) -> None:
+        self.group = group
+        self.cells = list(group.cells.values())
+        for cell in self.cells:
+            wait_for_spans(cell)
+        self.names = [group.free_name(cell, "f") for cell in self.cells]
+
+    def write(self, content: str, *options: str) -> subprocess.CompletedProcess[bytes]:
+        txn = {"then": [{"op": "put", "name": name, "content": content} for name in self.names]}
+        return self.group.lockctl(*options, "txn", "-", stdin=json.dumps(txn).encode())
+
+    def must_write(self, content: str, *options: str) -> None:
+        ok(self.write(content, *options))
+        assert [self.group.ctl("get", name).strip() for name in self.names] == [content] * 2
+
+    def write_from(self, home: int, content: str) -> str:
+        """Asks one cell over the bare protocol.  Returns "ok", or the error's name and message."""
+        names = [f"/ls/local/{name}" for name in self.names]
+        then = [{"op": "put", "name": name, "content": content} for name in names]
+
+        def attempt() -> str | None:
+            with self.cells[home].client() as client:
+                try:
+                    client.call("node.txn", then=then, home=names[home])
+                except RpcError as error:
+                    return None if error.name == "paused" else f"{error.name}: {error.message}"
+            return "ok"
+
+        return str(wait_for("an answer other than paused", attempt, 20))
+
+
+def wait_for_spans(cell: Cell) -> None:
+    wait_for(f"{cell.name} to reach level {LEVEL_SPANS}",
+             lambda: (cell.master().status() or {}).get("level", 0) >= LEVEL_SPANS, 20)
+
+
+def warnings_of(cell: Cell) -> str:
+    return "\n".join(cell.master().status().get("warnings", []))
+
+
+def protect(cell: Cell, authority: Authority, **settings: Any) -> dict[str, str]:
+    """Gives the only replica TLS, with files that no other cell's certificate replaces."""
+    replica = cell.replicas[0]
+    files: dict[str, str] = authority.replica(replica)
+    for field in ("cert", "key"):
+        path = cell.folder / field
+        (authority.folder / files[field]).rename(path)
+        files[field] = str(path)
+    cell.settings.update({"tls": files, "principal": "", **settings})
+    replica.write_config()
+    rpc.SECURE[replica.client] = authority.context("client-alice")
+    return files
+
+
+def restrict(group: Group) -> None:
+    """Makes alice the only administrator."""
+    group.ctl("mkdir", "acl")
+    group.ctl("put", "acl/admins", "alice")
+    for name in ("acl/admins", "acl"):
+        group.ctl("acl", "set", "--write", "admins", "--change", "admins", name)
+
+
+def restart(cell: Cell, **settings: Any) -> None:
+    cell.settings.update(settings)
+    cell.replicas[0].write_config()
+    cell.replicas[0].kill()
+    cell.restart_killed()
+
+
+def audited(cell: Cell) -> list[dict[str, Any]]:
+    lines = (cell.folder / "audit").read_text().split("\n")[:-1]
+    return [line for line in map(json.loads, lines) if line.get("method") == "group.relay"]
+
+
+@case("with TLS and access lists, replicas relay and each cell checks the client's rights")
+def _() -> None:
+    with Authority() as authority, Group("east", LONG_NAME) as group:
+        group.options, bob = authority.client("alice"), authority.client("bob")
+        for cell in group.cells.values():
+            protect(cell, authority, audit={"file": str(cell.folder / "audit")},
+                    identities={"lockd://east/*": ""},
+                    limits={f"lockd://{LONG_NAME}"[:64]: {"requests": 1}})
+        group.form()
+        restrict(group)
+        pair = Pair(group)
+        for home in (0, 1):
+            assert pair.write_from(home, "1") == "ok"
+            cell = pair.cells[1 - home]
+            line = wait_for("the participant's line", lambda cell=cell: audited(cell))[0]
+            assert (line["principal"], line["op"], line["name"], line["home"], line["sender"]) == (
+                "alice", "put", f"/ls/prod/{pair.names[1 - home]}", pair.cells[home].name,
+                f"lockd://{pair.cells[home].name}/replica/1"), line
+        assert all(line["op"] == "put" for cell in pair.cells for line in audited(cell))
+
+        pair.must_write("2", *bob)
+        for name in pair.names:  # One of them is not in the home cell.
+            group.ctl("acl", "set", "--write", "admins", name)
+            fails(77, pair.write("3", *bob), name)
+            group.ctl("acl", "set", "--write", "", name)
+        assert [group.ctl("get", name).strip() for name in pair.names] == ["2", "2"]
+
+        authority.cert("replica", "stranger", 1, group.root.host)
+        for certificate in ("client-bob", "replica-1"):
+            rpc.SECURE[group.root.endpoints] = authority.context(certificate)
+            with Connection(group.root.endpoints) as connection:
+                try:
+                    connection.call("group.relay", content="x")
+                    raise AssertionError(f"{certificate} may relay")
+                except RpcError as error:
+                    assert error.name == "denied" and "neither a replica" in error.message, error
+        wait_for("the lines of the refusals",
+                 lambda: [line["principal"] for line in audited(group.root)
+                          if line["result"] == "denied"] == ["bob", "lockd://stranger/replica/1"])
+
+
+@case("a certificate from another CA is named at both ends, and a renewed one is picked up")
+def _() -> None:
+    with Authority() as authority, Authority() as other, Group("east", "west") as group:
+        group.options = authority.client("alice")
+        east, west = group.cells.values()
+        protect(east, authority)
+        right = protect(west, authority)
+        wrong = {**other.replica(west.replicas[0]), "ca": right["ca"]}
+        del wrong["crl"]
+        west.replicas[0].write_config(other_cells={"tls": wrong})
+        group.form()
+        pair = Pair(group)
+        for home in (1, 0):  # The second learns the cause from a receipt.
+            answer = pair.write_from(home, "1")
+            assert answer.startswith("not_possible"), answer
+            assert "the cell west can't use the cell east" in answer and "CA" in answer, answer
+        assert b"same CA" in group.lockctl("health", endpoints=west.endpoints).stdout
+        assert west.replicas[0].log().count("relay.failed") == 1
+
+        for field in ("cert", "key"):
+            (other.folder / wrong[field]).write_bytes((west.folder / field).read_bytes())
+        wait_for("a transaction", lambda: pair.write_from(0, "2") == "ok", 20, every=0.1)
+        wait_for("the warnings to end", lambda: not warnings_of(east) + warnings_of(west))
+
+
+@case("ports that ask for no certificate need other_cells, with a replica's credential")
+def _() -> None:
+    with Authority() as authority, Group("east", "west") as group:
+        authority.client("alice")
+        group.options = ["--ca", str(authority.ca)]
+        for cell in group.cells.values():
+            files = protect(cell, authority, principal="alice")
+            del files["ca"], files["crl"]
+            cell.replicas[0].write_config()
+        group.form()
+        restrict(group)
+        pair = Pair(group)
+        fails(64, pair.write("1"), '"tls" without "ca"', "other_cells")
+
+        def use_credential(cell: Cell, principal: str) -> None:
+            file = cell.folder / f"{len(principal)}.credential"
+            cell.replicas[0].write_config(
+                other_cells={"tls": {"ca": str(authority.ca)}, "credential": str(file)})
+            fails(64, run(LOCKD, "--check-config", "--config", cell.replicas[0].config_path),
+                  '"credential" in "other_cells"', "No such file")
+            group.ctl("credential", "create", "--file", file, principal)
+            cell.replicas[0].kill()
+            cell.restart_killed()
+
+        use_credential(group["east"], "lockd://east/replica/1")
+        use_credential(group["west"], "web")
+        fails(64, pair.write("1"), '"web" is neither a replica', "other_cells")
+        use_credential(group["west"], "lockd://west/replica/1")
+        wait_for("a transaction", lambda: pair.write("2").returncode == 0, 20, every=0.1)
+        pair.must_write("3")
+
+
+@case("messages follow the masters of both cells")
+def _() -> None:
+    with Group("east", "west", count=3) as group:
+        group.form()
+        pair = Pair(group)
+        pair.must_write("0")
+        for cell in pair.cells:
+            cell.master().kill()
+            pair.must_write(cell.name)
+            group.restart_killed()
+        for cell in pair.cells:
+            ok(cell.transfer())
+            pair.must_write(f"{cell.name} again")
+
+
+@case("a cell that doesn't answer is reported, and found at its new endpoints in the map")
+def _() -> None:
+    with Group("east", "west", principals=("second",)) as group:
+        group.form()
+        pair = Pair(group)
+        east, west = pair.cells
+        pair.must_write("1")
+        large = "x" * 256 * 1024
+        assert pair.write_from(0, large) == "ok"
+
+        # Its first port moves to the address of the second one.
+        replica = west.replicas[0]
+        replica.client = replica.ports.pop("second")
+        restart(west)
+        wait_for("a warning", lambda: pair.write("2", "--timeout", "500ms").returncode != 0
+                 and "can't use the cell west: no master answers" in warnings_of(east), 20)
+        group.ctl("group", "add", west.endpoints)
+        pair.must_write("3")
+        assert "can't use" not in warnings_of(east)
+
+
+main()

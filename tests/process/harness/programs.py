@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""programs.py -- the programs under test, which the test's arguments name, and how to run them."""
+
+from __future__ import annotations
+
+import os
+import pathlib
+import subprocess
+import sys
+from typing import Any, Mapping
+
+from harness.tap import PATIENCE
+
+LOCKD = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else None
+LOCKCTL = pathlib.Path(sys.argv[2]).resolve() if len(sys.argv) > 2 else None
+BUILD = LOCKD.parents[1] if LOCKD else None
+
+# What tells lockctl and the Python package who they are.
+IDENTITY_VARIABLES = ("LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_CREDENTIAL_FILE")
+
+# For all programs that a test starts.  While a cell exists, this has the identity of its user, so
+# copy it when a program starts, not earlier.
+ENVIRONMENT = {
+    **os.environ,
+    # With its default quarantine, the sanitizer would dominate every measurement of memory.
+    "ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=8:verify_asan_link_order=0",
+    "UBSAN_OPTIONS": "halt_on_error=1:exitcode=99:print_stacktrace=1",
+}
+# Meson sets MALLOC_PERTURB_: malloc() would fill every allocation, which takes a replica seconds.
+for _name in (*IDENTITY_VARIABLES, "LOCKD_ENDPOINTS", "LOCKD_TLS_NAME", "XDG_STATE_HOME",
+              "MALLOC_PERTURB_"):
+    ENVIRONMENT.pop(_name, None)
+
+
+def export(identity: Mapping[str, str]) -> dict[str, str]:
+    """Replaces the identity in ENVIRONMENT, and returns the previous one."""
+    previous = {name: ENVIRONMENT.pop(name) for name in IDENTITY_VARIABLES if name in ENVIRONMENT}
+    ENVIRONMENT.update(identity)
+    return previous
+
+
+def environment(identity: Mapping[str, str]) -> dict[str, str]:
+    """A copy of ENVIRONMENT with a different identity."""
+    others = {name: value for name, value in ENVIRONMENT.items() if name not in IDENTITY_VARIABLES}
+    return {**others, **identity}
+
+
+def run(*command: Any, timeout: float = 20, stdin: bytes = b"",
+        identity: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[bytes]:
+    """Runs a command until it exits; input and output are bytes."""
+    return subprocess.run(
+        [str(part) for part in command], input=stdin, capture_output=True,
+        timeout=PATIENCE * timeout, env=ENVIRONMENT if identity is None else environment(identity),
+        check=False)

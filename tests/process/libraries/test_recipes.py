@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The programs on docs/python.md do what the page says, whatever fails."""
+
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+from harness.cell import Cell, shared_cell
+from harness.instances import Network, enter_namespace
+from harness.recipes import FAULTS, PAGE, RECIPES, Lockd, Play, blocks, write_programs
+from harness.scenarios import needs_package
+from harness.tap import PATIENCE, Threads, case, main, note
+
+# The lease is 12 s.
+FAULT_SECONDS = 14.0
+AFTER_SECONDS = 2.0
+
+
+def play(cell, fault, network):
+    """Runs on a thread.  The replicas end with the thread that has started them."""
+    with cell, tempfile.TemporaryDirectory(prefix="lockd-test-") as name:
+        cell.start()
+        folder = pathlib.Path(name)
+        sources = write_programs(folder, (*RECIPES, "jobs"))
+        assert len(sources) == len(RECIPES) + 1, sources
+        performance = Play(Lockd(cell), sources, folder, network)
+        try:
+            outcomes = performance.run(fault, FAULT_SECONDS, AFTER_SECONDS)
+        finally:
+            performance.stop()
+    for recipe, outcome in outcomes.items():
+        what = f"{fault}, {recipe}: {outcome}"
+        note(what)
+        # A holder that is stopped inside its write finishes it before the next one's token is
+        # written, but reports it later.  check_database() has judged the order of the writes.
+        under_way = 1 if (fault, recipe) == ("client stopped", "fence") else 0
+        assert outcome.verdict.stale_steps <= under_way, f"two holders: {what}"
+        assert not outcome.ended and outcome.back is not None, what
+    assert outcomes["cron"].done == 1, outcomes["cron"]
+    assert outcomes["config"].late < 5 * PATIENCE, outcomes["config"]
+    if fault == "leader killed":
+        kept = {recipe for recipe, outcome in outcomes.items() if outcome.verdict.terms == 1}
+        assert kept == {*outcomes} - {"config"}, f"only {kept} kept their locks"
+
+
+@case("never two holders, and all come back, after each fault", seconds=120,
+      timed="steps between two looks at a lock")
+def _():
+    needs_package()
+    faults = FAULTS if NETWORK is not None else FAULTS[:-1]
+    threads = Threads()
+    for fault in faults:
+        threads.start(play, Cell(), fault, NETWORK)
+    threads.join(100)
+    if NETWORK is None:
+        note("the network was not cut: that needs root, unshare and nft")
+
+
+@case("the first program works")
+def _():
+    needs_package()
+    with shared_cell() as cell:
+        done = subprocess.run(["/usr/bin/python3", "-c", blocks("python")["start"]],
+                              env=Lockd(cell).environment, capture_output=True, check=False,
+                              timeout=20 * PATIENCE)
+        first, second = done.stdout.decode().splitlines()
+        assert first.startswith("mine alone, under token ") and second == "8080", done
+
+
+@case("the page has all names of the package")
+def _():
+    needs_package()
+    with shared_cell() as cell:
+        script = ("import lockd; print(*lockd.__all__, *(name for kind in (lockd.Cell, lockd.Held, "
+                  "lockd.Term, lockd.Mirror) for name in vars(kind) if name[0] != '_'))")
+        done = subprocess.run(["/usr/bin/python3", "-c", script], env=Lockd(cell).environment,
+                              capture_output=True, check=True, timeout=20 * PATIENCE)
+        text = PAGE.read_text()
+        missing = [name for name in done.stdout.decode().split() if name not in text]
+        assert not missing, missing
+
+
+NETWORK = Network() if enter_namespace(sys.argv) else None
+main()

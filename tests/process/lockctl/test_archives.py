@@ -1,0 +1,186 @@
+# SPDX-License-Identifier: Apache-2.0
+"""lockctl import refuses damaged archives and bombs, and export writes what that needs."""
+
+import bz2
+import gzip
+import io
+import lzma
+import pathlib
+import random
+import tarfile
+import tempfile
+import zipfile
+import zlib
+
+from harness.cell import LOCKCTL, run, shared_cell
+from harness.outcome import fails, ok
+from harness.tap import Skip, case, main
+
+USAGE, NO_NODE = 64, 66
+SUFFIXES = ("tar", "tar.gz", "tar.bz2", "tar.xz", "tar.zst")
+FILES = {"noise": random.Random(1).randbytes(1500), "d/" + "n" * 120: b"long name", "empty": b""}
+
+
+def tar_of(files, **options):
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w", **options) as tar:
+        for name, content in files.items():
+            header = tarfile.TarInfo(name)
+            header.size = len(content)
+            tar.addfile(header, io.BytesIO(content))
+    return out.getvalue()
+
+
+def zip_of(files):
+    out = io.BytesIO()
+    with zipfile.ZipFile(out, "w") as archive:
+        for name, content in files.items():
+            archive.writestr(name, content)
+    return out.getvalue()
+
+
+def files_of(cell, name):
+    with tarfile.open(fileobj=io.BytesIO(cell.lockctl("export", name, "-").stdout)) as tar:
+        return {each.name: tar.extractfile(each).read() for each in tar if each.isfile()}
+
+
+def exported(cell, suffix, files=None):
+    ok(cell.lockctl("import", "-", "source", stdin=tar_of(files or FILES)))
+    with tempfile.TemporaryDirectory() as root:
+        ok(cell.lockctl("export", "source", f"{root}/x.{suffix}"))
+        return pathlib.Path(f"{root}/x.{suffix}").read_bytes()
+
+
+def imports(cell, archive, files=None):
+    ok(cell.lockctl("import", "-", "copy", stdin=archive))
+    assert files_of(cell, "copy") == (FILES if files is None else files)
+    ok(cell.lockctl("rm", "-r", "copy"))
+
+
+def refuses(cell, archive, *words):
+    """From a pipe, and from a file."""
+    with tempfile.NamedTemporaryFile() as file:
+        file.write(archive)
+        file.flush()
+        for source in ("-", file.name):
+            fails(USAGE, cell.lockctl("import", source, "refused", stdin=archive), *words,
+                  "nothing was written")
+
+
+def flipped(data, at):
+    changed = bytearray(data)
+    changed[at] ^= 4
+    return bytes(changed)
+
+
+@case("an export with a changed bit, or without its last bytes, is refused in every format")
+def _():
+    with shared_cell(count=1) as cell:
+        for suffix in SUFFIXES:
+            archive = exported(cell, suffix)
+            imports(cell, archive)
+            for at in (len(archive) // 3, len(archive) * 2 // 3, -3):
+                refuses(cell, flipped(archive, at), "damaged")
+            for cut in (1, 512):
+                refuses(cell, archive[:-cut], "truncated")
+        archive = exported(cell, "tar")
+        refuses(cell, archive[:-2500] + bytes(2500), "checksum is missing")
+        fails(NO_NODE, cell.lockctl("stat", "refused"))
+
+
+@case("a file that was overwritten with zeros isn't taken for an empty archive")
+def _():
+    with shared_cell(count=1) as cell:
+        for suffix in ("tar", "tar.xz"):
+            refuses(cell, bytes(len(exported(cell, suffix))), "damaged", "nothing but zeros")
+        refuses(cell, bytes(20480), "nothing but zeros")
+        for empty in (tar_of({}), bytes(1024), gzip.compress(bytes(20480))):
+            imports(cell, empty, {})
+
+
+@case("the checksums of other programs are verified to the end, in each member and each layer")
+def _():
+    with shared_cell(count=1) as cell:
+        tar = tar_of(FILES) + bytes(200_000)  # libarchive stops long before the checksum.
+        for compress in (gzip.compress, bz2.compress, lzma.compress):
+            first, second = compress(tar[:1000]), compress(tar[1000:])
+            imports(cell, first + second)
+            refuses(cell, flipped(first, -3) + second, "damaged")
+            refuses(cell, first + flipped(second, -3), "damaged")
+        imports(cell, gzip.compress(gzip.compress(tar)) + bytes(512))
+        refuses(cell, gzip.compress(flipped(gzip.compress(tar), -6)), "damaged")
+        refuses(cell, tar_of(FILES) + tar_of({"lost": b"x"}), "joined")
+        pax = tar_of(FILES, format=tarfile.PAX_FORMAT)
+        refuses(cell, pax.replace(b"132 path=", b"133 path="), "damaged")
+
+
+@case("a zip archive is refused if a name differs from its copy, or its end is missing")
+def _():
+    with shared_cell(count=1) as cell:
+        archive = zip_of(FILES)
+        imports(cell, archive)
+        imports(cell, gzip.compress(archive))
+        imports(cell, b"#!/bin/sh\nexit\n" + archive)
+        for at in (archive.index(b"noise"), archive.rindex(b"noise"), 100):
+            refuses(cell, flipped(archive, at), "damaged")
+        for size in (len(archive) - 1, archive.index(b"PK\1\2") + 10):
+            refuses(cell, archive[:size], "truncated")
+
+
+@case("exports are repeatable, other programs read them, and they import after an edit")
+def _():
+    with shared_cell(count=1) as cell, tempfile.TemporaryDirectory() as root:
+        tar = exported(cell, "tar")
+        assert cell.lockctl("export", "source", "-").stdout == tar
+        packed = exported(cell, "tar.gz")
+        assert gzip.decompress(packed) == tar and packed[4:8] == bytes(4), "it has a time"
+        packed = exported(cell, "tar.zst")
+        assert run("zstd", "-d", stdin=packed).stdout == tar and packed[4] & 4, "no checksum"
+        path = pathlib.Path(root, "x.tar")
+        path.write_bytes(tar)
+        done = run("tar", "-C", root, "-xf", path)
+        assert (done.returncode, done.stderr) == (0, b""), done
+        pathlib.Path(root, "noise").write_bytes(b"edited")
+        edited = {**FILES, "noise": b"edited"}
+        imports(cell, run("tar", "-C", root, "-c", "noise", "d", "empty").stdout, edited)
+        ok(run("tar", "--delete", "-f", path, "noise"))
+        ok(run("tar", "-C", root, "--append", "-f", path, "noise"))
+        imports(cell, path.read_bytes(), edited)
+        # Sizes around a record of tar, and a content that has a checksum of its own.
+        for blocks in range(15, 18):
+            files = {"noise": (tar * 2)[-512 * blocks:]}
+            ok(cell.lockctl("rm", "-r", "source"))
+            archive = exported(cell, "tar", files)
+            imports(cell, archive, files)
+            refuses(cell, archive[:-1024] + bytes(1024), "checksum is missing")
+        ok(cell.lockctl("rm", "-r", "source"))
+
+
+@case("bombs and endless input are refused with the limit that they reach")
+def _():
+    with shared_cell(count=1) as cell:
+        header = tarfile.TarInfo("same")
+        header.size = 256 * 1024
+        bomb = gzip.compress(header.tobuf() + bytes(header.size)) * 40_000
+        fails(USAGE, cell.lockctl("import", "-", "refused", stdin=bomb), "256 MiB", "100 times")
+        fails(USAGE, cell.lockctl("import", "/dev/zero", "refused"), "16 MiB")
+        packed = bytearray(lzma.compress(tar_of(FILES), preset=0))
+        packed[16] = 40  # The block's header asks for a dictionary of 4 GiB.
+        packed[20:24] = zlib.crc32(packed[12:20]).to_bytes(4, "little")
+        refuses(cell, bytes(packed), "256 MiB of memory")
+
+
+@case("an archive takes at most half of the free space in TMPDIR")
+def _():
+    if run("unshare", "--map-root-user", "--mount", "true").returncode != 0:
+        raise Skip("no mount namespace")
+    with shared_cell(count=1) as cell, tempfile.TemporaryDirectory() as root:
+        files = {f"{i}": bytes(200_000) for i in range(3)}
+        for archive in (tar_of(files), zip_of(files)):
+            done = run("unshare", "--map-root-user", "--mount", "env", f"TMPDIR={root}", "sh", "-c",
+                       'mount -t tmpfs -o size=1m none "$TMPDIR" && exec "$@"', "sh", LOCKCTL,
+                       "--endpoints", cell.endpoints, "import", "-", "refused", stdin=archive)
+            fails(1, done, "0.5 MiB", root, "TMPDIR", "nothing was written")
+
+
+main()

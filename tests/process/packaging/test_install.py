@@ -1,0 +1,430 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`meson install` installs all that a user needs.  Programs in C and C++ build with
+pkg-config alone, and each example builds with the command in its comment.  The manual
+and the completion of lockctl work."""
+
+import contextlib
+import functools
+import pathlib
+import re
+import shlex
+import shutil
+import sys
+import tempfile
+
+from harness.cell import ENVIRONMENT, LOCKCTL, SANITIZED, Cell, run
+from harness.outside import STRICT, compiler
+from harness.tap import Skip, case, main, wait_for
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+BUILD = LOCKCTL.parents[1]
+BASH_COMPLETION = pathlib.Path("/usr/share/bash-completion/bash_completion")
+
+scratch = contextlib.ExitStack()
+
+
+def ok(done):
+    """Checks that a command succeeded; returns its output."""
+    assert done.returncode == 0, (done.returncode, done.stdout.decode(), done.stderr.decode())
+    return done.stdout.decode()
+
+
+def find(folder, name):
+    found = sorted(folder.rglob(name))
+    assert found, f"{name} was not installed"
+    return found[0]
+
+
+@functools.cache
+def installed():
+    """Runs `meson install` once; returns the folder to which it installs."""
+    if shutil.which("meson") is None:
+        raise Skip("meson is not installed")
+    folder = pathlib.Path(scratch.enter_context(tempfile.TemporaryDirectory(prefix="lockd-test-")))
+    ok(run("meson", "install", "-C", BUILD, "--no-rebuild", "--quiet", "--destdir", folder,
+           timeout=60))
+    return folder
+
+
+@functools.cache
+def outside():
+    """The env(1) command that makes a shell find the installed files, but not the source."""
+    tree, folder = installed(), installed() / "outside"
+    folder.mkdir()
+    library = find(tree, "liblockd.so")
+    for name, variable in (("cc", "CC"), ("c++", "CXX")):
+        command, *options = compiler(library, variable, name)
+        command = shlex.join([shutil.which(command), *options])
+        (folder / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        (folder / name).chmod(0o755)
+    return ("env", "-C", folder, f"PATH={folder}:{ENVIRONMENT['PATH']}",
+            f"PKG_CONFIG_PATH={find(tree, 'lockd.pc').parent}", f"PKG_CONFIG_SYSROOT_DIR={tree}",
+            f"LD_LIBRARY_PATH={library.parent}")
+
+
+def shell(command, stdin=b"", timeout=60):
+    return run(*outside(), "sh", "-c", command, stdin=stdin, timeout=timeout)
+
+
+def need(package):
+    if shell(f"pkg-config --exists {package}").returncode != 0:
+        raise Skip(f"{package} is not installed")
+
+
+# ------------------------------------------------------------------ the files
+
+
+@case("all files are installed in their places")
+def _():
+    tree = installed()
+    found = {path.relative_to(tree).as_posix() for path in tree.rglob("*")}
+    for pattern in (r"bin/lockctl", r"bin/lockd", r"bin/lockbench", r"bin/lockdump",
+                    r"bin/lockcheck", r"include/lockd\.h", r"include/lockd_fence\.h",
+                    r"include/lockd_ev\.h", r"include/lockd_uv\.h", r"include/lockd_sd_event\.h",
+                    r"lib\S*/liblockd\.so", r"lib\S*/liblockd\.so\.0",
+                    r"lib\S*/liblockd\.so\.0\.\S+",
+                    r"lib\S*/pkgconfig/lockd\.pc", r"share/bash-completion/completions/lockctl",
+                    r"share/lockd/monitoring/lockd\.rules\.yml",
+                    r"share/lockd/monitoring/lockd\.dashboard\.json",
+                    r"share/lockd/conformance/__main__\.py",
+                    r"share/man/man1/lockctl\.1", r"share/man/man1/lockbench\.1",
+                    r"share/man/man1/lockdump\.1", r"share/man/man1/lockcheck\.1",
+                    r"share/man/man5/lockd\.conf\.5", r"share/man/man8/lockd\.8"):
+        assert any(re.fullmatch(rf"\S*/{pattern}", path) for path in found), pattern
+    # The simulator is built and has a manual page only if the tests are built.
+    assert any(path.endswith("bin/locksim") for path in found) == \
+        any(path.endswith("man1/locksim.1") for path in found)
+
+
+# ---------------------------------------------------------- outside programs
+
+C_PROGRAM = r"""
+#include <lockd.h>
+#include <lockd_fence.h>
+#include <stdio.h>
+
+int main(int argc, char **argv)
+{
+    const struct lockd_client_options options = {.size = sizeof options, .endpoints = argv[1]};
+    struct lockd_client *client = NULL;
+    struct lockd_answer *answer = NULL;
+    enum lockd_rc rc = lockd_client_new(&options, &client);
+    if (rc == LOCKD_OK && argc == 2) {
+        rc = lockd_client_start(client);
+    }
+    if (rc == LOCKD_OK) {
+        rc = lockd_put(client, NULL, "/ls/local/motd", "hello", 5, LOCKD_ANY, 10000, NULL);
+    }
+    if (rc == LOCKD_OK) {
+        rc = lockd_get(client, "/ls/local/motd", NULL, 10000, &answer);
+    }
+    printf("%s %s %s\n", lockd_version(), lockd_strerror(rc),
+           rc == LOCKD_OK ? (const char *)answer->content : "");
+    lockd_answer_free(answer);
+    lockd_client_free(client);
+    return 0;
+}
+"""
+
+CXX_PROGRAM = r"""
+#include <lockd_ev.h>
+#include <lockd_fence.h>
+#include <cstdio>
+
+static void got(void *context, const lockd_answer *answer)
+{
+    std::printf("%s %s %s\n", lockd_version(), lockd_strerror(answer->rc),
+                answer->rc == LOCKD_OK ? static_cast<const char *>(answer->content) : "");
+    ev_break(static_cast<struct ev_loop *>(context), EVBREAK_ALL);
+}
+
+int main(int, char **argv)
+{
+    struct ev_loop *loop = ev_default_loop(0);
+    lockd_client_options options{};
+    lockd_client *client = nullptr;
+    lockd_ev adapter;
+    options.size = sizeof options;
+    options.endpoints = argv[1];
+    if (lockd_client_new(&options, &client) != LOCKD_OK) {
+        return 1;
+    }
+    lockd_ev_start(loop, &adapter, client);
+    if (lockd_get_async(client, "/ls/local/motd", nullptr, 10000, got, loop) == LOCKD_OK) {
+        ev_run(loop, 0);
+    }
+    lockd_ev_stop(loop, &adapter);
+    lockd_client_free(client);
+    return 0;
+}
+"""
+
+
+@case("programs in C and C++ build with pkg-config alone, and can use a cell", seconds=90)
+def _():
+    strict = " ".join(STRICT)
+    flags = "$(pkg-config --cflags --libs lockd)"
+    ok(shell(f"cc -std=c11 {strict} -xc - {flags} -o in-c", stdin=C_PROGRAM.encode()))
+    ok(shell(f"c++ -std=c++11 {strict} -xc++ - {flags} -lev -o in-cxx",
+             stdin=CXX_PROGRAM.encode()))
+    version = ok(shell("pkg-config --modversion lockd")).strip()
+    with Cell(1) as cell:
+        cell.start()
+        for program in ("in-c", "in-cxx"):
+            output = ok(shell(f"./{program} {cell.endpoints}"))
+            assert output == f"{version} ok hello\n", (program, output)
+
+
+def compiles(header, package):
+    need(package)
+    # uv.h needs more than ISO C.
+    for language, name in (("c", "cc -std=gnu11"), ("c++", "c++ -std=gnu++11")):
+        ok(shell(f"{name} {' '.join(STRICT)} -x{language} -fsyntax-only - "
+                 f"$(pkg-config --cflags lockd {package})",
+                 stdin=f"#include <{header}>\n".encode()))
+
+
+for adapter, needed in (("lockd_uv.h", "libuv"), ("lockd_sd_event.h", "libsystemd")):
+    case(f"{adapter} compiles as C and as C++")(
+        lambda name=adapter, package=needed: compiles(name, package))
+
+
+def builds_with_its_command(source):
+    text = source.read_text().replace(" \\\n *", "")
+    command = re.search(r"^ \*     cc (.*)$", text, re.MULTILINE)[1]
+    for package in re.findall(r"\blib(?:uv|systemd)\b", command):
+        need(package)
+    ok(shell(f"cd {ROOT / 'docs' / 'examples'} && cc {' '.join(STRICT)} {command}".replace(
+        " -o ", f" -o {installed() / 'outside'}/")))
+
+
+for example in sorted((ROOT / "docs" / "examples").glob("*.c")):
+    if example.stem != "loop_app":  # Linked into other examples.
+        case(f"docs/examples/{example.name} builds with the command in its comment")(
+            lambda source=example: builds_with_its_command(source))
+
+
+@case("Python finds the package where it is installed")
+def _():
+    package = find(installed(), "_native.abi3.so").parent
+    places = ok(run(sys.executable, "-c", "import site; print(*site.getsitepackages())")).split()
+    assert f"/{package.parent.relative_to(installed())}" in places, (package, places)
+    # Python has no sanitizer, and leaks at its end.
+    before = "ASAN_OPTIONS=detect_leaks=0 LD_PRELOAD=$(cc -print-file-name=libasan.so)"
+    program = "from lockd._native import ffi, lib; print(ffi.string(lib.lockd_version()).decode())"
+    version = ok(shell(f"{before if SANITIZED else ''} PYTHONPATH={package.parent} "
+                       f"{sys.executable} -c '{program}'"))
+    assert version == ok(shell("pkg-config --modversion lockd")), version
+
+
+# ---------------------------------------------------------------- the manual
+
+
+@case("each public function has a manual page that names it")
+def _():
+    manual = find(installed(), "man3").parent
+    symbols = (ROOT / "libclient" / "lockd.symbols").read_text()
+    functions = re.findall(r"^(?!typedef).*?\b(lockd_\w+)\(", symbols, re.MULTILINE)
+    assert len(functions) > 90, len(functions)
+    pages = [manual / "man3" / f"{name}.3" for name in functions]
+    for name, page in zip(functions, pages):
+        assert page.is_file(), f"{name}(3) is missing"
+        assert re.search(rf"\b{name}\(", page.read_text()), f"{name}(3) doesn't name the function"
+    if shutil.which("man") is not None:
+        found = ok(run("man", "-M", manual, "-w", "3", *functions)).split()
+        assert [pathlib.Path(path).resolve() for path in found] == \
+            [page.resolve() for page in pages], found
+
+
+@case("the manual pages have no errors in their markup")
+def _():
+    pages = [page for page in find(installed(), "man3").parent.rglob("*.[1-8]")
+             if not page.is_symlink()]
+    assert len(pages) > 15, pages
+    if shutil.which("mandoc") is not None:
+        errors = run("mandoc", "-Tlint", "-W", "warning", *pages).stdout.decode().splitlines()
+        errors = [line for line in errors if "missing date" not in line]
+    elif shutil.which("groff") is not None:
+        errors = run("groff", "-ww", "-man", "-Tutf8", "-z", *pages).stderr.decode().splitlines()
+    else:
+        raise Skip("neither mandoc nor groff is installed")
+    assert not errors, "\n".join(errors)
+
+
+# The code that the examples of the manual leave out: headers, ...
+HEADERS = """
+#include <lockd.h>
+#include <lockd_fence.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+"""
+# ... and, for an example that isn't a function, declarations and a function around it.
+FUNCTION_START = """
+extern struct lockd_session *session;
+extern pthread_mutex_t store;
+extern struct { const char *name; uint64_t token; } request;
+bool work_is_left(void);
+void work_for_a_second(uint64_t token);
+void write_it(const void *what);
+int manual(struct lockd_client *client)
+{
+    (void)client;
+    {
+"""
+
+
+def example_of(page):
+    section = re.search(r"^\.SH EXAMPLE\n(.*?)^\.SH ", page.read_text(), re.MULTILINE | re.DOTALL)
+    assert section is not None, f"{page.name} has no example"
+    text = "".join(re.findall(r"^\.nf\n(.*?)^\.fi$", section[1], re.MULTILINE | re.DOTALL))
+    return text.replace(r"\&...", "").replace(r"\-", "-").replace(r"\e", "\\")
+
+
+def example_compiles(page):
+    text = example_of(page)
+    if "static " not in text:
+        text = FUNCTION_START + text + "}\nreturn 0;\n}\n"
+    ok(shell(f"cc -std=gnu11 {' '.join(STRICT)} -Wno-unused -fsyntax-only -xc - "
+             "$(pkg-config --cflags lockd)", stdin=(HEADERS + text).encode()))
+
+
+for manual_page in sorted((ROOT / "docs").glob("*.3")):
+    case(f"the example of {manual_page.stem}(3) compiles")(
+        lambda page=manual_page: example_compiles(page))
+
+
+# ------------------------------------------------------------- the completion
+
+COMPLETE = r"""
+. %s
+. %s
+compopt() { :; } # The real one works only while a line is being edited.
+COMP_LINE=$1 COMP_POINT=${#1} COMPREPLY=()
+read -ra COMP_WORDS <<<"${COMP_LINE//:/ : }"
+[[ $COMP_LINE == *' ' ]] && COMP_WORDS+=('')
+COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
+_lockctl
+printf '%%s\n' "${COMPREPLY[@]}"
+"""
+
+
+# Each completion reads two help texts, and a lockctl with sanitizers takes long to start.
+KEEP_HELP = """#!/bin/sh
+case $* in
+    *--help) [ -e "$0 $*" ] || %s "$@" >"$0 $*"; exec cat "$0 $*" ;;
+    *) exec %s "$@" ;;
+esac
+"""
+
+
+@functools.cache
+def quick_lockctl():
+    """The folder of a lockctl that runs only once for each help text."""
+    folder = installed() / "quick"
+    folder.mkdir()
+    (folder / "lockctl").write_text(KEEP_HELP % (LOCKCTL, LOCKCTL))
+    (folder / "lockctl").chmod(0o755)
+    return folder
+
+
+def completions(line):
+    """Returns the words that bash offers to complete this line."""
+    script = COMPLETE % (BASH_COMPLETION, find(installed(), "completions") / "lockctl")
+    done = run("env", f"PATH={quick_lockctl()}:{ENVIRONMENT['PATH']}", "bash", "-c", script, "bash",
+               line)
+    assert not done.stderr, done.stderr.decode()
+    return done.stdout.decode().split()
+
+
+def need_bash_completion():
+    if not BASH_COMPLETION.exists():
+        raise Skip("bash-completion is not installed")
+
+
+@case("bash completes the commands and options of lockctl")
+def _():
+    need_bash_completion()
+    every = re.findall(r"^  ([a-z]+) ", ok(run(LOCKCTL, "--help")), re.MULTILINE)
+    assert completions("lockctl ") == every and "watch" in every, every
+    assert completions("lockctl sta") == ["stat", "status"]
+    assert "--endpoints" in completions("lockctl --")
+    assert completions("lockctl -o ") == ["simple", "json", "table"]
+    assert completions("lockctl --timeout 1s mk") == ["mkdir"]
+    for command in every:
+        help_text = ok(run(quick_lockctl() / "lockctl", command, "--help"))
+        options = re.findall(r"^  (?:-., )?(--[a-z-]+)", help_text, re.MULTILINE)
+        offered = completions(f"lockctl {command} --") if options else []
+        assert set(options) <= set(offered), (command, options, offered)
+    assert completions("lockctl watch --kinds con") == ["content", "conflict"]
+    assert completions("lockctl watch --count 3 --keep") == ["--keep-going"]
+    assert completions("lockctl get --level ") == ["linearizable", "lease", "sequential", "stale"]
+    assert completions("lockctl acl ") == ["get", "set", "ls"]
+    assert completions("lockctl member re") == ["remove", "replace"]
+    assert completions("lockctl group ") == ["create", "add", "remove", "move", "pin", "show"]
+    assert "--lost" in completions("lockctl group remove --")
+    assert "--lost" not in completions("lockctl group add --")
+    assert "--endpoints" in completions("lockctl get --")
+    assert completions("lockctl get f -o ") == ["simple", "json", "table"]
+    assert completions("lockctl get --level=s") == ["sequential", "stale"]
+    assert completions("lockctl help mk") == ["mkdir"]
+    # Only what is accepted: verbs have options of their own, and some exclude each other.
+    assert "--read" in completions("lockctl acl set --re")
+    assert completions("lockctl acl get --re") == []
+    assert "--instance" in completions("lockctl get --level stale --")
+    assert "--instance" not in completions("lockctl get --cache --")
+    assert completions("lockctl get f @") == []
+    assert "printf" in completions("lockctl lock --try f printf")
+    assert "printf" in completions("lockctl open f -- printf")
+
+
+@case("bash completes names, if a cell answers")
+def _():
+    need_bash_completion()
+    with Cell() as cell:
+        cell.start()
+        for name in ("acl", "conf"):
+            ok(cell.lockctl("mkdir", name))
+        for name in ("acl/admins", "conf/a b", "conf/app", "conf/apt", "motd"):
+            ok(cell.lockctl("put", name, "*"))
+        before = f"lockctl --endpoints {cell.addresses[0]} "
+
+        def offers(line, words):
+            # Completion waits only half a second for the cell, which may be busy.
+            wait_for(f"{line!r} to offer {words}", lambda: completions(before + line) == words)
+
+        offers("get ", ["acl/", "conf/", "motd"])
+        offers("get mo", ["motd"])
+        offers("get conf/ap", ["conf/app", "conf/apt"])
+        offers("get /ls/local/conf/app", ["/ls/local/conf/app"])
+        offers("get /l", ["/ls/local/"])
+        offers("ls -l ", ["acl/", "conf/"])
+        offers("lock --timeout 1s mo", ["motd"])
+        offers("lock -w 1s --lease 5s --also mo", ["motd"])
+        offers("lock -w 1s --lease 5s mo", ["motd"])
+        offers("get motd mo", [])
+        offers("put --if-lock mo", ["motd"])
+        offers("put motd x conf/ap", [])
+        offers("put /ls/local/motd x ", ["/ls/local/"])
+        offers("put /ls/local/motd x /ls/local/conf/app", ["/ls/local/conf/app"])
+        offers("import conf.tar mo", ["motd"])
+        offers("export mo", ["motd"])
+        offers("acl ls ", ["admins"])
+        offers("acl set --read a", ["anyone", "admins"])
+        offers("acl set --read anyone mo", ["motd"])
+        assert ok(cell.lockctl("ls", "conf/")) == "a b\napp\napt\n"
+        offers("transfer ", ["1", "2", "3"])
+        offers("member remove ", ["1", "2", "3"])
+        offers("member add 4 ", [])
+        ok(cell.lockctl("group", "create", "prod"))
+        offers("group move ", ["conf", "motd"])
+        offers("group pin motd ", [cell.name])
+        offers("group pin --remove motd ", [])
+        offers("group remove ", [cell.name])
+        line = f"lockctl get --endpoints {cell.addresses[0]} mo"
+        wait_for("a name", lambda: completions(line) == ["motd"])
+    assert completions(before + "get mo") == []
+
+
+with scratch:
+    main()

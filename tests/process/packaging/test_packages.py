@@ -1,0 +1,210 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the packages and the container image add to lockd works: configurations, the unit, the
+container's entry point, and the restart after an upgrade.  tools/package.sh builds the packages.
+pip's package for Python is built here."""
+
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+
+from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, Cell, run
+from harness.certificates import Authority
+from harness.tap import PATIENCE, Skip, case, main, wait_for
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+PACKAGING = ROOT / "tools" / "packaging"
+
+
+def changed_copy(source: pathlib.Path, folder: pathlib.Path,
+                 places: dict[str, str]) -> pathlib.Path:
+    """A copy of a script in which some text, such as a folder of the machine, is replaced."""
+    text = source.read_text()
+    for old, new in places.items():
+        assert old in text, old
+        text = text.replace(old, new)
+    copy = folder / source.name
+    copy.write_text(text)
+    shutil.copymode(source, copy)
+    return copy
+
+
+@case("the configurations that are installed or shown are valid")
+def _() -> None:
+    shown = re.findall(r"^```json\n(.*?)^```$", (ROOT / "docs" / "deployment.md").read_text(),
+                       re.MULTILINE | re.DOTALL)
+    assert shown
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        for text in (*shown, (PACKAGING / "debian" / "lockd.json").read_text()):
+            path = pathlib.Path(folder) / "lockd.json"
+            path.write_text(text)
+            done = run(LOCKD, "--check-config", "--config", path)
+            assert done.returncode == 0, (text, done)
+
+
+@case("systemd accepts the unit")
+def _() -> None:
+    if shutil.which("systemd-analyze") is None:
+        raise Skip("systemd is not installed")
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        unit = changed_copy(PACKAGING / "debian" / "lockd@.service", pathlib.Path(folder),
+                            {"/usr/bin/lockd": str(LOCKD)})
+        done = run("systemd-analyze", "verify", "--man=no", unit.rename(unit.with_name(
+            "lockd@a1.service")))
+        assert done.returncode == 0 and b"lockd@" not in done.stderr, done
+
+
+# --------------------------------------------------------------- Python's wheel
+
+
+@case("pip builds a wheel that needs neither the tree nor liblockd", seconds=300)
+def _() -> None:
+    pip = (sys.executable, "-m", "pip", "--quiet")
+    if run(sys.executable, "-c", "import mesonpy, cffi, pip").returncode != 0:
+        raise Skip("pip, meson-python or cffi is not installed")
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        done = run(*pip, "wheel", "--no-index", "--no-deps", "--no-build-isolation",
+                   "--wheel-dir", folder, ROOT / "libclient" / "python", timeout=300)
+        assert done.returncode == 0, done
+        wheel, = pathlib.Path(folder).glob("*.whl")
+        assert "-cp39-abi3-" in wheel.name, wheel  # Python 3.9 and all later ones install it.
+        done = run(*pip, "install", "--no-index", "--no-deps", "--target", folder, wheel)
+        assert done.returncode == 0, done
+        # Another module of the same program may have another OpenSSL or liblockd.
+        module = pathlib.Path(folder) / "lockd" / "_native.abi3.so"
+        symbols = run("nm", "-D", "--defined-only", "--format=just-symbols", module).stdout
+        assert symbols.split() == [b"PyInit__native"], symbols
+        done = run("env", "-C", folder, sys.executable, "-c", "import lockd.aio\n"
+                   "open('libraries', 'w').write(open('/proc/self/maps').read())")
+        assert done.returncode == 0, done
+        libraries = (pathlib.Path(folder) / "libraries").read_text()
+        assert str(module) in libraries and "liblockd" not in libraries, libraries
+
+
+# --------------------------------------------------------------- the container
+
+
+class Container:
+    """Runs the entry point of the container as if the machine were one."""
+
+    def __init__(self, folder: str) -> None:
+        self.folder = pathlib.Path(folder)
+        self.script = changed_copy(PACKAGING / "container" / "lockd-container", self.folder,
+                                   {"/var/lib/lockd": folder})
+
+    def run(self, *arguments: str, host: str = "a2",
+            **variables: str) -> subprocess.CompletedProcess[str]:
+        environment = {**ENVIRONMENT, "PATH": f"{LOCKD.parent}:{os.environ['PATH']}",
+                       "HOSTNAME": host, "LOCKD_PEERS": "1=a1:7500 2=a2:7500\n3=a3.net:7501",
+                       **variables}
+        return subprocess.run([self.script, *arguments], env=environment, capture_output=True,
+                              text=True, timeout=PATIENCE * 20, check=False)
+
+
+@case("a container's host name determines its replica, and its address for others")
+def _() -> None:
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        container = Container(folder)
+        for host, replica, address, port in (("a2", 2, "a2", 7500), ("a3.net", 3, "a3.net", 7501)):
+            done = container.run("--check-config", host=host, LOCKD_CELL="b",
+                                 LOCKD_SETTINGS='"memory_limit_mib": 512')
+            assert done.stdout == "ok\n", done
+            written = json.loads((container.folder / "lockd.json").read_text())
+            assert written == {
+                "cell": "b", "replica": replica, "data_dir": f"{folder}/lockd",
+                "listen": "0.0.0.0:7400", "advertise": f"{address}:7400",
+                "listen_peer": f"0.0.0.0:{port}", "memory_limit_mib": 512,
+                "peers": {"1": "a1:7500", "2": "a2:7500", "3": "a3.net:7501"}}, written
+
+
+@case("a container makes a store only if it is told to, and only once")
+def _() -> None:
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        container = Container(folder)
+        done = container.run()
+        assert done.returncode == 1 and "there is no store here" in done.stderr, done
+        assert container.run("init").returncode == 0
+        done = container.run("init")
+        assert done.returncode == 1 and "already" in done.stderr, done
+
+
+@case("wrong settings of a container are refused by name")
+def _() -> None:
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        container = Container(folder)
+        for variables, wanted in (({"LOCKD_PEERS": "1=a1:7500 a2"}, '"a2" is not like'),
+                                  ({"host": "b"}, "no member on the host b"),
+                                  ({"LOCKD_PEERS": "1=a2:1 2=a2:2"}, "two members on the host a2"),
+                                  ({"LOCKD_INIT": "yes"}, "new, join or no is expected"),
+                                  ({"LOCKD_SETTINGS": '"clients": 5'}, '"clients" is no field')):
+            done = container.run(**variables)
+            assert done.returncode == 64 and wanted in done.stderr, done
+
+
+# ----------------------------------------------------- the restart after an upgrade
+
+# Stand for systemd, with a service for each of two replicas.
+SYSTEMCTL = """#!/bin/bash
+case $* in
+list-units*) printf 'lockd@%d.service loaded active running\\n' 1 2 ;;
+show*) sed -n "s/^${!#} //p" "${0%/*}/processes" ;;
+esac
+"""
+INVOKE = """#!/bin/bash
+echo "$*" >>"${0%/*}/restarts"
+"""
+
+
+def restart_replicas(cell: Cell) -> tuple[subprocess.CompletedProcess[bytes], str]:
+    """Runs the script; returns its outcome, and the restarts that it has asked for."""
+    folder = cell.folder
+    (folder / "restarts").write_text("")
+    (folder / "processes").write_text("".join(
+        f"lockd@{replica.number}.service {replica.process.pid}\n" for replica in cell.replicas[:2]))
+    for name, text in (("systemctl", SYSTEMCTL), ("deb-systemd-invoke", INVOKE)):
+        (folder / name).write_text(text)
+        (folder / name).chmod(0o755)
+    script = changed_copy(PACKAGING / "debian" / "restart-replicas", folder,
+                          {"/run/systemd/system": str(folder), "WAIT_SECONDS=60": "WAIT_SECONDS=4",
+                           "/etc/default/lockd": str(folder / "default")})
+    done = run("env", f"PATH={folder}:{LOCKCTL.parent}:{os.environ['PATH']}", script, timeout=60)
+    return done, (folder / "restarts").read_text()
+
+
+@case("an upgrade restarts one replica after the other, but none that the cell can't do without")
+def _() -> None:
+    with Cell() as cell:
+        cell.start()
+        cell.wait_settled()
+        done, restarts = restart_replicas(cell)
+        assert done.returncode == 0, done
+        assert restarts == "restart lockd@1.service\nrestart lockd@2.service\n", restarts
+        cell.replicas[2].kill()
+        wait_for("the master to miss it", lambda: cell.lockctl("health").returncode == 1)
+        done, restarts = restart_replicas(cell)
+        assert done.returncode == 1 and not restarts, (done, restarts)
+        assert b"lockd@1.service still runs the old build: its cell is not healthy" in done.stderr
+
+
+@case("an upgrade of a cell that demands certificates uses the one in /etc/default/lockd")
+def _() -> None:
+    with Cell() as cell, Authority() as authority:
+        authority.protect(cell)
+        cell.start()
+        cell.wait_settled()
+        done, restarts = restart_replicas(cell)
+        # The master answers for the whole cell, without asking others.
+        assert done.returncode == 1 and restarts.count("restart ") < 2, (done, restarts)
+        assert b"LOCKD_CERT and LOCKD_KEY" in done.stderr, done
+        files = authority.files("client-test")
+        (cell.folder / "default").write_text("".join(
+            f"LOCKD_{name.upper()}={files[name]}\n" for name in ("ca", "cert", "key")))
+        done, restarts = restart_replicas(cell)
+        assert done.returncode == 0 and restarts.count("restart ") == 2, (done, restarts)
+
+
+main()

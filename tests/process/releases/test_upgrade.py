@@ -1,0 +1,424 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rolling upgrades under load, from the first release and from a stand-in for a build that lacks
+the newest level.  Replicas can go back to the old build until the last one is upgraded.  If the
+new build has a newer level, the cell's level then rises, and the old build refuses the stores."""
+
+import contextlib
+import pathlib
+import tempfile
+import threading
+import time
+
+from harness.cell import LOCKCTL, LOCKD, PREVIOUS, Cell, Replica, run
+from harness.outside import compiler
+from harness.program import Program
+from harness.rpc import RpcError
+from harness.sessions import Session
+from harness.tap import Skip, Threads, case, main, note, wait_for
+from harness.watching import Watcher
+from harness.writers import Writers
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+NEWEST = 8
+LEVEL_GROUPS = 7
+LEVEL_TRANSACTIONS = 6
+LEVEL_PRINCIPALS = 5  # Events have principals, and access lists can include others.
+LEVEL_SETTINGS = 4
+UNKNOWN_FORMAT = "this build supports formats"
+# Increments the number in a file.  Two at a time would lose an increment.
+INCREMENT = 'number=$(cat "$0"); sleep 0.01; echo $((number + 1)) >"$0"'
+
+
+def level(cell):
+    return cell.master().status()["level"]
+
+
+def replace(cell, writers, replica, binary=None, kill=False):
+    """Restarts a replica with another build, by default the new one; writes must go on."""
+    if kill:
+        replica.kill()
+    else:
+        assert replica.terminate() == 0
+    writers.wait(20)
+    replica.start(binary=binary)
+    cell.wait_caught_up(replica)
+    writers.wait(20)
+
+
+def wait_written(cell):
+    """Waits until each replica has written all chosen slots, and so the new level, to its
+    tables."""
+
+    def look():
+        found = [replica.status() for replica in cell.replicas]
+        return all(found) and len({one[slot] for one in found
+                                   for slot in ("slot_tables", "slot_chosen")}) == 1
+
+    wait_for("all chosen slots in the tables", look, 20)
+
+
+def check_transactions(cell, possible):
+    """What needs LEVEL_TRANSACTIONS works, or is refused with what to do."""
+    name = "/ls/local/newer"
+    put = {"name": name, "content": "x"}
+    with cell.client() as client:
+        session = client.read("session.open")["session"]
+        owned = {"session": session, "request": 1}
+        client.read("lock.acquire", name="/ls/local/guard", create=True, **owned)
+        requests = (
+            ("node.txn", {"then": [{"op": "put", **put}]}),
+            ("node.put", {**put, "ttl_ms": 60000}),
+            ("node.put", {**put, "if_lock": "/ls/local/guard", **owned, "request": 2}),
+            ("node.create", {"name": name, "kind": "file", "sequential": True}),
+            ("node.put", {"name": "/ls/local/folder", "kind": "directory", "content": "x"}),
+            ("lock.acquire", {"name": "/ls/local/slots", "places": 2, "create": True, **owned,
+                              "request": 3}),
+            ("cell.configure", {"name": "/ls/local", "nodes": 1000}),
+        )
+        for method, params in requests:
+            if possible:
+                client.read(method, **params)
+                continue
+            try:
+                client.read(method, **params)
+                raise AssertionError(f"{method} {params} was executed")
+            except RpcError as error:
+                assert error.name == "not_possible", (method, params, error)
+                assert "older build; upgrade them first" in str(error), error
+        client.read("session.close", session=session, request=4)
+        if possible:
+            assert client.read("node.get", name=name)["content"] == "x"
+
+
+def check_groups(cell: Cell, possible: bool) -> None:
+    """What needs LEVEL_GROUPS is refused below it, with what to do."""
+    with cell.client() as client:
+        session = client.read("session.open")["session"]
+        requests = (("session.bind", {"session": session, "request": 1}, None),
+                    ("group.take", {"ticket": "1" * 32}, "in no group"),
+                    ("group.order", {"content": ""}, "must be an order"),
+                    ("group.query", {"content": ""}, "must be an order"))
+        for method, params, refusal in requests:
+            expected = refusal if possible else "older build; upgrade them first"
+            try:
+                client.read(method, **params)
+                assert expected is None, f"{method} was executed"
+            except RpcError as error:
+                assert expected is not None and expected in str(error), (method, error)
+        client.read("session.close", session=session, request=2)
+
+
+def check_features(cell, expected_level):
+    """What a cell at this level can do, with a new build as its master."""
+    assert level(cell) == expected_level
+    done = cell.lockctl("settings", "history=16MiB")
+    if expected_level >= LEVEL_SETTINGS:
+        assert done.returncode == 0, done
+    else:
+        assert done.returncode == 65 and b"older build" in done.stderr, done
+
+    check_transactions(cell, expected_level >= LEVEL_TRANSACTIONS)
+    check_groups(cell, expected_level >= LEVEL_GROUPS)
+    principals = expected_level >= LEVEL_PRINCIPALS
+    with cell.client() as client, Watcher(cell.addresses, {"name": "/ls/local/plan"}) as watcher:
+        for folder, content in (("acl/admins", "list team"), ("acl/team", "local"), ("plan", "1")):
+            client.read("node.put", name=f"/ls/local/{folder}", content=content)
+        client.read("node.set_acl", name="/ls/local/plan", write="admins")
+        done = cell.lockctl("put", "plan", "2")
+        assert done.returncode == (0 if principals else 77), done
+        client.read("node.set_acl", name="/ls/local/plan", write="")
+        watcher.wait(lambda: len(watcher.events[0]) >= (4 if principals else 3))
+        found = {event.get("principal") for event in watcher.events[0]}
+        assert found == {"local" if principals else None}, watcher.events[0]
+
+
+def files(replica):
+    return {path.name: path.read_bytes() for path in replica.folder.iterdir() if path.is_file()}
+
+
+def check_refusal(replica):
+    """The old build must refuse the store with a reason, in each command, and not change it."""
+    before = files(replica)
+    for words in ((), ("adopt",), ("recover", "--force")):
+        done = run(PREVIOUS, *words, "--config", replica.config_path)
+        assert done.returncode == 1 and UNKNOWN_FORMAT in done.stderr.decode(), done
+        assert files(replica) == before, f"{words} has changed the store"
+
+
+# -------------------------------------------------------- the first release
+
+
+def released():
+    """The folder with the release's lockd and lockctl."""
+    done = run(ROOT / "tools" / "dev" / "released.sh", timeout=150)
+    last_line = done.stdout.decode().strip().rpartition("\n")[2]
+    if done.returncode == 77:
+        raise Skip(last_line)
+    assert done.returncode == 0, done
+    return pathlib.Path(last_line)
+
+
+def client_programs(old):
+    """Commands for lockctl: the release's with its own liblockd, the same program with today's
+    liblockd, and today's.  Meson's environment has a path to today's library."""
+
+    def with_library(build):
+        return "env", f"LD_LIBRARY_PATH={build / 'libclient'}"
+
+    today = LOCKCTL.parents[1]
+    return (
+        (*with_library(old), old / "tools" / "lockctl"),
+        (*with_library(today), old / "tools" / "lockctl"),
+        (LOCKCTL,),
+    )
+
+
+@case("programs and liblockd of the first release and of today load each other without a warning",
+      seconds=180)
+def _():
+    old, today = released() / "libclient", LOCKCTL.parents[1] / "libclient"
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        # It uses only functions that the release has, too, and no sanitizer, which today's library
+        # may need.
+        elect = pathlib.Path(folder) / "elect"
+        done = run(*compiler(old / "liblockd.so"), ROOT / "docs" / "examples" / "elect.c",
+                   "-I", ROOT / "libclient", "-L", today, "-llockd",
+                   "-Wl,--allow-shlib-undefined", "-o", elect)
+        assert done.returncode == 0, done
+        for program, library in ((old.parent / "tools" / "lockctl", today), (elect, old)):
+            command = ("env", "LD_BIND_NOW=1", f"LD_LIBRARY_PATH={library}")
+            loaded = run(*command, "LD_TRACE_LOADED_OBJECTS=1", program)
+            assert f"{library}/liblockd.so.0 " in loaded.stdout.decode(), loaded
+            assert not loaded.stderr, loaded
+            done = run(*command, program, "--help")
+            assert b"sage: " in done.stdout + done.stderr, done
+            assert b"liblockd" not in done.stderr, done
+
+
+class Clients:
+    """Clients of each program that hold a lock, wait for one that another program holds, and
+    take turns.  None may notice an upgrade."""
+
+    def __init__(self, cell, programs, stack):
+        self.cell = cell
+        self.programs = programs
+        self.stack = stack
+        self.stop = threading.Event()
+        self.threads = Threads()
+        self.count = cell.folder / "count"
+        self.turns = []  # One entry for each increment.
+
+    def lock(self, program, name):
+        """`lockctl lock` without a command holds the lock until a signal."""
+        return self.stack.enter_context(Program(
+            *program, "--endpoints", self.cell.endpoints, "lock", "--lease", "60s", name))
+
+    def start(self):
+        self.count.write_text("0")
+        self.holders = [self.lock(program, f"held-{number}")
+                        for number, program in enumerate(self.programs)]
+        self.tokens = [int(holder.line().split()[2]) for holder in self.holders]
+        self.waiters = [self.lock(program, f"held-{(number + 1) % len(self.programs)}")
+                        for number, program in enumerate(self.programs)]
+        wait_for("all to wait", lambda: self.cell.master().status()["locks_waiting"]
+                 >= len(self.waiters))
+        for program in self.programs:
+            self.threads.start(self.take_turns, program)
+        self.threads.start(self.keep_session)
+
+    def take_turns(self, program):
+        while not self.stop.is_set():
+            done = run(*program, "--endpoints", self.cell.endpoints, "lock", "--lease", "60s",
+                       "turn", "--", "sh", "-c", INCREMENT, self.count)
+            assert done.returncode == 0, done
+            self.turns.append(program)
+
+    def keep_session(self):
+        """A session with an ephemeral file and a lock."""
+        session = Session(self.cell.addresses, lease_ms=60000)
+        session.call("node.open", name="/ls/local/alive", create="file", ephemeral=True)
+        token = session.acquire("/ls/local/mine")
+        while not self.stop.is_set():
+            session.keep_alive()
+            time.sleep(0.1)
+        assert session.call("node.open", name="/ls/local/alive")["created"] is False
+        session.release("/ls/local/mine", token)
+        session.close()
+
+    def finish(self):
+        """Ends all clients, and checks that no lock or session was lost."""
+        self.stop.set()
+        self.threads.join()
+        assert int(self.count.read_text()) == len(self.turns)
+        assert set(self.turns) == set(self.programs), "a program had no turn"
+        for number, holder in enumerate(self.holders):
+            waiter = self.waiters[number - 1]
+            assert (holder.process.poll(), waiter.process.poll()) == (None, None)
+            holder.process.terminate()
+            assert holder.process.wait(60) == 0
+            token = int(waiter.line().split()[2])
+            assert token > self.tokens[number], (token, self.tokens)
+
+
+@case("from the first release and back under load, old and new clients lose nothing", seconds=240)
+def _():
+    old = released()
+    with Cell() as cell, contextlib.ExitStack() as stack:
+        cell.start(binary=old / "lockd" / "lockd")
+        clients = Clients(cell, client_programs(old), stack)
+        clients.start()
+        with Writers(cell, 4) as writers:
+            for kill in (False, True):
+                for replica in cell.replicas[:2]:
+                    replace(cell, writers, replica, kill=kill)
+                back = cell.replicas[:2]
+                if level(cell) == NEWEST:  # The release has this level, too.
+                    replace(cell, writers, cell.replicas[2], kill=kill)
+                    back = cell.replicas
+                for replica in back:
+                    replace(cell, writers, replica, old / "lockd" / "lockd", kill=not kill)
+            for replica in cell.replicas:
+                replace(cell, writers, replica)
+            clients.finish()
+        writers.check()
+        note(f"{writers}, {len(clients.turns)} turns")
+        note(f"longest gap {writers.longest_gap() * 1000:.0f} ms")
+
+
+def restores(cell: Cell, program: tuple[object, ...], lockd: pathlib.Path) -> bool:
+    """This lockctl makes a backup.  Does that lockd restore it?  If not, it makes no store."""
+    path = cell.folder / "backup"
+    done = run(*program, "--endpoints", cell.master().local, "backup", path)
+    assert done.returncode == 0, done
+    with Cell(1) as new:
+        replica = new.replicas[0]
+        done = run("prlimit", "--core=0", lockd, "restore", path, "--config", replica.config_path)
+        assert (replica.folder / "store.db").exists() == (done.returncode == 0), done
+    return done.returncode == 0
+
+
+@case("beside a replica of the first release, new ones do only what all understand", seconds=120)
+def _():
+    old = released()
+    with Cell() as cell:
+        cell.start(binary=old / "lockd" / "lockd")
+        assert cell.lockctl("mkdir", "acl").returncode == 0
+        first, second, third = cell.replicas
+        for replica in (first, second):
+            assert replica.terminate() == 0
+            replica.start()
+            cell.wait_caught_up(replica)
+        cell.transfer(first.number)
+        check_features(cell, 3)
+        for program in client_programs(old):  # A backup is the way back.
+            assert restores(cell, program, old / "lockd" / "lockd")
+        cell.wait_settled()  # All have the same digest.
+        assert third.terminate() == 0
+        third.start()
+        wait_for("the level to rise", lambda: level(cell) == NEWEST)
+        check_features(cell, NEWEST)
+        for program in client_programs(old):
+            assert restores(cell, program, LOCKD)
+        assert not restores(cell, client_programs(old)[0], old / "lockd" / "lockd")
+        cell.wait_settled()
+
+
+@case("programs of the first release use a cell with transactions, places and quotas",
+      seconds=120)
+def _():
+    programs = client_programs(released())[:2]
+    with Cell() as cell, contextlib.ExitStack() as stack, cell.client() as client:
+        cell.start()
+        wait_for("the level", lambda: level(cell) == NEWEST)
+        client.read("node.put", name="/ls/local/d", kind="directory", content="about d")
+        client.read("cell.configure", name="/ls/local/d", nodes=1)
+        session = Session(cell.addresses, lease_ms=60000)
+        stack.callback(session.close)
+        session.call("lock.acquire", name="/ls/local/slots", places=2, create=True)
+
+        for program in programs:
+            def check(status, output, *words, program=program):
+                done = run(*program, "--endpoints", cell.endpoints, *words)
+                assert done.returncode == status and output in done.stdout + done.stderr, done
+
+            check(0, b"about d", "get", "d")
+            check(0, b"directory", "stat", "d")
+            check(0, b"", "put", "d/f", "1")
+            check(75, b"quota", "put", "d/g", "2")
+            check(0, b"f", "ls", "d")
+            check(0, b"slots", "locks")
+            check(65, b"2 places", "lock", "slots", "--", "true")
+            check(0, b"", "rm", "d/f")
+
+
+# ------------------------------------------------------------ a newer level
+
+
+@case("a rolling upgrade under load can be undone until the last replica is upgraded", seconds=120)
+def _():
+    with Cell() as cell:
+        cell.start(binary=PREVIOUS)
+        with Writers(cell, 4) as writers:
+            writers.wait(50)
+            first, second, third = cell.replicas
+            replace(cell, writers, first)
+            replace(cell, writers, second)
+            cell.transfer(first.number)
+            assert cell.lockctl("mkdir", "acl").returncode == 0
+            check_features(cell, NEWEST - 1)
+            replace(cell, writers, second, PREVIOUS)
+            replace(cell, writers, first, PREVIOUS)
+            assert level(cell) == NEWEST - 1
+            for replica in cell.replicas:
+                replace(cell, writers, replica)
+            wait_for("the level to rise", lambda: level(cell) == NEWEST)
+            check_features(cell, NEWEST)
+            writers.wait(50)
+        writers.check()
+        note(f"longest gap {writers.longest_gap() * 1000:.0f} ms")
+        wait_written(cell)
+        second.terminate()
+        check_refusal(second)
+        third.kill()
+        check_refusal(third)
+        second.start()
+        third.start()
+        cell.wait_settled()
+
+
+@case("the old build refuses a store whose new level is only in the WAL, and does not change it")
+def _():
+    with Cell() as cell:
+        cell.start(binary=PREVIOUS)
+        for replica in cell.replicas:
+            replica.terminate()
+            replica.start()
+        wait_for("the level to rise", lambda: level(cell) == NEWEST)
+        wait_written(cell)
+        for replica in cell.replicas:
+            replica.kill()  # Before a checkpoint of the WAL.
+            assert (replica.folder / "store.db-wal").stat().st_size > 0
+            check_refusal(replica)
+
+
+@case("a joining replica with the old build is refused, and the cell keeps its level")
+def _():
+    with Cell() as cell:
+        cell.start()
+        wait_for("the level to rise", lambda: level(cell) == NEWEST)
+        joiner = Replica(cell, 4)
+        cell.replicas.append(joiner)
+        joiner.write_config()
+        assert run(PREVIOUS, "init", "--join", "--config", joiner.config_path).returncode == 0
+        done = cell.lockctl("member", "add", 4, joiner.peer)
+        assert done.returncode == 0, done
+        joiner.start(wait=False, binary=PREVIOUS)
+        wait_for("the refusal", lambda: any(
+            "its build is too old" in replica.log() for replica in cell.replicas))
+        joiner.terminate()
+        joiner.start(wait=False)  # With the new build it can join.
+        cell.wait_caught_up(joiner)
+        assert level(cell) == NEWEST
+
+
+main()

@@ -1,0 +1,236 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Full, slow and failing disks: what the cell still serves, and how it recovers."""
+
+import contextlib
+import mmap
+import os
+import pathlib
+import shutil
+
+from harness.cell import STEADY, Cell
+from harness.disk import faulty, fill, mount_small, unmount
+from harness.rpc import RpcError
+from harness.sessions import Session
+from harness.tap import Skip, case, main, note, wait_for
+from harness.writers import Writers
+
+NAME = "/ls/local/f"
+LOCK = "/ls/local/lock"
+STALL = 40  # Seconds, much longer than any answer takes.  Killing the replica ends the stall.
+
+
+@contextlib.contextmanager
+def small_disks():
+    """A cell in which each replica has its own small file system."""
+    with contextlib.ExitStack() as stack, Cell(**STEADY) as cell:
+        # The cell can't delete the folders while they are mounted.
+        stack.callback(shutil.rmtree, cell.folder, ignore_errors=True)
+        for replica in cell.replicas:
+            mount_small(replica.folder)
+            stack.callback(unmount, replica.folder)
+        cell.start()
+        yield cell
+
+
+def refusal(cell, method, **params):
+    """Makes a request once and returns the master's error or None; CellClient would retry."""
+    try:
+        with cell.master().connect() as connection:
+            connection.call(method, **params)
+    except RpcError as error:
+        return error
+    return None
+
+
+def wait_refused(cell):
+    """Waits until writes that need space are refused, with a message that says why."""
+    error = wait_for("writes that need space to be refused", lambda: refusal(
+        cell, "node.put", name=NAME, content="more"))
+    assert error.name == "overloaded" and "nearly full" in error.message, error
+
+
+def wait_accepted(cell):
+    wait_for("writes that need space to be accepted", lambda: refusal(
+        cell, "node.put", name=NAME, content="more") is None)
+
+
+@case("the master's disk is nearly full: writes that need space are refused, all else goes on",
+      seconds=90)
+def _():
+    with small_disks() as cell, cell.client() as client:
+        session = Session(cell.addresses, lease_ms=60000)
+        for name in (NAME, LOCK):
+            client.call("node.put", name=name, content="x")
+        token = session.acquire(LOCK)
+        master = cell.master()
+        fill(master.folder, leave_mib=40)
+        wait_refused(cell)
+        error = refusal(cell, "node.create", name="/ls/local/new", kind="directory")
+        assert error.name == "overloaded", error
+        health = cell.lockctl("health")
+        assert health.returncode == 1 and b"need space are refused" in health.stdout, health
+        session.keep_alive()
+        session.release(LOCK, token)
+        session.call("lock.acquire", name=LOCK)  # The file exists.
+        assert client.call("node.get", name=NAME)["content"]
+        client.call("node.delete", name=NAME)
+        session.close()
+        assert "space.low" in master.log()
+        (master.folder / "core").unlink()
+        wait_accepted(cell)
+        assert "space.enough" in master.log()
+        assert cell.lockctl("health").returncode == 0
+
+
+@case("writes go on with one full follower but not with two: a majority needs space", seconds=90)
+def _():
+    with small_disks() as cell, cell.client() as client:
+        master = cell.master()
+        one, other = cell.followers()
+        fill(one.folder, leave_mib=40)
+        wait_for("the master to report low space", lambda: any(
+            member.get("low_space") for member in master.status()["members"]))
+        client.call("node.put", name=NAME, content="x")
+        fill(other.folder, leave_mib=40)
+        wait_refused(cell)
+        assert "space.low" not in master.log()
+        (one.folder / "core").unlink()
+        wait_accepted(cell)
+
+
+@case("a replica exits when its disk is full; deleting the ballast lets it start again",
+      seconds=120)
+def _():
+    with small_disks() as cell, cell.client() as client:
+        follower = cell.followers()[0]
+        fill(follower.folder, leave_mib=0)
+        with Writers(cell, 4) as writers:
+            assert follower.wait_exit() == 1
+            writers.wait(50)
+        writers.check()
+        assert "disk is full" in follower.log(), follower.log()
+        follower.start(wait=False)
+        assert follower.wait_exit() == 1
+        (follower.folder / "ballast").unlink()
+        follower.start()
+        cell.wait_caught_up(follower)
+        (follower.folder / "core").unlink()
+        client.call("node.put", name=NAME, content="x")
+        cell.wait_settled()
+
+
+@case("a replica exits at once when a sync fails, and loses nothing that it acknowledged",
+      seconds=90)
+def _():
+    with Cell() as cell:
+        cell.init()
+        controls = {replica: cell.folder / f"disk{replica.number}" for replica in cell.replicas}
+        for replica in cell.replicas:
+            replica.start(wait=False, under=faulty(controls[replica]))
+        master = cell.master()
+        with Writers(cell, 4) as writers:
+            writers.wait(50)
+            controls[master].write_text("fail")
+            assert master.wait_exit() == 1
+            assert "store.failed" in master.log()
+            writers.wait(50)
+            controls[master].unlink()
+            master.start()
+            cell.wait_caught_up(master)
+        writers.check()
+        cell.wait_settled()
+
+
+@contextlib.contextmanager
+def on_a_faulty_disk():
+    """Runs a cell of one replica; yields a connection to it, and the file that controls its
+    disk."""
+    with Cell(count=1) as cell:
+        cell.init()
+        replica, control = cell.replicas[0], cell.folder / "disk"
+        replica.start(under=faulty(control))
+        cell.master()
+        with replica.connect() as connection:
+            yield connection, control
+            control.unlink()
+
+
+def read_bytes(pid):
+    """Bytes that the process had the disk read."""
+    lines = pathlib.Path(f"/proc/{pid}/io").read_text().splitlines()
+    return int(dict(line.split(": ") for line in lines)["read_bytes"])
+
+
+def need_direct_reads(path):
+    """Skips the case where reads don't reach a disk, as on tmpfs."""
+    before = read_bytes("self")
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_DIRECT)
+    except OSError as error:
+        raise Skip(f"{path}: {error}") from error
+    with open(descriptor, "rb", buffering=0) as file, mmap.mmap(-1, 4096) as page:
+        file.readinto(page)
+    if read_bytes("self") == before:
+        raise Skip("this file system reads from no disk")
+
+
+@case("damage is searched on the disk itself, although the store is in the page cache")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica, client = cell.replicas[0], cell.client()
+        with client:
+            for number in range(8):
+                client.call("node.put", name=f"{NAME}{number}", content="x" * 200000)
+        replica.terminate()
+        store = replica.folder / "store.db"
+        need_direct_reads(store)
+        replica.start()
+        size = store.stat().st_size
+        assert size > 1000000
+        wait_for("the disk to be read", lambda: read_bytes(replica.process.pid) >= size)
+        assert "store.damaged" not in replica.log()
+
+
+@case("a KeepAlive is answered while a write waits for the disk, also after a large read")
+def _():
+    with on_a_faulty_disk() as (connection, control):
+        connection.call("node.put", name=NAME, content="x" * 256 * 1024)
+        session = connection.call("session.open")["session"]
+        connection.call("node.get", name=NAME)
+        control.write_text(f"slow {STALL * 1000}")
+        connection.request("node.put", name=NAME, content="small")
+        number = connection.request("session.keepalive", session=session)
+        assert connection.answer(timeout=STALL / 2)["id"] == number, "the write was answered first"
+
+
+@case("cell.status is answered while 100 writes wait for the disk")
+def _():
+    with on_a_faulty_disk() as (connection, control):
+        control.write_text(f"slow {STALL * 1000}")
+        for _ in range(100):
+            connection.request("node.put", name=NAME, content="small")
+        number = connection.request("cell.status")
+        assert connection.answer(timeout=STALL / 2)["id"] == number, "the write was answered first"
+
+
+@case("a master whose disk stalls hands over, and the cell goes on", seconds=90)
+def _():
+    with Cell(disk_stall_ms=500) as cell:
+        cell.init()
+        controls = {replica: cell.folder / f"disk{replica.number}" for replica in cell.replicas}
+        for replica in cell.replicas:
+            replica.start(wait=False, under=faulty(controls[replica]))
+        slow = cell.master()
+        with Writers(cell, 4) as writers:
+            writers.wait(50)
+            controls[slow].write_text("slow 3000")
+            wait_for("another master", lambda: cell.find_master() not in (None, slow), 20)
+            writers.wait(50)
+            controls[slow].unlink()
+            cell.wait_caught_up(slow)
+        writers.check()
+        note(f"longest gap {writers.longest_gap() * 1000:.0f} ms")
+
+
+main()

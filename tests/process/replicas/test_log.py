@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The log of a replica: who got and lost which lock, and priorities for journald."""
+
+import re
+
+from harness.cell import Cell, shared_cell
+from harness.sessions import Session
+from harness.tap import case, main, wait_for
+
+LOCK = "/ls/local/lock"
+
+
+@case("the log tells who got and lost a lock, and why")
+def _():
+    with shared_cell(count=1) as cell:
+        log = cell.replicas[0].log
+        holder = Session(cell.addresses, lease_ms=1000, label='a "job" x=1')
+        token = holder.acquire(LOCK)
+        wait_for("the end of the lock", lambda: "lock.lost" in log())
+        lines = [line for line in log().splitlines() if "lock." in line or "session." in line]
+        events = [line.split()[2] for line in lines]
+        assert events == ["session.opened", "lock.granted", "session.expired", "lock.lost"], lines
+        for line in lines:
+            assert r'label="a \"job\" x=1"' in line, line
+        assert f"name=/ls/test/lock token={token} " in lines[-1], lines
+        assert 'reason="its session expired"' in lines[-1], lines
+
+
+@case("if standard error is the journal, each line begins with its priority")
+def _():
+    for to_journal in (True, False):
+        with Cell(count=1) as cell:
+            cell.init()
+            replica = cell.replicas[0]
+            replica.log_path.touch()
+            stat = replica.log_path.stat()
+            inode = stat.st_ino if to_journal else stat.st_ino + 1
+            replica.start(under=["env", f"JOURNAL_STREAM={stat.st_dev}:{inode}"])
+            prefix = "<6>" if to_journal else ""
+            for line in replica.log().splitlines():
+                assert re.match(prefix + r"\d{4}-\d\d-\d\dT\S+ info ", line), line
+
+
+main()

@@ -1,0 +1,182 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What lockd tells a service manager such as systemd: that it is ready, is alive and stops.  The
+exit status says whether another start can help."""
+
+import contextlib
+import os
+import pathlib
+import signal
+import socket
+import time
+from collections.abc import Iterator
+
+from harness.cell import LOCKD, Cell, Replica, run
+from harness.tap import PATIENCE, case, main, wait_for
+
+FINAL = 78
+
+
+class Manager:
+    """A socket for notifications, and what came there."""
+
+    def __init__(self, address: str) -> None:
+        self.name = address
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(address.replace("@", "\0"))
+        self.socket.settimeout(20 * PATIENCE)
+
+    def next(self) -> dict[str, str]:
+        """The next message; fails if none comes."""
+        lines = self.socket.recv(4096).decode().split("\n")
+        return dict(line.split("=", 1) for line in lines)
+
+    def wait(self, **wanted: str) -> dict[str, str]:
+        """The next message with these fields; a status only has to contain the text."""
+        status = wanted.pop("STATUS", "")
+        while True:
+            message = self.next()
+            if wanted.items() <= message.items() and status in message["STATUS"]:
+                return message
+
+    def under(self, *variables: str) -> tuple[str, ...]:
+        return ("env", f"NOTIFY_SOCKET={self.name}", *variables)
+
+
+@contextlib.contextmanager
+def manager(cell: Cell, abstract: bool = False) -> Iterator[Manager]:
+    address = f"@lockd-test-{os.getpid()}" if abstract else str(cell.folder / "notify")
+    found = Manager(address)
+    try:
+        yield found
+    finally:
+        found.socket.close()
+        pathlib.Path(address).unlink(missing_ok=True)
+
+
+def notified(replica: Replica, reader: Manager, *variables: str) -> None:
+    replica.start(under=reader.under(*variables))
+
+
+@case("a replica reports its start, its role and its stop; also to an abstract socket")
+def _() -> None:
+    with Cell(1) as cell:
+        cell.init()
+        for abstract in (False, True):
+            with manager(cell, abstract) as reader:
+                notified(cell.replicas[0], reader)
+                assert reader.next() == {"STATUS": "reads its store"}
+                epoch = cell.master().status()["epoch"]
+                assert reader.wait(READY="1") == {
+                    "READY": "1", "STATUS": f"replica 1 of cell test: master, epoch {epoch}"}
+                assert cell.replicas[0].terminate() == 0
+                reader.wait(STOPPING="1", STATUS="stops")
+
+
+@case("a replica with peers is ready when it listens, and its status follows the cell")
+def _() -> None:
+    with Cell() as cell, manager(cell) as reader:
+        cell.init()
+        first, *others = cell.replicas
+        notified(first, reader)
+        reader.wait(READY="1", STATUS="knows no master")
+        for replica in others:
+            replica.start()
+        cell.transfer(2)
+        reader.wait(READY="1", STATUS="follows replica 2")
+
+
+@case("the event loop feeds the watchdog at half of its interval, and not while it hangs",
+      timed="the interval of the watchdog")
+def _() -> None:
+    with Cell(1) as cell, manager(cell) as reader:
+        cell.init()
+        notified(cell.replicas[0], reader, "WATCHDOG_USEC=1000000")
+        reader.wait(READY="1", WATCHDOG="1", WATCHDOG_USEC="1000000")
+        start = time.monotonic()
+        for _ in range(6):
+            reader.wait(WATCHDOG="1")
+        took = time.monotonic() - start
+        assert 2.5 < took < 4, took
+        cell.replicas[0].pause()
+        reader.socket.settimeout(1.2)
+        with contextlib.suppress(TimeoutError):
+            reader.next()  # Sent just before.
+            reader.next()
+            raise AssertionError("a stopped process has fed the watchdog")
+        cell.replicas[0].resume()
+        reader.wait(WATCHDOG="1")
+
+
+@case("the watchdog of another process isn't fed")
+def _() -> None:
+    with Cell(1) as cell, manager(cell) as reader:
+        cell.init()
+        notified(cell.replicas[0], reader, "WATCHDOG_USEC=1000000", "WATCHDOG_PID=1")
+        assert "WATCHDOG" not in reader.wait(READY="1")
+
+
+@case("the watchdog is off while a replica reads a snapshot in place of its store")
+def _() -> None:
+    with Cell() as cell, manager(cell) as reader:
+        cell.start()
+        joiner = Replica(cell, 4)
+        cell.replicas.append(joiner)
+        joiner.write_config()
+        assert cell.lockctl("put", "motd", "hello").returncode == 0
+        assert run(LOCKD, "init", "--join", "--config", joiner.config_path).returncode == 0
+        notified(joiner, reader, "WATCHDOG_USEC=20000000")
+        done = cell.lockctl("member", "add", 4, joiner.peer)
+        assert done.returncode == 0, done
+        assert reader.wait(WATCHDOG_USEC="0") == {
+            "WATCHDOG_USEC": "0", "STATUS": "reads its store again"}
+        reader.wait(READY="1", WATCHDOG_USEC="20000000")
+
+
+@case("a socket that isn't there costs a line of the log, and no service")
+def _() -> None:
+    with Cell(1) as cell:
+        cell.init()
+        for address in (cell.folder / "none", "relative", "/" + "x" * 200):
+            cell.replicas[0].start(under=("env", f"NOTIFY_SOCKET={address}"))
+            cell.master()
+            assert cell.replicas[0].terminate() == 0
+        lines = [line for line in cell.replicas[0].log().splitlines() if "notify.failed" in line]
+        assert len(lines) == 3, lines
+
+
+def status_of(replica: Replica, *under: str) -> int:
+    replica.start(wait=False, under=under)
+    return replica.wait_exit()
+
+
+@case("only a service manager gets another exit status if no later start can succeed")
+def _() -> None:
+    with Cell() as cell, manager(cell) as reader:
+        lost = cell.replicas[2]
+        assert status_of(lost) == 1  # There is no store.
+        assert status_of(lost, *reader.under()) == FINAL
+        cell.start()
+        lost.kill()
+        lost.start(under=reader.under())
+        cell.wait_settled()
+        lost.killed = True  # It ends by itself.
+        assert cell.lockctl("member", "remove", 3).returncode == 0
+        assert lost.wait_exit() == FINAL
+        assert status_of(lost, *reader.under()) == FINAL
+        assert status_of(lost) == 1
+
+
+@case("a failure that may pass has exit status 1")
+def _() -> None:
+    with Cell(1) as cell, manager(cell) as reader:
+        cell.init()
+        replica = cell.replicas[0]
+        with socket.create_server((cell.host, int(replica.client.rpartition(":")[2]))):
+            assert status_of(replica, *reader.under()) == 1
+        notified(replica, reader)
+        replica.signal(signal.SIGKILL)
+        wait_for("its end", lambda: replica.process.poll() is not None)
+        replica.killed = True
+
+
+main()

@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""lockctl cert, judged by openssl(1)."""
+
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from harness.cell import ENVIRONMENT, LOCKCTL, run
+from harness.certificates import Authority
+from harness.tap import case, main
+
+OTHER, USAGE, CONFLICT = 1, 64, 65
+
+
+def openssl(authority, *arguments):
+    """Returns the exit status and the output of openssl(1), called in the folder."""
+    done = subprocess.run(["openssl", *arguments], cwd=authority.folder, text=True, check=False,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return done.returncode, done.stdout
+
+
+def is_valid(authority, name, purpose, *options):
+    return openssl(authority, "verify", "-CAfile", "ca.pem", "-purpose", purpose, *options,
+                   f"{name}.pem")[0] == 0
+
+
+@case("each certificate serves its purpose only, and its key is for its owner")
+def _():
+    with Authority() as authority:
+        authority.cert("replica", "a", "7", "10.0.0.7", "::1", "*.example.net")
+        authority.cert("client", "bob")
+        text = openssl(authority, "x509", "-in", "replica-7.pem", "-noout", "-text")[1]
+        for name in ("URI:lockd://a/replica/7", "IP Address:10.0.0.7",
+                     "IP Address:0:0:0:0:0:0:0:1", "DNS:*.example.net"):
+            assert name in text, text
+        assert is_valid(authority, "replica-7", "sslserver")
+        assert is_valid(authority, "replica-7", "sslclient")  # It connects to other replicas.
+        assert is_valid(authority, "client-bob", "sslclient")
+        assert not is_valid(authority, "client-bob", "sslserver")
+        for name in ("ca", "replica-7", "client-bob"):
+            assert (authority.folder / f"{name}.key").stat().st_mode & 0o777 == 0o600, name
+
+
+@case("a renewed certificate replaces a revoked one, also if the CA's file was saved with a BOM")
+def _():
+    with Authority() as authority:
+        ca = authority.folder / "ca.pem"
+        ca.write_bytes(b"\xef\xbb\xbf" + ca.read_bytes())
+        authority.cert("client", "bob")
+        ca.write_bytes(ca.read_bytes()[3:])
+        for _ in range(2):  # The second time changes nothing.
+            authority.cert("revoke", authority.folder / "client-bob.pem")
+        checked = ("-crl_check", "-CRLfile", "crl.pem")
+        assert not is_valid(authority, "client-bob", "sslclient", *checked)
+        text = openssl(authority, "crl", "-in", "crl.pem", "-noout", "-text")[1]
+        assert text.count("Serial") == 1, text
+        authority.cert("client", "bob")
+        assert is_valid(authority, "client-bob", "sslclient", *checked)
+
+
+@case("files that the environment names for clients needn't exist yet")
+def _():
+    with tempfile.TemporaryDirectory() as folder:
+        names = {"LOCKD_CA": "ca.pem", "LOCKD_CERT": "client-bob.pem",
+                 "LOCKD_KEY": "client-bob.key"}
+        environment = ENVIRONMENT | {name: f"{folder}/{file}" for name, file in names.items()}
+        for arguments in (("ca",), ("client", "bob")):
+            subprocess.run([LOCKCTL, "cert", "--dir", folder, *arguments], env=environment,
+                           check=True, stdout=subprocess.DEVNULL)
+
+
+@case("a mistake is refused with its reason, and changes no file")
+def _():
+    with tempfile.TemporaryDirectory() as empty, Authority() as authority:
+        authority.cert("client", "bob")
+        with Authority() as other:
+            other.cert("client", "eve")
+            shutil.copy(other.folder / "client-eve.pem", authority.folder)
+        before = {path: path.read_bytes() for path in authority.folder.iterdir()}
+        for status, reason, *arguments in (
+                (USAGE, "ca, replica, client or revoke"),
+                (USAGE, "ca, replica, client or revoke", "server"),
+                (CONFLICT, "there is a CA already", "ca"),
+                (USAGE, "--days takes a number from 1", "--days", "0", "client", "x"),
+                (USAGE, "36500 days at most", "--days", "99999", "client", "x"),
+                (USAGE, "at least one HOST", "replica", "a", "1"),
+                (USAGE, "the name of a cell", "replica", "A", "1", "h"),
+                (USAGE, "the ID of a replica", "replica", "a", "65536", "h"),
+                (USAGE, "without its port", "replica", "a", "1", "h:7400"),
+                (USAGE, "without blanks", "client", "a b"),
+                (USAGE, "without blanks", "client", "../bob"),
+                (OTHER, "No such file", "revoke", "missing.pem"),
+                (OTHER, "no certificate in PEM format", "revoke", authority.folder / "ca.key"),
+                (OTHER, "has not made this certificate", "revoke",
+                 authority.folder / "client-eve.pem")):
+            done = run(LOCKCTL, "cert", "--dir", authority.folder, *arguments)
+            assert done.returncode == status, (arguments, done)
+            assert reason in done.stderr.decode(), (arguments, done.stderr)
+        assert before == {path: path.read_bytes() for path in authority.folder.iterdir()}
+        done = run(LOCKCTL, "cert", "--dir", empty, "client", "bob")
+        assert done.returncode == OTHER and b"make the CA first: lockctl cert ca" in done.stderr
+        assert not list(Path(empty).iterdir())
+
+
+main()

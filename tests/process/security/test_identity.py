@@ -1,0 +1,563 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Who a client is: its credential, its certificate or its port.  What strangers, and clients
+without any right, can do."""
+
+import contextlib
+import json
+import pathlib
+import re
+import signal
+import subprocess
+import time
+
+from harness import rpc
+from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, Cell, run
+from harness.certificates import Authority
+from harness.rpc import Closed, RpcError
+from harness.tap import PATIENCE, case, main, note, wait_for
+
+ADMIN = "admin"
+SOURCE = pathlib.Path(__file__).resolve().parents[3]
+DOCS, OPERATIONS = SOURCE / "docs", SOURCE / "paxos" / "base" / "operation.h"
+UNKNOWN = "the cell doesn't have this credential"
+
+
+@contextlib.contextmanager
+def protected(count=1, **settings):
+    """A cell with TLS, in which only the client with the certificate `admin` may change access
+    lists.  cell.ctl() is its lockctl."""
+    with Authority() as authority, Cell(count, **settings) as cell:
+        authority.protect(cell, peers=False)
+        cell.start()
+        cell.admin = authority.client(ADMIN)
+
+        def ctl(*arguments, **options):
+            done = cell.lockctl(*cell.admin, *arguments, **options)
+            assert done.returncode == 0, (arguments, done.stderr.decode())
+            return done.stdout.decode()
+
+        cell.ctl = ctl
+        ctl("mkdir", "acl")
+        ctl("put", "acl/admins", ADMIN)
+        for name in ("acl/admins", "acl"):
+            ctl("acl", "set", "--write", "admins", "--change", "admins", name)
+        yield authority, cell
+
+
+def make_credential(cell, principal):
+    """Returns the file of a new credential, and its id."""
+    file = cell.folder / f"{principal}.credential"
+    cell.ctl("credential", "create", "--file", file, principal)
+    return file, file.read_text().split("_")[1]
+
+
+@contextlib.contextmanager
+def started(cell, *arguments):
+    """A lockctl that goes on running."""
+    with subprocess.Popen([LOCKCTL, "--endpoints", cell.endpoints, *map(str, arguments)],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          env=ENVIRONMENT) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def is_closed(connection):
+    """Waits for the end of a connection."""
+    try:
+        connection.line(PATIENCE * 5)
+    except Closed:
+        return True
+    return False
+
+
+@case("docs/access.md leads from nothing to a protected cell, and back in after a lock-out",
+      seconds=120)
+def _():
+    page = (DOCS / "access.md").read_text()
+    page = page[page.index("## From nothing"):page.index("## Principals")]
+    with Cell(3, **STEADY) as cell:
+        # As the page has them, but for the names of hosts, the cell and folders.
+        places = {"tls": f"{cell.folder}/tls", "CELL": cell.name, "10.0.0.1": cell.host,
+                  "web.credential": f"{cell.folder}/web.credential"}
+
+        def localized(line, number=1):
+            for word, place in places.items():
+                line = re.sub(rf"(?<![\w/-]){re.escape(word)}(?![\w:\"-])", place, line)
+            return line.replace("replica-1", f"replica-{number}")
+
+        def shell(command, status=0):
+            done = subprocess.run(["bash", "-c", command], env=environment, capture_output=True,
+                                  timeout=PATIENCE * 30, check=False)
+            assert done.returncode == status, (command, done)
+            return done.stdout.decode()
+
+        environment = {**ENVIRONMENT, "LOCKD_ENDPOINTS": cell.endpoints,
+                       "PATH": f"{pathlib.Path(LOCKCTL).parent}:{ENVIRONMENT['PATH']}"}
+        for line in re.findall(r"^lockctl cert .*$", page, re.MULTILINE):
+            shell(localized(line))
+        fields = json.loads("{" + re.search(r"```json\n(.*?),\n```", page, re.DOTALL)[1] + "}")
+        for replica in cell.replicas:
+            shell(localized(f"lockctl cert --dir tls replica CELL {replica.number} 10.0.0.1"))
+            replica.write_config(**json.loads(localized(json.dumps(fields), replica.number)))
+        cell.init()
+        for replica in cell.replicas:
+            replica.start(wait=False)
+        transcript = re.findall(r"^(\$ .*|[^`\s].*)$",
+                                "\n".join(re.findall(r"```\n(\$.*?)```", page, re.DOTALL)),
+                                re.MULTILINE)
+        export = next(line for line in transcript if line.startswith("$ export"))
+        export = localized(export.removeprefix("$ ").replace("tls/", places["tls"] + "/")) + "; "
+        shell(export + "until lockctl --timeout 1s health; do sleep 0.1; done")
+        for line, following in zip(transcript, [*transcript[1:], "$"]):
+            if line.startswith("$ lockctl"):
+                output = shell(export + localized(line.removeprefix("$ ")))
+                assert following.startswith("$") or output == following + "\n", (line, output)
+        web = export + f"export LOCKD_CREDENTIAL_FILE={places['web.credential']}; "
+        shell(web + "lockctl put service/1 x")
+        for command in ("put acl/admins web", "put other x", "acl set --change '' service/1"):
+            shell(f"{web} lockctl {command}", 77)
+
+        shell(export + "lockctl put acl/admins oops")
+        shell(export + "lockctl put acl/admins alice", 77)
+        for replica in cell.replicas:  # Only the master takes it.
+            done = cell.lockctl("--timeout", "1s", "put", "acl/admins", "alice",
+                                endpoints=replica.local)
+            assert done.returncode in (0, 69), done
+        shell(export + "lockctl put other x")
+
+
+@case("a client is its credential, else its certificate, else its port")
+def _():
+    with protected() as (authority, cell):
+        local = cell.replicas[0].local
+        file, _id = make_credential(cell, "web")
+        assert file.stat().st_mode & 0o777 == 0o600, "others can read the credential"
+        alice = authority.client("alice")
+        for options, endpoints, principal, identity in (
+                (alice, None, "alice", "certificate"),
+                ([*alice, "--credential", file], None, "web", "credential"),
+                ([], local, "root", "port"),
+                (["--credential", file], local, "web", "credential"),
+        ):
+            done = cell.lockctl(*options, "-o", "json", "whoami", endpoints=endpoints)
+            assert done.returncode == 0, done
+            assert json.loads(done.stdout) == {"principal": principal, "identity": identity}
+            # The library finds out the same.
+            name = f"of-{principal}-{identity}"
+            done = cell.lockctl(*options, "put", name, "x", endpoints=endpoints)
+            assert done.returncode == 0, done
+        cell.ctl("put", "acl/webs", "web")
+        cell.ctl("mkdir", "only-web")
+        cell.ctl("acl", "set", "--write", "webs", "only-web")
+        assert cell.lockctl(*alice, "put", "only-web/f", "x").returncode == 77
+        done = cell.lockctl(*alice, "--credential", file, "put", "only-web/f", "x")
+        assert done.returncode == 0, done
+
+
+@case("revoking a credential ends its connections within a second, and nobody else's", seconds=90)
+def _():
+    with protected() as (authority, cell):
+        replica = cell.master()
+        file, number = make_credential(cell, "web")
+        other, _ = make_credential(cell, "other")
+        me = [*authority.client("alice"), "--credential", file]
+        with replica.connect() as web, replica.connect() as bystander, \
+                started(cell, *me, "watch", "/ls/local") as watch, \
+                started(cell, *me, "lock", "y", "--", "sleep", "100") as lock:
+            web.call("client.identify", credential=file.read_text().strip())
+            bystander.call("client.identify", credential=other.read_text().strip())
+            wait_for("the lock to be held", lambda: "exclusive" in cell.ctl("locks"))
+            assert web.call("client.identify")["principal"] == "web"
+
+            make_credential(cell, "newcomer")  # Disturbs nobody.
+            web.call("node.list", name="/ls/local")
+
+            begun = time.monotonic()
+            assert number in cell.ctl("credential", "revoke", number.upper())
+            assert is_closed(web)
+            took = time.monotonic() - begun
+            note(f"closed after {took * 1000:.0f} ms")
+            assert took < 1 * PATIENCE, "the connection ended late"
+            bystander.call("node.list", name="/ls/local")
+
+            # A watch and a holder find out why.
+            assert lock.wait(PATIENCE * 20) == 79
+            assert UNKNOWN in lock.stderr.read().decode()
+            assert UNKNOWN in watch.stderr.readline().decode()
+        done = cell.lockctl(*me, "ls")
+        assert done.returncode == 77 and UNKNOWN in done.stderr.decode(), done
+        assert cell.lockctl(*me, "whoami").returncode == 77
+        assert "newcomer" in cell.ctl("credential", "list")
+        assert cell.ctl("credential", "list", "web") == ""
+        done = cell.lockctl(*cell.admin, "credential", "revoke", "web")
+        assert done.returncode == 66 and b"no such credential" in done.stderr, done
+
+
+@case("a revoked certificate ends its connections, and a renewed one keeps the session")
+def _():
+    with protected() as (authority, cell):
+        replica = cell.replicas[0]
+        alice = authority.client("alice")
+        rpc.SECURE[replica.client] = authority.context("client-alice")
+        with started(cell, *alice, "lock", "y") as lock, replica.connect() as connection:
+            assert b"token" in lock.stdout.readline()
+            assert connection.call("client.identify")["identity"] == "certificate"
+            authority.client("alice")  # Renews it.
+            replica.terminate()
+            replica.start()
+            assert is_closed(connection)
+            wait_for("the session to go on",
+                     lambda: "lockctl" in cell.ctl("locks"), PATIENCE * 10)
+            time.sleep(1)
+            assert lock.poll() is None, lock.stderr.read()
+
+            rpc.SECURE[replica.client] = authority.context("client-alice")
+            with replica.connect() as renewed, replica.connect() as idle:
+                renewed.call("node.list", name="/ls/local")
+                authority.cert("revoke", authority.folder / "client-alice.pem")
+                replica.signal(signal.SIGHUP)
+                assert is_closed(renewed) and is_closed(idle)
+            cell.ctl("ls")
+
+
+@case("a new credential works at once at every replica")
+def _():
+    with protected(3, **STEADY) as (authority, cell):
+        for round in range(5):
+            file, _ = make_credential(cell, f"web{round}")
+            for replica in cell.replicas:
+                done = cell.lockctl("--ca", authority.ca, "--cert", cell.admin[3], "--key",
+                                    cell.admin[5], "--credential", file, "get", "acl/admins",
+                                    endpoints=replica.client)
+                assert done.returncode == 0 and done.stdout == b"admin", done
+
+
+@case("a credential is sent and taken only over TLS or a local socket")
+def _():
+    with Cell(1) as cell:
+        cell.start()
+        file = cell.folder / "credential"
+        text = "lockd_" + 16 * "1" + "_" + 64 * "2"
+        file.write_text(text)
+        done = cell.lockctl("--credential", file, "ls")
+        assert done.returncode == 64 and b"only sent over TLS" in done.stderr, done
+        done = cell.lockctl("--credential", file, "whoami")
+        assert done.returncode == 64 and b"only sent over TLS" in done.stderr, done
+        with cell.replicas[0].connect() as connection:
+            try:
+                connection.call("client.identify", credential=text)
+                raise AssertionError("it was taken")
+            except RpcError as error:
+                assert error.name == "denied" and "so revoke it" in error.message, error
+            assert connection.call("client.identify")["principal"] == "local"
+        assert "credential_exposed" in cell.replicas[0].log()
+        assert text not in cell.replicas[0].log()
+
+
+@case("files with credentials as people save them, and what can't be one")
+def _():
+    with protected() as (authority, cell):
+        alice = authority.client("alice")
+        file, number = make_credential(cell, "web")
+        text = file.read_text().strip()
+        good = (text, f"\n\n  {text}\t\r\n\r\n", f"# of web\r\n{text}", text.upper(),
+                "\ufeff" + text)
+        for content in (*[each.encode() for each in good], text.encode("utf-16"),
+                        text.encode("utf-16-be"), ("\ufeff" + text + "\n").encode("utf-16-be")):
+            file.write_bytes(content)
+            done = cell.lockctl(*alice, "--credential", file, "whoami")
+            assert done.stdout == b"web\n", (content, done)
+            done = cell.lockctl(*alice, "--credential", file, "ls")
+            assert done.returncode == 0, (content, done)
+        for content, message in (
+                (b"", "there is no credential in it"),
+                (b"\n \n", "there is no credential in it"),
+                (f"{text}\n{text}\n".encode(), "more than one line"),
+                (text[:-1].encode(), "this is no credential"),
+                (text.replace("_", "-").encode(), "this is no credential"),
+                (b"x" * 5000, "too large"),
+                (None, "No such file"),
+        ):
+            file.unlink() if content is None else file.write_bytes(content)
+            for command in ("whoami", "ls"):
+                done = cell.lockctl(*alice, "--credential", file, command)
+                assert done.returncode in (1, 64), (content, done)
+                assert message in done.stderr.decode(), (content, done)
+                assert text[30:50] not in done.stderr.decode(), "a message shows the secret"
+        done = cell.lockctl(*alice, "--credential", text, "ls")  # Instead of its file.
+        assert done.returncode == 64 and text[30:50] not in done.stderr.decode(), done
+        for command in (["create"], ["create", "a", "b"], ["create", "two words"],
+                        ["create", "root"], ["create", "*"], ["create", "x" * 65], ["revoke"],
+                        ["revoke", text], ["list", "a", "b"], ["destroy"], []):
+            done = cell.lockctl(*cell.admin, "credential", *command)
+            assert done.returncode == 64 and text[30:50] not in done.stderr.decode(), done
+
+
+@case("a credential counts only if a list protects its file")
+def _():
+    with Authority() as authority, Cell(1) as cell:
+        authority.protect(cell, peers=False)
+        cell.start()
+        alice = authority.client("alice")
+
+        def create():
+            return cell.lockctl(*alice, "credential", "create", "web")
+
+        def identify(text):
+            with cell.replicas[0].connect() as connection:
+                try:
+                    return connection.call("client.identify", credential=text)["principal"]
+                except RpcError as error:
+                    assert error.name == "denied"
+                    return error.message
+
+        done = create()
+        assert done.returncode == 65 and b"there are no access lists yet" in done.stderr, done
+        assert cell.lockctl(*alice, "mkdir", "acl").returncode == 0
+        done = create()
+        assert done.returncode == 65 and b"the same list must say" in done.stderr, done
+
+        # Whoever can write in such a directory can't become somebody else.
+        text = "lockd_" + 16 * "1" + "_" + 64 * "0"
+        name = "acl/credentials/" + 16 * "1"
+        assert "doesn't have" in identify(text)
+        digest = subprocess.run(["sha256sum"], input=bytes(32), capture_output=True,
+                                check=True).stdout.decode().split()[0]
+        assert cell.lockctl(*alice, "put", name, f"web sha256:{digest}").returncode == 0
+        assert "has no effect" in identify(text)
+        assert cell.lockctl(*alice, "put", "acl/admins", "alice").returncode == 0
+        assert cell.lockctl(*alice, "acl", "set", "--write", "admins", name).returncode == 0
+        assert "has no effect" in identify(text)
+        assert cell.lockctl(*alice, "acl", "set", "--change", "admins", name).returncode == 0
+        assert identify(text) == "web"
+        for content in ("", "web", f"root sha256:{digest}", f"web sha256:{digest[:-1]}"):
+            assert cell.lockctl(*alice, "put", name, content).returncode == 0
+            assert "doesn't have" in identify(text), content
+
+
+# ----------------------------------------------------------------- without rights
+
+def requests(marker, session, sequencer):
+    """A request of each method, with the marker wherever text is allowed."""
+    name = f"/ls/local/{marker}"
+    owned = {"session": session, "request": 1}  # Only the first one can succeed.
+    return {
+        "node.get": {"name": name},
+        "node.put": {"name": name, "content": marker},
+        "node.create": {"name": name, "kind": "file", "content": marker},
+        "node.list": {"name": "/ls/local", "after": marker},
+        "node.stat": {"name": name},
+        "node.delete": {"name": name},
+        "session.open": {"label": marker},
+        "session.keepalive": {"session": session},
+        "session.close": owned,
+        "lock.acquire": {**owned, "name": name, "create": True, "wait_ms": 0},
+        "lock.release": {**owned, "name": name, "token": 1},
+        "lock.cancel": {"session": session, "request": 2, "cancel": 1},
+        "lock.list": {},
+        "lock.check": {"sequencer": sequencer},
+        "node.open": {**owned, "name": name, "create": "file", "content": marker},
+        "node.close": {**owned, "name": name, "if_instance": 1},
+        "watch.add": {"watches": [{"watch": 1, "name": "/ls/local", "scope": "subtree",
+                                   "from": 0, "content": True, "old_content": True}]},
+        "watch.remove": {"watches": [1]},
+        "node.get_acl": {"name": name},
+        "node.set_acl": {"name": name, "read": marker},
+        "cache.begin": {"session": session},
+        "cache.ack": {"session": session, "number": 1},
+        "member.add": {"replica": 9, "address": f"{marker.replace('/', '')}:1"},
+        "member.remove": {"replica": 1},
+        "cell.transfer": {},
+        "cell.backup": {},
+        "cell.status": {},
+        "cell.overview": {},
+        "cell.configure": {"history_bytes": 1 << 21},
+        "client.identify": {"credential": "lockd_" + 16 * "1" + "_" + 64 * "0"},
+        "node.txn": {"if": [{"name": name, "content": marker}],
+                     "then": [{"op": "put", "name": name, "content": marker}],
+                     "else": [{"op": "put", "name": name, "content": marker}]},
+        "session.bind": {**owned, "cell": 16 * "1", "partner": 16 * "2"},
+        "group.take": {"ticket": 32 * "1"},
+        "group.order": {"content": marker},
+        "group.query": {"content": marker},
+        "group.relay": {"content": marker},
+    }
+
+
+def all_methods():
+    return set(re.findall(r'X\(OP_\w+, "([a-z_.]+)"', OPERATIONS.read_text()))
+
+
+def attempt(connection, method, params):
+    """"ok", or the name of the error."""
+    try:
+        connection.call(method, **params)
+    except RpcError as error:
+        return error.name
+    return "ok"
+
+
+def is_stored(cell, marker):
+    """Does any replica have these bytes in its store?"""
+    return any(marker.encode() in path.read_bytes()
+               for path in cell.folder.rglob("*") if path.is_file() and path.suffix != ".json"
+               and path.name != "log")
+
+
+@case("no byte of a client without identity reaches the replicated state", seconds=90)
+def _():
+    with protected(3, principal="", **STEADY) as (authority, cell):
+        stranger, friend = "marker-of-a-stranger", "marker-of-a-friend"
+        for replica in cell.replicas:
+            replica.write_config(principal="", identities={"nobody": ""},
+                                 tls=authority.files(f"replica-{replica.number}"))
+            replica.terminate()
+            replica.start()
+        authority.client("nobody")
+        master = cell.master()
+        contexts = {stranger: authority.context("client-nobody"),
+                    friend: authority.context(f"client-{ADMIN}")}
+        for marker, context in contexts.items():
+            rpc.SECURE[master.client] = context
+            with master.connect() as connection:
+                session = "1" * 16 + "-" + "2" * 32
+                if marker == friend:
+                    session = connection.call("session.open")["session"]
+                table = requests(marker, session, f"/ls/local/{marker}:exclusive:1")
+                assert set(table) == all_methods(), set(table) ^ all_methods()
+                for method, params in table.items():
+                    got = attempt(connection, method, params)
+                    if marker == stranger:
+                        wanted = "ok" if method == "cell.status" else "denied"
+                        assert got == wanted, (method, got)
+                if marker == stranger:
+                    status = connection.call("cell.status")
+                    assert status["master_id"] and status["members"], status
+                    assert status["nodes"] == 0 and status["digest"] == "", status
+        rpc.SECURE[master.client] = contexts[friend]
+        cell.wait_settled()
+        for replica in cell.replicas:
+            replica.terminate()  # Writes all of its state.
+        assert is_stored(cell, friend), "this test would find nothing"
+        assert not is_stored(cell, stranger)
+
+
+# About the client's own sessions and watches, or about all that it may see.  Who releases or
+# closes what it doesn't have learns nothing, because the answer is the same for any name.
+ALLOWED = {"session.open", "session.keepalive", "session.close", "lock.list", "lock.cancel",
+           "lock.release", "node.close", "watch.remove", "cache.begin", "cache.ack", "cell.status",
+           "cell.overview", "client.identify", "session.bind", "group.take"}
+
+
+@case("with a valid certificate and no rights, nothing can be read or changed", seconds=90)
+def _():
+    with protected() as (authority, cell):
+        replica = cell.master()
+        # Somebody may know the names, but nothing of what is there.
+        cell.ctl("mkdir", "vault")
+        cell.ctl("put", "vault/f", "hidden content")
+        cell.ctl("put", "vault/hidden-name", "x")
+        make_credential(cell, "hidden-principal")
+        for name in ("vault/f", "vault/hidden-name", "vault", "acl/admins", "acl/credentials",
+                     "acl", "/ls/local"):
+            cell.ctl("acl", "set", "--read", "admins", "--write", "admins", "--change", "admins",
+                     name)
+        authority.client("nobody")
+        with started(cell, *cell.admin, "lock", "vault/f") as lock:
+            sequencer = lock.stdout.readline().split()[-1].decode()
+            revision = replica.status()["revision"]
+            rpc.SECURE[replica.client] = authority.context("client-nobody")
+            with replica.connect() as connection:
+                own = connection.call("session.open", cache=True)["session"]
+                seen = []
+                table = requests("vault/f", own, sequencer)
+                table["session.close"] = table.pop("session.close")  # The last one.
+                del table["client.identify"]["credential"]
+                for number, (method, params) in enumerate(table.items(), 1):
+                    if "request" in params:
+                        params["request"] = number
+                    connection.request(method, **params)
+                    answer = connection.answer()
+                    seen.append(json.dumps(answer))
+                    denied = answer.get("error", {}).get("data", {}).get("code") == "denied"
+                    assert denied == (method not in ALLOWED), (method, answer)
+            seen += run_all_commands(cell, authority.options("client-nobody"))
+            for text in seen:
+                assert "hidden" not in text and "lockctl@" not in text, text
+            assert replica.status()["revision"] == revision, "something was changed"
+            assert lock.poll() is None
+
+
+@case("a transaction needs the rights for all of its parts, also for those not executed")
+def _():
+    with protected() as (authority, cell):
+        replica = cell.master()
+        cell.ctl("put", "hidden", "x")
+        cell.ctl("acl", "set", "--read", "admins", "--write", "admins", "hidden")
+        cell.ctl("put", "mine", "x")
+        hidden, mine = "/ls/local/hidden", "/ls/local/mine"
+        authority.client("alice")
+        rpc.SECURE[replica.client] = authority.context("client-alice")
+        read, write = {"op": "get", "name": mine}, {"op": "put", "name": mine, "content": "y"}
+        right = {"if": [{"name": mine, "exists": True}], "then": [read, write], "else": [read]}
+        wrong = {
+            "if": ({"name": hidden, "exists": True}, {"name": hidden, "locked": False},
+                   {"held": f"{hidden}:exclusive:1"}),
+            "then": ({"op": "get", "name": hidden}, {"op": "delete", "name": hidden},
+                     {"op": "put", "name": hidden, "content": ""},
+                     {**write, "if_held": f"{hidden}:exclusive:1"},
+                     {"op": "set_acl", "name": "/ls/local/acl", "read": ""}),
+        }
+        wrong["else"] = wrong["then"]
+        with replica.connect() as connection:
+            generation = connection.call("node.stat", name=mine)["stat"]["generation"]
+            for part, elements in wrong.items():
+                for element in elements:
+                    params = {**right, part: [*right[part], element]}
+                    try:
+                        connection.call("node.txn", **params)
+                        raise AssertionError(f"{element} was allowed in {part}")
+                    except RpcError as error:
+                        assert error.name == "denied", (element, error)
+                        found = (error.data["part"], error.data["place"])
+                        assert found == (part, len(right[part])), (element, found)
+            assert connection.call("node.stat", name=mine)["stat"]["generation"] == generation
+            assert connection.call("node.txn", **right)["succeeded"]
+            # Others may not set quotas, nor see them in an overview.
+            for subject in ({"name": mine}, {"principal": "alice"}):
+                assert attempt(connection, "cell.configure", {**subject, "nodes": 1}) == "denied"
+
+
+def run_all_commands(cell, options):
+    """What each command of lockctl prints that uses the cell."""
+    files = cell.folder / "files"
+    files.mkdir()
+    (files / "f").write_text("x")
+    (cell.folder / "txn").write_text('{"then":[{"op":"put","name":"vault/f","content":"x"}]}')
+    arguments = {
+        "get": ["vault/f"], "put": ["vault/f", "x"], "mkdir": ["vault/d"], "ls": ["-l"],
+        "stat": ["vault/f"], "rm": ["vault/f"], "export": ["vault", cell.folder / "out"],
+        "import": [files, "vault"], "acl": ["ls"], "lock": ["vault/f", "--", "true"], "locks": [],
+        "check": ["/ls/local/vault/f:exclusive:1"], "open": ["vault/f", "--", "true"],
+        "elect": ["vault/f", "me", "--", "true"], "observe": ["vault/f"],
+        "create": ["vault/n"], "txn": [cell.folder / "txn"], "quota": ["--nodes", "1", "vault"],
+        "watch": ["--recursive", "/ls/local"], "history": ["vault/f"], "status": [], "health": [],
+        "top": ["--once"],
+        "member": ["remove", "1"], "transfer": [], "settings": ["history=2MiB"],
+        "backup": [cell.folder / "backup"], "credential": ["list"], "whoami": [],
+        "group": ["create", "prod"],
+    }
+    listed = run(LOCKCTL, "--help").stdout.decode().split("Options go")[0]
+    assert set(re.findall(r"^  (\w+) ", listed, re.M)) == {*arguments, "fence", "cert"}
+    printed = []
+    for command, rest in arguments.items():
+        done = cell.lockctl(*options, "--timeout", "3s", command, *rest)
+        allowed = command in ("locks", "status", "health", "top", "whoami")
+        assert (done.returncode == 0) == allowed, (command, done)
+        printed.append(done.stdout.decode() + done.stderr.decode())
+    return printed
+
+
+main()

@@ -1,0 +1,308 @@
+# SPDX-License-Identifier: Apache-2.0
+"""TLS between clients and replicas, and among replicas.  The clients are lockctl, openssl(1) and
+Python's ssl module."""
+
+import contextlib
+import json
+import re
+import resource
+import signal
+import socket
+import ssl
+import subprocess
+import time
+
+from harness import rpc
+from harness.cell import LOCKD, Cell, run
+from harness.certificates import Authority
+from harness.rpc import Connection, parse_address
+from harness.tap import PATIENCE, case, main, wait_for
+
+FILE = "/ls/local/motd"
+STALLING = 1200  # More than CONN_SHAKING_MAX in lockd/clients/conn.h.
+
+
+def health(cell, *options):
+    """The problems that `lockctl health` reports."""
+    done = cell.lockctl(*options, "-o", "json", "health")
+    return [problem["problem"] for problem in json.loads(done.stdout)["problems"]]
+
+
+def await_log(replica, text):
+    return wait_for(f"{text!r} in the log of {replica}", lambda: text in replica.log(), 20)
+
+
+@contextlib.contextmanager
+def protected(count=1, peers=True, **settings):
+    with Authority() as authority, Cell(count, **settings) as cell:
+        authority.protect(cell, peers)
+        cell.start()
+        yield authority, cell
+
+
+@case("a cell with TLS everywhere serves lockctl, openssl and Python, and survives its master",
+      seconds=90)
+def _():
+    with protected(3) as (authority, cell):
+        alice = authority.client("alice")
+        done = cell.lockctl(*alice, "put", FILE, "hello")
+        assert done.returncode == 0, done.stderr.decode()
+        assert health(cell, *alice) == []
+
+        replica = cell.master()
+        request = {"jsonrpc": "2.0", "id": 1, "method": "node.get", "params": {"name": FILE}}
+        with subprocess.Popen(
+                ["openssl", "s_client", "-quiet", "-verify_return_error", "-connect",
+                 replica.client, "-CAfile", authority.ca, *("-cert", alice[3], "-key", alice[5])],
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                stderr=subprocess.DEVNULL) as openssl:
+            openssl.stdin.write(json.dumps(request).encode() + b"\n")
+            openssl.stdin.flush()
+            assert json.loads(openssl.stdout.readline())["result"]["content"] == "hello"
+            openssl.kill()
+        with replica.connect() as connection:
+            assert connection.socket.version() in ("TLSv1.2", "TLSv1.3")
+
+        replica.kill()
+        done = cell.lockctl(*alice, "put", FILE, "life goes on")
+        assert done.returncode == 0, done.stderr.decode()
+        replica.start()
+        cell.wait_settled()
+
+
+@case("long lines and many requests at once pass TLS unchanged, with threads and without")
+def _():
+    for threads in ({}, {"io_threads": 2, "io_busy_percent": 0}):
+        with protected(1, peers=False, **threads) as (_authority, cell):
+            content = "x" * 250000
+            with cell.replicas[0].connect() as connection:
+                connection.call("node.put", name=FILE, content=content)
+                numbers = [connection.request("node.get", name=FILE) for _ in range(100)]
+                for number in numbers:
+                    answer = connection.answer()
+                    assert answer["id"] == number and answer["result"]["content"] == content
+
+
+@case("each certificate that can't be accepted is refused quickly, with the reason on both sides",
+      seconds=90)
+def _():
+    with protected(1, peers=False) as (authority, cell), Authority() as stranger:
+        replica = cell.replicas[0]
+        ca = ["--ca", authority.ca]
+        authority.client("revoked")
+        authority.cert("revoke", authority.folder / "client-revoked.pem")
+        authority.openssl("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+                          "-nodes", "-keyout", "old.key", "-subj", "/CN=old", "-out", "old.csr")
+        authority.openssl("x509", "-req", "-in", "old.csr", "-CA", "ca.pem", "-CAkey", "ca.key",
+                          "-days", "-1", "-out", "old.pem")
+        authority.openssl("req", "-x509", "-key", "old.key", "-subj", "/CN=self", "-out",
+                          "self.pem")
+        (authority.folder / "self.key").write_bytes((authority.folder / "old.key").read_bytes())
+        stranger.client("mallory")
+        await_log(replica, "tls.loaded")  # The list of revoked certificates.
+
+        for options, client, server in (
+                (ca, "it demands a certificate", "it gave no certificate"),
+                (authority.options("client-revoked"), "it was revoked", "was revoked"),
+                (authority.options("old"), "it has expired", "has expired"),
+                (authority.options("self"), "doesn't trust its CA", "self-signed"),
+                ([*ca, *stranger.options("client-mallory")[2:]], "doesn't trust its CA",
+                 "from no CA that is trusted here"),
+                (stranger.options("client-mallory"), "from no CA that is trusted here",
+                 "it doesn't trust its CA"),
+                ([], "this port demands TLS", "it doesn't speak TLS"),
+        ):
+            begun = time.monotonic()
+            done = cell.lockctl(*options, "get", FILE)
+            message = done.stderr.decode()
+            assert done.returncode == 69 and client in message, (options, message)
+            assert time.monotonic() - begun < PATIENCE * 2, f"{message} came late"
+            await_log(replica, server)
+
+
+@case("clients that stall their handshakes don't keep others away", seconds=60)
+def _():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (STALLING + 200, STALLING + 200))
+    patient = {"clients_max": 2 * STALLING, "line_deadline_ms": 3600000}
+    with contextlib.ExitStack() as stack, protected(**patient) as (authority, cell):
+        replica = cell.master()
+        client = ssl.MemoryBIO(), ssl.MemoryBIO()
+        shaking = authority.context().wrap_bio(*client, server_hostname=cell.host)
+        with contextlib.suppress(ssl.SSLWantReadError):
+            shaking.do_handshake()
+        hello = client[1].read()
+        with replica.connect() as early:
+            for _ in range(STALLING):
+                stalling = socket.create_connection(parse_address(replica.client), PATIENCE)
+                stack.enter_context(stalling).sendall(hello[:-1])
+            early.call("cell.status")
+            with replica.connect() as late:
+                late.call("cell.status")
+
+
+@case("a replica's certificate must be valid for the endpoint that the client was given")
+def _():
+    with Authority() as authority, Cell(count=1) as cell:
+        replica = cell.replicas[0]
+        listen = replica.move_to_all_interfaces()
+        _, port = parse_address(listen)
+        authority.protect(cell, peers=False)
+        replica.write_config(tls=authority.files("replica-1"), listen=listen)
+        cell.start()
+        alice = authority.client()
+        for host, options, works in ((cell.host, [], True), ("127.0.0.1", [], False),
+                                     ("127.0.0.1", ["--tls-name", cell.host], True),
+                                     (cell.host, ["--tls-name", "other.example"], False)):
+            done = cell.lockctl(*alice, *options, "ls", endpoints=f"{host}:{port}")
+            assert (done.returncode == 0) == works, (host, options, done)
+            if not works:
+                assert b"its certificate is for lockd://test/replica/1, " in done.stderr, done
+        # Local sockets stay plain.
+        done = cell.lockctl(*alice, "ls", endpoints=replica.local)
+        assert done.returncode == 0, done.stderr
+
+
+@case("a client of a CA never falls back to a plain connection")
+def _():
+    with Authority() as authority, Cell(count=1) as cell:
+        cell.start()
+        done = cell.lockctl("--ca", authority.ca, "ls")
+        assert done.returncode == 69 and b"it doesn't speak TLS" in done.stderr, done
+
+
+# ------------------------------------------------------------------- replicas
+
+def knock(replica, context):
+    """Connects to the port for replicas, and returns what it says before it closes."""
+    address = parse_address(replica.peer)
+    with socket.create_connection(address, timeout=PATIENCE * 5) as plain:
+        if context is None:
+            plain.sendall(b'{"jsonrpc":"2.0","id":1,"method":"cell.status"}\n')
+            return plain.recv(4096).decode()
+        with context.wrap_socket(plain, server_hostname=address[0]) as connection:
+            return connection.recv(4096).decode()
+
+
+@case("a follower names the master's port of the client's own kind, with TLS or without")
+def _():
+    with Authority() as authority, Cell(3, principals=("secure",)) as cell:
+        authority.client("test")
+        for replica in cell.replicas:
+            address = replica.ports["secure"]
+            replica.write_config(listeners=[
+                {"listen": address, "principal": "local", "tls": authority.replica(replica)}])
+            rpc.SECURE[address] = authority.context("client-test")
+        master = cell.start()
+        cell.wait_settled()
+        follower = next(replica for replica in cell.replicas if replica is not master)
+        for principal in (None, "secure"):
+            with follower.connect(principal=principal) as connection:
+                status = connection.call("cell.status")
+            assert status["master"] == master.address(principal), status
+
+
+@case("only a replica's certificate opens the port for replicas")
+def _():
+    with protected(3) as (authority, cell):
+        replica = cell.replicas[0]
+        authority.client()
+        refusal = knock(replica, authority.context("client-alice"))
+        assert refusal == "the certificate names no replica of this cell, but alice\n", refusal
+        await_log(replica, "names no replica of this cell, but alice")
+        assert "demands TLS of its replicas" in knock(replica, None)
+        with contextlib.suppress(ssl.SSLError, ConnectionError):
+            assert knock(replica, authority.context()) == ""
+        await_log(replica, "it gave no certificate, and one is demanded")
+
+
+@case("a replica with another member's certificate doesn't start")
+def _():
+    with Authority() as authority, Cell(3) as cell:
+        authority.protect(cell)
+        one = cell.replicas[0]
+        one.write_config(tls=authority.files("replica-1"), peer_tls=authority.files("replica-2"))
+        done = run(LOCKD, "--check-config", "--config", one.config_path)
+        assert done.returncode == 64 and b"lockd://test/replica/1" in done.stderr, done
+
+
+@case("a running cell moves to TLS one replica at a time, and then demands it", seconds=150)
+def _():
+    with Authority() as authority, Cell(3) as cell:
+        cell.start()
+        for moved, replica in enumerate(cell.replicas):
+            files = authority.replica(replica)
+            assert replica.terminate() == 0
+            cell.master()
+            replica.write_config(peer_tls=files)
+            replica.start()
+            cell.wait_settled()
+            done = cell.lockctl("put", FILE, f"{moved} have moved")
+            assert done.returncode == 0, done.stderr.decode()
+            if moved < 2:
+                problems = " ".join(health(cell))
+                assert "without TLS until all use it; still missing: " in problems, problems
+        wait_for("no warning about TLS", lambda: health(cell) == [], 30)
+        for replica in cell.replicas:
+            assert "demands TLS of its replicas" in knock(replica, None)
+        # That outlives a restart.
+        replica = cell.replicas[0]
+        replica.terminate()
+        replica.start()
+        assert "demands TLS of its replicas" in knock(replica, None)
+        # A replica that comes without TLS is told why it is refused.
+        replica.terminate()
+        replica.write_config()
+        replica.start()
+        await_log(replica, "demands TLS of its replicas")
+
+
+# --------------------------------------------------------------------- reload
+
+@case("changed certificates are used without dropping a connection; broken ones aren't",
+      seconds=90)
+def _():
+    with protected(1) as (authority, cell):
+        replica = cell.replicas[0]
+        alice = authority.client()
+
+        def serial():
+            with Connection(replica.client) as connection:
+                return connection.socket.getpeercert()["serialNumber"]
+
+        with replica.connect() as steady:
+            before = serial()
+            authority.replica(replica)  # Renews it.
+            wait_for("the new certificate", lambda: serial() != before, 20)
+            steady.call("cell.status")
+
+            good = (authority.folder / "replica-1.pem").read_text()
+            (authority.folder / "replica-1.pem").write_text("broken")
+            wait_for("the problem in health",
+                     lambda: any("can't be used, so the old ones stay" in problem
+                                 for problem in health(cell, *alice)), 20)
+            steady.call("cell.status")
+            (authority.folder / "replica-1.pem").write_text(good)
+            replica.signal(signal.SIGHUP)
+            wait_for("no problem in health", lambda: health(cell, *alice) == [], 20)
+            steady.call("cell.status")
+
+
+@case("health warns 30 days before a certificate expires, and about plain ports for others")
+def _():
+    with Authority() as authority, Cell(count=1, principals=("b",)) as cell:
+        replica = cell.replicas[0]
+        authority.cert("--days", 20, "replica", "test", 1, cell.host)
+        files = authority.files("replica-1")
+        replica.write_config(listen=replica.move_to_all_interfaces(), peer_tls=files, listeners=[
+            {"listen": replica.ports["b"], "principal": "b", "tls": files}])
+        cell.start()
+        status = json.loads(
+            cell.lockctl("-o", "json", "status", endpoints=replica.local).stdout)
+        warnings = " ".join(status["master"]["warnings"])
+        assert re.search(r"port 0.0.0.0:\d+ for clients is unprotected", warnings), warnings
+        assert re.search(r"for clients: the certificate expires on 20\d\d-", warnings), warnings
+        assert re.search(r"for replicas: the certificate expires on 20\d\d-", warnings), warnings
+        assert "tls.warning" in replica.log()
+
+
+main()
