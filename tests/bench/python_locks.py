@@ -81,7 +81,7 @@ def main():
         for name, function, clients in (
                 ("lockbench", in_c, 1), ("asyncio", in_loop, 1), ("threads", in_threads, 1),
                 ("lockbench", in_c, 256), ("asyncio", in_loop, 256), ("threads", in_threads, 16)):
-            with Cell(3) as cell:
+            with Cell(3, plain=True) as cell:
                 cell.start()
                 found.setdefault((name, clients), []).append(function(cell.endpoints, clients))
     for (name, clients), rates in found.items():

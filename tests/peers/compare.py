@@ -60,7 +60,7 @@ def count_lines(source: str) -> int:
 def running_servers(client: str, folder: pathlib.Path) -> Iterator[Servers]:
     """A new cell for the programs of this client."""
     if client == "lockd":
-        with Cell() as cell:
+        with Cell(plain=True) as cell:
             cell.start()
             yield Lockd(cell)
         return

@@ -103,7 +103,7 @@ def write_archive(target: pathlib.Path, answers: pathlib.Path, cells: Iterable[C
 
 def make(release: str) -> bool:
     """False: lockctl was stopped too late, and the move has ended."""
-    with Group(*CELLS) as group:
+    with Group(*CELLS, plain=True) as group:
         group.start()
         east, west = group["east"], group["west"]
         for directory in DIRECTORIES:

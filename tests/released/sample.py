@@ -265,7 +265,7 @@ def fill(cell, backup):
 
 
 def make(target):
-    with Cell(**SETTINGS) as cell:
+    with Cell(plain=True, **SETTINGS) as cell:
         cell.start()
         backup = cell.folder / "backup"
         answers = fill(cell, backup)

@@ -45,7 +45,7 @@ def read_cell(cell: Cell) -> dict[str, Any]:
 
 def make(release: str) -> bool:
     """False: the home has given up the second transaction too soon."""
-    with Group(*CELLS) as group:
+    with Group(*CELLS, plain=True) as group:
         group.form()
         spans.open_accounts(group)
         group.ctl("mkdir", RECEIPTS)

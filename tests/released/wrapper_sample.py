@@ -52,7 +52,7 @@ def fill(cell: Cell) -> None:
 
 
 def make(target: pathlib.Path, old_lockctl: str) -> None:
-    with Cell(count=1, **sample.SETTINGS) as cell:
+    with Cell(count=1, plain=True, **sample.SETTINGS) as cell:
         local = cell.start().local
         fill(cell)
         clients = {**sample.take_locks(cell), **sample.take_places(cell)}

@@ -188,6 +188,7 @@ def main():
     results = {noise: Pairs() for noise in noises}
     settings = {"principals": (FREE, LIMITED), "limits": LIMITS, "io_threads": options.io_threads,
                 **STEADY}
+    settings["plain"] = True
     with Cell(**settings) as polite, Cell(**settings) as other, Authority() as authority:
         for cell in (polite, other):
             if options.tls:

@@ -42,7 +42,7 @@ def create(cell: Cell, nodes: list[dict[str, Any]]) -> None:
 
 def pauses(files: int, size: int, moves: int) -> list[float]:
     """Moves a directory back and forth while a client writes and locks a file in it."""
-    with Group("east", "west", count=3) as group:
+    with Group("east", "west", count=3, plain=True) as group:
         group.start()
         group.ctl("mkdir", "d0")
         create(group.root, [{"name": f"/ls/local/d0/{number}", "kind": "file",
@@ -79,7 +79,7 @@ def counts(group: Group) -> dict[str, int]:
 
 def measure_growth(directories: int) -> None:
     """Each directory has one small file."""
-    with Group("east", "west", "north", "south", count=3) as group:
+    with Group("east", "west", "north", "south", count=3, plain=True) as group:
         group.form("west", "north")
         tops = [f"/ls/local/service-{number}" for number in range(directories)]
         for name in ("east", "west", "north"):

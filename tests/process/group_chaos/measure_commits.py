@@ -61,7 +61,7 @@ def with_ratios(values: list[float], form: str) -> list[str]:
 
 
 def measure_commits(rounds: int, seconds: float) -> None:
-    with Group(*CELLS, count=3) as group:
+    with Group(*CELLS, count=3, plain=True) as group:
         group.start(under=faulty(group.root.folder / "disk"))
         group.form()
         for directory in sorted({name for names in PLACEMENTS for name in names}):

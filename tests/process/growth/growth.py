@@ -77,7 +77,8 @@ def bench(workload, *options):
 
 def bench_apart(workload, round_trip_ms, *options):
     """As bench(), with a cell whose replicas are connected through a proxy with this delay."""
-    with Cell() as cell, subprocess.Popen([PROXY, "1"], stdin=subprocess.PIPE, text=True) as proxy:
+    with Cell(plain=True) as cell, \
+            subprocess.Popen([PROXY, "1"], stdin=subprocess.PIPE, text=True) as proxy:
         proxied = {r.number: f"{cell.host}:{cell.port + 30 + r.number}" for r in cell.replicas}
         for replica in cell.replicas:
             name = replica.number

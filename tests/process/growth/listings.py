@@ -94,7 +94,7 @@ LISTINGS: tuple[tuple[Callable[[Connect, int], None], tuple[str, ...]], ...] = (
 
 def costs_ms(fill: Callable[[Connect, int], None], commands: tuple[str, ...],
              count: int) -> list[tuple[float, ...]]:
-    with Cell(1) as cell, contextlib.ExitStack() as crowds:
+    with Cell(1, plain=True) as cell, contextlib.ExitStack() as crowds:
         cell.start()
         fill(lambda: crowds.enter_context(Crowd(cell)), count)
         runs = [[cost_ms(cell, command) for _ in range(1 if command.startswith("rm") else RUNS)]

@@ -29,7 +29,7 @@ def slope(points):
 
 
 def steady(lockbench, minutes, folder):
-    with Cell() as cell:
+    with Cell(plain=True) as cell:
         cell.start()
         seconds = minutes * 60
         with subprocess.Popen([lockbench, *LOAD, "--seconds", str(seconds), "--endpoints",

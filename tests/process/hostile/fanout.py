@@ -169,7 +169,7 @@ def main() -> None:
     rows = []
     for shape in SHAPES:
         for watches in options.watches if re.search(options.only, shape.name) else ():
-            with Cell(1) as cell:
+            with Cell(1, plain=True) as cell:
                 rows.append(measure(cell.start(), shape, watches, options.seconds))
     show(["watchers", "watches", "longest turn", "memory", "other writes, median / longest",
           "longest KeepAlive", "events read", "processor", "closed"], rows)

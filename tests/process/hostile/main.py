@@ -101,7 +101,7 @@ HEAD = ("attack", "p50 ms", "attacked", "p99 ms", "attacked", "ratio", "jeopardi
 @contextlib.contextmanager
 def honest_cell(descriptors):
     """Starts three replicas with this limit of descriptors each, and the lock holders."""
-    with Cell() as cell:
+    with Cell(plain=True) as cell:
         cell.init()
         for replica in cell.replicas:
             replica.start(under=["prlimit", f"--nofile={descriptors}:{descriptors}"])

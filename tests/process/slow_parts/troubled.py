@@ -52,7 +52,7 @@ class Troubled(Cell):
     only when a processor is idle."""
 
     def __init__(self, state_mib=0, far=False, apart=False):
-        super().__init__()
+        super().__init__(plain=True)
         self.victim = self.replicas[-1]
         self.disk = self.folder / "disk"
         self.state_mib = state_mib
