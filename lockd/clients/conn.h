@@ -76,9 +76,10 @@ enum {
     CONN_EVENTS_PAUSE = 128 * 1024, /* Unsent bytes above which events are held back. */
     CONN_SMALL_BUFFER = 16 * 1024,  /* Larger input buffers are freed when empty. */
     CONN_LINGER_MS = 2000,          /* Time for a refused client to read the reason. */
-    /* Descriptors that clients can't use: an eighth of all, but within these two limits. */
-    CONN_RESERVED_MIN = 24,
-    CONN_RESERVED_MAX = 128,
+    /* Descriptors that clients can't use: an eighth of all, but within these two limits, and at
+     * most half.  An idle replica uses 25 to 45; HTTP and other cells add up to 32 each. */
+    CONN_RESERVED_MIN = 64,
+    CONN_RESERVED_MAX = 256,
     CONN_RESERVED_THREAD = 8, /* And so many for each of io_threads. */
     CONN_SWEEP_MS = 500,      /* Interval between checks of the deadlines. */
     CONN_ACTIVE_MS = 10,      /* Interval in which conns_active_clients() counts clients. */

@@ -32,6 +32,7 @@ process_tests = [
   'install', 'read_levels', 'elect', 'limits', 'handover', 'slips', 'txn', 'group_reach',
   'overload', 'pause', 'notify', 'failover_features', 'top', 'watch', 'old_copy', 'listings',
   'client_page', 'backup_levels', 'access',
+  'descriptors',
   'cert', 'config', 'crash', 'endpoints', 'fencing_sql', 'foreign_clients', 'http', 'lockcheck',
   'lockdump', 'log', 'loops', 'monitoring', 'overview', 'page', 'released_spans',
 ]

@@ -16,7 +16,7 @@ BIG = "/ls/local/hostile/big"
 CROWD = "/ls/local/hostile/crowd"
 FOLDER = "/ls/local/hostile"
 BIG_BYTES = 250 * 1024
-MANY, FEW = 1024, 64            # Descriptors of a replica.
+MANY, FEW = 1024, 96            # Descriptors of a replica.
 CROWD_COUNT = 1000              # The most entries of one answer.
 
 
