@@ -7,9 +7,8 @@
 SOURCE has the release's sources, and BUILD is a build of today's, with tests.  Programs are
 named like test_lock; by default all run.  `tools/dev/released.sh --tests` prepares both folders.
 
-tests/released/differences lists what may differ.  Any other case that fails is a broken promise,
-unless it passes when run alone, or also fails with the release's own build: the machine may be
-busy, or the test wrong.  A line of the list that is no longer true is an error, too.
+tests/released/differences lists what may differ.  Any other case that fails is a broken promise.
+A line of the list that is no longer true is an error, too.
 """
 
 import concurrent.futures
@@ -20,7 +19,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import threading
 
 LIST = pathlib.Path(__file__).resolve().parents[2] / "tests" / "released" / "differences"
 # Programs for tests that have another name today.
@@ -28,7 +26,6 @@ RENAMED = {"differ": "change_state"}
 # What these measure would be another's load.
 ALONE = ("test_hostile", "test_hostile_watch")
 SECONDS_MAX = 1800
-ATTEMPTS = 3
 WHOLE = "the program as a whole"  # Stands for a case if a program crashes between its cases.
 CASE = re.compile(r"^(not )?ok \d+ - (.*?)( # SKIP .*)?$", re.MULTILINE)
 
@@ -53,10 +50,10 @@ def reword(source, target):
     return wrong
 
 
-def run(source, build, program, name=""):
-    """Runs a program, or one case of it; returns whether each case passed, and the errors."""
+def run(source, build, program):
+    """Runs a program; returns whether each case passed, and the errors."""
     command = ["/usr/bin/python3", source / "tests" / "process" / f"{program}.py",
-               build / "lockd" / "lockd", build / "tools" / "lockctl", name]
+               build / "lockd" / "lockd", build / "tools" / "lockctl"]
     try:
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               errors="replace", timeout=SECONDS_MAX, check=False)
@@ -69,65 +66,21 @@ def run(source, build, program, name=""):
     return cases, errors
 
 
-def run_case(source, build, program, name):
-    """Runs one case alone; returns whether it passed, and the errors."""
-    if name == WHOLE:
-        cases, errors = run(source, build, program)
-        return all(cases.values()), errors
-    cases, errors = run(source, build, program, name)
-    return cases.get(name, False), errors
-
-
-class OwnBuild:
-    """The release's own build, with all that its tests need; made when it is first used."""
-
-    def __init__(self, source):
-        self.source = source
-        self.folder = source.with_name("own")
-        self.lock = threading.Lock()
-        self.built = False
-
-    def run(self, program, name):
-        with self.lock:
-            if not self.built:
-                print("building the release with its tests", flush=True)
-                if not (self.folder / "build.ninja").exists():
-                    subprocess.run(["meson", "setup", self.folder, self.source, "-Dtests=enabled",
-                                    "--buildtype=plain", "-Doptimization=0"],
-                                   stdout=subprocess.DEVNULL, check=True)
-                subprocess.run(["ninja", "-C", self.folder], stdout=subprocess.DEVNULL, check=True)
-                self.built = True
-        return run_case(self.source, self.folder, program, name)[0]
-
-
-def judge_failure(source, build, own, program, name):
-    """Repeats a case that has failed.  Returns why the failure doesn't count, or None; and the
-    errors."""
-    for _ in range(ATTEMPTS):
-        passed, errors = run_case(source, build, program, name)
-        if passed:
-            return "passed when run alone", ""
-        if not own.run(program, name):
-            return "fails with the release's own build, too", ""
-    return None, errors
-
-
-def judge(source, build, own, program, listed):
+def judge(source, build, program, listed):
     """Runs a program; returns the number of its cases and a list of what is wrong."""
-    cases, _ = run(source, build, program)
+    cases, errors = run(source, build, program)
+    timed = [name for of, name, _reason in read_list("timed") if of == program]
     wrong = [f"{program}: {name}: is listed, but there is no such case"
-             for name in listed if name not in cases]
+             for name in (*listed, *timed) if name not in cases]
     for name, passed in cases.items():
         if name in listed:
             if passed:
                 wrong.append(f"{program}: {name}: is listed, but passes")
             continue
-        if not passed:
-            excuse, errors = judge_failure(source, build, own, program, name)
-            if excuse:
-                print(f"{program}: {name}: {excuse}", flush=True)
-            else:
-                wrong.append(f"{program}: {name}: failed\n{errors[-3000:]}")
+        if not passed and name not in timed:
+            wrong.append(f"{program}: {name}: failed")
+    if any(line.endswith(": failed") for line in wrong):
+        print(errors[-6000:], file=sys.stderr, flush=True)
     print(f"{program}: {len(cases)} cases, {len(wrong)} wrong", flush=True)
     return len(cases), wrong
 
@@ -146,11 +99,10 @@ def main():
         listed.setdefault(program, []).append(name)
     programs = sys.argv[3:] or sorted(
         path.stem for path in (target / "tests" / "process").glob("test_*.py"))
-    own = OwnBuild(source)
     results = []
 
     def judge_one(program):
-        results.append(judge(target, build, own, program, listed.get(program, ())))
+        results.append(judge(target, build, program, listed.get(program, ())))
 
     # Some old tests leave folders behind.
     with tempfile.TemporaryDirectory(prefix="released-", ignore_cleanup_errors=True) as folder:
