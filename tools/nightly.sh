@@ -3,40 +3,44 @@
 #
 # nightly.sh -- what takes more time than a commit can wait: new seeds, and every long check.
 #
-#     tools/nightly.sh [--minutes M] [--jobs N] [--dir DIR] [--print]
+#     tools/nightly.sh [--minutes M] [--jobs N] [--dir DIR] [STAGE]...
+#     tools/nightly.sh --print
 #
-# Half of the time goes to new seeds of the simulator: with the store in memory, with real stores
-# on disks that fail, in groups, under ASan and UBSan, and to parts of the crash sweep.  The other
-# half goes to the long checks that CHECKS lists, in turn: all of them take about two hours.  No
-# seed is run twice, and the next run goes on with the checks where this one ends.
+# A round consists of the slices that --print lists, and takes about four hours on two processors.
+# The script continues the round where the last run ended, and begins no slice after M minutes.
+# With stages, it runs the next slice of each.  No seed is run twice.
 #
-# At the end, and with --print, it says what it has done, in this run and in all.  DIR
-# (build-nightly/) keeps the numbers.  What fails is written to DIR/failures/, with the commit and
-# the command that repeats it.  It counts as a failure until that file is removed by hand, which is
-# when the fault is mended.  The exit status is 0 if there is none.
+# DIR (build-nightly/) has the builds, the counts and the output of each stage's last slice.  What
+# fails is written to DIR/failures/, with the commit and the command that repeats it.  It counts
+# until you remove that file.  The exit status is 0 if there is none.
 #
-# The script may be stopped at any time; it then loses only the step that it was at.  The long
-# checks also measure, so nothing else should run meanwhile.
+# The script may be stopped at any time; it then loses only the current slice.  The stages hostile
+# and slow-parts measure, so nothing else should run meanwhile.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=tools/dev/need.sh
+. "$root/tools/dev/need.sh"
+# shellcheck source=tools/dev/builds.sh
+. "$root/tools/dev/builds.sh"
 cd "$root" || exit 1
 
-minutes=240
+minutes=1000000
 jobs=$(nproc)
 dir=$root/build-nightly
 print_only=false
+named=()
 
 # Seeds begin beyond those that tools/test.sh runs.
-readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200 SWEEP_PARTS=64
-# Cheap stages come more often.
-readonly SEEDS=(lite full group lite asan sweep group group-calm lite full full-asan group
-    group-asan)
-readonly CHECKS=(mutants released chaos clang analyser threads valgrind fuzz models coverage
-    group-chaos shares hostile slow-parts browser alerts)
+readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200
+# The stages of a round, as NAME:SLICES.  run_stage() says what a slice is.
+readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 group-calm:1
+    group-asan:1 sweep:1 shares:1 mutants:1 models:1 fuzz:1 chaos:1 group-chaos:1 released:1
+    threads:1 valgrind:1 clang:1 analyser:1 musl:1 aarch64:1 coverage:1 browser:1 alerts:1
+    hostile:1 slow-parts:1)
 
 usage() {
-    sed -n '4,24s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
+    sed -n '4,18s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
 }
 
 fail_usage() {
@@ -52,54 +56,46 @@ while [ $# -gt 0 ]; do
     --dir) dir=$2 && shift 2 ;;
     --print) print_only=true && shift ;;
     -h | --help) usage && exit 0 ;;
-    *) fail_usage "unknown argument $1" ;;
+    *)
+        [[ " ${STAGES[*]}" == *" $1:"* ]] || fail_usage "$1 is neither an option nor a stage"
+        named+=("$1") && shift
+        ;;
     esac
 done
 [[ $minutes =~ ^[0-9]+$ && $jobs =~ ^[0-9]+$ ]] || fail_usage "minutes and jobs are numbers"
 
-totals=$dir/totals      # Of all runs.
-this_run=$dir/this-run  # Of the newest one.
+totals=$dir/totals
 failures=$dir/failures
-mkdir -p "$failures"
-touch "$totals" "$this_run"
+mkdir -p "$failures" && touch "$totals" || exit 1
 
 # ------------------------------------------------------------------ totals
-# One line a stage: name, slices, runs, ops, virtual hours, real seconds.
+# One line a slice: stage, runs of the simulator, seconds.
 
 slices_of() {
-    awk -v stage="$1" '$1 == stage { n = $2 } END { print n + 0 }' "$totals"
+    grep -c "^$1 " "$totals"
 }
 
-add_up() {
-    local file
-    for file in "$totals" "$this_run"; do
-        awk -v stage="$1" -v runs="$2" -v ops="$3" -v hours="$4" -v seconds="$5" '
-            $1 == stage { $2++; $3 += runs; $4 += ops; $5 += hours; $6 += seconds; found = 1 }
-            { print }
-            END { if (!found) print stage, 1, runs, ops, hours, seconds }' "$file" >"$file.new" &&
-            mv "$file.new" "$file"
-    done
-}
-
-failures_count() {
-    find "$failures" -type f -name "$1.*" | wc -l
-}
-
-print_table() {
-    printf '\n%-11s %10s %12s %14s %10s\n' "$2" runs ops 'virtual hours' minutes
-    awk '{ printf "%-11s %10d %12d %14.1f %10.1f\n", $1, $3, $4, $5, $6 / 60
-           hours += $5; seconds += $6 }
-         END { printf "%-11s %10s %12s %14.1f %10.1f\n", "all", "", "", hours, seconds / 60 }' "$1"
+# The number of whole rounds so far.
+rounds() {
+    local stage
+    for stage in "${STAGES[@]}"; do
+        echo $(($(slices_of "${stage%:*}") / ${stage#*:}))
+    done | sort -n | head -n 1
 }
 
 print_totals() {
-    local failed
-    print_table "$totals" "ever"
-    print_table "$this_run" "this run"
-    failed=$(failures_count '*')
+    local stage failed
+    printf '\n%-12s %10s %8s %10s %8s\n' stage 'in a round' slices runs minutes
+    for stage in "${STAGES[@]}"; do
+        awk -v stage="${stage%:*}" -v wanted="${stage#*:}" '
+            $1 == stage { slices++; runs += $2; seconds += $3 }
+            END { printf "%-12s %10d %8d %10d %8.1f\n", stage, wanted, slices, runs, seconds / 60 }
+        ' "$totals"
+    done
     echo
     find "$failures" -type f | sort
-    echo "$failed failures"
+    failed=$(find "$failures" -type f | wc -l)
+    echo "$(rounds) whole rounds, $failed failures"
     [ "$failed" -eq 0 ]
 }
 
@@ -117,142 +113,120 @@ write_down() {
     echo "FAILED: see $file"
 }
 
-# Each failure is a line with FAILED, the plan, and the command that replays it.
+# The simulator prints a line with FAILED for each failure, the plan, and the command that replays it.
 write_down_all() {
-    local stage=$1 log=$2 line name found=false
+    local stage=$1 line name found=false
     while read -r line; do
         found=true
         name=$(sed 's/ FAILED.*//; s/[^a-zA-Z0-9]\{1,\}/-/g' <<<"$line")
         grep -F -A 2 -e "$line" "$log" | write_down "$stage" "$name"
-    done < <(grep ' FAILED ' "$log")
-    if ! $found; then
-        tail -n 20 "$log" | write_down "$stage" "slice-$(slices_of "$stage")"
-    fi
+    done < <(grep ' FAILED  ' "$log")
+    $found || tail -n 100 "$log" | write_down "$stage" "slice-$number"
 }
 
 # ------------------------------------------------------------------ slices
 
-# What locksim reported: runs, ops, virtual hours, real seconds.
-count_log() {
-    awk '/ (seeds|runs), / && !runs { runs = $1 }
-         / ops \(/ { for (i = 2; i <= NF; i++) if ($i == "ops") ops = $(i - 1) }
-         / virtual hours in / { for (i = 1; i <= NF; i++) if ($i == "virtual") {
-             hours = $(i - 1); seconds = $(i + 3) } }
-         / are taken / { for (i = 1; i <= NF; i++) if ($i == "which") runs = $(i + 1) }
-         END { print runs + 0, ops + 0, hours + 0, seconds + 0 }' "$1"
-}
-
-# Runs a command, but ends it when this script is stopped.  Its output goes to slice.log.
+# Runs a command, but ends it when this script is stopped.  Its output goes to the slice's log.
 run() {
-    timeout --kill-after=10 $SLICE_SECONDS_MAX "$@" >"$dir/slice.log" 2>&1 </dev/null &
-    child=$!
     local status=0
+    ! $stopped || return 1
+    slice=$*
+    timeout --kill-after=10 $SLICE_SECONDS_MAX "$@" >>"$log" 2>&1 </dev/null &
+    child=$!
     wait "$child" || status=$?
     ! $stopped || wait "$child"
     child=
     return "$status"
 }
 
-# Runs a command as the next slice of a stage.
-run_slice() {
-    local stage=$1 log=$dir/slice.log good=true runs ops hours seconds
-    shift
-    slice=$*
-    run nice "$@" || good=false
-    $stopped && return
-    $good || write_down_all "$stage" "$log"
-    read -r runs ops hours seconds < <(count_log "$log")
-    add_up "$stage" "$runs" "$ops" "$hours" "$seconds"
+# Runs a command with the build in $plain or $asan, which is brought up to date first.
+with_plain() {
+    run bash -c 'build_strict "$0" >"$0.log" 2>&1 || ! tail -n 40 "$0.log"' "$plain" &&
+        run env "LOCKD_BUILD=$plain" "$@"
 }
 
-# Runs the next `count` seeds after those of earlier slices.
-run_seeds() {
-    local stage=$1 count=$2 first
-    first=$((FIRST_SEED + $(slices_of "$stage") * count))
-    shift 2
-    run_slice "$stage" "$@" --seeds "$first-$((first + count - 1))" --keep-going --jobs "$jobs"
+with_asan() {
+    run bash -c 'build_sanitized "$0" >"$0.log" 2>&1 || ! tail -n 40 "$0.log"' "$asan" &&
+        run env "LOCKD_BUILD=$asan" "$@"
 }
 
-# In every second round, a replica that dies restarts only after the others have gone on.
-run_sweep() {
-    local slices later=()
-    slices=$(slices_of sweep)
-    if [ $((slices / SWEEP_PARTS % 2)) -eq 1 ]; then
-        later=(--later)
-    fi
-    run_slice sweep "$plain" --sweep "${later[@]}" --sample $SWEEP_PARTS \
-        --offset $((slices % SWEEP_PARTS)) --jobs "$jobs"
+# The `count` seeds of this slice, as FIRST-LAST.
+seeds() {
+    local count=$1
+    echo "$((FIRST_SEED + number * count))-$((FIRST_SEED + (number + 1) * count - 1))"
 }
 
-# Runs a long check.  The end of its output is kept if it fails.
-run_check() {
-    local stage=$1 log=$dir/slice.log before=$SECONDS
-    shift
-    slice=$*
-    if ! run "$@"; then
-        $stopped && return
-        tail -n 100 "$log" | write_down "$stage" "run-$(slices_of "$stage")"
-    fi
-    add_up "$stage" 1 0 0 $((SECONDS - before))
+# simulate plain|asan COUNT [OPTION]...
+simulate() {
+    "with_$1" "${!1}/tests/sim/locksim" "${@:3}" --seeds "$(seeds "$2")" --keep-going --jobs "$jobs"
 }
 
+# Runs slice `number` of a stage.
 run_stage() {
-    local built=(env "LOCKD_BUILD=$dir/plain") on_build=(--build "$dir/plain") number
-    number=$(slices_of "$1")
+    local seed=$((number + 1))
     case $1 in
-    lite) run_seeds lite 500 "$plain" ;;
-    full) run_seeds full 200 "$plain" --full ;;
-    asan) run_seeds asan 60 "$asan" ;;
-    full-asan) run_seeds full-asan 30 "$asan" --full ;;
-    group) run_seeds group 1000 "$plain" --group --require-sometimes ;;
-    group-calm) run_seeds group-calm 100 "$plain" --group --profile calm ;;
-    group-asan) run_seeds group-asan 30 "$asan" --group ;;
-    sweep) run_sweep ;;
-    mutants) run_check mutants tools/dev/mutants.py "${on_build[@]}" --jobs "$jobs" ;;
-    released) run_check released "${built[@]}" tools/dev/released.sh --tests ;;
-    chaos) run_check chaos "${built[@]}" bash -c "tools/dev/chaos.sh --control unfenced &&
-        tools/dev/chaos.sh --control lying &&
-        tools/dev/chaos.sh --seed $((number + 1)) --minutes 10" ;;
-    group-chaos) run_check group-chaos "${built[@]}" bash -c "
-        tools/dev/group-chaos.sh --restore --steps 120 --seed $((number + 1)) &&
-        tools/dev/group-chaos.sh --transfers --steps 48 --seed $((number + 1)) &&
-        tools/dev/group-chaos.sh --transfers --caches --steps 24 --seed $((number + 1))" ;;
-    clang) run_check clang env CC=clang bash -c "build '$dir/clang' --werror \
-        -Db_sanitize=address,undefined -Db_lundef=false &&
-        meson test -C '$dir/clang' --no-suite process" ;;
-    analyser) run_check analyser tools/dev/analyse.sh "${on_build[@]}" gcc ;;
-    threads | valgrind) run_check "$1" tools/dev/analyse.sh "${on_build[@]}" "$1" ;;
-    fuzz) run_check fuzz tools/dev/fuzz.sh --minutes 1 ;;
-    shares) run_check shares "$dir/plain/tests/unit/test_lease_span_model" 600000 $((number + 1)) ;;
-    models) run_check models tools/dev/models.sh --full ;;
-    coverage) run_check coverage tools/dev/coverage.sh ;;
-    hostile) run_check hostile "${built[@]}" tools/dev/hostile.sh ;;
-    slow-parts) run_check slow-parts "${built[@]}" tools/dev/slow-parts.sh ;;
-    browser) run_check browser "${built[@]}" tools/dev/browser.sh "$dir/browser" ;;
-    alerts) run_check alerts "${built[@]}" tools/dev/alerts.sh ;;
+    daemon) with_asan "LOCKD_TEST_SEEDS=$(seeds 40)" tests/process/run.py "$asan" daemon ;;
+    libraries) with_asan "LOCKD_TEST_SEEDS=$(seeds 40)" tests/process/run.py "$asan" libraries ;;
+    lite) simulate plain 500 ;;
+    full) simulate plain 200 --full ;;
+    asan) simulate asan 60 ;;
+    full-asan) simulate asan 30 --full ;;
+    group) simulate plain 1000 --group --require-sometimes ;;
+    group-calm) simulate plain 100 --group --profile calm ;;
+    group-asan) simulate asan 30 --group ;;
+    # A replica that dies restarts only after the others have continued without it.
+    sweep) with_plain "$plain/tests/sim/locksim" --sweep --later --jobs "$jobs" ;;
+    shares) with_plain "$plain/tests/unit/test_lease_span_model" 600000 $seed ;;
+    mutants) with_plain tools/dev/mutants.py --build "$plain" --jobs "$jobs" ;;
+    models) run tools/dev/models.sh --full ;;
+    fuzz) run tools/dev/fuzz.sh --minutes 1 ;;
+    chaos)
+        with_plain tools/dev/chaos.sh --control unfenced &&
+            with_plain tools/dev/chaos.sh --control lying &&
+            with_plain tools/dev/chaos.sh --seed $seed --minutes 10
+        ;;
+    group-chaos)
+        with_plain tools/dev/group-chaos.sh --restore --steps 120 --seed $seed &&
+            with_plain tools/dev/group-chaos.sh --transfers --steps 48 --seed $seed &&
+            with_plain tools/dev/group-chaos.sh --transfers --caches --steps 24 --seed $seed
+        ;;
+    released) with_plain tools/dev/released.sh --tests ;;
+    threads) run tools/dev/analyse.sh threads ;;
+    valgrind) with_plain tools/dev/analyse.sh --build "$plain" valgrind ;;
+    clang)
+        run env CC=clang bash -c 'build "$@"' - "$dir/clang" --werror -Doptimization=1 \
+            -Dc_args=-g1 -Db_sanitize=address,undefined -Db_lundef=false &&
+            run meson test -C "$dir/clang" --print-errorlogs --timeout-multiplier 10 \
+                --no-suite process --no-suite python --no-suite sim --no-suite exhaustive
+        ;;
+    analyser) with_plain tools/dev/analyse.sh --build "$plain" gcc ;;
+    musl | aarch64) run tools/dev/ports.sh "$1" ;;
+    coverage) run tools/dev/coverage.sh ;;
+    browser) with_plain tools/dev/browser.sh "$dir/browser" ;;
+    alerts | hostile | slow-parts) with_plain "tools/dev/$1.sh" ;;
     esac
 }
 
-# The long check that has run least often.
-next_check() {
-    local check
-    for check in "${CHECKS[@]}"; do
-        echo "$(slices_of "$check") $check"
+run_next_slice() {
+    local stage=$1 log=$dir/$1.slice before=$SECONDS number runs
+    number=$(slices_of "$stage")
+    printf '%s  %s, slice %d\n' "$(date +%H:%M)" "$stage" $((number + 1))
+    : >"$log"
+    run_stage "$stage" || $stopped || write_down_all "$stage"
+    ! $stopped || return
+    runs=$(awk '/^[0-9]+ (seeds|runs), / { print $1; exit }' "$log")
+    echo "$stage ${runs:-0} $((SECONDS - before))" >>"$totals"
+}
+
+# The stage that is furthest behind in the round, so that a short run gets some of each.
+next_stage() {
+    local stage
+    for stage in "${STAGES[@]}"; do
+        echo "$((1000 * $(slices_of "${stage%:*}") / ${stage#*:})) ${stage%:*}"
     done | sort -n -s -k 1,1 | awk 'NR == 1 { print $2 }'
 }
 
 # -------------------------------------------------------------------- main
-
-# shellcheck disable=SC2317 # Called by name, too, through bash -c.
-build() {
-    local folder=$1
-    shift
-    if [ ! -f "$folder/build.ninja" ]; then
-        meson setup "$folder" -Dtests=enabled "$@" || return 1
-    fi
-    ninja -C "$folder"
-}
-export -f build
 
 if $print_only; then
     print_totals
@@ -261,35 +235,19 @@ fi
 
 exec 9>"$dir/lock"
 flock -n 9 || fail_usage "another one runs in $dir"
+need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" || exit 1
 commit=$(git describe --always --dirty 2>/dev/null || echo unknown)
-slice=
+plain=$dir/plain asan=$dir/asan
+stopped=false child='' slice=''
 export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
-for kind in plain asan; do
-    options=()
-    [ $kind = asan ] && options=("-Db_sanitize=address,undefined")
-    if ! build "$dir/$kind" "${options[@]}" >"$dir/$kind.log" 2>&1; then
-        tail -n 20 "$dir/$kind.log"
-        exit 1
-    fi
-done
-plain=$dir/plain/tests/sim/locksim
-asan=$dir/asan/tests/sim/locksim
-
-stopped=false
-child=
 trap 'stopped=true; [ -z "$child" ] || kill "$child" 2>/dev/null' INT TERM
-: >"$this_run"
-SECONDS=0
-seeds_at=0 on_seeds=0
-while [ $SECONDS -lt $((minutes * 60)) ] && ! $stopped; do
-    if [ $((2 * on_seeds)) -gt $SECONDS ]; then
-        stage=$(next_check)
-        printf '%s  %s\n' "$(date +%H:%M)" "$stage"
-        run_stage "$stage"
-    else
-        before=$SECONDS
-        run_stage "${SEEDS[seeds_at++ % ${#SEEDS[@]}]}"
-        on_seeds=$((on_seeds + SECONDS - before))
-    fi
+
+for stage in "${named[@]}"; do
+    $stopped || run_next_slice "$stage"
+done
+round=$(rounds)
+while [ ${#named[@]} -eq 0 ] && [ "$(rounds)" -eq "$round" ] &&
+    [ $SECONDS -lt $((minutes * 60)) ] && ! $stopped; do
+    run_next_slice "$(next_stage)"
 done
 print_totals

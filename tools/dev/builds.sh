@@ -1,0 +1,27 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
+#
+# builds.sh -- the builds that tools/test.sh and tools/nightly.sh test; they source it.
+# The functions are exported, so that `timeout bash -c 'build DIR'` can call them.
+
+# build DIR [OPTION]... configures a folder, which may exist already, and builds everything.
+build() {
+    local folder=$1
+    local -a again=()
+    shift
+    [ ! -f "$folder/build.ninja" ] || again=(--reconfigure)
+    meson setup "${again[@]}" "$folder" -Dtests=enabled "$@" && ninja -C "$folder"
+}
+
+# -g1 is debug information for stack traces only.
+build_strict() {
+    build "$1" --werror -Dc_args=-g1
+}
+
+# With sanitizers, gcc misjudges the two warnings that are off.
+build_sanitized() {
+    build "$1" --werror -Db_sanitize=address,undefined -Doptimization=1 \
+        "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull" -Dc_link_args=-static-libubsan
+}
+
+export -f build build_strict build_sanitized
