@@ -10,7 +10,7 @@
 # commit has its tag, such as v0.3.0.  Other builds sort between the releases before and after
 # them, and later commits after earlier ones.  --version only prints it.
 #
-# --lint also runs lintian, and fails if that finds an error or a warning.
+# --lint fails if the compiler warns, or if lintian finds an error or a warning.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -105,6 +105,8 @@ fi
 rm -f "$out"/*.deb "$out"/*.changes "$out"/*.buildinfo
 mv "$work"/*.deb "$work"/*.changes "$work"/*.buildinfo "$out"
 if $lint; then
+    ! found=$(grep -E '^[^ ]+:[0-9]+:[0-9]+: warning: ' "$log") ||
+        die "the compiler warns:"$'\n'"$found"
     # As root, lintian only warns of itself.
     found=$(lintian --allow-root --fail-on error,warning "$out"/*.changes 2>&1) ||
         die "lintian has found:"$'\n'"$found"

@@ -18,6 +18,6 @@ if [ $# -gt 0 ]; then
     sed -n '4,8s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
     exit
 fi
-need_packages prometheus
+need_programs prometheus "$root/build-prometheus"
 exec /usr/bin/python3 "$root/tests/process/alerts/main.py" "$build/lockd/lockd" \
     "$build/tools/lockctl"

@@ -7,8 +7,7 @@
 The cases are those that the test programs printed as TAP.  A program may fail although all
 cases that it printed passed: it crashed, printed fewer cases than planned, or timed out.  Then
 the program itself counts as a failed case.  A program that printed no case counts as one case,
-with the result of the program.  A failed case after a line `# timed: WHY` depends on time, and is
-marked with `# TIMED WHY`.
+with the result of the program.
 """
 
 import json
@@ -16,16 +15,12 @@ import re
 import sys
 
 GOOD = ("OK", "SKIP", "EXPECTEDFAIL")
-CASE = re.compile(r"^(?:# timed: ([^\n]*)\n(?:#[^\n]*\n)*)?"
-                  r"(not )?ok\b *\d* *-? *([^#\n]*?) *(?:# *SKIP\S* *(.*))?$", re.MULTILINE)
+CASE = re.compile(r"^(not )?ok\b *\d* *-? *([^#\n]*?) *(?:# *SKIP\S* *(.*))?$", re.MULTILINE)
 
 
-def tap(good, name, skip_reason=None, timed=None):
-    """One line.  `skip_reason` is None if the case was not skipped, `timed` if it doesn't depend
-    on time."""
+def tap(good, name, skip_reason=None):
+    """One line.  `skip_reason` is None if the case was not skipped."""
     mark = "" if skip_reason is None else f" # SKIP {skip_reason or 'no reason given'}"
-    if timed and not good:
-        mark = f" # TIMED {timed}"
     return f"{'ok' if good else 'not ok'} - {name}{mark}"
 
 
@@ -35,9 +30,9 @@ def cases(entry):
     verdict = entry["result"]
     passed = verdict in GOOD
     lines = [
-        tap(not bad, f"{program}: {name}", reason, timed)
-        for timed, bad, name, reason in (match.groups()
-                                         for match in CASE.finditer(entry.get("stdout") or ""))
+        tap(not bad, f"{program}: {name}", reason)
+        for bad, name, reason in (match.groups()
+                                  for match in CASE.finditer(entry.get("stdout") or ""))
     ]
     if not passed and not any(line.startswith("not ") for line in lines):
         lines.append(tap(False, f"{program}: the program as a whole ({verdict.lower()})"))

@@ -10,10 +10,12 @@ BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
     libev-dev libsqlite3-dev libjansson-dev libssl-dev libxxhash-dev liburing-dev uthash-dev
     libmicrohttpd-dev libarchive-dev liblzma-dev zlib1g-dev
     python3-cffi libpython3-dev)
-TEST_PACKAGES=(openssl clang libclang-rt-14-dev binutils g++ libcmocka-dev netcat-openbsd
-    python3-aiorpcx util-linux libuv1-dev libsystemd-dev man-db mandoc bash-completion spin
-    iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck prometheus
-    python3-pytest mypy python3-typeshed python3-mesonpy python3-pip zstd)
+# The tests of tools/test.sh without --all need only these, none of which has a service or a timer.
+QUICK_TEST_PACKAGES=(openssl binutils libcmocka-dev netcat-openbsd python3-aiorpcx util-linux
+    libuv1-dev libsystemd-dev python3-pytest zstd)
+TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db mandoc
+    bash-completion spin iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck
+    mypy python3-typeshed python3-mesonpy python3-pip)
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 
 # Prints those of the given packages that are not installed, one a line.
@@ -49,4 +51,22 @@ need_packages() {
     "${as_root[@]}" apt-get -qq update
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
         apt-get -qq -y --no-install-recommends install "${missing[@]}" >/dev/null </dev/null
+}
+
+# need_programs PACKAGE DIR: adds a package's programs to PATH.  Unless it is installed, they are
+# only unpacked into DIR, because its installation would start a service.
+need_programs() {
+    local package=$1 folder=$2
+    if ! command -v apt-get >/dev/null || [ -z "$(missing_packages "$package")" ]; then
+        return 0
+    fi
+    if [ ! -d "$folder/usr" ]; then
+        echo "Unpacking: $package"
+        mkdir -p "$folder" || return 1
+        # A machine that has all other packages may have no list of them.
+        apt-cache show "$package" >/dev/null 2>&1 || apt-get -qq update
+        (cd "$folder" && apt-get -qq download "$package" && dpkg-deb -x "$package"_*.deb new &&
+            mv new/usr usr) || return 1
+    fi
+    PATH=$folder/usr/bin:$PATH
 }
