@@ -22,10 +22,10 @@ from typing import Any, Iterable
 sys.dont_write_bytecode = True
 
 import sample
-from group_chaos.faults import stop_at
 from harness.cell import Cell
 from harness.group import COMMITTED, Group, look
 from harness.holding import claims, lockctl
+from harness.phases import stop_at
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import wait_for

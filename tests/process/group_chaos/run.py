@@ -17,6 +17,7 @@ from group_chaos.history import History, Loss
 from harness.cell import Cell
 from harness.group import IDLE, Group, look
 from harness.holding import ended, lockctl
+from harness.phases import MOVE_PHASES
 from harness.tap import wait_for
 
 CELLS = ("east", "west", "north")
@@ -68,7 +69,7 @@ class Run:
         while True:
             deck = [self.move] * 4 + [self.pin, self.remove_and_add, self.race, self.fail_over]
             deck += [lambda victim=victim: self.move(
-                Fault(victim, self.rng.choice(faults.MOVE_PHASES))) for victim in faults.VICTIMS]
+                Fault(victim, self.rng.choice(MOVE_PHASES))) for victim in faults.VICTIMS]
             self.rng.shuffle(deck)
             yield from deck
 
@@ -94,7 +95,7 @@ class Run:
 
     def draw_fault(self) -> Fault:
         return Fault(self.rng.choice(faults.VICTIMS),
-                     self.rng.choice(("sealed", "sealed", *faults.MOVE_PHASES)))
+                     self.rng.choice(("sealed", "sealed", *MOVE_PHASES)))
 
     def draw_move(self) -> tuple[int, Cell]:
         """A directory that isn't pinned, now in focus, and a cell that doesn't have it."""

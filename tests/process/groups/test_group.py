@@ -10,13 +10,13 @@ import tempfile
 import time
 from collections.abc import Iterator
 
-from group_chaos.faults import MOVE_PHASES, stop_at
 from harness.cell import LOCKCTL, Cell, run
 from harness.certificates import Authority
 from harness.group import IDLE, Group, look
 from harness.holding import claims, ended, lockctl, wait_claims
 from harness.outcome import fails, ok
 from harness.page import commands, output_matches, sections
+from harness.phases import MOVE_PHASES, stop_at
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import case, main, wait_for

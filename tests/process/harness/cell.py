@@ -63,19 +63,21 @@ _cells = 0
 class Replica:
     """One replica: its files, and its process while it runs."""
 
-    def __init__(self, cell, number):
+    def __init__(self, cell, number, host=None):
         self.cell = cell
         self.number = number
+        self.host = host or cell.host
+        self.enter = ()  # A privileged command that takes the daemon to its host, as nsenter(1).
         self.folder = cell.folder / str(number)
         self.config_path = cell.folder / f"{number}.json"
         self.log_path = cell.folder / f"{number}.log"
-        self.client = f"{cell.host}:{cell.port + number}"
-        self.peer = f"{cell.host}:{cell.port + 10 + number}"
-        self.http = f"{cell.host}:{cell.port + 90 + number}"
+        self.client = f"{self.host}:{cell.port + number}"
+        self.peer = f"{self.host}:{cell.port + 10 + number}"
+        self.http = f"{self.host}:{cell.port + 90 + number}"
         self.audit_path = cell.folder / f"{number}.audit"
         # A plain cell has a port for each further principal.
         self.ports = {
-            principal: f"{cell.host}:{cell.port + 20 * place + number}"
+            principal: f"{self.host}:{cell.port + 20 * place + number}"
             for place, principal in enumerate(cell.principals if cell.plain else (), 1)
         }
         self.local = f"unix:{self.folder}/lockd.sock"  # For the machine's administrator.
@@ -107,7 +109,7 @@ class Replica:
         return {name: value for name, value in fields.items() if value is not None}
 
     def _protection(self):
-        files = protection.replica_files(self.cell.name, self.number, self.cell.host)
+        files = protection.replica_files(self.cell.name, self.number, self.host)
         SECURE[self.client] = protection.context(USER)
         return {**protection.SETTINGS, "tls": files, "peer_tls": files, "http": self.http,
                 "audit": {"file": str(self.audit_path)}}
@@ -150,7 +152,7 @@ class Replica:
         with open(self.log_path, "ab") as log:
             # The kernel kills the daemon if this process dies without cleaning up.
             self.process = subprocess.Popen(
-                [*unprivileged(BUILD), "setpriv", "--pdeathsig", "KILL", *under,
+                [*self.enter, *unprivileged(BUILD), "setpriv", "--pdeathsig", "KILL", *under,
                  str(binary or LOCKD), "--config", str(self.config_path)],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
@@ -283,10 +285,14 @@ class Cell:
         give_away(BUILD, self.folder)
         self.replicas = []
         for number in range(1, count + 1):
-            self.replicas.append(Replica(self, number))
+            self.replicas.append(self.new_replica(number))
         for replica in self.replicas:
             replica.write_config()
         self.outer_identity = export(self.identity())
+
+    def new_replica(self, number):
+        """A replica that isn't in `replicas` yet."""
+        return Replica(self, number)
 
     def __enter__(self):
         return self

@@ -36,7 +36,7 @@ class Authority:
 
     def replica(self, replica):
         """Makes the certificate of a replica, and returns its files."""
-        self.cert("replica", replica.cell.name, replica.number, replica.cell.host)
+        self.cert("replica", replica.cell.name, replica.number, replica.host)
         return self.files(f"replica-{replica.number}")
 
     def client(self, name="alice"):

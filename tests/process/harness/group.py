@@ -19,12 +19,14 @@ import struct
 import subprocess
 from typing import Any, NamedTuple
 
-from harness.cell import LOCKD, Cell, Replica, run
+from harness.cell import Cell
 from harness.certificates import Authority
 from harness.outcome import ok
+from harness.programs import BUILD
 from harness.protection import ADMIN
 from harness.rpc import SECURE, CellClient, RpcError
 from harness.tap import wait_for
+from harness.user import give_away
 
 LEVEL_GROUPS = 7
 # enum group_phase of paxos/base/group_order.h.
@@ -68,6 +70,8 @@ def wait_for_level(cell: Cell) -> None:
 class Group:
     """Cells of `count` replicas each, with the settings of a Cell.  The first is the root."""
 
+    CELL = Cell
+
     def __init__(self, *names: str, count: int = 1, name: str = "prod", **settings: Any) -> None:
         self.name = name
         self.count = count
@@ -99,7 +103,7 @@ class Group:
 
     def new_cell(self, name: str) -> Cell:
         """A further cell, which neither runs nor is a member yet."""
-        self.cells[name] = self._ends.enter_context(Cell(self.count, name, **self.settings))
+        self.cells[name] = self._ends.enter_context(self.CELL(self.count, name, **self.settings))
         return self.cells[name]
 
     def protect(self, authority: Authority) -> None:
@@ -159,15 +163,16 @@ class Group:
             replica.wipe()
         first, highest = cell.replicas[0], cell.replicas[-1].number
         del cell.replicas[1:]
-        ok(run(LOCKD, "restore", backup, "--config", first.config_path))
+        give_away(BUILD, backup)
+        ok(first.lockd("restore", backup))
         first.start()
         wait_for_level(cell)
         for number in range(highest + 1, highest + self.count):
-            replica = Replica(cell, number)
-            self.ctl("member", "add", number, replica.peer, endpoints=cell.endpoints)
+            replica = cell.new_replica(number)
+            ok(cell.root("member", "add", number, replica.peer))
             cell.replicas.append(replica)
             replica.write_config()
-            ok(run(LOCKD, "init", "--join", "--config", replica.config_path))
+            ok(replica.lockd("init", "--join"))
             replica.start()
             wait_for(f"{replica} to vote", lambda: f"{len(cell.replicas)} voters".encode()
                      in self.lockctl("health", endpoints=cell.endpoints).stdout, 30, every=0.2)
