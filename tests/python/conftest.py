@@ -6,7 +6,8 @@
 
 A test that takes `endpoints` can use a cell of one replica.  Tests share it, so each needs names
 of its own.  `cell` is that cell's harness.cell.Cell, and `three` a cell of three replicas, which
-the test may kill.  Programs that a test starts find the package, too.
+the test may kill.  `group` has two cells.  All are protected, and the environment has the identity
+of their ordinary user.  Programs that a test starts inherit that, and find the package, too.
 
 TAP replaces pytest's own output if that is off, as it is when meson runs the tests.
 """
@@ -18,6 +19,7 @@ import faulthandler
 import os
 import pathlib
 import signal
+import socket
 import sys
 from typing import Any, Iterator
 
@@ -30,10 +32,14 @@ sys.path[:0] = [PACKAGE, str(ROOT / "tests" / "process")]
 os.environ["PYTHONPATH"] = PACKAGE
 sys.argv[1:] = [str(BUILD / "lockd" / "lockd"), str(BUILD / "tools" / "lockctl")]  # The harness's.
 
-from harness.cell import ENVIRONMENT, Cell, shared_cell
+from harness.cell import ENVIRONMENT, Cell, Replica, shared_cell
+from harness.group import Group
 from harness.tap import PATIENCE
 
 ENVIRONMENT.pop("LD_PRELOAD", None)  # The sanitizer's library is for Python; lockd has its own.
+for _name in set(os.environ) - set(ENVIRONMENT):
+    if _name.startswith("LOCKD_"):  # They are meant for a different cell.
+        del os.environ[_name]
 
 # A forked child that hangs must end with this process, or the reader of its output would wait.
 PR_SET_PDEATHSIG = 1
@@ -54,10 +60,21 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     item.stash[FAILURE] = outcome.excinfo or NONE
 
 
+def become_user(cell: Cell, request: pytest.FixtureRequest) -> None:
+    """Lasts until the end of the test."""
+    monkeypatch = request.getfixturevalue("monkeypatch")
+    for name, value in cell.identity().items():
+        monkeypatch.setenv(name, value)
+    # A try may take this long to open its session.  A second is too short for a busy machine.
+    monkeypatch.setattr("lockd.core.TRY", PATIENCE * 10.0)
+
+
 def running(count: int, request: pytest.FixtureRequest) -> Iterator[Cell]:
     """After a failure, the harness shows the logs of the cell, and the next test gets a new one."""
     context = shared_cell(count)
-    yield context.__enter__()
+    cell = context.__enter__()
+    become_user(cell, request)
+    yield cell
     context.__exit__(*request.node.stash.get(FAILURE, NONE))
 
 
@@ -74,6 +91,66 @@ def three(request: pytest.FixtureRequest) -> Iterator[Cell]:
 @pytest.fixture
 def endpoints(cell: Cell) -> str:
     return cell.endpoints
+
+
+@pytest.fixture(scope="module")
+def shared_group() -> Iterator[Group]:
+    with Group("east", "west") as group:
+        group.form()
+        yield group
+
+
+@pytest.fixture
+def group(shared_group: Group, request: pytest.FixtureRequest) -> Group:
+    become_user(shared_group.root, request)
+    return shared_group
+
+
+# ----------------------------------------------------------------- failures
+
+
+@pytest.fixture
+def nowhere() -> Iterator[str]:
+    """An address that refuses connections."""
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{unused.getsockname()[1]}"
+
+
+@pytest.fixture
+def replica(cell: Cell) -> Iterator[Replica]:
+    """The only one.  The test may pause it."""
+    replica = cell.master()
+    yield replica
+    replica.resume()
+
+
+class Outage:
+    """Makes a lock get lost at a chosen moment, while its session survives.
+
+    A short lease can't do that: on a busy machine it may expire at any time.  So the session has a
+    long one, and the outage widens the margin before its end in which locks count as lost."""
+
+    def __init__(self, replica: Replica) -> None:
+        self.replica = replica
+        self.session: Any = None
+        self.margin = 0.0
+
+    def begin(self, held: Any) -> None:
+        self.replica.pause()
+        self.session, link = held._lock.session, held._link
+        self.margin, self.session.margin = self.session.margin, self.session.valid_for - 0.05
+        held._margin = 0.05
+        (link._look if hasattr(link, "loop") else link._wake)()  # Sets the timer again.
+
+    def end(self) -> None:
+        self.session.margin = self.margin
+        self.replica.resume()
+
+
+@pytest.fixture
+def outage(replica: Replica) -> Outage:
+    return Outage(replica)
 
 
 # ------------------------------------------------------------------ results

@@ -66,19 +66,19 @@ def test_lock_is_lost_before_the_cell_answers(cell):
         try:
             with ThreadPoolExecutor(1) as thread:
                 delete = thread.submit(client.delete, held.name, timeout=0.3, if_lock=held)
-                assert held.lost.wait(10)
+                held.lost.wait()
                 assert isinstance(delete.exception(), lockd.OutcomeUnknown)
         finally:
             replica.resume()
         assert held.valid_for == 0
-        with client.lock("delete/unknown", timeout=10) as again:
+        with client.lock("delete/unknown") as again:
             assert client.valid(again.sequencer)
 
 
 def test_waiting_thread_gets_the_lock_after_the_delete(cell):
     with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as thread:
         with client.lock("delete/awaited"):
-            waiter = thread.submit(client.lock("delete/awaited", timeout=20).acquire)
+            waiter = thread.submit(client.lock("delete/awaited").acquire)
             wait_claims(cell, "delete/awaited", 1, 1)
             client.delete("delete/awaited")
         assert client.valid(waiter.result().sequencer)

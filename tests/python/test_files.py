@@ -75,8 +75,8 @@ def test_directory_is_made_and_listed(client: Any) -> None:
 
 def test_long_directory_is_listed_whole(client: Any) -> None:
     root = f"long/{type(client).__name__}"
-    for number in range(1001):  # A page has 1,000.
-        client.put(f"{root}/{number:04}", "")
+    for first in range(0, 1001, 91):  # A page has 1,000.
+        client.txn(*(lockd.Put(f"{root}/{number:04}", "") for number in range(first, first + 91)))
     assert [entry.name for entry in client.list(root)] == [f"{n:04}" for n in range(1001)]
 
 

@@ -145,7 +145,7 @@ def test_asyncio_after_a_fork(endpoints: str) -> None:
     cell = lockd.aio.connect(endpoints)
 
     async def work(name: str) -> None:
-        async with cell.lock(name, timeout=5):
+        async with cell.lock(name):
             await cell.put("fork/aio", name)
 
     asyncio.run(work("fork/one"))

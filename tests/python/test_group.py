@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from typing import Iterator
 
 import pytest
 from harness.group import Group
@@ -15,13 +14,6 @@ import lockd
 import lockd.aio
 
 WAIT = 30
-
-
-@pytest.fixture(scope="module", name="group")
-def fixture_group() -> Iterator[Group]:
-    with Group("east", "west") as group:
-        group.form()
-        yield group
 
 
 def move(group: Group, name: str) -> None:
@@ -68,7 +60,7 @@ def test_what_a_group_refuses(group: Group) -> None:
 
 
 def test_a_lock_and_a_term_outlast_a_move(group: Group) -> None:
-    with lockd.connect(group.endpoints, lease=2) as cell, lockd.connect(group.endpoints) as other:
+    with lockd.connect(group.endpoints) as cell, lockd.connect(group.endpoints) as other:
         cell.mkdir("held")
         with cell.lock("held/lock") as held, cell.elect("held/leader", "one") as term, \
                 other.observe("held/leader") as observer:
@@ -122,7 +114,7 @@ def test_asyncio_follows_a_move(group: Group) -> None:
     name = group.free_name(group["west"], "aio")
 
     async def main() -> None:
-        async with lockd.aio.connect(group.endpoints, lease=2) as cell:
+        async with lockd.aio.connect(group.endpoints) as cell:
             await cell.mkdir(name)
             async with cell.lock(f"{name}/lock") as held, cell.watch(f"{name}/port") as watch, \
                     cell.mirror(name) as mirror:

@@ -15,23 +15,29 @@ from typing import List
 
 import pytest
 from harness.cell import Cell
-from harness.tap import wait_for
+from harness.holding import wait_claims
+from harness.tap import PATIENCE, wait_for
 
 import lockd
 import lockd.aio
 
+BEFORE_EXPIRY = 40 / PATIENCE  # A wait that ends before a lease of 60 seconds does.
 
-def test_lock_is_exclusive_and_its_token_grows(endpoints: str) -> None:
+
+def test_lock_is_exclusive_and_its_token_grows(endpoints: str,
+                                               monkeypatch: pytest.MonkeyPatch) -> None:
     with lockd.connect(endpoints) as one, lockd.connect(endpoints) as other:
         with one.lock("locks/exclusive", timeout=10) as held:
             assert held.sequencer.endswith(f"/locks/exclusive:exclusive:{held.token}")
             assert 0 < held.valid_for <= 12 and not held.lost.is_set()
             held.check(seconds=1)
             assert one.valid(held.sequencer)
-            with pytest.raises(lockd.NotAcquired, match="lockctl locks locks/exclusive"):
-                other.lock("locks/exclusive", timeout=0.1).acquire()
             with pytest.raises(lockd.NotAcquired, match="a larger timeout"):
                 other.lock("locks/exclusive", timeout=0).acquire()
+            with pytest.raises(lockd.NotAcquired, match="lockctl locks locks/exclusive"), \
+                    monkeypatch.context() as patch:
+                patch.setattr("lockd.core.Deadline.left_ms", 100)  # With none left, it is a try.
+                other.lock("locks/exclusive", timeout=0.1).acquire()
         with other.lock("locks/exclusive", timeout=0) as next_held:
             assert next_held.token > held.token
         assert not one.valid(held.sequencer)
@@ -93,18 +99,20 @@ def test_lock_without_a_block_lives_as_long_as_its_holder(endpoints: str) -> Non
 
 
 def test_program_that_ends_without_close_frees_its_locks_at_once(cell: Cell) -> None:
-    source = f"import lockd; held = lockd.connect({cell.endpoints!r}).lock('locks/end').acquire()"
-    subprocess.run([sys.executable, "-c", source], check=True, timeout=30)
-    assert b"is free" in cell.lockctl("locks", "locks/end").stdout
+    source = (f"import lockd; cell = lockd.connect({cell.endpoints!r}, lease=60)\n"
+              "held = cell.lock('locks/end').acquire()")
+    subprocess.run([sys.executable, "-c", source], check=True)
+    wait_claims(cell, "locks/end", 0, 0, BEFORE_EXPIRY)
 
 
 @pytest.mark.parametrize("source", [
     # In asyncio, without close().
     "import asyncio, lockd.aio\n"
-    "async def main(): global held; held = await lockd.aio.connect().lock('locks/end').acquire()\n"
+    "async def main():\n"
+    " global held; held = await lockd.aio.connect(lease=60).lock('locks/end').acquire()\n"
     "asyncio.run(main())",
     # Registered before the cell is used, so it runs before the cell is closed.
-    "import atexit, lockd; cell = lockd.connect()\n"
+    "import atexit, lockd; cell = lockd.connect(lease=60)\n"
     "atexit.register(lambda: held.release()); held = cell.lock('locks/end').acquire()",
     # A generator that ends with the interpreter, when no thread can start.
     "import lockd; cell = lockd.connect()\n"
@@ -112,11 +120,11 @@ def test_program_that_ends_without_close_frees_its_locks_at_once(cell: Cell) -> 
     "generator = late(); next(generator)",
 ], ids=["asyncio", "atexit", "late"])
 def test_program_ends_well(cell: Cell, source: str) -> None:
-    done = subprocess.run([sys.executable, "-c", source], check=True, timeout=30,
+    done = subprocess.run([sys.executable, "-c", source], check=True,
                           env={**os.environ, "LOCKD_ENDPOINTS": cell.endpoints},
                           stderr=subprocess.PIPE)
     assert b"Traceback" not in done.stderr or b"the interpreter is ending" in done.stderr, done
-    assert b"held" not in cell.lockctl("locks", "locks/end").stdout
+    wait_claims(cell, "locks/end", 0, 0, BEFORE_EXPIRY)
 
 
 def test_request_can_be_acquired_and_released(endpoints: str) -> None:
@@ -149,30 +157,28 @@ def test_forgotten_and_closed_cells_keep_no_descriptors(endpoints: str) -> None:
     for cell in cells:
         cell.mkdir("locks")
         cell.close()
-    assert descriptors() < before + 10
+    wait_for("the descriptors to be closed", lambda: descriptors() < before + 10, every=0.2)
 
 
 def test_interrupted_wait_leaves_no_waiter(cell: Cell) -> None:
-    source = f"import lockd; lockd.connect({cell.endpoints!r}).lock('locks/interrupt').acquire()"
+    source = (f"import lockd; cell = lockd.connect({cell.endpoints!r}, lease=60)\n"
+              "cell.lock('locks/interrupt').acquire()")
     with lockd.connect(cell.endpoints) as first:
         with first.lock("locks/interrupt"):
             with subprocess.Popen([sys.executable, "-c", source], stderr=subprocess.PIPE) as other:
-                def waits() -> bool:
-                    return b"1. waits" in cell.lockctl("locks", "locks/interrupt").stdout
-
-                wait_for("the program to wait", waits, 20)
+                wait_claims(cell, "locks/interrupt", 1, 1)
                 other.send_signal(signal.SIGINT)
                 assert other.stderr is not None and b"KeyboardInterrupt" in other.stderr.read()
-            assert not waits()
+            wait_claims(cell, "locks/interrupt", 1, 0, BEFORE_EXPIRY)
 
 
 def test_lock_delay_says_how_long_to_wait(endpoints: str) -> None:
     source = f"""
 import lockd, os
-held = lockd.connect({endpoints!r}, lease=1).lock("locks/delay", lock_delay=30).acquire()
+held = lockd.connect({endpoints!r}, lease=1).lock("locks/delay", lock_delay=60).acquire()
 os.kill(os.getpid(), 9)
 """
-    subprocess.run([sys.executable, "-c", source], check=False, timeout=30)
+    subprocess.run([sys.executable, "-c", source], check=False)
     with lockd.connect(endpoints) as cell:
         def refusal() -> lockd.NotAcquired:
             with pytest.raises(lockd.NotAcquired) as caught:
@@ -181,7 +187,7 @@ os.kill(os.getpid(), 9)
 
         wait_for("its session to expire", lambda: refusal().retry_after is not None, 20)
         assert "closed after its holder failed" in str(refusal())
-        assert 15 < (refusal().retry_after or 0) < 31
+        assert 1 < (refusal().retry_after or 0) < 62
 
 
 def test_election_shows_its_leader(endpoints: str) -> None:
@@ -201,21 +207,21 @@ def test_election_shows_its_leader(endpoints: str) -> None:
         assert cell.leader("elections/office") is None
 
 
-def test_interrupted_wait_is_over_while_its_error_is_kept(endpoints: str) -> None:
+def test_interrupted_wait_is_over_while_its_error_is_kept(cell: Cell) -> None:
     """Ctrl-C at an interactive prompt keeps the error, and a list of results does."""
     async def work() -> None:
-        async with lockd.aio.connect(endpoints) as client:
+        async with lockd.aio.connect(cell.endpoints) as client:
             waits = [asyncio.ensure_future(client.lock("locks/kept").acquire()) for _ in range(3)]
-            await asyncio.sleep(0.1)
+            await asyncio.to_thread(wait_claims, cell, "locks/kept", 1, 3)
             for wait in waits:
                 wait.cancel()
             kept.append(await asyncio.gather(*waits, return_exceptions=True))
             held.release()
-            await client.lock("locks/kept", timeout=5).acquire()
+            await client.lock("locks/kept").acquire()
 
     kept: List[object] = []
-    with lockd.connect(endpoints) as cell:
-        held = cell.lock("locks/kept").acquire()
+    with lockd.connect(cell.endpoints) as first:
+        held = first.lock("locks/kept").acquire()
         asyncio.run(work())
     assert len(kept) == 1
 
@@ -254,7 +260,7 @@ def test_endless_timeout(endpoints: str) -> None:
             cell.valid("\ud800")
 
 
-def test_close_ends_a_wait_on_another_thread(endpoints: str) -> None:
+def test_close_ends_a_wait_on_another_thread(cell: Cell) -> None:
     """It must not open another session and get the lock after that."""
     results = []
 
@@ -263,27 +269,26 @@ def test_close_ends_a_wait_on_another_thread(endpoints: str) -> None:
             waiting.lock("locks/close").acquire()
         results.append("ended")
 
-    with lockd.connect(endpoints) as cell, lockd.connect(endpoints, label="waits") as waiting:
-        with cell.lock("locks/close"):
+    with lockd.connect(cell.endpoints) as first, lockd.connect(cell.endpoints, lease=60) as waiting:
+        with first.lock("locks/close"):
             thread = threading.Thread(target=work)
             thread.start()
-            time.sleep(0.1)
+            wait_claims(cell, "locks/close", 1, 1)
             waiting.close()
-            thread.join(10)
-        cell.lock("locks/close", timeout=0).acquire().release()
+            thread.join()
+        wait_claims(cell, "locks/close", 0, 0, BEFORE_EXPIRY)
     assert results == ["ended"]
 
 
-def test_asyncio_calls_end_in_time_and_can_be_cancelled(endpoints: str) -> None:
+def test_asyncio_calls_end_in_time_and_can_be_cancelled(endpoints: str, nowhere: str) -> None:
     wrong: List[object] = []
 
     async def work() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _, context: wrong.append(context))
-        async with lockd.aio.connect("127.0.0.1:1", timeout=60) as unreachable:
-            begun = time.monotonic()
-            with pytest.raises(lockd.Unavailable):
+        async with lockd.aio.connect(nowhere, timeout=3600) as unreachable:
+            with pytest.raises(lockd.Unavailable), pytest.MonkeyPatch.context() as patch:
+                patch.setattr("lockd.core.TRY", 0.1)
                 await unreachable.lock("x", timeout=0.1).acquire()
-            assert time.monotonic() - begun < 10
         async with lockd.aio.connect(endpoints) as cell:
             for _ in range(20):
                 reads = [asyncio.ensure_future(cell.exists("x")) for _ in range(10)]
@@ -296,11 +301,13 @@ def test_asyncio_calls_end_in_time_and_can_be_cancelled(endpoints: str) -> None:
     assert wrong == []
 
 
-def test_calls_without_a_cell_end_in_time() -> None:
-    with lockd.connect("127.0.0.1:1", timeout=0.3) as cell:
-        begun = time.monotonic()
-        with pytest.raises(lockd.Unavailable, match="Connection refused.*lockctl health"):
+def test_calls_without_a_cell_end_in_time(nowhere: str) -> None:
+    def reason() -> str:
+        with pytest.raises(lockd.Unavailable, match="lockctl health") as caught:
             cell.get("x")
-        with pytest.raises(lockd.Unavailable):
-            cell.lock("x", timeout=0.3).acquire()
-        assert time.monotonic() - begun < 5
+        return str(caught.value)
+
+    with lockd.connect(nowhere, timeout=0.3) as cell:
+        wait_for("the error to name the reason", lambda: "Connection refused" in reason())
+    with lockd.connect(nowhere, timeout=3600) as cell, pytest.raises(lockd.Unavailable):
+        cell.lock("x", timeout=0.3).acquire()

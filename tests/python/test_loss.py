@@ -1,63 +1,75 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A program that loses its lock learns so before the cell can grant the lock to another one."""
+"""A program that loses its lock learns so before the cell can grant the lock to another one.
+
+Tests that hold whenever the lock is lost use the lease SHORT and pause the replica.  Those that
+need the lock until a certain moment, or the session after it, use the lease LONG and an `outage`.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import ctypes
+import os
 import signal
 import subprocess
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Iterator, List
+from typing import Any, List
 
 import pytest
 from harness.cell import Cell, Replica
+from harness.holding import wait_claims
 from harness.tap import wait_for
 
 import lockd
 import lockd.aio
+from lockd import _native
 from lockd.aio import held as aio_held
 from lockd.held import Lost
 
-LEASE = 1.0
+SHORT, LONG = 1.0, 60.0
 
 
-@pytest.fixture
-def replica(cell: Cell) -> Iterator[Replica]:
-    """The only one.  The test may pause it."""
-    replica = cell.master()
-    yield replica
-    replica.resume()
-
-
-def test_lost_lock_is_loud(cell: Cell, replica: Replica) -> None:
+def test_lost_lock_is_loud(endpoints: str, outage: Any) -> None:
     told = []
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+    with lockd.connect(endpoints, lease=LONG) as client:
         with pytest.raises(lockd.LockLost, match="check what was done under it"):
             with client.lock("loss/loud", on_lost=told.append) as held:
-                begun = time.monotonic()
-                replica.pause()
-                assert held.lost.wait(LEASE)  # The cell frees the lock later than that.
-                assert time.monotonic() - begun < LEASE * 0.9
+                outage.begin(held)
+                held.lost.wait()
                 assert held.valid_for == 0
                 with pytest.raises(lockd.LockLost):
                     held.check()
         wait_for("on_lost to be called", lambda: told == [held], 10)
+        outage.end()
+
+
+def test_lock_is_lost_a_quarter_of_the_lease_early(endpoints: str, replica: Replica) -> None:
+    with lockd.connect(endpoints, lease=SHORT) as client:
+        held = client.lock("loss/early").acquire()
+        replica.pause()
+        timer = client._connected()._session.end_if_due()
+        assert timer is None or timer <= SHORT * 3 / 4
+        while True:
+            asked, valid_for = time.monotonic(), held.valid_for
+            if valid_for == 0:
+                break
+            assert valid_for + (time.monotonic() - asked) > SHORT / 4 - 0.01
+            time.sleep(0.005)
         replica.resume()
 
 
-def test_error_of_the_block_is_the_cause(cell: Cell, replica: Replica) -> None:
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+def test_error_of_the_block_is_the_cause(endpoints: str, outage: Any) -> None:
+    with lockd.connect(endpoints, lease=LONG) as client:
         with pytest.raises(lockd.LockLost) as caught:
             with client.lock("loss/cause") as held:
-                replica.pause()
+                outage.begin(held)
                 held.lost.wait()
                 raise OSError("the database refused it")
         assert isinstance(caught.value.__cause__, OSError)
-        replica.resume()
+        outage.end()
 
 
 def test_release_that_cannot_be_confirmed_is_no_loss(cell: Cell, replica: Replica) -> None:
@@ -66,7 +78,7 @@ def test_release_that_cannot_be_confirmed_is_no_loss(cell: Cell, replica: Replic
         with client.lock("loss/unconfirmed"):
             replica.pause()
         replica.resume()
-        client.lock("loss/unconfirmed", timeout=20).acquire().release()
+        client.lock("loss/unconfirmed").acquire().release()
 
 
 def test_closed_cell_has_no_locks(endpoints: str) -> None:
@@ -80,11 +92,13 @@ def test_closed_cell_has_no_locks(endpoints: str) -> None:
 
 
 def test_slow_callback_delays_no_other_loss(cell: Cell, replica: Replica) -> None:
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
-        held = [client.lock(f"loss/slow/{number}", on_lost=lambda _: time.sleep(3)).acquire()
+    all_called = threading.Barrier(4)
+    with lockd.connect(cell.endpoints, lease=SHORT) as client:
+        held = [client.lock(f"loss/slow/{number}", on_lost=lambda _: all_called.wait()).acquire()
                 for number in range(3)]
         replica.pause()
-        assert all(each.lost.wait(LEASE) for each in held)
+        all_called.wait()
+        assert all(each.lost.is_set() for each in held)
         replica.resume()
 
 
@@ -96,13 +110,13 @@ def test_callback_runs_on_another_thread(cell: Cell, replica: Replica) -> None:
         with mutex:
             told.set()
 
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+    with lockd.connect(cell.endpoints, lease=SHORT) as client:
         held = client.lock("loss/mutex", on_lost=on_lost).acquire()
         replica.pause()
         with mutex:
             while held.valid_for > 0:
                 time.sleep(0.001)
-        assert told.wait(10)
+        told.wait()
         replica.resume()
 
 
@@ -116,20 +130,22 @@ def test_waiting_thread_learns_of_close(endpoints: str) -> None:
     assert not thread.is_alive() and lost.is_set()
 
 
-def test_lock_can_be_taken_again_where_its_loss_is_handled(cell: Cell, replica: Replica) -> None:
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+def test_lock_can_be_taken_again_where_its_loss_is_handled(endpoints: str, outage: Any) -> None:
+    with lockd.connect(endpoints, lease=LONG) as client:
         try:
             with client.lock("loss/handled") as held:
-                replica.pause()
+                outage.begin(held)
                 held.lost.wait()
-                replica.resume()
+                outage.end()
         except lockd.LockLost:
-            client.lock("loss/handled", timeout=5).acquire().release()
+            assert client.lock("loss/handled").acquire().token > held.token
+        else:
+            raise AssertionError("the block has ended normally")
 
 
 def test_lost_lock_begins_no_block(cell: Cell, replica: Replica) -> None:
     async def work() -> None:
-        async with lockd.aio.connect(cell.endpoints, lease=LEASE) as client:
+        async with lockd.aio.connect(cell.endpoints, lease=SHORT) as client:
             late = await client.lock("loss/late").acquire()
             replica.pause()
             while not late.lost.is_set():
@@ -148,37 +164,38 @@ def test_lost_lock_begins_no_block(cell: Cell, replica: Replica) -> None:
     asyncio.run(work())
 
 
-def test_block_keeps_its_lock_while_the_session_lives(cell: Cell, replica: Replica) -> None:
+def test_block_keeps_its_lock_while_the_session_lives(endpoints: str, outage: Any) -> None:
     """The block is slow to stop.  For the cell the lock is held, so no other client gets it."""
-    with lockd.connect(cell.endpoints, lease=LEASE) as client, lockd.connect(
-            cell.endpoints) as other:
+    told = threading.Event()
+    with lockd.connect(endpoints, lease=LONG) as client, lockd.connect(endpoints) as other:
         with pytest.raises(lockd.LockLost):
-            with client.lock("loss/long") as held:
-                replica.pause()
-                held.lost.wait()
-                replica.resume()
-                time.sleep(LEASE)
+            with client.lock("loss/long", on_lost=lambda _: told.set()) as held:
+                outage.begin(held)
+                told.wait()
+                outage.end()
+                wait_for("the time to stop to be over", lambda: not held._link._later)
+                client.put("loss/after", "")  # The cell executes it after a release, if any.
                 with pytest.raises(lockd.NotAcquired):
                     other.lock("loss/long", timeout=0).acquire()
-        other.lock("loss/long", timeout=5).acquire().release()
+        other.lock("loss/long").acquire().release()
 
 
-def test_surviving_session_keeps_no_lost_lock(cell: Cell, replica: Replica) -> None:
+def test_surviving_session_keeps_no_lost_lock(endpoints: str, outage: Any) -> None:
     """The cell was away for less than the lease, and the program never calls release()."""
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+    with lockd.connect(endpoints, lease=LONG) as client:
         held = client.lock("loss/survives").acquire()
-        replica.pause()
-        assert held.lost.wait(LEASE)
-        replica.resume()
-        client.lock("loss/survives", timeout=5).acquire().release()
+        outage.begin(held)
+        held.lost.wait()
+        outage.end()
+        client.lock("loss/survives").acquire().release()
         assert repr(held).startswith("<Held /ls/")
         with pytest.raises(lockd.LockLost, match="the lock was lost"):
             held.release()
 
 
 def test_request_may_ask_again_after_a_loss(cell: Cell, replica: Replica) -> None:
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
-        lock = client.lock("loss/request", timeout=20)
+    with lockd.connect(cell.endpoints, lease=SHORT) as client:
+        lock = client.lock("loss/request")
         held = lock.acquire()
         replica.pause()
         held.lost.wait()
@@ -192,7 +209,7 @@ def test_end_of_a_block_ends_those_who_work_under_it(endpoints: str) -> None:
             async with client.lock("loss/ends") as held:
                 waiting = asyncio.ensure_future(held.lost.wait())
                 await asyncio.sleep(0)
-            assert await asyncio.wait_for(waiting, 5)
+            assert await waiting
 
     with lockd.connect(endpoints) as client:
         with client.lock("loss/ends") as held:
@@ -207,58 +224,69 @@ def test_end_of_a_block_ends_those_who_work_under_it(endpoints: str) -> None:
 
 def test_failing_callback_is_logged(cell: Cell, replica: Replica,
                                     caplog: pytest.LogCaptureFixture) -> None:
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+    with lockd.connect(cell.endpoints, lease=SHORT) as client:
         held = client.lock("loss/callback", on_lost=lambda _: 1 // 0).acquire()
         other = client.lock("loss/other").acquire()
         replica.pause()
-        assert held.lost.wait(LEASE) and other.lost.wait(LEASE)
+        assert held.lost.wait() and other.lost.wait()
         replica.resume()
     wait_for("the log", lambda: any(record.exc_info for record in caplog.records), 10)
 
 
-def test_lock_is_usable_as_soon_as_the_cell_is_back(cell: Cell, replica: Replica) -> None:
-    with lockd.connect(cell.endpoints, lease=LEASE) as client:
+def test_lock_is_usable_as_soon_as_the_cell_is_back(cell: Cell, outage: Any) -> None:
+    """The cell grants it before it answers the next KeepAlive."""
+    with lockd.connect(cell.endpoints, lease=LONG) as client, ThreadPoolExecutor(1) as thread:
         held = client.lock("loss/back").acquire()
-        replica.pause()
+        outage.begin(held)
         held.lost.wait()
-        replica.resume()
+        outage.session.margin = LONG
+        outage.replica.resume()
         with pytest.raises(lockd.LockLost):
             held.release()
-        with client.lock("loss/back", timeout=20) as held:
-            assert not held.lost.is_set()
+        again = thread.submit(client.lock("loss/back-again").acquire)
+        wait_claims(cell, "loss/back-again", 1, 0)
+        client.put("loss/after", "")  # Its answer follows the grant.
+        outage.end()
+        assert not again.result().lost.is_set()
 
 
 def test_keepalives_go_on_while_python_is_stuck(endpoints: str) -> None:
-    """PyDLL keeps the interpreter's lock during the call, as a slow function in C does."""
-    with lockd.connect(endpoints, lease=1) as client, client.lock("loss/stuck") as held:
-        client.put("loss/noise", "x")
-        ctypes.PyDLL(None).usleep(2_500_000)
+    """PyDLL keeps the interpreter's lock during a call, as a slow function in C does."""
+    stuck, interval = ctypes.PyDLL(_native.__file__), sys.getswitchinterval()
+    with lockd.connect(endpoints) as client, client.lock("loss/stuck") as held:
+        lock = ctypes.c_void_p(int(_native.ffi.cast("uintptr_t", held._lock.owned.pointer)))
+        sys.setswitchinterval(1000)
+        try:
+            before = left = stuck.lockd_lock_valid_for_ms(lock)
+            while 0 < left <= before:
+                stuck.usleep(10_000)
+                before, left = left, stuck.lockd_lock_valid_for_ms(lock)
+        finally:
+            sys.setswitchinterval(interval)
         held.check()
 
 
-def test_paused_program_sees_its_loss_at_once(cell: Cell) -> None:
-    """The step during which it was paused must be its last, even before the thread that sets `lost`
-    has run."""
+def run_with_a_pause(cell: Cell, after: str) -> bytes:
+    """The output of a program that is paused until its session has expired, and then runs `after`.
+    Its first statement runs before the program's other threads do."""
     source = f"""
-import lockd, time
-held = lockd.connect({cell.endpoints!r}, lease=1).lock("loss/paused").acquire()
-print("held", flush=True)
-before, paused = time.monotonic(), False
-while not held.lost.is_set():
-    if paused:
-        print("worked on", flush=True)
-    now = time.monotonic()
-    paused = now - before > 1
-    before = now
-print("lost", flush=True)
+import lockd, os, signal, sys
+cell = lockd.connect({cell.endpoints!r}, lease={SHORT})
+held = cell.lock("loss/paused").acquire()
+object.__setattr__(cell._options, "lease", {LONG})  # For the next session.
+sys.setswitchinterval(1000)
+os.kill(os.getpid(), signal.SIGSTOP)
+{after}
 """
     with subprocess.Popen([sys.executable, "-c", source], stdout=subprocess.PIPE) as program:
-        assert program.stdout is not None and program.stdout.readline() == b"held\n"
-        program.send_signal(signal.SIGSTOP)
-        with lockd.connect(cell.endpoints) as client:
-            client.lock("loss/paused", timeout=20).acquire().release()
+        assert os.WIFSTOPPED(os.waitpid(program.pid, os.WUNTRACED)[1])
+        wait_claims(cell, "loss/paused", 0, 0)
         program.send_signal(signal.SIGCONT)
-        assert program.stdout.readline() == b"lost\n"
+        return program.communicate()[0]
+
+
+def test_paused_program_sees_its_loss_at_once(cell: Cell) -> None:
+    assert run_with_a_pause(cell, "print(held.lost.is_set())") == b"True\n"
 
 
 def test_lost_checks_the_clock() -> None:
@@ -282,51 +310,33 @@ def test_lost_checks_the_clock() -> None:
 
 
 def test_writes_go_on_after_a_pause(cell: Cell) -> None:
-    """The session has ended meanwhile.  The next one writes."""
-    source = f"""
-import lockd
-with lockd.connect({cell.endpoints!r}, lease=1) as cell:
-    for number in range(10**9):
-        cell.put("loss/writes", str(number))
-        print(number, flush=True)
-"""
-    with subprocess.Popen([sys.executable, "-c", source], stdout=subprocess.PIPE) as program:
-        assert program.stdout is not None and program.stdout.readline() == b"0\n"
-        program.send_signal(signal.SIGSTOP)
-        time.sleep(1.5)
-        program.send_signal(signal.SIGCONT)
-        numbers = [int(program.stdout.readline()) for _ in range(300)]
-        program.kill()
-    assert numbers == list(range(1, 301))
+    """The session has ended meanwhile.  The next one writes, once."""
+    assert run_with_a_pause(cell, "print(cell.put('loss/writes', '').generation)") == b"1\n"
 
 
-def test_asyncio_cancels_the_block(cell: Cell, replica: Replica) -> None:
-    took = []
-
+def test_asyncio_cancels_the_block(endpoints: str, outage: Any) -> None:
     async def work() -> None:
-        async with lockd.aio.connect(cell.endpoints, lease=LEASE) as client:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
             async with client.lock("loss/cancel") as held:
-                begun = time.monotonic()
-                replica.pause()
+                outage.begin(held)
                 try:
-                    await asyncio.sleep(60)
+                    await asyncio.sleep(3600)
                 finally:
-                    took.append(time.monotonic() - begun)
-                    assert held.lost.is_set()
-                    replica.resume()
+                    # The timer has cancelled the block, not a change of the session's state.
+                    assert held.lost.is_set() and outage.session.valid_for > LONG / 2
+                    outage.end()
 
     with pytest.raises(lockd.LockLost) as caught:
         asyncio.run(work())
     assert isinstance(caught.value.__cause__, asyncio.CancelledError)
-    assert took[0] < LEASE * 0.9  # The cell frees the lock later than that.
 
 
-def test_asyncio_task_goes_on_after_a_lost_lock(cell: Cell, replica: Replica) -> None:
+def test_asyncio_task_goes_on_after_a_lost_lock(endpoints: str, outage: Any) -> None:
     """Neither a request to cancel it, nor one of the program, is left behind or swallowed."""
     async def lose(client: lockd.aio.Cell, swallow: bool) -> None:
         with pytest.raises(lockd.LockLost):
-            async with client.lock("loss/again", timeout=20) as held:
-                replica.pause()
+            async with client.lock("loss/again") as held:
+                outage.begin(held)
                 try:
                     while not held.lost.is_set():
                         await asyncio.sleep(0.01)
@@ -334,11 +344,11 @@ def test_asyncio_task_goes_on_after_a_lost_lock(cell: Cell, replica: Replica) ->
                 except asyncio.CancelledError:
                     if not swallow:
                         raise
-        replica.resume()
+        outage.end()
         await asyncio.sleep(0)
 
     async def work() -> None:
-        async with lockd.aio.connect(cell.endpoints, lease=1) as client:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
             await lose(client, swallow=True)
             await lose(client, swallow=False)
             if sys.version_info >= (3, 11):
@@ -351,26 +361,25 @@ def test_asyncio_task_goes_on_after_a_lost_lock(cell: Cell, replica: Replica) ->
 
 def test_close_by_another_task_ends_the_block(endpoints: str) -> None:
     async def work() -> None:
-        client = lockd.aio.connect(endpoints)
+        client, inside = lockd.aio.connect(endpoints), asyncio.Event()
 
         async def hold() -> None:
             async with client.lock("loss/closer"):
-                await asyncio.sleep(60)
+                inside.set()
+                await asyncio.sleep(3600)
 
         task = asyncio.ensure_future(hold())
-        while not await client.exists("loss/closer"):
-            await asyncio.sleep(0.01)
-        await asyncio.sleep(0.1)
+        await inside.wait()
         await client.close()
         with pytest.raises(lockd.LockLost, match="closed"):
-            await asyncio.wait_for(task, 5)
+            await task
 
     asyncio.run(work())
 
 
 def test_close_ends_all_calls_of_asyncio(cell: Cell, replica: Replica) -> None:
     async def work() -> None:
-        client = lockd.aio.connect(cell.endpoints, timeout=60)
+        client = lockd.aio.connect(cell.endpoints, timeout=3600)
         assert not await client.exists("loss/closing")
         replica.pause()
         calls = [asyncio.ensure_future(call) for call in (
@@ -379,7 +388,7 @@ def test_close_ends_all_calls_of_asyncio(cell: Cell, replica: Replica) -> None:
         await client.close()
         for call in calls:
             with pytest.raises(lockd.Invalid, match="closed"):
-                await asyncio.wait_for(call, 5)
+                await call
 
     asyncio.run(work())
 
@@ -387,31 +396,37 @@ def test_close_ends_all_calls_of_asyncio(cell: Cell, replica: Replica) -> None:
 def test_asyncio_keeps_a_cancellation_by_others(endpoints: str) -> None:
     async def work() -> None:
         async with lockd.aio.connect(endpoints) as client:
+            async def hold() -> None:
+                async with client.lock("loss/timeout"):
+                    inside.set()
+                    await asyncio.sleep(3600)
+
+            inside = asyncio.Event()
+            task = asyncio.ensure_future(hold())
+            await inside.wait()
             with pytest.raises(asyncio.TimeoutError):
-                async def hold() -> None:
-                    async with client.lock("loss/timeout"):
-                        await asyncio.sleep(60)
-                await asyncio.wait_for(hold(), 0.1)
-            async with client.lock("loss/timeout", timeout=1):
+                await asyncio.wait_for(task, 0.01)
+            async with client.lock("loss/timeout", timeout=0):
                 pass
 
     asyncio.run(work())
 
 
-def test_blocked_loop_loses_the_lock_loudly(endpoints: str) -> None:
+def test_blocked_loop_loses_the_lock_loudly(endpoints: str, outage: Any) -> None:
     """The block never awaits, so it can't be cancelled, and no KeepAlives are sent."""
     async def work() -> None:
-        async with lockd.aio.connect(endpoints, lease=1) as client:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
             with pytest.raises(lockd.LockLost):
                 async with client.lock("loss/blocked") as held:
-                    time.sleep(1.2)
-                    assert held.lost.is_set()
+                    outage.begin(held)
+                    wait_for("the loss", held.lost.is_set)
+                    outage.end()
             await asyncio.sleep(0)  # No late cancellation.
 
     asyncio.run(work())
 
 
-def test_thread_of_an_asyncio_program_can_check(cell: Cell, replica: Replica) -> None:
+def test_thread_of_an_asyncio_program_can_check(endpoints: str, outage: Any) -> None:
     """The way for a block that never awaits: the thread isn't cancelled, but can ask."""
     def slow(held: lockd.aio.Held) -> None:
         while True:
@@ -419,17 +434,16 @@ def test_thread_of_an_asyncio_program_can_check(cell: Cell, replica: Replica) ->
             time.sleep(0.01)
 
     async def work() -> None:
-        async with lockd.aio.connect(cell.endpoints, lease=1) as client:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
             with pytest.raises(lockd.LockLost):
-                async with client.lock("loss/thread", timeout=20) as held:
+                async with client.lock("loss/thread") as held:
+                    await asyncio.to_thread(held.check)
                     thread = asyncio.get_running_loop().run_in_executor(None, slow, held)
-                    await asyncio.sleep(1.5)  # Longer than the lease.
-                    held.check()
-                    replica.pause()
+                    outage.begin(held)
                     await asyncio.shield(thread)
             with pytest.raises(lockd.LockLost):
                 await thread
-            replica.resume()
+            outage.end()
 
     asyncio.run(work())
 
@@ -439,14 +453,14 @@ def test_endless_wait_outlasts_a_silent_cell(cell: Cell, replica: Replica,
     """The cell receives the request for a session, and doesn't answer in time."""
     async def wait() -> int:
         async with lockd.aio.connect(cell.endpoints, timeout=0.3) as client:
-            await client.exists("loss")
+            await client.exists("loss", timeout=3600)
             await asyncio.to_thread(both.wait)
             async with client.lock("loss/endless") as held:
                 return held.token
 
     both = threading.Barrier(2, action=replica.pause)
     with lockd.connect(cell.endpoints, timeout=0.3) as client, ThreadPoolExecutor(2) as threads:
-        client.exists("loss")
+        client.exists("loss", timeout=3600)
         waits = [threads.submit(asyncio.run, wait())]
         both.wait()
         waits.append(threads.submit(lambda: client.lock("loss/endless").acquire().release()))

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 import pathlib
 import re
 
@@ -18,9 +19,11 @@ def test_version_is_that_of_the_tree() -> None:
 
 
 def test_get_returns_what_was_put(endpoints: str) -> None:
-    words = ffi.new("char[]", endpoints.encode())
+    texts = {"endpoints": endpoints, "ca": os.environ["LOCKD_CA"], "cert": os.environ["LOCKD_CERT"],
+             "key": os.environ["LOCKD_KEY"], "credential": os.environ["LOCKD_CREDENTIAL_FILE"]}
+    members = {name: ffi.new("char[]", text.encode()) for name, text in texts.items()}
     options = ffi.new("struct lockd_client_options *",
-                      {"size": ffi.sizeof("struct lockd_client_options"), "endpoints": words})
+                      {"size": ffi.sizeof("struct lockd_client_options"), **members})
     client = ffi.new("struct lockd_client **")
     answer = ffi.new("struct lockd_answer **")
     assert lib.lockd_client_new(options, client) == lib.LOCKD_OK

@@ -15,7 +15,6 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, List, Optional
 
 import pytest
-from harness.cell import Cell
 
 import lockd
 import lockd.aio
@@ -49,11 +48,11 @@ def test_one_host_runs_the_job(endpoints: str) -> None:
 
 
 def test_next_time_it_runs_again(endpoints: str) -> None:
-    runs: List[float] = []
-    for _ in range(3):
-        start_everywhere(endpoints, "once/next", lambda: runs.append(time.time()), every=0.4)
-        time.sleep(0.4)
-    assert len(runs) == 3
+    an_hour_ago = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(hours=1)
+    with lockd.connect(endpoints) as cell:
+        for _ in range(3):
+            assert start_everywhere(endpoints, "once/next", lambda: "done").count("done") == 1
+            cell.put("once/next", jobs.mark_of(an_hour_ago))
 
 
 def test_another_host_takes_over_after_a_failure(endpoints: str) -> None:
@@ -89,15 +88,13 @@ def test_waiting_host_takes_over_at_once(endpoints: str) -> None:
     assert sorted(map(str, results)) == ["None", "None", "disk full", "done"]
 
 
-def test_lost_lock_leaves_the_job_undone(cell: Cell) -> None:
-    replica = cell.master()
-
+def test_lost_lock_leaves_the_job_undone(endpoints: str, outage: Any) -> None:
     def job(held: lockd.Held) -> None:
-        replica.pause()
+        outage.begin(held)
         held.lost.wait()
-        replica.resume()
+        outage.end()
 
-    with lockd.connect(cell.endpoints, lease=1) as client:
+    with lockd.connect(endpoints, lease=60) as client:
         with pytest.raises(lockd.LockLost):
             lockd.once("once/lost", every=3600, cell=client)(job)()
         assert client.get("once/lost").content == b""

@@ -11,6 +11,7 @@ from typing import Dict, Iterable, List
 
 import pytest
 from harness.cell import Cell
+from harness.outcome import ok
 from harness.tap import wait_for
 
 import lockd
@@ -185,20 +186,24 @@ def test_mirror_that_was_not_awaited_is_no_empty_one(endpoints: str) -> None:
     asyncio.run(work())
 
 
-def test_leader_without_a_cell() -> None:
-    with lockd.connect("127.0.0.1:1", timeout=0.2) as cell:
-        with pytest.raises(lockd.Unavailable, match="Connection refused"):
+def test_leader_without_a_cell(nowhere: str) -> None:
+    def reason() -> str:
+        with pytest.raises(lockd.Unavailable) as caught:
             cell.leader("office")
+        return str(caught.value)
+
+    with lockd.connect(nowhere, timeout=0.2) as cell:
+        wait_for("the error to name the reason", lambda: "Connection refused" in reason())
 
 
 def test_mirror_follows_rights(cell: Cell) -> None:
     with lockd.connect(cell.endpoints) as client:
-        client.put("acl/others", "no-such-principal")
+        ok(cell.admin("put", "acl/others", "no-such-principal"))
         client.put("mirror/rights/port", "1")
         mirror = client.mirror("mirror/rights")
-        for command in (("acl", "set", "--read", "others"), ("put",), ("acl", "set", "--read", "")):
-            done = cell.lockctl(*command, "mirror/rights/port", *["2"] * (command == ("put",)))
-            assert done.returncode == 0, done
+        ok(cell.admin("acl", "set", "--read", "others", "mirror/rights/port"))
+        ok(cell.lockctl("put", "mirror/rights/port", "2"))
+        ok(cell.admin("acl", "set", "--read", "users", "mirror/rights/port"))
         wait_for("the mirror to follow", lambda: mirror.snapshot() == {"port": "2"}, 10)
 
 

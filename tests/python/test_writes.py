@@ -3,17 +3,16 @@
 
 from __future__ import annotations
 
-import json
 import math
-import socket
-import time
-from typing import Any, Callable, Dict, Iterator
+from typing import Any, Callable, Iterator
 
 import pytest
 
 import lockd
 import lockd.aio
+from harness.cell import Cell
 from harness.recipes import blocks
+from harness.tap import wait_for
 from lockd import Create, Delete, Get, If, Put
 from test_files import InLoop
 
@@ -25,15 +24,9 @@ def client(request: pytest.FixtureRequest, endpoints: str) -> Iterator[Any]:
     client.close()
 
 
-def request_of(endpoints: str, method: str, **parameters: object) -> Dict[str, Any]:
-    """The result of a request that the package doesn't have."""
-    host, _, port = endpoints.split(",")[0].rpartition(":")
-    with socket.create_connection((host, int(port)), timeout=10) as connection:
-        line = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
-        connection.sendall(json.dumps(line).encode() + b"\n")
-        reply: Dict[str, Any] = json.loads(connection.makefile().readline())
-    assert "result" in reply, reply
-    return reply
+def set_quota(cell: Cell, name: str, nodes: int) -> None:
+    with cell.client("root") as client:
+        client.call("cell.configure", name=f"/ls/local/{name}", nodes=nodes)
 
 
 def test_transaction_is_executed_whole_or_not(client: Any) -> None:
@@ -124,16 +117,13 @@ def test_file_expires_and_directory_has_content(client: Any) -> None:
     assert client.get(f"{root}/d").text == "about" and client.stat(f"{root}/d").directory
     assert client.create(f"{root}/e", "new", directory=True) == f"{root}/e"
     assert client.get(f"{root}/e").text == "new"
-    end = time.monotonic() + 30
-    while client.exists(f"{root}/soon"):
-        assert time.monotonic() < end
-        time.sleep(0.1)
+    wait_for("the file to expire", lambda: not client.exists(f"{root}/soon"), every=0.1)
 
 
-def test_quota_is_shown_and_reached(client: Any, endpoints: str) -> None:
+def test_quota_is_shown_and_reached(client: Any, cell: Cell) -> None:
     root = f"quota/{type(client).__name__}"
     client.mkdir(root)
-    request_of(endpoints, "cell.configure", name=f"/ls/local/{root}", nodes=1)
+    set_quota(cell, root, nodes=1)
     client.put(f"{root}/a", "abc")
     with pytest.raises(lockd.QuotaReached, match="quota of .*1 of 1 nodes.*; delete some") as error:
         client.put(f"{root}/b", "")
@@ -141,17 +131,15 @@ def test_quota_is_shown_and_reached(client: Any, endpoints: str) -> None:
     stat = client.stat(root)
     assert stat.quota.name.endswith(root) and stat.quota.principal == ""
     assert (stat.quota.nodes, stat.quota.bytes, stat.quota.used_nodes) == (1, None, 1)
-    assert stat.owner and client.stat(f"{root}/a").quota is None
+    assert stat.owner == "tester" and client.stat(f"{root}/a").quota is None
 
 
-def test_lock_does_not_wait_for_a_quota(endpoints: str) -> None:
-    with lockd.connect(endpoints) as cell:
-        cell.mkdir("quota/locks")
-        request_of(endpoints, "cell.configure", name="/ls/local/quota/locks", nodes=0)
-        begin = time.monotonic()
+def test_lock_does_not_wait_for_a_quota(cell: Cell) -> None:
+    with lockd.connect(cell.endpoints) as client:
+        client.mkdir("quota/locks")
+        set_quota(cell, "quota/locks", nodes=0)
         with pytest.raises(lockd.QuotaReached):
-            cell.lock("quota/locks/a", 30).acquire()
-        assert time.monotonic() - begin < 20
+            client.lock("quota/locks/a", timeout=3600).acquire()
 
 
 def test_lock_has_places(endpoints: str) -> None:
