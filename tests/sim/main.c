@@ -11,12 +11,12 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/sim/cases.h"
-#include "tests/sim/fail_overs.h"
-#include "tests/sim/groups.h"
-#include "tests/sim/latencies.h"
-#include "tests/sim/pool.h"
-#include "tests/sim/sweep.h"
+#include "tests/sim/experiments/fail_overs.h"
+#include "tests/sim/experiments/latencies.h"
+#include "tests/sim/experiments/sweep.h"
+#include "tests/sim/group/groups.h"
+#include "tests/sim/world/cases.h"
+#include "tests/sim/world/pool.h"
 
 /* Replaces the C library's.  A failed assertion in the core fails the seed, as any check. */
 void __assert_fail(const char *assertion, const char *file, unsigned line, const char *function)

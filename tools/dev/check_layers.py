@@ -235,8 +235,9 @@ def check_pure(found):
 
 
 def folder_of(path):
-    """The parts of the core count as one folder: core.h joins them.  So do rooms for groups."""
-    whole = [folder for folder in ("lockd/core", "lease", "libclient/engine")
+    """The parts of the core count as one folder: core.h joins them.  So do rooms for groups,
+    and the parts of the simulator, which world.h joins."""
+    whole = [folder for folder in ("lockd/core", "lease", "libclient/engine", "tests/sim")
              if path.startswith(folder + "/")]
     return whole[0] if whole else path.rpartition("/")[0]
 

@@ -7,9 +7,9 @@
  * ledger looks at the copy after each of them.
  */
 #include "paxos/codec.h"
+#include "tests/sim/cell/net.h"
 #include "tests/sim/group/group.h"
 #include "tests/sim/group/ledger.h"
-#include "tests/sim/net.h"
 
 enum { QUEUE_COMMANDS = 1024, PART_BYTES = 4096 };
 

@@ -4,10 +4,10 @@
  * milliseconds, so many faults are aimed: they follow right after a cell has executed an order,
  * or has sent or applied a step of a span.
  */
+#include "tests/sim/cell/net.h"
+#include "tests/sim/faults/nemesis_internal.h"
 #include "tests/sim/group/group.h"
 #include "tests/sim/group/users.h"
-#include "tests/sim/nemesis_internal.h"
-#include "tests/sim/net.h"
 
 enum {
     FAULT_US_MAX = 8000000,

@@ -25,8 +25,8 @@
 #include "lease/group/group.h"
 #include "lease/span/span.h"
 #include "libclient/wire/wire.h"
-#include "tests/sim/replica.h"
-#include "tests/sim/run.h"
+#include "tests/sim/cell/replica.h"
+#include "tests/sim/world/run.h"
 #include "tools/lockctl/group/mover.h"
 
 #define GROUP_NAME "g"

@@ -2,10 +2,10 @@
  *
  * Takes backups of cells, loses cells, and restores them as `lockd restore` does.
  */
-#include "tests/sim/disk_internal.h"
+#include "tests/sim/cell/net.h"
+#include "tests/sim/disk/disk_internal.h"
 #include "tests/sim/group/group.h"
 #include "tests/sim/group/ledger.h"
-#include "tests/sim/net.h"
 
 enum {
     REVISION_BITS = 21, /* As in lockd/boot_recover.c. */

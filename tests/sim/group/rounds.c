@@ -8,7 +8,7 @@
  * Then many clients compete for two accounts in different cells, with transfers, audits, plain
  * writes and reads, while an operator moves one of the two.  All checks of the seeds apply.
  */
-#include "tests/sim/groups.h"
+#include "tests/sim/group/groups.h"
 #include "tests/sim/group/txns.h"
 
 enum {

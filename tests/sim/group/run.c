@@ -4,7 +4,7 @@
  * while faults strike.  Then the faults end, and one mover must put everything in its place
  * while the clients go on.  At the end the clients give up all that they hold.
  */
-#include "tests/sim/groups.h"
+#include "tests/sim/group/groups.h"
 
 #include "tests/sim/group/txns.h"
 

@@ -10,7 +10,7 @@
  * Then one session keeps many writes outstanding while a few of its names move.  The cell
  * pauses all that follow a paused write, and the session must recover from that at once.
  */
-#include "tests/sim/groups.h"
+#include "tests/sim/group/groups.h"
 #include "tests/sim/group/users.h"
 
 enum {

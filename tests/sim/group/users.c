@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/group/txns.h"
 
-#include "tests/sim/fail_alloc.h"
-#include "tests/sim/callbacks.h"
+#include "tests/sim/agents/callbacks.h"
+#include "tests/sim/faults/fail_alloc.h"
 
 enum {
     SETTLE_MAX = 100000, /* Requests and events of an engine without time passing. */
