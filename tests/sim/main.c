@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "tests/sim/experiments/fail_overs.h"
 #include "tests/sim/experiments/latencies.h"
@@ -97,8 +96,7 @@ static const struct argp_option option_table[] = {
      "Connect the replicas by every graph of one-way links", 1},
     {"sample", OPTION_SAMPLE, "K", 0,
      "Do only every K-th run of --sweep, --one-loss or --digraphs", 1},
-    {"offset", OPTION_OFFSET, "N", 0,
-     "With --sample, begin at run N modulo K (default: changes each day)", 1},
+    {"offset", OPTION_OFFSET, "N", 0, "With --sample, begin at run N modulo K (default: 0)", 1},
     {"scenario", OPTION_SCENARIO, "N", 0, "Run only scenario N", 1},
     {"sc", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"point", OPTION_POINT, "P", 0,
@@ -359,7 +357,6 @@ int main(int argc, char **argv)
     };
     struct options o = {.pool = {.run = {.seconds = 60}, .first = 1, .last = 100, .jobs = 2}};
     o.sweep.sample = 1;
-    o.sweep.offset = (uint64_t)time(NULL) / (24 * 60 * 60);
     argp_parse(&argp, argc, argv, 0, NULL, &o);
     char command[1024];
     o.pool.command = replay_command(argv[0], &o, command, sizeof command);
