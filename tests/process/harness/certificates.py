@@ -8,7 +8,8 @@ import subprocess
 import tempfile
 
 from harness import rpc
-from harness.programs import LOCKCTL, run
+from harness.programs import BUILD, LOCKCTL, run
+from harness.user import give_away
 
 
 class Authority:
@@ -28,6 +29,7 @@ class Authority:
     def cert(self, *arguments):
         done = run(LOCKCTL, "cert", "--dir", self.folder, *arguments)
         assert done.returncode == 0, done.stderr.decode()
+        give_away(BUILD, self.folder)
 
     def files(self, name):
         """The fields of "tls" and "peer_tls" for a certificate."""

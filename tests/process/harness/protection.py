@@ -22,9 +22,7 @@ import ssl
 from typing import Any, Sequence
 
 from harness.certificates import Authority
-from harness.programs import BUILD
 from harness.rpc import CellClient, RpcError, Unknown
-from harness.user import give_away
 
 USER, ADMIN, HOST = "tester", "admin", "host"
 
@@ -53,7 +51,6 @@ def replica_files(cell: str, number: int, host: str) -> dict[str, str]:
     issuer.cert("replica", cell, number, host, "127.0.0.1", "localhost")
     for suffix in ("pem", "key"):
         (issuer.folder / f"replica-{number}.{suffix}").rename(issuer.folder / f"{name}.{suffix}")
-    give_away(BUILD, issuer.folder)
     return issuer.files(name)
 
 
@@ -61,7 +58,6 @@ def replica_files(cell: str, number: int, host: str) -> dict[str, str]:
 def certificate(principal: str) -> dict[str, str]:
     """The environment variables of a client that has only a certificate."""
     authority().client(principal)
-    give_away(BUILD, authority().folder)
     files = authority().files(f"client-{principal}")
     return {"LOCKD_CA": files["ca"], "LOCKD_CERT": files["cert"], "LOCKD_KEY": files["key"]}
 

@@ -8,7 +8,9 @@ import tempfile
 
 from harness.cell import LOCKD, Cell
 from harness.disk import faulty
+from harness.programs import BUILD
 from harness.tap import wait_for
+from harness.user import give_away
 
 PROXY = LOCKD.parents[1] / "tests" / "process" / "chaos" / "proxy"
 FOLDER = "/ls/local/state"
@@ -60,6 +62,7 @@ class Troubled(Cell):
         self.memory = pathlib.Path(tempfile.mkdtemp(prefix="lockd-test-", dir="/dev/shm")) \
             if apart else None
         if apart:
+            give_away(BUILD, self.memory)
             self.victim.folder = self.memory / "store"
             self.victim.write_config()
 
