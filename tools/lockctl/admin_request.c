@@ -80,6 +80,39 @@ const struct wire_status *admin_request_find_master(struct admin_request *a)
     }
 }
 
+static bool has_answered(const struct cell_status *s, uint64_t replica)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (s->views[i].answered && s->views[i].status->replica == replica) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A client without a certificate reaches only the replica of its local socket.  That replica
+ * has a later epoch once it has applied the first entry of the next master. */
+const struct wire_status *admin_request_find_successor(struct admin_request *a)
+{
+    const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    const struct cell_status *s = &a->cell_status;
+    const uint64_t old_epoch = s->master != NULL ? s->master->epoch : UINT64_MAX;
+    for (;;) {
+        update_status(a, deadline_ms);
+        for (size_t i = 0; s->master == NULL && i < s->count; i++) {
+            const struct wire_status *status = s->views[i].status;
+            if (s->views[i].answered && status->epoch > old_epoch && status->master != 0 &&
+                !has_answered(s, status->master)) {
+                return status;
+            }
+        }
+        if (s->master != NULL || clock_now_ms() >= deadline_ms) {
+            return s->master;
+        }
+        clock_sleep_ms(PAUSE_MS);
+    }
+}
+
 enum exit_code admin_request_no_master(const struct admin_request *a)
 {
     if (a->followed[0] != 0) {
@@ -171,20 +204,26 @@ static enum exit_code exit_code_of(enum wire_error error)
                                           : EXIT_OTHER;
 }
 
+/* Only the master's own local socket makes this client root. */
+static void name_masters_socket(const struct admin_request *a, uint64_t master)
+{
+    print_error(a->ctl, /* name= */ NULL,
+                "only root may, on the machine of the master, replica %" PRIu64
+                "%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
+                master, a->followed[0] != 0 ? " of the cell " : "", a->followed,
+                a->ctl->command->name);
+}
+
 static enum exit_code refuse(const struct admin_request *a, const struct wire_reply *reply)
 {
     if (reply->message.size == 0) {
         return admin_request_no_master(a);
     }
     if (reply->error == WIRE_DENIED && text_equals(reply->message, text_of(DENIED))) {
-        /* Only the master's own local socket makes this client root.  If the user has given
-         * another replica's, lockctl has sent the request to a port of the master, and got the
-         * principal of that port. */
-        print_error(a->ctl, /* name= */ NULL,
-                    "only root may, on the machine of the master, replica %" PRIu64
-                    "%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
-                    a->first_master, a->followed[0] != 0 ? " of the cell " : "", a->followed,
-                    a->ctl->command->name);
+        /* If the user has given another replica's socket, lockctl has sent the request to a
+         * port of the master, and got a different principal there. */
+        const struct wire_status *master = a->cell_status.master;
+        name_masters_socket(a, master != NULL ? master->replica : a->first_master);
         return EXIT_DENIED;
     }
     print_error(a->ctl, /* name= */ NULL, "%.*s%s", width(reply->message), reply->message.data,
@@ -212,7 +251,9 @@ enum exit_code admin_request_run(struct admin_request *a, struct wire_request *r
                                  admin_request_is_executed *is_executed)
 {
     const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    const bool local = strncmp(a->ctl->endpoints, "unix:", strlen("unix:")) == 0;
     bool unsure = false;
+    uint64_t unreached = 0; /* The master that the last reply has named instead. */
     for (;;) {
         struct wire_reply reply;
         update_status(a, deadline_ms);
@@ -232,7 +273,14 @@ enum exit_code admin_request_run(struct admin_request *a, struct wire_request *r
             return refuse(a, &reply);
         }
         unsure = unsure || outcome == UNSURE;
+        if (reply.message.size > 0) {
+            unreached = reply.error == WIRE_NOT_MASTER ? reply.master_id : 0;
+        }
         if (clock_now_ms() >= deadline_ms) {
+            if (!unsure && local && unreached != 0) {
+                name_masters_socket(a, unreached);
+                return EXIT_UNAVAILABLE;
+            }
             if (!unsure) {
                 return refuse(a, &reply);
             }

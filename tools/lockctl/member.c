@@ -313,35 +313,37 @@ enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
 
 /* -------------------------------------------------------------------- transfer */
 
+static bool is_successor(const struct admin_request *a, uint64_t to, uint64_t master)
+{
+    return to != 0 ? master == to : master != a->first_master;
+}
+
 static bool is_transferred(const struct admin_request *a, const struct wire_request *request)
 {
-    const uint64_t master = a->cell_status.master->replica;
-    return request->replica != 0 ? master == request->replica : master != a->first_master;
+    return is_successor(a, request->replica, a->cell_status.master->replica);
 }
 
 static enum exit_code transfer(const struct lockctl *ctl, struct admin_request *a, uint64_t to)
 {
     struct wire_request request = request_of(OP_CELL_TRANSFER, to, "");
-    const struct wire_status *master = admin_request_find_master(a);
-    if (master == NULL || !is_transferred(a, &request)) {
+    const struct wire_status *status = admin_request_find_master(a);
+    if (status == NULL || !is_transferred(a, &request)) {
         const enum exit_code code = admin_request_run(a, &request, is_transferred);
         if (code != EXIT_DONE) {
             return code;
         }
-        /* The new master may need a moment until it serves. */
-        master = admin_request_find_master(a);
+        status = admin_request_find_successor(a);
     }
-    if (master == NULL) {
+    if (status == NULL) {
         return admin_request_no_master(a);
     }
+    const uint64_t master = status->serving ? status->replica : status->master;
     if (ctl->output == OUTPUT_JSON) {
-        printf("{\"master_id\":%" PRIu64 ",\"epoch\":%" PRIu64 "}\n", master->replica,
-               master->epoch);
+        printf("{\"master_id\":%" PRIu64 ",\"epoch\":%" PRIu64 "}\n", master, status->epoch);
     } else {
-        printf("replica %" PRIu64 " is the master, epoch %" PRIu64 "\n", master->replica,
-               master->epoch);
+        printf("replica %" PRIu64 " is the master, epoch %" PRIu64 "\n", master, status->epoch);
     }
-    return is_transferred(a, &request) ? EXIT_DONE : EXIT_AGAIN;
+    return is_successor(a, to, master) ? EXIT_DONE : EXIT_AGAIN;
 }
 
 enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)

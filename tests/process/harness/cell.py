@@ -134,6 +134,10 @@ class Replica:
         return run(*unprivileged(BUILD), binary or LOCKD, *arguments, "--config", self.config_path,
                    **options)
 
+    def lockctl(self, *arguments, program=(LOCKCTL,), **options):
+        """Runs lockctl as on the replica's machine: at its local socket, without a certificate."""
+        return run(*program, "--endpoints", self.local, *arguments, identity={}, **options)
+
     def wipe(self):
         shutil.rmtree(self.folder)
 

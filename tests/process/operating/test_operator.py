@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The commands of lockctl for operators: health, member, transfer, backup."""
+"""The commands of lockctl for operators: health, member, transfer, backup.  Those that need root
+run as on a replica's machine: at its local socket, and without a certificate."""
 
 import json
 import signal
 import socket
 import sqlite3
 import threading
-import time
 
-from harness.cell import LOCKCTL, LOCKD, Cell, run, shared_cell
+from harness.cell import LOCKCTL, STEADY, Cell, shared_cell
 from harness.outcome import fails, ok
 from harness.program import Program
 from harness.proxy import Proxy
@@ -17,6 +17,20 @@ from harness.writers import Writers
 
 USAGE, CONFLICT, UNAVAILABLE, MAYBE_OLD, DENIED = 64, 65, 69, 74, 77
 HEALTHY, WEAK, DOWN = 0, 1, 2
+
+
+def root(cell, *arguments):
+    return cell.master().lockctl(*arguments)
+
+
+def transfer(cell, *arguments):
+    """Returns the result.  It may take a while until another member can take over."""
+
+    def attempt():
+        done = root(cell, "-o", "json", "transfer", *arguments)
+        return b"can take over now" not in done.stderr and json.loads(ok(done))
+
+    return wait_for("a member that can take over", attempt)
 
 
 def members(cell):
@@ -37,7 +51,7 @@ def nodes(path):
 
 @case("health: exit status 0 healthy, 1 survives fewer failures than its size allows, 2 no master")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         master = cell.master()
         done = cell.lockctl("health")
         assert done.returncode == HEALTHY and b"healthy: 3 voters" in done.stdout, done
@@ -60,7 +74,7 @@ def _():
 
 @case("health: a replica that only lockctl can't reach is no alarm")
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         hidden = cell.replicas[2]
         hidden.write_config(advertise=f"{cell.host}:1")
         cell.start()
@@ -77,18 +91,18 @@ def _():
 
 @case("member replace: a new replica takes a dead one's place; a repetition changes nothing")
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         assert sorted(members(cell)) == [1, 2, 3]
         dead = cell.followers()[0]
         dead.kill()
         address = f"{cell.host}:{cell.port + 14}"
         other = cell.followers()[0].number  # A mistyped id must not cost the cell a member.
-        fails(CONFLICT, cell.lockctl("member", "replace", dead.number, other, address),
+        fails(CONFLICT, root(cell, "member", "replace", dead.number, other, address),
               "nothing was changed")
         assert sorted(members(cell)) == [1, 2, 3]
         for again in (False, True):
-            done = cell.lockctl("member", "replace", dead.number, 4, address)
+            done = root(cell, "member", "replace", dead.number, 4, address)
             output = ok(done)
             assert "lockd init --join" in output, output
             assert (b"is no member: it was removed before" in done.stderr) == again, done
@@ -97,32 +111,32 @@ def _():
             assert now[4]["learner"] and now[4]["peer"] == address, now
         done = cell.lockctl("health")
         assert done.returncode == WEAK and b"start it there" in done.stdout, done
-        ok(cell.lockctl("member", "add", 4, address))
-        fails(CONFLICT, cell.lockctl("member", "add", 4, f"{cell.host}:1"), "member already")
-        fails(CONFLICT, cell.lockctl("member", "add", dead.number, address), "used before")
-        fails(CONFLICT, cell.lockctl("member", "remove", 9), "no member")
-        ok(cell.lockctl("member", "remove", 4))
+        ok(root(cell, "member", "add", 4, address))
+        fails(CONFLICT, root(cell, "member", "add", 4, f"{cell.host}:1"), "member already")
+        fails(CONFLICT, root(cell, "member", "add", dead.number, address), "used before")
+        fails(CONFLICT, root(cell, "member", "remove", 9), "no member")
+        ok(root(cell, "member", "remove", 4))
         assert 4 not in members(cell)
 
 
 @case("a replica whose store is lost: each message leads to `member replace`")
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         lost, other = cell.followers()
         way_out = f"lockctl member replace {lost.number} "
         lost.kill()
         lost.wipe()
-        done = run(LOCKD, "--config", lost.config_path)
+        done = lost.lockd()
         assert done.returncode == 1 and way_out in done.stderr.decode(), done
-        fails(CONFLICT, cell.lockctl("member", "add", lost.number, lost.peer), way_out)
+        fails(CONFLICT, root(cell, "member", "add", lost.number, lost.peer), way_out)
         done = cell.lockctl("health")
         assert done.returncode == WEAK and way_out in done.stdout.decode(), done
-        done = run(LOCKD, "init", "--join", "--config", lost.config_path)
+        done = lost.lockd("init", "--join")
         assert done.returncode == 0 and b"lockctl member replace" in done.stdout, done
         lost.start()
         wait_for("the reason in the log", lambda: "`lockctl member replace`" in lost.log())
-        ok(cell.lockctl("member", "add", other.number, other.peer))
+        ok(root(cell, "member", "add", other.number, other.peer))
 
 
 @case("member, transfer, backup: exit status 64 for invalid arguments")
@@ -157,24 +171,24 @@ def _():
                 (USAGE, "--kinds takes content", "watch", "--kinds", escape, "x"),
                 (66, "see: lockctl acl ls", "acl", "ls", "none"),
                 (66, "see: lockctl credential list", "credential", "revoke", long)):
-            done = cell.lockctl(*arguments)
+            done = root(cell, *arguments)
             fails(status, done, words)
             shown = done.stderr.decode()
             assert escape not in shown and long not in shown, shown
         address = f"{cell.host}:{cell.port + 14}"
-        ok(cell.lockctl("member", "add", 4, address))
-        done = cell.lockctl("member", "add", 5, address)
+        ok(root(cell, "member", "add", 4, address))
+        done = root(cell, "member", "add", 5, address)
         assert done.returncode == 0 and b"replica 4 has the same address" in done.stderr, done
 
 
 @case("settings: the size of history, for all replicas, also after a restart")
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         assert ok(cell.lockctl("settings")) == "history=67108864\n"
         for wrong in ("history=1", "history=2GiB", "history=", "history", "color=red"):
             fails(USAGE, cell.lockctl("settings", wrong), "see lockctl settings --help")
-        assert ok(cell.lockctl("settings", "history=1 mib")) == "history=1048576\n"
+        assert ok(root(cell, "settings", "history=1 mib")) == "history=1048576\n"
         with cell.client() as client:
             for number in range(400):
                 client.call("node.put", name="/ls/local/f", content=f"{number}" * 1000)
@@ -188,28 +202,39 @@ def _():
             replica.start(wait=False)
         cell.master()
         assert json.loads(ok(cell.lockctl("-o", "json", "settings"))) == {"history": 1 << 20}
-        ok(cell.lockctl("mkdir", "acl"))
-        ok(cell.lockctl("put", "acl/admins", "somebody"))
-        ok(cell.lockctl("acl", "set", "--change", "admins", "/ls/local"))
-        fails(DENIED, cell.lockctl("settings", "history=2MiB"), "root")
+        fails(DENIED, cell.admin("settings", "history=2MiB"), "root")
 
 
 @case("transfer: to the named replica, or to any other one")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         target = cell.followers()[0]
-        output = json.loads(ok(cell.transfer(target.number)))
-        assert output["master_id"] == target.number, output
-        ok(cell.lockctl("transfer", target.number))  # It is the master already.
-        output = json.loads(ok(cell.transfer()))
-        assert output["master_id"] != target.number, output
+        output = transfer(cell, target.number)
+        assert output == {"master_id": target.number, "epoch": target.status()["epoch"]}, output
+        ok(target.lockctl("transfer", target.number))  # It is the master already.
+        output = transfer(cell)
+        assert output["master_id"] == cell.master().number != target.number, output
     with shared_cell(count=1) as cell:
-        fails(CONFLICT, cell.lockctl("transfer"), "no other member")
+        fails(CONFLICT, root(cell, "transfer"), "no other member")
+
+
+@case("member remove: a master hands over, and the message names the next one")
+def _():
+    with Cell(**STEADY) as cell:
+        cell.start()
+        for status, run_at in ((UNAVAILABLE, root), (DENIED, Cell.root)):  # With a certificate.
+            cell.wait_settled()
+            old = cell.master()
+            done = run_at(cell, "member", "remove", old.number)
+            fails(status, done, f"on the machine of the master, replica {cell.master().number}:")
+            assert cell.master() is not old
+        ok(root(cell, "member", "remove", old.number))
+        assert old.wait_exit() == 1 and old.number not in members(cell)
 
 
 @case("backup: a backup under load has all writes that were acknowledged before it")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         path = cell.folder / "backup"
         path.write_bytes(b"an older backup")
         ok(cell.lockctl("mkdir", "-p", "a/b"))
@@ -218,7 +243,7 @@ def _():
         with Writers(cell, 8) as writers:
             writers.wait(50)
             ok(cell.lockctl("put", "a/last", "word"))
-            output = json.loads(ok(cell.lockctl("-o", "json", "backup", path)))
+            output = json.loads(ok(cell.followers()[0].lockctl("-o", "json", "backup", path)))
             writers.wait(10)
         found = facts(path)
         assert found["revision"] == output["revision"] and found["cell"] == "test", (found, output)
@@ -237,7 +262,7 @@ def _():
         path = cell.folder / "backup"
         for content in (b"1", b"2"):
             ok(cell.lockctl("put", "a", stdin=content))
-            ok(cell.lockctl("backup", path))
+            ok(root(cell, "backup", path))
             assert nodes(path)["a"][2] == content
 
 
@@ -272,7 +297,7 @@ class BreakingProxy(Proxy):
 
 @case("backup: exit status 74 without a master, because the newest writes may be missing")
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         ok(cell.lockctl("put", "f", "word"))
         cell.wait_settled()
@@ -281,13 +306,14 @@ def _():
             replica.kill()
         wait_for("the master to step down", lambda: not last.status()["serving"])
         path = cell.folder / "backup"
-        fails(MAYBE_OLD, cell.lockctl("backup", path), "newest writes")
+        fails(MAYBE_OLD, last.lockctl("backup", path), "newest writes")
         assert nodes(path)["f"] == ("file", 4, b"word"), nodes(path)
 
 
 @case("backup: continues after a broken connection")
 def _():
-    with shared_cell(count=1) as cell:
+    with Cell(1, plain=True) as cell:  # Only without access lists does a port serve backups.
+        cell.start()
         for number in range(8):
             ok(cell.lockctl("put", f"f{number}", stdin=bytes([number]) * 256 * 1024))
         path = cell.folder / "backup"
@@ -303,40 +329,44 @@ def _():
 def _():
     with shared_cell(count=1) as cell:
         path = cell.folder / "failed"
-        fails(1, cell.lockctl("backup", cell.folder / "none" / "backup"), "No such file")
+        fails(1, root(cell, "backup", cell.folder / "none" / "backup"), "No such file")
         cell.replicas[0].kill()
-        fails(UNAVAILABLE, cell.lockctl("--timeout", "1s", "backup", path), "refused")
+        fails(UNAVAILABLE, cell.replicas[0].lockctl("--timeout", "1s", "backup", path), "refused")
         assert not list(cell.folder.glob("failed*"))
         # As under nohup(1), it goes on after a hangup.
-        with Program("env", "--ignore-signal=HUP", LOCKCTL, "--endpoints", cell.endpoints,
-                     "backup", path) as backup:
+        with Program("env", "--ignore-signal=HUP", LOCKCTL, "--endpoints", cell.replicas[0].local,
+                     "--timeout", "1h", "backup", path) as backup:
             wait_for("an unfinished file", lambda: list(cell.folder.glob("failed*")))
             backup.process.send_signal(signal.SIGHUP)
-            time.sleep(0.1)
-            assert backup.process.poll() is None
-            backup.process.send_signal(signal.SIGTERM)
-            assert backup.process.wait(10) == -signal.SIGTERM
+            backup.process.send_signal(signal.SIGTERM)  # The lower number arrives first.
+            assert backup.process.wait() == -signal.SIGTERM
         assert not list(cell.folder.glob("failed*"))
 
 
-@case("backup, transfer and member need root once a node names an ACL")
+@case("backup, transfer and member need root, even for an administrator")
 def _():
-    with Cell() as cell:
-        master = cell.start()
+    with shared_cell(**STEADY) as cell:
+        master, follower = cell.master(), cell.followers()[0]
         path = cell.folder / "backup"
-        ok(cell.lockctl("mkdir", "acl"))
-        ok(cell.lockctl("put", "acl/admins", "somebody"))
-        ok(cell.lockctl("acl", "set", "--change", "admins", "/ls/local"))
-        fails(DENIED, cell.lockctl("backup", path), "root")
-        fails(DENIED, cell.lockctl("transfer"), "root")
-        fails(DENIED, cell.lockctl("member", "remove", master.number), "root")
-        ok(cell.lockctl("backup", path, endpoints=master.local))
+        fails(DENIED, cell.admin("backup", path), "root")
+        fails(DENIED, cell.admin("transfer"), "root")
+        fails(DENIED, cell.admin("member", "remove", master.number), "root")
+        ok(master.lockctl("backup", path))
         assert "acl/admins" in nodes(path)
-        follower = cell.followers()[0]
-        ok(cell.lockctl("backup", path, endpoints=follower.local))
-        fails(DENIED, cell.lockctl("transfer", endpoints=follower.local),
+        fails(DENIED, cell.root("transfer", endpoints=follower.local),
               f"the master, replica {master.number}")
-        ok(cell.transfer(endpoints=master.local))
+
+
+@case("in a plain cell, every client may back up, transfer and change members")
+def _():
+    with Cell(plain=True, **STEADY) as cell:
+        master = cell.start()
+        ok(cell.lockctl("backup", cell.folder / "backup"))
+        assert json.loads(ok(cell.transfer(master.number % 3 + 1)))["master_id"] != master.number
+        cell.wait_settled()
+        master = cell.master()
+        ok(cell.lockctl("member", "remove", master.number))  # lockctl follows the handover.
+        assert master.wait_exit() == 1
 
 
 main()
