@@ -7,6 +7,8 @@
 
 #include "lease/lease.h"
 
+#include <stdio.h>
+
 enum { NAMES = 64, CONTENT = 256, COMMAND_MAX = 256 * 1024, SESSION = 7, EPOCH = 65537 };
 
 struct state {
@@ -164,6 +166,40 @@ static void lock(void *context)
     (void)apply_logged(s);
 }
 
+/* ------------------------------------------------- an operator's look at many locks */
+
+enum { LOCKS = 10000, LOCKS_SHOWN = 100 };
+
+static void hold_many(struct state *s)
+{
+    for (uint32_t i = 0; i < LOCKS; i++) {
+        char name[16];
+        struct lease_command command = of_session(s, LEASE_CMD_ACQUIRE);
+        command.path = bytes_of(name, (size_t)snprintf(name, sizeof name, "d/lock%u", i));
+        command.create = true;
+        log_command(s, &command);
+        (void)apply_logged(s);
+    }
+}
+
+static bool is_listed(void *context, struct bytes acl)
+{
+    (void)context;
+    (void)acl;
+    return true;
+}
+
+static void find_longest(void *context)
+{
+    static struct lease_lock locks[LOCKS_SHOWN];
+    const struct state *s = context;
+    const struct lease_reader reader = {.is_listed = is_listed};
+    bool partial = false;
+    const uint32_t count =
+        lease_longest(s->lease, LEASE_LONGEST_HELD, &reader, LOCKS_SHOWN, locks, &partial);
+    assert(count == LOCKS_SHOWN);
+}
+
 /* -------------------------------------------------- a transaction at its limits */
 
 enum { DEEP = 2 * (LEASE_DEPTH_MAX - 1), DEEP_NAME = DEEP + 3 };
@@ -258,6 +294,9 @@ int main(void)
                           .prepare = log_txn,
                           .run = put,
                           .context = &state});
+    hold_many(&state);
+    bench(&(struct bench){
+        .name = "lease-longest-of-10000", .count = 50, .run = find_longest, .context = &state});
     lease_free(state.lease);
     return 0;
 }

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """`cell.overview`: what an operator looks at first, at each replica, as far as the client may read
-it, and as quickly with many locks as without."""
+it.  tests/bench/bench_lease.c counts its work with many locks."""
 
-import threading
 import time
 
-from harness.cell import Cell, Replica, shared_cell
+from harness.cell import STEADY, Cell, Replica
+from harness.outcome import ok
 from harness.rpc import Connection
 from harness.sessions import Session
-from harness.tap import case, main, note, wait_for
+from harness.tap import case, main, wait_for
 
 
 def names(locks: list[dict]) -> list[str]:
@@ -39,7 +39,7 @@ def waiter(cell: Cell, label: str, name: str) -> Session:
 
 @case("each replica lists the longest waits and holdings, and the recent masters", seconds=60)
 def _() -> None:
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         first = cell.master()
         holder = Session(cell.addresses, lease_ms=60000, label="holds")
@@ -61,7 +61,7 @@ def _() -> None:
             assert lock["holder"]["label"] == "holds" and lock["holder"]["session"] == holder.id
             assert [claim["label"] for claim in lock["queue"]] == ["early", "2nd"], lock
             assert lock["queue"][0]["for_ms"] >= lock["queue"][1]["for_ms"], lock
-            assert lock["queue"][0]["principal"] == "local", lock
+            assert lock["queue"][0]["principal"] == "tester", lock
             assert [m["replica"] for m in seen["masters"]] == [second.number, first.number], seen
             assert all(abs(m["since_ms"] - seen["now_ms"]) < 300000 for m in seen["masters"])
             assert seen["totals"]["counted_ms"] > 0 and "partial" not in seen, seen
@@ -87,15 +87,15 @@ def _() -> None:
 
 @case("it shows only what the client may read", seconds=60)
 def _() -> None:
-    with shared_cell(principals=("few",)) as cell:
+    with Cell(1, principals=("few",)) as cell:
+        cell.start()
         local = Session(cell.addresses, lease_ms=60000, label="both")
         hidden = Session(cell.addresses, lease_ms=60000, label="hidden")
-        local.call("node.create", name="/ls/local/acl", kind="directory")
-        local.call("node.put", name="/ls/local/acl/locals", content="local\n")
+        ok(cell.admin("put", "acl/testers", "tester"))
         local.call("lock.acquire", name="/ls/local/open", create=True)
         for session, name in ((local, "closed"), (hidden, "closed too")):
             session.call("lock.acquire", name=f"/ls/local/{name}", create=True)
-            local.call("node.set_acl", name=f"/ls/local/{name}", read="locals")
+            ok(cell.admin("acl", "set", "--read", "testers", name))
         with cell.master().connect(principal="few") as connection:
             seen = connection.call("cell.overview")
             assert names(seen["held"]) == ["open"], seen
@@ -106,48 +106,6 @@ def _() -> None:
         sessions(cell.master(), 2)
         with Connection(cell.master().local) as connection:
             assert len(connection.call("cell.overview")["held"]) == 3
-
-
-def fill(connection: Connection, session: Session, first: int, last: int) -> None:
-    """Acquires many locks, with some requests under way at a time."""
-    for number in range(first, last + 50):
-        if number < last:
-            connection.request("lock.acquire", name=f"/ls/local/many{number}", create=True,
-                               session=session.credential, request=number, ack=[first - 1])
-        if number >= first + 50:
-            message = connection.answer()
-            assert "result" in message, message
-
-
-@case("10,000 locks don't slow it down", seconds=120, timed="the time of an answer")
-def _() -> None:
-    with shared_cell() as cell:
-        def fastest() -> float:
-            times = []
-            for _ in range(30):
-                began = time.monotonic()
-                seen = connection.call("cell.overview", limit=100)
-                times.append(time.monotonic() - began)
-            assert len(seen["held"]) <= 100
-            return min(times)
-
-        with cell.master().connect() as connection:
-            threads = []
-            for part in range(50):  # A session may leave 256 outcomes unacknowledged.
-                session = Session(cell.addresses, lease_ms=60000)
-                threads.append(threading.Thread(
-                    target=fill, args=(cell.master().connect(), session, 1 + 200 * part,
-                                       201 + 200 * part)))
-                threads[-1].start()
-                if part == 0:
-                    threads[0].join()
-                    few = fastest()
-            for thread in threads:
-                thread.join()
-            assert connection.call("cell.status")["locks_held"] == 10000
-            many = fastest()
-        note(f"{few * 1000:.2f} ms with 200 locks, {many * 1000:.2f} ms with 10,000")
-        assert many < 2 * few + 0.002, (few, many)
 
 
 if __name__ == "__main__":
