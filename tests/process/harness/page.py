@@ -11,11 +11,12 @@ A scenario is a section of the page with blocks like this one:
     [...] info peer.connected replica=1 [...]
     ```
 
-The prompt names the machine; `$` alone means that any machine will do.  The expected output
-follows the command.  In it, `[...]` stands for any text within a line or, on a line of its own,
-for any number of lines.  Whitespace may differ in width.  A read-only command (READ_ONLY) is
-repeated until it prints the expected output.  `lockd` keeps running; its log must contain the
-given lines in their order, and may contain others.
+The prompt names the machine, and `master$` that of the master.  Commands there have no certificate,
+and $SOCKET is the replica's local socket.  `$` alone is an administrator on any machine.  The
+expected output follows the command.  In it, `[...]` stands for any text within a line or, on a line
+of its own, for any number of lines.  Whitespace may differ in width.  A read-only command
+(READ_ONLY) is repeated until it prints the expected output.  `lockd` keeps running; its log must
+contain the given lines in their order, and may contain others.
 
 Comments in the page's source name events that the test must cause: between two commands
 `<!-- replica 2 is killed -->`, and before the cell starts `<!-- before: ... -->`.
@@ -25,10 +26,12 @@ with the programs.  Here a reworded message fails on the page, where its author 
 situation an operator reads it.  The output isn't generated either, or its changes would go unread.
 
 The page uses the machines 10.0.0.1, 10.0.0.2 and so on, and folders such as /backup.  Here, the
-machines are loopback addresses, and the folders lie in a temporary one.
+machines are loopback addresses, and the folders lie in a temporary one.  Certificates that are made
+in tls/ appear in /etc/lockd/tls at once.  Commands and daemons run without privileges.
 """
 
 import itertools
+import json
 import os
 import pathlib
 import re
@@ -38,17 +41,19 @@ import subprocess
 import tempfile
 import time
 
-from harness.cell import BAD_LOG, ENVIRONMENT, LOCKCTL, LOCKD, LOCKDUMP, PREVIOUS
+from harness.cell import BAD_LOG, LOCKCTL, LOCKD, LOCKDUMP, PREVIOUS
+from harness.programs import BUILD, environment
 from harness.tap import PATIENCE, complain, wait_for
+from harness.user import give_away, unprivileged
 
 READ_ONLY = ("lockctl status", "lockctl health", "lockctl member list", "lockctl get",
              "lockctl locks")
 SECONDS = 30.0  # The timeout of every wait on an idle machine.
-FOLDERS = ("/var/lib/lockd", "/backup", "/mnt/new")
+FOLDERS = ("/var/lib/lockd", "/var/log/lockd", "/etc/lockd", "/backup", "/mnt/new")
 
 _STEP = re.compile(r"^```(\w+)\n(.*?)^```$|^<!-- (before: )?(.*?) -->$",
                    re.MULTILINE | re.DOTALL)
-_PROMPT = re.compile(r"^(a\d)?\$ (.*)$")
+_PROMPT = re.compile(r"^(a\d|master)?\$ (.*)$")
 
 _numbers = itertools.count()
 
@@ -118,7 +123,11 @@ class Machines:
             (binaries / binary.name).symlink_to(binary)
         for folder in FOLDERS:
             self.path(folder).mkdir(parents=True)
-        self.environment = {**ENVIRONMENT, "PATH": f"{binaries}:{os.environ['PATH']}"}
+        self.path("/etc/lockd/tls").symlink_to(self.folder / "tls")
+        give_away(BUILD, self.folder)
+        self.environment = {**environment({}), "PATH": f"{binaries}:{os.environ['PATH']}"}
+        # The further variables of the administrator's shell.
+        self.exported = {"LOCKD_ENDPOINTS": self.here("10.0.0.1,10.0.0.2,10.0.0.3")}
 
     def __enter__(self):
         return self
@@ -159,7 +168,7 @@ class Machines:
     def write_config(self, number, **changes):
         """Derives the configuration of replica `number` from that of replica 1 on the page."""
         text = re.sub(r'"replica": 1\b', f'"replica": {number}', self.config)
-        text = text.replace("/a1", f"/a{number}").replace("10.0.0.1:7400", f"10.0.0.{number}:7400")
+        text = re.sub(r"(/a|/replica-|10\.0\.0\.)1(?!:7500)", rf"\g<1>{number}", text)
         if number > 3:
             text = text.replace('"3": "10.0.0.3:7500"',
                                 f'"3": "10.0.0.3:7500",\n "{number}": "10.0.0.{number}:7500"')
@@ -169,10 +178,27 @@ class Machines:
 
     # --------------------------------------------------------------- commands
 
-    def run(self, command):
-        """Runs a shell command; returns its exit status and the lines of its output."""
-        done = subprocess.run(["bash", "-c", self.here(command)], cwd=self.folder,
-                              timeout=PATIENCE * 60, env=self.environment,
+    def socket(self, machine):
+        return f"unix:{self.path('/var/lib/lockd')}/{machine}/lockd.sock"
+
+    def master(self):
+        """The name of the master's machine."""
+
+        def look():
+            status, lines = self.run("lockctl -o json status")
+            return status == 0 and json.loads(lines[0])["master"]
+
+        return f"a{wait_for('a master', look, SECONDS, every=0.1)['replica']}"
+
+    def run(self, command, machine=None):
+        """Runs a shell command; returns its exit status and the lines of its output.  With
+        "sudo " in front, it keeps the test's privileges."""
+        machine = self.master() if machine == "master" else machine
+        variables = {"SOCKET": self.socket(machine)} if machine else self.exported
+        user = () if command.startswith("sudo ") else unprivileged(BUILD)
+        done = subprocess.run([*user, "bash", "-c", self.here(command.removeprefix("sudo "))],
+                              cwd=self.folder, timeout=PATIENCE * 60,
+                              env={**self.environment, **variables},
                               stdin=subprocess.DEVNULL, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         return done.returncode, self.there(done.stdout.decode(errors="replace")).splitlines()
@@ -185,10 +211,9 @@ class Machines:
         with open(log, "ab") as out:
             before = out.tell()
             self.daemons[name] = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *self.under.get(name, ()), binary, "--config",
-                 f"{name}.json"],
-                cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL, stdout=out,
-                stderr=out)
+                [*unprivileged(BUILD), "setpriv", "--pdeathsig", "KILL", *self.under.get(name, ()),
+                 binary, "--config", self.folder / f"{name}.json"],
+                cwd="/", env=self.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
         return before
 
     def wait_logged(self, name, wanted, before=0):
@@ -214,14 +239,13 @@ class Machines:
         if daemon:
             self.wait_logged(daemon[1], wanted, self.start(daemon[1]))
             return
-        exported = re.fullmatch(r"export (\w+)=(\S+)", command)
-        if exported:
-            self.environment[exported[1]] = self.here(exported[2])
+        if command.startswith("export "):
+            self.exported.update(word.split("=") for word in self.here(command).split()[1:])
             return
         patience = PATIENCE * SECONDS if command.startswith(READ_ONLY) else 0
         deadline = time.monotonic() + patience
         while True:
-            lines = self.run(command)[1]
+            lines = self.run(command, machine)[1]
             if output_matches(wanted, lines):
                 return
             if time.monotonic() >= deadline:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the scenarios of docs/operations.md and compares the output of their commands.
+"""Runs the scenarios of docs/operations.md and compares the output of their commands.  Each begins
+with the protected cell that the first scenario makes.
 
 This file has the events that happen to the cell between the commands, such as a killed replica.
 harness/page.py describes the notation of the page."""
@@ -12,16 +13,19 @@ import sqlite3
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from harness.cell import LOCKD, PREVIOUS, run
+from harness.cell import LOCKD, PREVIOUS
 from harness.disk import faulty, fill, mount_small, unmount
 from harness.page import Machines, commands, sections
+from harness.programs import BUILD
 from harness.tap import case, main, wait_for
+from harness.user import give_away
 
 PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "operations.md"
 SCENARIOS = sections(PAGE.read_text())
 FOUNDERS = (1, 2, 3)
 # On a busy machine, a shorter lease could end although nothing happens to the master.
-LEASES = {"heartbeat_ms": 200, "master_lease_ms": 2000}
+# The threads would start by themselves on a larger machine, and under load.
+SETTINGS = {"heartbeat_ms": 200, "master_lease_ms": 2000, "io_threads": 2, "io_busy_percent": 0}
 CHANGE_STATE = LOCKD.parents[1] / "tests" / "process" / "change_state"
 
 
@@ -36,15 +40,31 @@ def wait_healthy(machines):
     wait_for("a healthy cell", lambda: machines.run("lockctl health")[0] == 0, 30, every=0.2)
 
 
+def execute(machines, block):
+    for machine, command, wanted in commands(block):
+        machines.execute(machine, command, wanted)
+
+
+def protection():
+    """The blocks of "Start a cell" that make the certificates and the access lists."""
+    certificates, *_, lists = (text for kind, text in SCENARIOS["Start a cell"]
+                               if kind == "console")
+    return certificates, lists
+
+
 def start_cell(machines, binary=LOCKD):
+    """Like "Start a cell", but all replicas start at once, and with any build."""
+    certificates, lists = protection()
+    execute(machines, certificates)
     for number in FOUNDERS:
-        done = run(binary, "init", "--config", machines.folder / f"a{number}.json")
-        assert done.returncode == 0, done
+        done = machines.run(f"{binary.name} init --config a{number}.json")
+        assert done[0] == 0, done
     for number in FOUNDERS:
         machines.start(f"a{number}", binary)
     wait_for("a serving master", lambda: any("serving:" in log.read_text()
                                              for log in machines.logs.values()), 30)
     wait_healthy(machines)
+    execute(machines, lists)
 
 
 def nothing_runs(_machines):
@@ -58,6 +78,7 @@ def previous_build(machines):
 def small_disks(machines):
     for number in (2, 3):
         mount_small(data_of(machines, number))
+        give_away(BUILD, data_of(machines, number))
         machines.at_end.append(lambda number=number: unmount(data_of(machines, number)))
     start_cell(machines)
 
@@ -93,7 +114,8 @@ def lost(machines, numbers):
 
 
 def is_master(machines, number):
-    assert machines.run(f"lockctl transfer {number}")[0] == 0
+    wait_for(f"replica {number} to take over", lambda: machines.run(
+        f"lockctl --endpoints $SOCKET transfer {number}", "master")[0] == 0, 30, every=0.2)
 
 
 def write_file(machines):
@@ -160,8 +182,8 @@ def stopped_at_rest(machines, number):
 
 def other_state(machines, number):
     stopped_at_rest(machines, number)
-    done = run(CHANGE_STATE, data_of(machines, number), "motd")
-    assert done.returncode == 0, done.stderr.decode()
+    done = machines.run(f"{CHANGE_STATE} /var/lib/lockd/a{number} motd")
+    assert done[0] == 0, done
     machines.start(f"a{number}")
     wait_healthy(machines)
     write_file(machines)
@@ -204,16 +226,48 @@ def config():
 def play(steps):
     with Machines(config()) as machines:
         for number in range(1, 6):
-            machines.write_config(number, **LEASES)
-        machines.environment["LOCKD_ENDPOINTS"] = machines.here("10.0.0.1,10.0.0.2,10.0.0.3")
+            machines.write_config(number, **SETTINGS)
         before = [text for kind, text in steps if kind == "before"]
         BEFORE[before[0]](machines) if before else start_cell(machines)
         for kind, text in steps:
             if kind == "event":
                 happen(machines, text)
             elif kind == "console":
-                for machine, command, wanted in commands(text):
-                    machines.execute(machine, command, wanted)
+                execute(machines, text)
+
+
+@case("deployment.md: a cell under systemd starts, and a machine is replaced", seconds=150)
+def _():
+    """Root runs the commands, and the test does what the unit does."""
+    page = PAGE.with_name("deployment.md").read_text()
+    blocks = re.findall(r"^```\w*\n(.*?)^```$", page[page.index("## Under systemd"):
+                                                    page.index("### Upgrade")], re.M | re.S)
+    text, start, health, _, replace, join = blocks
+    text = text.replace("lockd/lockd", "lockd/a1").replace("audit.log", "a1.audit")
+
+    def run_on(name, block):
+        for line in block.splitlines():
+            if line == "systemctl enable --now lockd":
+                machines.wait_logged(name, ["ready [...]"], machines.start(name))
+                continue
+            line = line.replace("/etc/lockd/lockd.json", f"{name}.json")
+            done = machines.run("sudo " + line.replace("lockd/lockd/", f"lockd/{name}/"), name)
+            assert done[0] == 0, (line, done)
+
+    with Machines(text) as machines:
+        for number in range(1, 5):
+            machines.write_config(number, **SETTINGS)
+        certificates, lists = protection()
+        execute(machines, certificates)
+        for number in FOUNDERS:
+            run_on(f"a{number}", start)
+        wait_for("a healthy cell", lambda: machines.run(health)[0] == 0, 30, every=0.2)
+        execute(machines, lists)
+        lost(machines, "2")
+        assert machines.run("lockctl cert --dir tls replica a 4 10.0.0.4")[0] == 0
+        run_on(machines.master(), replace)
+        run_on("a4", join)
+        wait_healthy(machines)
 
 
 def begin(title, scenario):

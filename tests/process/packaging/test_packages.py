@@ -12,8 +12,8 @@ import subprocess
 import sys
 import tempfile
 
-from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, Cell, run
-from harness.certificates import Authority
+from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, STEADY, Cell, run
+from harness.protection import HOST, replica_files
 from harness.tap import PATIENCE, Skip, case, main, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -33,17 +33,10 @@ def changed_copy(source: pathlib.Path, folder: pathlib.Path,
     return copy
 
 
-@case("the configurations that are installed or shown are valid")
+@case("the configuration that is installed is valid")
 def _() -> None:
-    shown = re.findall(r"^```json\n(.*?)^```$", (ROOT / "docs" / "deployment.md").read_text(),
-                       re.MULTILINE | re.DOTALL)
-    assert shown
-    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
-        for text in (*shown, (PACKAGING / "debian" / "lockd.json").read_text()):
-            path = pathlib.Path(folder) / "lockd.json"
-            path.write_text(text)
-            done = run(LOCKD, "--check-config", "--config", path)
-            assert done.returncode == 0, (text, done)
+    done = run(LOCKD, "--check-config", "--config", PACKAGING / "debian" / "lockd.json")
+    assert done.returncode == 0, done
 
 
 @case("systemd accepts the unit")
@@ -121,6 +114,23 @@ def _() -> None:
                 "peers": {"1": "a1:7500", "2": "a2:7500", "3": "a3.net:7501"}}, written
 
 
+@case("containers with the same settings each use the certificate of their own replica")
+def _() -> None:
+    shown = re.search(r"^LOCKD_SETTINGS: >-\n((?:  .*\n)+)",
+                      (ROOT / "docs" / "deployment.md").read_text(), re.MULTILINE)
+    assert shown
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
+        container, files = Container(folder), replica_files("a", 2, "a2")
+        for field, name in (("cert", "replica-2.pem"), ("key", "replica-2.key"), ("ca", "ca.pem"),
+                            ("crl", "crl.pem")):
+            shutil.copy(files[field], container.folder / name)
+        settings = shown[1].replace("/etc/lockd/tls", folder)
+        done = container.run("--check-config", LOCKD_SETTINGS=settings)
+        assert done.stdout == "ok\n", done
+        done = container.run("--check-config", host="a1", LOCKD_SETTINGS=settings)
+        assert done.returncode == 64 and "replica-1.pem" in done.stderr, done
+
+
 @case("a container makes a store only if it is told to, and only once")
 def _() -> None:
     with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
@@ -159,7 +169,7 @@ echo "$*" >>"${0%/*}/restarts"
 """
 
 
-def restart_replicas(cell: Cell) -> tuple[subprocess.CompletedProcess[bytes], str]:
+def restart_replicas(cell: Cell, wait_s: int) -> tuple[subprocess.CompletedProcess[bytes], str]:
     """Runs the script; returns its outcome, and the restarts that it has asked for."""
     folder = cell.folder
     (folder / "restarts").write_text("")
@@ -169,42 +179,43 @@ def restart_replicas(cell: Cell) -> tuple[subprocess.CompletedProcess[bytes], st
         (folder / name).write_text(text)
         (folder / name).chmod(0o755)
     script = changed_copy(PACKAGING / "debian" / "restart-replicas", folder,
-                          {"/run/systemd/system": str(folder), "WAIT_SECONDS=60": "WAIT_SECONDS=4",
+                          {"/run/systemd/system": str(folder), "sleep 2": "true",
+                           "WAIT_SECONDS=60": f"WAIT_SECONDS={wait_s}",
                            "/etc/default/lockd": str(folder / "default")})
-    done = run("env", f"PATH={folder}:{LOCKCTL.parent}:{os.environ['PATH']}", script, timeout=60)
+    done = run("env", f"PATH={folder}:{LOCKCTL.parent}:{os.environ['PATH']}", script, timeout=60,
+               identity={})
     return done, (folder / "restarts").read_text()
+
+
+def check_restarts(cell: Cell) -> None:
+    done, restarts = restart_replicas(cell, wait_s=3600)
+    assert done.returncode == 0, done
+    assert restarts == "restart lockd@1.service\nrestart lockd@2.service\n", restarts
 
 
 @case("an upgrade restarts one replica after the other, but none that the cell can't do without")
 def _() -> None:
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
-        cell.wait_settled()
-        done, restarts = restart_replicas(cell)
-        assert done.returncode == 0, done
-        assert restarts == "restart lockd@1.service\nrestart lockd@2.service\n", restarts
+        done, restarts = restart_replicas(cell, wait_s=0)
+        # The master answers for the whole cell, without asking others.
+        assert done.returncode == 1 and restarts.count("restart ") < 2, (done, restarts)
+        assert b"LOCKD_CERT and LOCKD_KEY" in done.stderr, done
+        (cell.folder / "default").write_text("".join(
+            f"{name}={file}\n" for name, file in cell.identity(HOST).items()))
+        check_restarts(cell)
         cell.replicas[2].kill()
         wait_for("the master to miss it", lambda: cell.lockctl("health").returncode == 1)
-        done, restarts = restart_replicas(cell)
+        done, restarts = restart_replicas(cell, wait_s=0)
         assert done.returncode == 1 and not restarts, (done, restarts)
         assert b"lockd@1.service still runs the old build: its cell is not healthy" in done.stderr
 
 
-@case("an upgrade of a cell that demands certificates uses the one in /etc/default/lockd")
+@case("an upgrade of a plain cell needs no /etc/default/lockd")
 def _() -> None:
-    with Cell() as cell, Authority() as authority:
-        authority.protect(cell)
+    with Cell(plain=True) as cell:
         cell.start()
-        cell.wait_settled()
-        done, restarts = restart_replicas(cell)
-        # The master answers for the whole cell, without asking others.
-        assert done.returncode == 1 and restarts.count("restart ") < 2, (done, restarts)
-        assert b"LOCKD_CERT and LOCKD_KEY" in done.stderr, done
-        files = authority.files("client-test")
-        (cell.folder / "default").write_text("".join(
-            f"LOCKD_{name.upper()}={files[name]}\n" for name in ("ca", "cert", "key")))
-        done, restarts = restart_replicas(cell)
-        assert done.returncode == 0 and restarts.count("restart ") == 2, (done, restarts)
+        check_restarts(cell)
 
 
 main()

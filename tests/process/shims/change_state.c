@@ -54,6 +54,7 @@ static void apply_write(struct lease_state *state, const struct store_boot *boot
         .slot = boot->applied_slot + 1, .position = 1, .epoch = UINT64_MAX};
     const struct lease_command put = {
         .type = LEASE_CMD_PUT,
+        .principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
         .path = bytes_of(file, strlen(file)),
         .content = bytes_of("wrong", 5),
         .if_generation = LEASE_ANY,
