@@ -26,6 +26,7 @@ process_runner = files('run.py')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
 process_tests = [
   'job', 'trees', 'lockbench', 'operations', 'group', 'packages', 'lock', 'conformance', 'builds',
+  'group_lost',
   'identity', 'hold', 'released', 'operator', 'upgrade', 'recovery', 'scenarios', 'looking',
   'any_request', 'tls', 'span_links', 'founding', 'protocol', 'cache', 'hostile', 'lockctl_acl',
   'hostile_watch', 'sessions', 'lockctl', 'span', 'audit', 'fencing', 'disk', 'archives',

@@ -11,12 +11,12 @@ import time
 from collections.abc import Iterator
 
 from harness.cell import LOCKCTL, Cell, run
-from harness.certificates import Authority
-from harness.group import IDLE, Group, look
+from harness.group import IDLE, Group, administrator, look
 from harness.holding import claims, ended, lockctl, wait_claims
 from harness.outcome import fails, ok
 from harness.page import commands, output_matches, sections
 from harness.phases import MOVE_PHASES, stop_at
+from harness.protection import ADMIN, HOST
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
@@ -24,7 +24,7 @@ from harness.tap import case, main, wait_for
 PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "groups.md"
 USAGE, CONFLICT, NO_NODE, UNAVAILABLE, TRY_AGAIN, DENIED = 64, 65, 66, 69, 75, 77
 NAMES = [f"service-{number}" for number in range(12)]
-LEASE_S = 3  # A move waits for the holders' next KeepAlive, a third of this.
+LEASE_S = 12  # A move waits for the holders' next KeepAlive, a third of this.
 LOCK = ("lock", "--lease", f"{LEASE_S}s", "web/port")
 
 
@@ -57,7 +57,7 @@ def places(group: Group) -> dict[str, str]:
 
 
 def is_settled(cell: Cell) -> bool:
-    with cell.client() as client:
+    with administrator(cell) as client:
         report = look(client)
     return (report.sealed, report.outgoing, report.incoming) == (False, IDLE, IDLE)
 
@@ -85,7 +85,7 @@ def _() -> None:
         for cell in group.cells.values():
             assert cell.endpoints in group.ctl("group", "show")
             listed = group.ctl("ls", endpoints=cell.endpoints).replace("/", "").split()
-            assert [name for name in listed if name != ".group"] == sorted(NAMES), listed
+            assert [name for name in listed if name not in (".group", "acl")] == sorted(NAMES), listed
 
         pinned, moved = NAMES[:2]
         target = group.other(pinned).name
@@ -115,13 +115,14 @@ def _() -> None:
 def _() -> None:
     with Group("east", "west") as group:
         group.start()
+        group["west"].restrict()
         block = dict(sections(PAGE.read_text())["Make a group"])["console"]
         block = block.replace("10.0.0.1:7400", group["east"].endpoints)
         block = block.replace("10.0.1.1:7400", group["west"].endpoints)
         export, *steps = commands(block)
         for _machine, command, wanted in steps:
             line = f'exec 2>&1; PATH="{LOCKCTL.parent}:$PATH"; {export[1]}; {command}'
-            printed = ok(run("sh", "-c", line))
+            printed = ok(run("sh", "-c", line, identity=group.root.identity(ADMIN)))
             assert output_matches(wanted, printed.splitlines()), (command, printed)
 
 
@@ -135,7 +136,7 @@ def _() -> None:
         for _machine, command, wanted in commands(blocks["console"]):
             line = (f'exec 2>&1; cd "{folder}"; PATH="{LOCKCTL.parent}:$PATH"; '
                     f"export LOCKD_ENDPOINTS={group.endpoints}; {command}")
-            printed = ok(run("sh", "-c", line))
+            printed = ok(run("sh", "-c", line, identity=group.root.identity(ADMIN)))
             assert output_matches(wanted, printed.splitlines()), (command, printed)
         assert (group.owner("alice").name, group.owner("bob").name) == ("east", "west")
 
@@ -168,14 +169,14 @@ def _() -> None:
         group.start()
         west = group["west"]
         group.ctl("put", "both", "of east")
-        group.ctl("put", "both", "of west", endpoints=west.endpoints)
+        ok(west.lockctl("put", "both", "of west"))
         put_names(west)
         group.ctl("group", "create", "prod")
         fails(CONFLICT, group.lockctl("group", "add", west.endpoints), "both")
-        assert group.ctl("get", "both", endpoints=west.endpoints) == "of west"
+        assert ok(west.lockctl("get", "both")) == "of west"
         group.ctl("put", "new", "the group still makes names")
 
-        group.ctl("rm", "both", endpoints=west.endpoints)
+        ok(west.lockctl("rm", "both"))
         group.ctl("group", "add", west.endpoints)
         assert group.ctl("get", "both", endpoints=west.endpoints) == "of east"
         assert set(places(group).values()) == {"east", "west"}
@@ -261,9 +262,15 @@ def _() -> None:
 @case("a lock-delay moves with its directory")
 def _() -> None:
     with group_with_web() as group:
-        failing = Session(group["east"].addresses, lease_ms=1000, label="has failed")
-        failing.acquire("/ls/local/web/port", lock_delay_ms=60000)
-        failing.close_connection()
+
+        def acquire_and_fail() -> bool:
+            failing = Session(group["east"].addresses, lease_ms=1000, label="has failed")
+            with contextlib.suppress(RpcError):  # On a busy machine it may expire before.
+                failing.acquire("/ls/local/web/port", lock_delay_ms=60000)
+            failing.close_connection()
+            return bool(claims(group["east"], "web/port"))
+
+        wait_for("a holder", acquire_and_fail)
         wait_for("the lock-delay", lambda: claims(group["east"], "web/port")[0].get("delayed"))
         move(group, "web", "west")
         fails(TRY_AGAIN, group.lockctl("lock", "--try", "web/port", "--", "true"), "lock-delay",
@@ -288,7 +295,7 @@ def _() -> None:
     with group_with_web() as group:
         group.ctl("put", "--ttl", "1h", "web/port", "80")
         first = group.ctl("create", "--sequential", "web/job-", "").strip()
-        group.ctl("quota", "web", "--nodes", "3")
+        ok(group["east"].master().lockctl("quota", "web", "--nodes", "3"))
         move(group, "web", "west")
         assert group.json("stat", "web/port")["ttl_ms"] == 3600000
         assert group.ctl("create", "--sequential", "web/job-", "").strip() > first
@@ -372,7 +379,7 @@ def _() -> None:
         move(group, "db", "west")
         old = Session(group["west"].addresses, lease_ms=60000, label="old client")
         token = old.acquire("/ls/local/web/port")
-        fails(TRY_AGAIN, group.lockctl("group", "remove", "--max-wait", "0.5s", "west"), "web",
+        fails(TRY_AGAIN, group.lockctl("group", "remove", "--max-wait", "2s", "west"), "web",
               "old client")
         assert (group.owner("web"), group.owner("db")) == (group["west"], group["east"])
         old.release("/ls/local/web/port", token)
@@ -410,7 +417,7 @@ def _() -> None:
 
             def interrupt() -> tuple[str, ...] | None:
                 words = ("group", verb, "web", group.other("web").name)
-                with lockctl(group.root, *words) as mover:
+                with lockctl(group.root, *words, principal=ADMIN) as mover:
                     return words if stop_at(group, mover, phase) else None
 
             words = wait_for(f"a lockctl to be seen at {phase}", interrupt, 30)
@@ -444,41 +451,35 @@ def _() -> None:
 # -------------------------------------------------------------------------- access
 
 
-@case("a protected group: only administrators change it; credentials and ACLs hold in each cell")
+@case("only administrators change a group; credentials and ACLs hold in each cell")
 def _() -> None:
-    with Authority() as authority, Group("east", "west") as group:
-        group.protect(authority)
+    with Group("east", "west") as group:
         group.start()
-        group.options = authority.client("admin")
-        group.ctl("mkdir", "acl")
-        group.ctl("put", "acl/admins", "admin")
-        for name in ("acl/admins", "acl"):
-            group.ctl("acl", "set", "--write", "admins", "--change", "admins", name)
-        early, late = group.root.folder / "early", group.root.folder / "late"
-        group.ctl("credential", "create", "--file", early, "web")
+        east = group.root
+        early, late = east.folder / "early", east.folder / "late"
+        ok(east.admin("credential", "create", "--file", early, "web"))
         group.form()
 
         # These are made when the group has both cells.
-        group.ctl("credential", "create", "--file", late, "web")
-        group.ctl("put", "acl/web", "web\nadmin\n")
-        group.ctl("mkdir", "web")
-        group.ctl("acl", "set", "--read", "web", "--write", "web", "web")
-        stranger = authority.client("stranger")
-        web = [[*stranger, "--credential", file] for file in (early, late)]
-        with lockctl(group.root, *web[1], *LOCK) as holder:
+        ok(east.admin("credential", "create", "--file", late, "web"))
+        ok(east.admin("put", "acl/web", "web\nadmin\n"))
+        ok(east.admin("mkdir", "web"))
+        ok(east.admin("acl", "set", "--read", "web", "--write", "web", "web"))
+        with lockctl(east, "--credential", late, *LOCK) as holder:
             holder.stdout.readline()
             for target in ("east", "west", "east"):
-                fails(DENIED, group.root.lockctl(*web[0], "group", "move", "web", target))
+                fails(DENIED, east.lockctl("group", "move", "web", target))
                 group.ctl("group", "move", "web", target)
-                for options in web:
-                    assert group.root.lockctl(*options, "put", "web/port", "80").returncode == 0
-                fails(DENIED, group.root.lockctl(*stranger, "get", "web/port"))
+                for file in (early, late):
+                    group.ctl("--credential", file, "put", "web/port", "80")
+                for principal in (None, HOST):
+                    fails(DENIED, east.lockctl("get", "web/port", principal=principal))
             holder.terminate()
             ended(holder, 0)
 
-        group.ctl("credential", "revoke", "web")
+        ok(east.admin("credential", "revoke", "web"))
         for cell in group.cells.values():
-            fails(DENIED, cell.lockctl(*web[0], "whoami"))
+            fails(DENIED, cell.lockctl("--credential", early, "whoami"))
 
 
 main()

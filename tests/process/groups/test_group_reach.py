@@ -8,9 +8,9 @@ import concurrent.futures
 from typing import Any
 
 from harness.cell import Cell
-from harness.certificates import Authority
 from harness.group import Group
 from harness.outcome import fails, ok
+from harness.protection import ADMIN
 from harness.rpc import Connection, RpcError
 from harness.tap import case, main
 
@@ -34,48 +34,49 @@ def same(group: Group, name: str) -> Any:
 
 @case("each write of an access list reaches all cells, or names the one that lacks it")
 def _() -> None:
-    with Authority() as authority, Group("east", "west", "north") as group:
-        for cell in group.cells.values():
-            authority.protect(cell, peers=False)
-        group.options = authority.client("alice")
-        bob = authority.client("bob")
+    with Group("east", "west", "north") as group:
+        east = group.root
+
+        def admin(*arguments: Any, **options: Any) -> str:
+            return ok(east.admin(*arguments, **options))
+
         group.form("west")
-        group.ctl("mkdir", "acl", endpoints=group["west"].endpoints)
+        admin("put", "/ls/prod/acl/early", "bob", endpoints=group["west"].endpoints)
         group.ctl("group", "add", group["north"].endpoints)
-        group.ctl("put", "/ls/prod/acl/admins", "alice", "/ls/prod/acl/inbox", "bob\nalice")
-        group.ctl("acl", "set", "--read", "admins", "--write", "inbox", "acl/inbox")
+        admin("put", "/ls/prod/acl/early", "carol", "/ls/prod/acl/inbox", "bob\nadmin")
+        admin("acl", "set", "--read", "admins", "--write", "inbox", "acl/inbox")
+        assert same(group, "acl/early")[0] == "carol"
         assert same(group, "acl/inbox") == (
-            "bob\nalice", {"read": "admins", "write": "inbox", "change": ""})
-        group.ctl("acl", "set", "--write", "inbox", "/")
+            "bob\nadmin", {"read": "admins", "write": "inbox", "change": "admins"})
+        admin("acl", "set", "--write", "inbox", "/")
         assert same(group, "")[1]["write"] == "inbox"
 
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            list(pool.map(lambda n: group.ctl("put", "acl/busy", f"p{n}"), range(12)))
+            list(pool.map(lambda n: admin("put", "acl/busy", f"p{n}"), range(12)))
         assert same(group, "acl/busy") is not None
-        group.ctl("rm", "acl/busy")
+        admin("rm", "acl/busy")
         assert same(group, "acl/busy") is None
 
         # bob may not read the list, and then removes himself from it.
-        for content in ("alice\nbob", "alice"):
-            ok(group.root.lockctl(*bob, "put", "acl/inbox", content))
+        for content in ("admin\nbob", "admin"):
+            group.ctl("put", "acl/inbox", content, principal="bob")
             assert same(group, "acl/inbox")[0] == content
         there = group.free_name(group["north"], "d")
-        fails(77, group.root.lockctl(*bob, "mkdir", there))
+        fails(77, group.lockctl("mkdir", there, principal="bob"))
 
-        file = group.root.folder / "alice.credential"
-        group.ctl("acl", "set", "--write", "admins", "--change", "admins", "acl")
-        group.ctl("credential", "create", "--file", file, "alice")
-        ok(group.root.lockctl(*bob, "--credential", file, "mkdir", there))
+        file = east.folder / "admin.credential"
+        admin("credential", "create", "--file", file, ADMIN)
+        group.ctl("--credential", file, "mkdir", there, principal="bob")
 
         group.kill("west")
-        fails(73, group.lockctl("--timeout", "1s", "put", "acl/inbox", "alice\ncarol"),
+        fails(73, east.admin("--timeout", "3s", "put", "acl/inbox", "admin\ncarol"),
               "the cell west may lack", "lockctl group move")
-        assert same(group, "acl/inbox")[0] == "alice\ncarol"
-        fails(69, group.lockctl("--timeout", "300ms", "ls"), "west")
+        assert same(group, "acl/inbox")[0] == "admin\ncarol"
+        fails(69, group.lockctl("--timeout", "3s", "ls"), "west")
         group.restart_killed()
-        fails(77, group.root.lockctl(*bob, "group", "move"))
+        fails(77, group.lockctl("group", "move", principal="bob"))
         group.ctl("group", "move")
-        assert same(group, "acl/inbox")[0] == "alice\ncarol"
+        assert same(group, "acl/inbox")[0] == "admin\ncarol"
 
 
 @case("trees, locks, history and quotas are found in all cells")
@@ -92,7 +93,8 @@ def _() -> None:
         for name in (near, far):
             group.ctl("rm", "-r", name)
         group.ctl("import", source, "/ls/prod")
-        assert group.ctl("ls", "-r").split() == [near, f"{near}/f", far, f"{far}/f"]
+        assert [name for name in group.ctl("ls", "-r").split()
+                if not name.startswith("acl")] == [near, f"{near}/f", far, f"{far}/f"]
         group.ctl("export", "/", exported)
         assert sorted(path.name for path in exported.iterdir()) == [near, far]
 
@@ -102,15 +104,15 @@ def _() -> None:
         assert f"/ls/prod/{near}/f" in locks and f"/ls/prod/{far}/f" in locks, locks
         assert "created" in group.ctl("history", f"{far}/f")
         fails(64, group.lockctl("history", "-r", "/"), "top-level")
-        assert "1 of 5 nodes" in group.ctl("quota", far, "--nodes", "5")
+        assert "1 of 5 nodes" in ok(group["west"].master().lockctl("quota", far, "--nodes", "5"))
 
         group.ctl("group", "move", far, "east")
         group.ctl("put", f"{far}/f", "moved")
         history = group.ctl("history", f"{far}/f", endpoints=group["west"].endpoints)
         assert "came to its cell" in history and "written" in history, history
-        assert "of 5 nodes" in group.ctl("quota", far, endpoints=group["west"].endpoints)
+        assert "of 5 nodes" in ok(group["east"].master().lockctl("quota", far))
         group.ctl("rm", "-r", far)
-        assert group.ctl("ls").split() == [near]
+        assert group.ctl("ls").split() == ["acl", near]
 
 
 main()

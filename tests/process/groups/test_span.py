@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import urllib.request
 from collections.abc import Iterator
 from typing import Any
 
@@ -17,7 +16,8 @@ from harness.outcome import ok
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.spans import balance, balances, call, count, puts
-from harness.tap import PATIENCE, case, main, wait_for
+from harness.tap import case, main, wait_for
+from harness.web import get
 
 CELLS = ("east", "west", "north")
 LABEL = "pay <b>\u202e\\"
@@ -26,8 +26,6 @@ LABEL = "pay <b>\u202e\\"
 @contextlib.contextmanager
 def bank(*names: str, **settings: Any) -> Iterator[Group]:
     with Group(*names, **settings) as group:
-        for replica in (cell.replicas[0] for cell in group.cells.values()):
-            replica.write_config(http=replica.http)
         group.form()
         spans.open_accounts(group)
         yield group
@@ -39,12 +37,6 @@ def refusal(cell: Cell, txn: spans.Txn) -> RpcError:
     except RpcError as error:
         return error
     raise AssertionError(f"it was executed: {result}")
-
-
-def fetch(cell: Cell, path: str) -> str:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{cell.replicas[0].http}{path}", timeout=10 * PATIENCE) as response:
-        return response.read().decode()
 
 
 def check_lists(group: Group) -> None:
@@ -121,29 +113,25 @@ def check_status(west: Cell) -> None:
     (reservation,) = status["reservations"]
     assert reservation.pop("for_ms") > 0 and status["master"]["reserved_home"] == "east", status
     reservation["names"].sort(key=lambda one: one["name"])
-    assert reservation == {"home": "east", "label": LABEL, "principal": "local", "names": [
+    assert reservation == {"home": "east", "label": LABEL, "principal": "tester", "names": [
         {"name": balance("west"), "written": True},
         {"name": "/ls/prod/west/limit", "written": False}]}, reservation
     text = ok(west.lockctl("status"))
     for part in ("reserved   by 1 transaction between cells",
-                 " s until the cell east decides, principal local, session pay <b>",
+                 " s until the cell east decides, principal tester, session pay <b>",
                  "\\\\\n", f"  written  {balance('west')}\n", "  read     /ls/prod/west/limit\n"):
         assert part in text, text
-    page = fetch(west, "/")
+    page = get(west.replicas[0], "/").text
     assert "pay &lt;b&gt;[U+202E]" in page and "Cell that decides" in page, page
-    assert "\nlockd_reservations 1\n" in fetch(west, "/metrics")
+    assert "\nlockd_reservations 1\n" in get(west.replicas[0], "/metrics").text
 
 
 def protect(group: Group) -> None:
-    """The principal guest may read only west/limit, and stranger neither file.  The masters connect
-    to each other as local, which is an administrator."""
-    group.ctl("mkdir", "acl")
-    for name, members, node in (("own", "local\nhttp", "balance"),
-                                ("wide", "local\nguest", "limit")):
-        group.ctl("put", f"acl/{name}", members)
-        call(group["west"], "node.set_acl", name=f"/ls/prod/west/{node}", read=name)
-    for cell in group.cells.values():
-        call(cell, "node.set_acl", name="/ls/prod/acl", write="own", change="own")
+    """The principal guest may read only west/limit, and stranger neither file."""
+    for name, members, node in (("own", "tester\nhttp", "balance"),
+                                ("wide", "tester\nguest", "limit")):
+        ok(group.root.admin("put", f"acl/{name}", f"admin\n{members}"))
+        ok(group.root.admin("acl", "set", "--read", name, f"west/{node}"))
 
 
 def check_hidden(west: Cell) -> None:
@@ -151,7 +139,7 @@ def check_hidden(west: Cell) -> None:
         (reservation,) = client.read("cell.overview")["reservations"]
     assert reservation["names"] == [{"name": "/ls/prod/west/limit", "written": False}], reservation
     assert reservation["more_names"] == 1, reservation
-    text = ok(west.lockctl("status", endpoints=west.addresses_of("stranger")[0]))
+    text = ok(west.lockctl("status", principal="stranger"))
     assert "1 reservation not shown" in text and "pay" not in text and "/ls/" not in text, text
 
 
@@ -168,7 +156,7 @@ def _() -> None:
         check_reads(west)
         check_status(west)
         check_hidden(west)
-        shown = ok(west.lockctl("--timeout", "1s", "group", "show"))
+        shown = ok(west.admin("--timeout", "3s", "group", "show"))
         assert f"s for east; see: lockctl --endpoints {west.endpoints} status" in shown, shown
         wait_for("the warning", lambda: "waits for the cell east" in ok(west.lockctl("health")),
                  every=0.5)
@@ -179,7 +167,7 @@ def _() -> None:
         assert balances(group) == ["1", "1"]
         spans.wait_until_idle(group)
         for words in (("status",), ("-o", "json", "status"), ("health",), ("group", "show")):
-            assert "reserv" not in ok(west.lockctl(*words)), words
+            assert "reserv" not in ok(west.admin(*words)), words
         session.close_connection()
 
 

@@ -5,14 +5,16 @@ operators see when it refuses, and how messages follow masters and the map."""
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 from typing import Any
 
-from harness import rpc
-from harness.cell import LOCKD, Cell, run
+from harness import protection
+from harness.cell import STEADY, Cell
 from harness.certificates import Authority
 from harness.group import Group
 from harness.outcome import fails, ok
+from harness.protection import ADMIN
 from harness.rpc import Connection, RpcError
 from harness.tap import case, main, wait_for
 
@@ -30,12 +32,14 @@ class Pair:
             wait_for_spans(cell)
         self.names = [group.free_name(cell, "f") for cell in self.cells]
 
-    def write(self, content: str, *options: str) -> subprocess.CompletedProcess[bytes]:
+    def write(self, content: str, *options: str,
+              principal: str | None = None) -> subprocess.CompletedProcess[bytes]:
         txn = {"then": [{"op": "put", "name": name, "content": content} for name in self.names]}
-        return self.group.lockctl(*options, "txn", "-", stdin=json.dumps(txn).encode())
+        return self.group.lockctl(*options, "txn", "-", stdin=json.dumps(txn).encode(),
+                                  principal=principal)
 
-    def must_write(self, content: str, *options: str) -> None:
-        ok(self.write(content, *options))
+    def must_write(self, content: str, principal: str | None = None) -> None:
+        ok(self.write(content, principal=principal))
         assert [self.group.ctl("get", name).strip() for name in self.names] == [content] * 2
 
     def write_from(self, home: int, content: str) -> str:
@@ -63,26 +67,8 @@ def warnings_of(cell: Cell) -> str:
     return "\n".join(cell.master().status().get("warnings", []))
 
 
-def protect(cell: Cell, authority: Authority, **settings: Any) -> dict[str, str]:
-    """Gives the only replica TLS, with files that no other cell's certificate replaces."""
-    replica = cell.replicas[0]
-    files: dict[str, str] = authority.replica(replica)
-    for field in ("cert", "key"):
-        path = cell.folder / field
-        (authority.folder / files[field]).rename(path)
-        files[field] = str(path)
-    cell.settings.update({"tls": files, "principal": "", **settings})
-    replica.write_config()
-    rpc.SECURE[replica.client] = authority.context("client-alice")
-    return files
-
-
-def restrict(group: Group) -> None:
-    """Makes alice the only administrator."""
-    group.ctl("mkdir", "acl")
-    group.ctl("put", "acl/admins", "alice")
-    for name in ("acl/admins", "acl"):
-        group.ctl("acl", "set", "--write", "admins", "--change", "admins", name)
+def files_of(cell: Cell) -> dict[str, str]:
+    return protection.replica_files(cell.name, 1, cell.host)
 
 
 def restart(cell: Cell, **settings: Any) -> None:
@@ -93,41 +79,38 @@ def restart(cell: Cell, **settings: Any) -> None:
 
 
 def audited(cell: Cell) -> list[dict[str, Any]]:
-    lines = (cell.folder / "audit").read_text().split("\n")[:-1]
+    lines = cell.replicas[0].audit_path.read_text().split("\n")[:-1]
     return [line for line in map(json.loads, lines) if line.get("method") == "group.relay"]
 
 
 @case("with TLS and access lists, replicas relay and each cell checks the client's rights")
 def _() -> None:
-    with Authority() as authority, Group("east", LONG_NAME) as group:
-        group.options, bob = authority.client("alice"), authority.client("bob")
-        for cell in group.cells.values():
-            protect(cell, authority, audit={"file": str(cell.folder / "audit")},
-                    identities={"lockd://east/*": ""},
-                    limits={f"lockd://{LONG_NAME}"[:64]: {"requests": 1}})
+    limits = {**protection.SETTINGS["limits"], f"lockd://{LONG_NAME}"[:64]: {"requests": 1}}
+    with Group("east", LONG_NAME, principals=("bob",), identities={"lockd://east/*": ""},
+               limits=limits) as group:
         group.form()
-        restrict(group)
         pair = Pair(group)
         for home in (0, 1):
             assert pair.write_from(home, "1") == "ok"
             cell = pair.cells[1 - home]
             line = wait_for("the participant's line", lambda cell=cell: audited(cell))[0]
             assert (line["principal"], line["op"], line["name"], line["home"], line["sender"]) == (
-                "alice", "put", f"/ls/prod/{pair.names[1 - home]}", pair.cells[home].name,
+                "tester", "put", f"/ls/prod/{pair.names[1 - home]}", pair.cells[home].name,
                 f"lockd://{pair.cells[home].name}/replica/1"), line
         assert all(line["op"] == "put" for cell in pair.cells for line in audited(cell))
 
-        pair.must_write("2", *bob)
+        pair.must_write("2", principal="bob")
         for name in pair.names:  # One of them is not in the home cell.
-            group.ctl("acl", "set", "--write", "admins", name)
-            fails(77, pair.write("3", *bob), name)
-            group.ctl("acl", "set", "--write", "", name)
+            group.ctl("acl", "set", "--write", "admins", name, principal=ADMIN)
+            fails(77, pair.write("3", principal="bob"), name)
+            group.ctl("acl", "set", "--write", "users", name, principal=ADMIN)
         assert [group.ctl("get", name).strip() for name in pair.names] == ["2", "2"]
 
+        authority = protection.authority()
         authority.cert("replica", "stranger", 1, group.root.host)
         for certificate in ("client-bob", "replica-1"):
-            rpc.SECURE[group.root.endpoints] = authority.context(certificate)
-            with Connection(group.root.endpoints) as connection:
+            context = authority.context(certificate)
+            with Connection(group.root.endpoints, context=context) as connection:
                 try:
                     connection.call("group.relay", content="x")
                     raise AssertionError(f"{certificate} may relay")
@@ -140,11 +123,9 @@ def _() -> None:
 
 @case("a certificate from another CA is named at both ends, and a renewed one is picked up")
 def _() -> None:
-    with Authority() as authority, Authority() as other, Group("east", "west") as group:
-        group.options = authority.client("alice")
+    with Authority() as other, Group("east", "west") as group:
         east, west = group.cells.values()
-        protect(east, authority)
-        right = protect(west, authority)
+        right = files_of(west)
         wrong = {**other.replica(west.replicas[0]), "ca": right["ca"]}
         del wrong["crl"]
         west.replicas[0].write_config(other_cells={"tls": wrong})
@@ -158,32 +139,30 @@ def _() -> None:
         assert west.replicas[0].log().count("relay.failed") == 1
 
         for field in ("cert", "key"):
-            (other.folder / wrong[field]).write_bytes((west.folder / field).read_bytes())
+            shutil.copyfile(right[field], wrong[field])
         wait_for("a transaction", lambda: pair.write_from(0, "2") == "ok", 20, every=0.1)
         wait_for("the warnings to end", lambda: not warnings_of(east) + warnings_of(west))
 
 
 @case("ports that ask for no certificate need other_cells, with a replica's credential")
 def _() -> None:
-    with Authority() as authority, Group("east", "west") as group:
-        authority.client("alice")
-        group.options = ["--ca", str(authority.ca)]
-        for cell in group.cells.values():
-            files = protect(cell, authority, principal="alice")
-            del files["ca"], files["crl"]
-            cell.replicas[0].write_config()
+    with Group("east", "west") as group:
+        authority = protection.authority()
         group.form()
-        restrict(group)
         pair = Pair(group)
+        admin = group.root.folder / "admin.credential"
+        group.ctl("credential", "create", "--file", admin, ADMIN, principal=ADMIN)
+        for cell in pair.cells:
+            restart(cell, tls={field: files_of(cell)[field] for field in ("cert", "key")})
         fails(64, pair.write("1"), '"tls" without "ca"', "other_cells")
 
         def use_credential(cell: Cell, principal: str) -> None:
             file = cell.folder / f"{len(principal)}.credential"
             cell.replicas[0].write_config(
                 other_cells={"tls": {"ca": str(authority.ca)}, "credential": str(file)})
-            fails(64, run(LOCKD, "--check-config", "--config", cell.replicas[0].config_path),
+            fails(64, cell.replicas[0].lockd("--check-config"),
                   '"credential" in "other_cells"', "No such file")
-            group.ctl("credential", "create", "--file", file, principal)
+            group.ctl("--credential", admin, "credential", "create", "--file", file, principal)
             cell.replicas[0].kill()
             cell.restart_killed()
 
@@ -197,7 +176,7 @@ def _() -> None:
 
 @case("messages follow the masters of both cells")
 def _() -> None:
-    with Group("east", "west", count=3) as group:
+    with Group("east", "west", count=3, **STEADY) as group:
         group.form()
         pair = Pair(group)
         pair.must_write("0")
@@ -212,7 +191,7 @@ def _() -> None:
 
 @case("a cell that doesn't answer is reported, and found at its new endpoints in the map")
 def _() -> None:
-    with Group("east", "west", principals=("second",)) as group:
+    with Group("east", "west") as group:
         group.form()
         pair = Pair(group)
         east, west = pair.cells
@@ -220,15 +199,26 @@ def _() -> None:
         large = "x" * 256 * 1024
         assert pair.write_from(0, large) == "ok"
 
-        # Its first port moves to the address of the second one.
-        replica = west.replicas[0]
-        replica.client = replica.ports.pop("second")
+        west.replicas[0].client = f"{west.host}:{west.port + 21}"
         restart(west)
         wait_for("a warning", lambda: pair.write("2", "--timeout", "500ms").returncode != 0
                  and "can't use the cell west: no master answers" in warnings_of(east), 20)
         group.ctl("group", "add", west.endpoints)
         pair.must_write("3")
         assert "can't use" not in warnings_of(east)
+
+
+@case("in a plain group, a master connects as the principal of the port")
+def _() -> None:
+    with Group("east", "west", plain=True) as group:
+        group.form()
+        group.ctl("mkdir", "acl")
+        group.ctl("put", "acl/admins", "local")
+        group.ctl("acl", "set", "--write", "admins", "--change", "admins", "acl")
+        pair = Pair(group)
+        assert [pair.write_from(home, "1") for home in (0, 1)] == ["ok", "ok"]
+        group.ctl("group", "move", pair.names[0], "west")
+        assert group.owner(pair.names[0]) is group["west"]
 
 
 main()

@@ -6,6 +6,7 @@
         group.ctl("put", "web", "x")
         group.ctl("group", "move", "web", group.other("web").name)
 
+The root cell has the access lists of protection.py, and the others get them when they join.
 Leaving the `with` ends all cells, with the checks of cell.py.
 """
 
@@ -20,11 +21,10 @@ import subprocess
 from typing import Any, NamedTuple
 
 from harness.cell import Cell
-from harness.certificates import Authority
 from harness.outcome import ok
 from harness.programs import BUILD
 from harness.protection import ADMIN
-from harness.rpc import SECURE, CellClient, RpcError
+from harness.rpc import CellClient, RpcError
 from harness.tap import wait_for
 from harness.user import give_away
 
@@ -47,8 +47,13 @@ class Report(NamedTuple):
     incoming_from: int
 
 
+def administrator(cell: Cell) -> CellClient:
+    """A client that may send the orders and queries of `lockctl group`."""
+    return cell.client(None if cell.plain else ADMIN)
+
+
 def look(client: CellClient) -> Report:
-    """Sends the query GROUP_LOOK."""
+    """Sends the query GROUP_LOOK, which takes an administrator()."""
     order = base64.b64encode(bytes([1, 1]) + bytes(57)).decode()
     result = client.read("group.query", content_base64=order)
     data = (result["content"].encode() if "content" in result
@@ -76,7 +81,6 @@ class Group:
         self.name = name
         self.count = count
         self.settings = settings
-        self.options: list[str] = []  # For each lockctl, such as those for TLS.
         self.cells: dict[str, Cell] = {}
         self._ends = contextlib.ExitStack()
         for cell in names:
@@ -106,14 +110,6 @@ class Group:
         self.cells[name] = self._ends.enter_context(self.CELL(self.count, name, **self.settings))
         return self.cells[name]
 
-    def protect(self, authority: Authority) -> None:
-        """Gives the client ports of plain cells TLS, before they start.  They share one host, and
-        so the certificates."""
-        authority.protect(self.root, peers=False)
-        for replica in (replica for cell in self.cells.values() for replica in cell.replicas):
-            replica.write_config(tls=authority.files(f"replica-{replica.number}"))
-            SECURE[replica.client] = authority.context("client-test")
-
     def start(self, under: tuple[str, ...] = ()) -> None:
         """Starts all cells that never ran, side by side, and waits for their masters."""
         fresh = [replica for cell in self.cells.values() for replica in cell.replicas
@@ -125,12 +121,12 @@ class Group:
             replica.wait_ready()
         for cell in {replica.cell for replica in fresh}:
             wait_for_level(cell)
+        if not self.root.plain and not self.root.restricted:
+            self.root.restrict()
 
     def form(self, *names: str) -> None:
         """Starts the cells, and makes a group of the root and `names`; by default, of all."""
         self.start()
-        if not self.root.plain and not self.root.restricted:
-            self.root.restrict()
         self.ctl("group", "create", self.name)
         for name in names or self.cells:
             if self[name] is not self.root:
@@ -184,7 +180,7 @@ class Group:
         administrator runs `lockctl group`, unless `principal` names another client."""
         if "group" in arguments[:3] and not self.root.plain:
             options.setdefault("principal", ADMIN)
-        return self.root.lockctl(*self.options, *arguments, **options)
+        return self.root.lockctl(*arguments, **options)
 
     def ctl(self, *arguments: Any, **options: Any) -> str:
         """The output of a lockctl that must succeed."""

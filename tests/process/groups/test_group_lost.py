@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The procedures of "When a cell is lost" in docs/groups.md.  Each waits for the minute in which
+clients of the lost cell may still rely on their locks, so they run side by side."""
+
+from __future__ import annotations
+
+import contextlib
+
+from harness.group import Group
+from harness.outcome import fails, ok
+from harness.protection import HOST, certificate
+from harness.tap import Threads, case, main
+
+NO_NODE, DENIED = 66, 77
+
+
+def fill(group: Group) -> None:
+    """Gives each cell a file of its own name, and a backup."""
+    group.form()
+    for name in group.cells:
+        group.ctl("put", name, name)
+        group.ctl("group", "pin", name, name)
+    for cell in group.cells.values():
+        ok(cell.master().lockctl("backup", cell.folder / "backup"))
+
+
+def restore(group: Group, name: str, survivor: str) -> None:
+    ok(group[survivor].admin("put", "acl/users", "tester\nlate\nlist admins"))
+    group.restore(name, group[name].folder / "backup")
+    assert b"no name is served" in group[name].lockctl("health").stdout
+
+
+def add_again(group: Group, name: str, survivor: str) -> None:
+    """The restored cell gets the access lists that were changed after its backup."""
+    cell, other = group[name], group[survivor]
+    ok(other.admin("group", "add", cell.endpoints, timeout=90))
+    for principal in (None, "late"):
+        assert ok(cell.lockctl("get", name, principal=principal)) == name
+    fails(DENIED, cell.lockctl("get", name, principal=HOST))
+    ok(other.lockctl("lock", name, "--", "true"))
+    ok(cell.lockctl("put", "/ls/prod/east", "both", "/ls/prod/west", "both"))
+
+
+def give_up(group: Group, name: str, survivor: str) -> None:
+    other = group[survivor]
+    group.kill(name)
+    ok(other.admin("group", "remove", "--lost", name, timeout=90))
+    fails(NO_NODE, other.lockctl("get", name))
+    ok(other.lockctl("put", name, "again"))
+    assert ok(other.lockctl("get", survivor)) == survivor
+    fails(DENIED, other.lockctl("get", name, principal=HOST))
+
+
+@case("a lost cell is restored and added again, or given up; also the root cell", seconds=120)
+def _() -> None:
+    certificate("late")  # One thread at a time can make certificates.
+    with contextlib.ExitStack() as stack:
+        threads = Threads()
+        for names in (("east", "west"), ("west", "east")):
+            restored, lost = (stack.enter_context(Group("east", "west")) for _ in range(2))
+            for group in (restored, lost):
+                fill(group)
+            restore(restored, *names)  # A daemon would end with the thread that starts it.
+            threads.start(add_again, restored, *names)
+            threads.start(give_up, lost, *names)
+        threads.join(120)
+
+
+main()
