@@ -17,7 +17,8 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "released"))
 
 import sample
 import wrapper_sample
-from harness.cell import LOCKD, LOCKDUMP, PREVIOUS, Cell, run
+from harness import protection
+from harness.cell import LOCKDUMP, PREVIOUS, STEADY, Cell, run
 from harness.outcome import fails, ok
 from harness.rpc import RpcError, parse_address
 from harness.tap import case, main, wait_for
@@ -87,7 +88,7 @@ def is_of_level_3(backup):
 
 
 def restore(cell, backup):
-    return run(LOCKD, "restore", backup, "--config", cell.replicas[0].config_path)
+    return cell.replicas[0].lockd("restore", backup)
 
 
 def check_wrapper(wrapper, plain):
@@ -98,17 +99,18 @@ def check_wrapper(wrapper, plain):
     assert dump == ok(run(LOCKDUMP, plain)) and facts(plain)["digest"] in dump
     with Cell(count=1, **sample.SETTINGS) as cell:
         ok(restore(cell, wrapper))
-        local = cell.restart_killed().local
+        master = cell.restart_killed()
         assert ok(cell.lockctl("get", "many")) == "150 small files"
         assert "ttl_ms" in json.loads(ok(cell.lockctl("-o", "json", "stat", "expires")))
-        assert "bob" in ok(cell.lockctl("credential", "list", endpoints=local))
+        assert "bob" in ok(master.lockctl("credential", "list"))
         fails(77, cell.lockctl("get", "secret"))
 
 
 @case("a client that states no level receives a wrapper, at a follower and under writes")
 def _():
-    with Cell(**sample.SETTINGS) as cell:
-        cell.start()
+    with Cell(**sample.SETTINGS, **STEADY) as cell:
+        cell.init()  # The sample brings its own access lists.
+        cell.restart_killed()
         wait_for("the level", lambda: cell.master().status()["level"] >= 8)
         wrapper_sample.fill(cell)
         cell.wait_settled()
@@ -128,12 +130,18 @@ def _():
 
 
 def greet_as_old_build(sender, receiver):
-    """Sends the hello of a build before 0.4.0, which has a random number for its build."""
+    """Sends the hello of a build before 0.4.0, which has a random number for its build, and waits
+    for the effect."""
     name = sender.cell.name.encode()
     body = struct.pack(">HHHQI", 2, sender.number, receiver.number, 12345, len(name)) + name + b"\0"
     hello = b"LKPR" + struct.pack(">H", len(body) + 8) + body
-    with socket.create_connection(parse_address(receiver.peer)) as link:
+    files = sender.config()["peer_tls"]
+    context = protection.authority().context()
+    context.load_cert_chain(files["cert"], files["key"])
+    with context.wrap_socket(socket.create_connection(parse_address(receiver.peer)),
+                             server_hostname=receiver.cell.host) as link:
         link.sendall(hello + struct.pack(">Q", checksum(hello)))
+        wait_for("the true state", lambda: "wrapped" not in first_piece(receiver))
 
 
 @case("while a member runs an old build, every client receives the true state")
@@ -146,7 +154,6 @@ def _():
         old.kill()
         assert first_piece(master)["wrapped"]
         greet_as_old_build(old, master)
-        wait_for("the true state", lambda: "wrapped" not in first_piece(master))
         master.kill()
         master.start()
         assert "wrapped" not in first_piece(master), "the restart has forgotten the old build"
@@ -165,16 +172,16 @@ def _():
         ok(cell.lockctl("put", "--ttl", "1h", "motd", "word"))
         revision = cell.master().status()["revision"]
         backup = cell.folder / "backup"
-        done = cell.lockctl("-o", "json", "backup", backup)
+        done = cell.master().lockctl("-o", "json", "backup", backup)
         output = json.loads(ok(done))
         assert output["revision"] == revision and not output["loaded"], output
         assert b"couldn't load" in done.stderr, done
-        assert query(backup, "SELECT path, content FROM nodes") == [("motd", b"word")]
+        assert query(backup, "SELECT content FROM nodes WHERE path = 'motd'") == [(b"word",)]
 
         ok(restore(restored, backup))  # This stand-in has no rows of its own.
         restored.restart_killed()
         assert ok(restored.lockctl("get", "motd")) == "word"
-        done = restored.lockctl("-o", "json", "backup", backup)
+        done = restored.master().lockctl("-o", "json", "backup", backup)
         assert json.loads(ok(done))["loaded"] and not done.stderr, done
 
         restored.replicas[0].kill()
@@ -187,14 +194,13 @@ def _():
 
 @case("a backup at a follower has the newest writes, even if the client can't reach the master")
 def _():
-    with Cell() as cell:
-        for replica in cell.replicas:
-            replica.write_config(advertise=replica.http)  # Nothing listens there.
-        master = cell.start()
-        ok(cell.lockctl("put", "motd", "word", endpoints=master.local))
+    with Cell(**STEADY) as cell:
+        cell.start()
+        follower = cell.followers()[0]
+        ok(cell.lockctl("put", "motd", "word"))
         backup = cell.folder / "backup"
-        ok(cell.lockctl("backup", backup, endpoints=cell.followers()[0].local))
-        assert query(backup, "SELECT content FROM nodes") == [(b"word",)]
+        ok(follower.lockctl("backup", backup))  # It has no certificate.
+        assert query(backup, "SELECT content FROM nodes WHERE path = 'motd'") == [(b"word",)]
 
 
 def check_sample(archive):

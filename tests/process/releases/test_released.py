@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What released builds have stored opens, whole.  tests/released/ has a sample of each release,
-with what that release answered about it."""
+with what that release answered about it.  The samples are from plain cells, and open in protected
+ones."""
 
 import json
 import pathlib
@@ -12,13 +13,16 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "released"))
 
 import group_sample
 import sample
-from harness.cell import LOCKD, Cell, run
+from harness.cell import Cell
 from harness.group import Group, look
 from harness.holding import claims
+from harness.protection import USER
 from harness.rpc import RpcError
 from harness.tap import case, main, wait_for
 
 SAMPLES = sorted(sample.FOLDER.glob("*.tar.xz"))
+# The samples' sessions and access lists have the principal of a plain port.
+AS_LOCAL = {"identities": {USER: "local"}}
 
 
 def unpack(archive, folder):
@@ -29,7 +33,7 @@ def unpack(archive, folder):
 
 
 def command(replica, *words):
-    done = run(LOCKD, *words, "--config", replica.config_path)
+    done = replica.lockd(*words)
     assert done.returncode == 0, done
 
 
@@ -71,7 +75,7 @@ def digests(cell):
 
 
 def check_whole(archive):
-    with Cell(**sample.SETTINGS) as cell:
+    with Cell(**sample.SETTINGS, **AS_LOCAL) as cell:
         answers = open_stores(cell, archive)
         compare(answers["locks"], sample.read_locks(cell), "locks")
         compare(answers["files"], sample.read_files(cell), "files")
@@ -86,7 +90,7 @@ def check_whole(archive):
 
 
 def check_sessions(archive):
-    with Cell(**sample.SETTINGS) as cell, cell.client() as client:
+    with Cell(**sample.SETTINGS, **AS_LOCAL) as cell, cell.client() as client:
         sessions = open_stores(cell, archive)["sessions"]
 
         def send(label, method, **params):
@@ -121,7 +125,7 @@ def check_sessions(archive):
 
 
 def check_backup(archive):
-    with Cell(count=1, **sample.SETTINGS) as cell:
+    with Cell(count=1, **sample.SETTINGS, **AS_LOCAL) as cell:
         answers = unpack(archive, cell.folder)
         for path in (cell.folder / "1").iterdir():
             path.unlink()
@@ -145,7 +149,7 @@ def unpack_group(archive, group):
 
 
 def check_group(archive):
-    with Group(*group_sample.CELLS) as group:
+    with Group(*group_sample.CELLS, **AS_LOCAL) as group:
         answers = unpack_group(archive, group)
         for cell in group.cells.values():
             command(cell.replicas[0], "adopt")
@@ -170,7 +174,7 @@ def check_group(archive):
 
 
 def check_group_backups(archive):
-    with Group(*group_sample.CELLS) as group:
+    with Group(*group_sample.CELLS, **AS_LOCAL) as group:
         answers = unpack_group(archive, group)
         for name, cell in group.cells.items():
             group.restore(name, cell.folder / "backup")

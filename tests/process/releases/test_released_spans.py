@@ -17,11 +17,13 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "released"))
 
 import span_sample
 from harness import spans
-from harness.cell import LOCKD, run
 from harness.group import Group
 from harness.instances import enter_namespace
 from harness.outcome import ok
+from harness.programs import BUILD
+from harness.protection import USER
 from harness.tap import Skip, case, main
+from harness.user import give_away
 
 
 @contextlib.contextmanager
@@ -29,14 +31,17 @@ def unpacked(archive: pathlib.Path) -> Iterator[tuple[Group, dict[str, Any]]]:
     """Cells that don't run yet, at the addresses in the map, and the old release's answers."""
     if not ISOLATED:
         raise Skip("it needs a network namespace and nft")
-    with Group(*span_sample.CELLS) as group:
+    # The samples' sessions have the principal of a plain port.
+    with Group(*span_sample.CELLS, identities={USER: "local"}) as group:
         with tarfile.open(archive) as packed:
             packed.extractall(group.root.folder)
         answers = json.loads((group.root.folder / "answers.json").read_text(encoding="utf-8"))
         for name, cell in group.cells.items():
             shutil.copytree(group.root.folder / name, cell.folder, dirs_exist_ok=True)
             cell.replicas[0].client = answers["addresses"][name]
+            cell.replicas[0].host = cell.endpoints.partition(":")[0]  # For its certificate.
             cell.replicas[0].write_config()
+            give_away(BUILD, cell.folder)
         yield group, answers
 
 
@@ -52,7 +57,7 @@ def is_part_of(old: Any, new: Any) -> bool:
 def check_stores(archive: pathlib.Path) -> None:
     with unpacked(archive) as (group, answers):
         for cell in group.cells.values():
-            ok(run(LOCKD, "adopt", "--config", cell.replicas[0].config_path))
+            ok(cell.replicas[0].lockd("adopt"))
         for name in ("west", "north"):  # Without the home, they keep their reservations.
             group[name].restart_killed()
             found = span_sample.read_cell(group[name])

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rolling upgrades under load, from the first release and from a stand-in for a build that lacks
-the newest level.  Replicas can go back to the old build until the last one is upgraded.  If the
-new build has a newer level, the cell's level then rises, and the old build refuses the stores."""
+"""Rolling upgrades under load, from the releases and from a stand-in for a build that lacks the
+newest level.  Replicas can go back to the old build until the last one is upgraded.  If the new
+build has a newer level, the cell's level then rises, and the old build refuses the stores.
+
+The first release has neither TLS nor credentials, so its cells are plain."""
 
 import contextlib
 import pathlib
@@ -9,16 +11,22 @@ import tempfile
 import threading
 import time
 
-from harness.cell import LOCKCTL, LOCKD, PREVIOUS, Cell, Replica, run
+from harness.cell import LOCKCTL, LOCKD, PREVIOUS, STEADY, Cell, Replica, run
+from harness.group import administrator
+from harness.outcome import ok
 from harness.outside import compiler
 from harness.program import Program
+from harness.programs import BUILD
+from harness.protection import ADMIN, USER
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import Skip, Threads, case, main, note, wait_for
+from harness.user import give_away, unprivileged
 from harness.watching import Watcher
 from harness.writers import Writers
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+FIRST_RELEASE, PROTECTED_RELEASE = "c09988a", "96b7ea5e"
 NEWEST = 8
 LEVEL_GROUPS = 7
 LEVEL_TRANSACTIONS = 6
@@ -42,6 +50,7 @@ def replace(cell, writers, replica, binary=None, kill=False):
     writers.wait(20)
     replica.start(binary=binary)
     cell.wait_caught_up(replica)
+    wait_for("a healthy cell", lambda: cell.lockctl("health").returncode == 0, 20, every=0.1)
     writers.wait(20)
 
 
@@ -61,8 +70,8 @@ def check_transactions(cell, possible):
     """What needs LEVEL_TRANSACTIONS works, or is refused with what to do."""
     name = "/ls/local/newer"
     put = {"name": name, "content": "x"}
-    with cell.client() as client:
-        session = client.read("session.open")["session"]
+    with cell.client() as client, cell.master().connect(principal="root") as root:
+        session = client.read("session.open", lease_ms=60000)["session"]
         owned = {"session": session, "request": 1}
         client.read("lock.acquire", name="/ls/local/guard", create=True, **owned)
         requests = (
@@ -76,11 +85,12 @@ def check_transactions(cell, possible):
             ("cell.configure", {"name": "/ls/local", "nodes": 1000}),
         )
         for method, params in requests:
+            send = root.call if method == "cell.configure" else client.read
             if possible:
-                client.read(method, **params)
+                send(method, **params)
                 continue
             try:
-                client.read(method, **params)
+                send(method, **params)
                 raise AssertionError(f"{method} {params} was executed")
             except RpcError as error:
                 assert error.name == "not_possible", (method, params, error)
@@ -92,8 +102,8 @@ def check_transactions(cell, possible):
 
 def check_groups(cell: Cell, possible: bool) -> None:
     """What needs LEVEL_GROUPS is refused below it, with what to do."""
-    with cell.client() as client:
-        session = client.read("session.open")["session"]
+    with administrator(cell) as client:
+        session = client.read("session.open", lease_ms=60000)["session"]
         requests = (("session.bind", {"session": session, "request": 1}, None),
                     ("group.take", {"ticket": "1" * 32}, "in no group"),
                     ("group.order", {"content": ""}, "must be an order"),
@@ -111,7 +121,7 @@ def check_groups(cell: Cell, possible: bool) -> None:
 def check_features(cell, expected_level):
     """What a cell at this level can do, with a new build as its master."""
     assert level(cell) == expected_level
-    done = cell.lockctl("settings", "history=16MiB")
+    done = cell.master().lockctl("settings", "history=16MiB")
     if expected_level >= LEVEL_SETTINGS:
         assert done.returncode == 0, done
     else:
@@ -120,16 +130,19 @@ def check_features(cell, expected_level):
     check_transactions(cell, expected_level >= LEVEL_TRANSACTIONS)
     check_groups(cell, expected_level >= LEVEL_GROUPS)
     principals = expected_level >= LEVEL_PRINCIPALS
-    with cell.client() as client, Watcher(cell.addresses, {"name": "/ls/local/plan"}) as watcher:
-        for folder, content in (("acl/admins", "list team"), ("acl/team", "local"), ("plan", "1")):
-            client.read("node.put", name=f"/ls/local/{folder}", content=content)
-        client.read("node.set_acl", name="/ls/local/plan", write="admins")
+    user = "local" if cell.plain else USER
+    with Watcher(cell.addresses, {"name": "/ls/local/plan"}) as watcher:
+        ok(cell.admin("put", "acl/planners", "list team"))
+        ok(cell.admin("put", "acl/team", user))
+        ok(cell.lockctl("put", "plan", "1"))
+        ok(cell.admin("acl", "set", "--write", "planners", "plan"))
         done = cell.lockctl("put", "plan", "2")
         assert done.returncode == (0 if principals else 77), done
-        client.read("node.set_acl", name="/ls/local/plan", write="")
+        ok(cell.admin("acl", "set", "--write", "", "plan"))
         watcher.wait(lambda: len(watcher.events[0]) >= (4 if principals else 3))
         found = {event.get("principal") for event in watcher.events[0]}
-        assert found == {"local" if principals else None}, watcher.events[0]
+        expected = {user} if cell.plain else {user, ADMIN}
+        assert found == (expected if principals else {None}), watcher.events[0]
 
 
 def files(replica):
@@ -140,17 +153,17 @@ def check_refusal(replica):
     """The old build must refuse the store with a reason, in each command, and not change it."""
     before = files(replica)
     for words in ((), ("adopt",), ("recover", "--force")):
-        done = run(PREVIOUS, *words, "--config", replica.config_path)
+        done = replica.lockd(*words, binary=PREVIOUS)
         assert done.returncode == 1 and UNKNOWN_FORMAT in done.stderr.decode(), done
         assert files(replica) == before, f"{words} has changed the store"
 
 
-# -------------------------------------------------------- the first release
+# ------------------------------------------------------------- the releases
 
 
-def released():
+def released(release=FIRST_RELEASE):
     """The folder with the release's lockd and lockctl."""
-    done = run(ROOT / "tools" / "dev" / "released.sh", timeout=150)
+    done = run(ROOT / "tools" / "dev" / "released.sh", release, timeout=300)
     last_line = done.stdout.decode().strip().rpartition("\n")[2]
     if done.returncode == 77:
         raise Skip(last_line)
@@ -260,10 +273,8 @@ class Clients:
             assert token > self.tokens[number], (token, self.tokens)
 
 
-@case("from the first release and back under load, old and new clients lose nothing", seconds=240)
-def _():
-    old = released()
-    with Cell() as cell, contextlib.ExitStack() as stack:
+def upgrade_and_back(old, **settings):
+    with Cell(**settings) as cell, contextlib.ExitStack() as stack:
         cell.start(binary=old / "lockd" / "lockd")
         clients = Clients(cell, client_programs(old), stack)
         clients.start()
@@ -285,14 +296,26 @@ def _():
         note(f"longest gap {writers.longest_gap() * 1000:.0f} ms")
 
 
+@case("from the first release and back under load, old and new clients lose nothing", seconds=240)
+def _():
+    upgrade_and_back(released(), plain=True)
+
+
+@case("from 0.3.0 and back under load, old and new clients of a protected cell lose nothing",
+      seconds=400)
+def _():
+    upgrade_and_back(released(PROTECTED_RELEASE), io_threads=0)  # Those of 0.3.0 garble requests.
+
+
 def restores(cell: Cell, program: tuple[object, ...], lockd: pathlib.Path) -> bool:
     """This lockctl makes a backup.  Does that lockd restore it?  If not, it makes no store."""
     path = cell.folder / "backup"
-    done = run(*program, "--endpoints", cell.master().local, "backup", path)
-    assert done.returncode == 0, done
-    with Cell(1) as new:
+    ok(cell.master().lockctl("backup", path, program=program))
+    give_away(BUILD, path)
+    with Cell(1, plain=cell.plain) as new:
         replica = new.replicas[0]
-        done = run("prlimit", "--core=0", lockd, "restore", path, "--config", replica.config_path)
+        done = run(*unprivileged(BUILD), "prlimit", "--core=0", lockd, "restore", path, "--config",
+                   replica.config_path)
         assert (replica.folder / "store.db").exists() == (done.returncode == 0), done
     return done.returncode == 0
 
@@ -300,7 +323,7 @@ def restores(cell: Cell, program: tuple[object, ...], lockd: pathlib.Path) -> bo
 @case("beside a replica of the first release, new ones do only what all understand", seconds=120)
 def _():
     old = released()
-    with Cell() as cell:
+    with Cell(plain=True, **STEADY) as cell:
         cell.start(binary=old / "lockd" / "lockd")
         assert cell.lockctl("mkdir", "acl").returncode == 0
         first, second, third = cell.replicas
@@ -323,11 +346,26 @@ def _():
         cell.wait_settled()
 
 
+@case("backups of a protected cell lead back to 0.3.0 while a member runs it", seconds=400)
+def _():
+    old = released(PROTECTED_RELEASE)
+    old_lockd, programs = old / "lockd" / "lockd", client_programs(old)
+    with Cell(io_threads=0, **STEADY) as cell:  # The threads of 0.3.0 garble requests.
+        cell.start(binary=old_lockd)
+        for replica in cell.replicas:
+            assert all(restores(cell, program, old_lockd) for program in programs[::2])
+            assert replica.terminate() == 0
+            replica.start()
+            cell.wait_caught_up(replica)
+        assert all(restores(cell, program, LOCKD) for program in programs)
+        check_features(cell, NEWEST)
+
+
 @case("programs of the first release use a cell with transactions, places and quotas",
       seconds=120)
 def _():
     programs = client_programs(released())[:2]
-    with Cell() as cell, contextlib.ExitStack() as stack, cell.client() as client:
+    with Cell(plain=True) as cell, contextlib.ExitStack() as stack, cell.client() as client:
         cell.start()
         wait_for("the level", lambda: level(cell) == NEWEST)
         client.read("node.put", name="/ls/local/d", kind="directory", content="about d")
@@ -356,7 +394,7 @@ def _():
 
 @case("a rolling upgrade under load can be undone until the last replica is upgraded", seconds=120)
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start(binary=PREVIOUS)
         with Writers(cell, 4) as writers:
             writers.wait(50)
@@ -364,7 +402,6 @@ def _():
             replace(cell, writers, first)
             replace(cell, writers, second)
             cell.transfer(first.number)
-            assert cell.lockctl("mkdir", "acl").returncode == 0
             check_features(cell, NEWEST - 1)
             replace(cell, writers, second, PREVIOUS)
             replace(cell, writers, first, PREVIOUS)
@@ -409,9 +446,8 @@ def _():
         joiner = Replica(cell, 4)
         cell.replicas.append(joiner)
         joiner.write_config()
-        assert run(PREVIOUS, "init", "--join", "--config", joiner.config_path).returncode == 0
-        done = cell.lockctl("member", "add", 4, joiner.peer)
-        assert done.returncode == 0, done
+        ok(joiner.lockd("init", "--join", binary=PREVIOUS))
+        ok(cell.master().lockctl("member", "add", 4, joiner.peer))
         joiner.start(wait=False, binary=PREVIOUS)
         wait_for("the refusal", lambda: any(
             "its build is too old" in replica.log() for replica in cell.replicas))
