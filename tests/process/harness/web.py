@@ -8,6 +8,7 @@ import re
 import typing
 
 from harness.cell import PATIENCE, Cell, Replica
+from harness.outcome import ok
 
 OPENMETRICS = {"Accept": "application/openmetrics-text"}
 
@@ -42,6 +43,11 @@ def metrics(replica: Replica) -> dict[str, float]:
     samples = {match[1]: float(match[2]) for match in matches if match}
     assert len(samples) == len(lines), "a sample stands there twice"
     return samples
+
+
+def admit_page(cell: Cell) -> None:
+    """Puts the page's principal on the list of users of a protected cell, or of its group."""
+    ok(cell.admin("put", "acl/users", ok(cell.admin("get", "acl/users")) + "http\n"))
 
 
 def with_http(cell: Cell, **changes: object) -> Cell:

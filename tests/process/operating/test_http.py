@@ -8,10 +8,10 @@ import re
 import socket
 import time
 
-from harness.cell import LOCKD, STEADY, Cell, Replica, run
-from harness.rpc import parse_address
+from harness.cell import STEADY, Cell, Replica
+from harness.rpc import Connection, RpcError, parse_address
 from harness.tap import case, main, wait_for
-from harness.web import OPENMETRICS, get, metrics, with_http
+from harness.web import OPENMETRICS, get, metrics
 
 FILE, LOCK = "/ls/local/file", "/ls/local/lock"
 
@@ -23,13 +23,11 @@ GROWTH = {
     'lockd_requests_total{method="none",outcome="parse_error"}': 1,
     'lockd_request_duration_seconds_count{method="node.get"}': 3,
     'lockd_watch_events_total': 7,
-    'lockd_sessions_opened_total': 2,
-    'lockd_sessions_closed_total': 1,
-    'lockd_sessions_expired_total': 1,
-    'lockd_locks_granted_total': 2,
-    'lockd_locks_released_total': 1,
+    'lockd_sessions_closed_total': 2,
+    'lockd_locks_granted_total': 3,
+    'lockd_locks_released_total': 2,
     'lockd_locks_lost_total': 1,
-    'lockd_lock_wait_seconds_count': 2,
+    'lockd_lock_wait_seconds_count': 3,
     'lockd_connections_accepted_total': 2,
 }
 
@@ -38,9 +36,21 @@ def wait_sample(replica: Replica, name: str, value: float) -> None:
     wait_for(f"{name} {value}", lambda: metrics(replica)[name] == value)
 
 
+def abandon_lock(client: Connection) -> int:
+    """Acquires a lock in a session that will expire.  Returns how many sessions that took: on a
+    busy machine, one may expire before it has the lock."""
+    session = client.call("session.open", lease_ms=1000)["session"]
+    try:
+        client.call("lock.acquire", name=LOCK, session=session, request=1)
+    except RpcError as error:
+        assert error.name == "session_expired", error
+        return 1 + abandon_lock(client)
+    return 1
+
+
 @case("metrics count what clients do, and how long locks are awaited")
 def _():
-    with with_http(Cell(count=1)) as cell:
+    with Cell(count=1) as cell:
         master = cell.start()
         before = metrics(master)
         with master.connect() as client, master.connect() as other:
@@ -54,26 +64,28 @@ def _():
             client.send(b"no request\n")
             client.answer()
 
-            holder, waiter = (
-                {"session": client.call("session.open", lease_ms=lease_ms)["session"]}
-                for lease_ms in (60000, 1000)
-            )
+            holder, waiter = ({"session": client.call("session.open", lease_ms=60000)["session"]}
+                              for _i in range(2))
+            began = time.monotonic()
             token = client.call("lock.acquire", name=LOCK, create=True, request=1,
                                 **holder)["token"]
-            other.request("lock.acquire", name=LOCK, wait_ms=30000, request=1, **waiter)
+            other.request("lock.acquire", name=LOCK, request=1, **waiter)
             wait_sample(master, "lockd_lock_waiters", 1)
-            other.call("session.keepalive", **waiter)
             time.sleep(0.4)
             during = metrics(master)
             client.call("lock.release", name=LOCK, token=token, request=2, **holder)
-            assert "result" in other.answer()
-            wait_sample(master, "lockd_sessions_expired_total", 1)
-            client.call("session.close", request=3, **holder)
+            token = other.answer()["result"]["token"]
+            client.call("lock.release", name=LOCK, token=token, request=2, **waiter)
+            for session in (holder, waiter):
+                client.call("session.close", request=3, **session)
+            abandoned = abandon_lock(client)
+            wait_sample(master, "lockd_sessions_expired_total", abandoned)
             after = metrics(master)
         grown = {name: after[name] - before.get(name, 0) for name in GROWTH}
         assert grown == GROWTH, grown
+        assert after["lockd_sessions_opened_total"] == 2 + abandoned, after
         waited = after["lockd_lock_wait_seconds_sum"]
-        assert 0.3 <= waited < 10, waited
+        assert 0.3 <= waited <= time.monotonic() - began, waited
         assert during["lockd_lock_longest_wait_seconds"] >= 0.3, during
         assert during["lockd_lock_longest_hold_seconds"] >= 0.3, during
         assert after["lockd_disk_write_seconds_count"] > before["lockd_disk_write_seconds_count"]
@@ -82,7 +94,7 @@ def _():
 
 @case("each replica has its own metrics, and only the master those of the cell")
 def _():
-    with with_http(Cell(**STEADY)) as cell:
+    with Cell(**STEADY) as cell:
         master = cell.start()
         follower = cell.followers()[0]
         master.connect().call("node.put", name=FILE, content="x")
@@ -91,7 +103,8 @@ def _():
         assert own["lockd_master"] == 1 and own["lockd_failures_survivable"] == 1, own
         peer = f'{{member="{follower.number}"}}'
         assert own[f"lockd_slots_behind{peer}"] < 100
-        assert own[f"lockd_peer_silent_seconds{peer}"] < 5
+        wait_for("a recent message",
+                 lambda: metrics(master)[f"lockd_peer_silent_seconds{peer}"] < 5)
         wait_for("round trips",
                  lambda: metrics(master)[f"lockd_round_trip_seconds_count{peer}"] > 5)
         others = metrics(follower)
@@ -102,7 +115,7 @@ def _():
 
 @case("the client chooses the format of the metrics")
 def _():
-    with with_http(Cell(count=1)) as cell:
+    with Cell(count=1) as cell:
         master = cell.start()
         plain, openmetrics = get(master, "/metrics"), get(master, "/metrics", **OPENMETRICS)
         assert plain.headers["Content-Type"].startswith("text/plain; version=0.0.4")
@@ -114,7 +127,7 @@ def _():
 
 @case("a replica without a majority is alive, but not ready")
 def _():
-    with with_http(Cell()) as cell:
+    with Cell() as cell:
         master = cell.start()
         follower, other = cell.followers()
         for replica in cell.replicas:
@@ -131,7 +144,7 @@ def _():
 
 @case("requests that change something, or use a foreign name, are refused with the reason")
 def _():
-    with with_http(Cell(count=1)) as cell:
+    with Cell(count=1) as cell:
         master = cell.start()
         for method in ("POST", "PUT", "DELETE", "OPTIONS"):
             page = get(master, "/metrics", method=method)
@@ -150,7 +163,7 @@ def _():
 
 @case("many or slow connections don't keep monitoring or clients away")
 def _():
-    with with_http(Cell(count=1)) as cell, contextlib.ExitStack() as stack:
+    with Cell(count=1) as cell, contextlib.ExitStack() as stack:
         master = cell.start()
         host, port = parse_address(master.http)
         for _i in range(200):
@@ -166,11 +179,11 @@ def _():
 
 @case("a port that is in use ends lockd with the reason")
 def _():
-    with with_http(Cell(count=1)) as cell:
+    with Cell(count=1) as cell:
         replica = cell.replicas[0]
         replica.init()
         with socket.create_server(parse_address(replica.http)):
-            result = run(LOCKD, "--config", replica.config_path)
+            result = replica.lockd()
         assert result.returncode == 1, result
         text = result.stderr.decode()
         assert re.search(r"can't listen on [0-9.:]+: Address already in use", text), text

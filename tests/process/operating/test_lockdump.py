@@ -38,9 +38,9 @@ def _():
             output = done.stdout.decode()
             for word in ("test", "conf/motd", "gone", *(r.peer for r in cell.replicas)):
                 assert word in output, f"{word} is missing in:\n{output[:3000]}"
-            changes = [r'delete "gone" principal "local"']
+            changes = [r'delete "gone" principal "tester"']
             if replica is not cell.replicas[0]:  # The killed one hasn't written its tables yet.
-                changes.append(r'revision \d+ wall \d+ deleted \d+ "gone" principal "local"')
+                changes.append(r'revision \d+ wall \d+ deleted \d+ "gone" principal "tester"')
             for change in changes:
                 assert re.search(change, output), f"{change} doesn't match in:\n{output[:3000]}"
 

@@ -10,8 +10,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 
-from harness.cell import Cell, run
-from harness.certificates import Authority
+from harness.cell import STEADY, Cell, run
 from harness.tap import Skip, case, main, wait_for
 from harness.web import get
 
@@ -95,10 +94,8 @@ def _() -> None:
 
 @functools.cache
 def scraped() -> tuple[str, str]:
-    """What the master and a follower expose.  They have TLS, because certificates have metrics."""
-    with Cell() as cell, Authority() as authority:
-        for replica in cell.replicas:
-            replica.write_config(http=replica.http, peer_tls=authority.replica(replica))
+    """What the master and a follower expose."""
+    with Cell(**STEADY) as cell:
         master = cell.start()
         with cell.client() as client:
             client.call("node.put", name="/ls/local/a", content="x")

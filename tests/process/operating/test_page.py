@@ -8,7 +8,7 @@ import xml.etree.ElementTree as xml
 from harness.cell import STEADY, Cell, Replica
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
-from harness.web import get, with_http
+from harness.web import admit_page, get
 
 LOCK = "/ls/test/<b>nightly&<i>"
 HOLDER, WAITER = "holder & \"co\"", "</td></table>\u202ewaiter"
@@ -45,10 +45,11 @@ def links(element: xml.Element) -> list[str | None]:
 
 @case("the master's page shows locks with holders and waiters; the others' lead there")
 def _():
-    with with_http(Cell(**STEADY)) as cell:
+    with Cell(**STEADY) as cell:
         master = cell.start()
-        holder = Session(cell.addresses, label=HOLDER)
-        waiter = Session(cell.addresses, label=WAITER)
+        admit_page(cell)
+        holder = Session(cell.addresses, lease_ms=60000, label=HOLDER)
+        waiter = Session(cell.addresses, lease_ms=60000, label=WAITER)
         token = holder.acquire(LOCK)
         waiter.connection.request("lock.acquire", name=LOCK, session=waiter.credential, request=1)
         wait_for("the waiter", lambda: master.status()["locks_waiting"] == 1)
@@ -72,7 +73,7 @@ def _():
 
 @case("a dead replica makes the page weak and names the repair; without a majority, no master is")
 def _():
-    with with_http(Cell()) as cell:
+    with Cell(**STEADY) as cell:
         master = cell.start()
         one, other = cell.followers()
         one.kill()
@@ -87,7 +88,7 @@ def _():
 
 @case("before all founders run, the page says that the cell is new, and what it waits for")
 def _():
-    with with_http(Cell()) as cell:
+    with Cell() as cell:
         cell.init()
         for replica in cell.replicas[:2]:
             replica.start()
@@ -98,23 +99,17 @@ def _():
 
 @case("access lists hide locks from the page until they name its principal")
 def _():
-    with with_http(Cell(count=1)) as cell:
+    with Cell(count=1) as cell:
         master = cell.start()
         hidden = "Some locks and sessions are hidden from this page"
-        with master.connect(principal="root") as root:
-            root.call("node.create", name="/ls/local/acl", kind="directory")
-            root.call("node.put", name="/ls/local/acl/ops", content="local\n")
-            root.call("node.put", name=LOCK, content="")
-            root.call("node.set_acl", name=LOCK, read="ops")
-            holder = Session(cell.addresses)
-            holder.acquire(LOCK)
-            shown = page(master)
-            assert LOCK not in words(shown)
-            assert "principal http" in section(shown, hidden)
-            root.call("node.put", name="/ls/local/acl/ops", content="local\nhttp\n")
-            shown = page(master)
-            assert LOCK in section(shown, "Locks held for longest")
-            assert hidden not in words(shown)
+        Session(cell.addresses, lease_ms=60000, label="secret label").acquire(LOCK)
+        shown = page(master)
+        assert LOCK not in words(shown) and "secret label" not in words(shown)
+        assert "principal http" in section(shown, hidden)
+        admit_page(cell)
+        shown = page(master)
+        assert LOCK in section(shown, "Locks held for longest")
+        assert hidden not in words(shown)
 
 
 if __name__ == "__main__":

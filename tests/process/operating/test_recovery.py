@@ -7,7 +7,7 @@ import sqlite3
 import struct
 import time
 
-from harness.cell import LOCKCTL, LOCKD, LOCKDUMP, Cell, run
+from harness.cell import LOCKCTL, LOCKDUMP, Cell, run
 from harness.program import Program
 from harness.rpc import RpcError
 from harness.sessions import Session
@@ -19,7 +19,7 @@ LOCK = "/ls/local/lock"
 
 def command(replica, *words):
     """Runs lockd; returns (exit status, output)."""
-    done = run(LOCKD, *words, "--config", replica.config_path)
+    done = replica.lockd(*words)
     return done.returncode, (done.stdout + done.stderr).decode()
 
 
@@ -35,8 +35,8 @@ def refusal(function):
 def fill(cell):
     """Writes a file and acquires a lock; returns the session and the token."""
     with cell.client() as client:
-        client.call("node.put", name=NAME, content="precious")
-    session = Session(cell.addresses)
+        client.read("node.put", name=NAME, content="precious")
+    session = Session(cell.addresses, lease_ms=60000)
     return session, session.acquire(LOCK)
 
 
@@ -52,7 +52,7 @@ def check_new_cell(replica, session, token):
             "session.keepalive", session=session.credential)) == "session_expired"
         new = connection.call("node.put", name=NAME, content="precious")
         assert new["revision"] > token, (new, token)
-    again = Session([replica.client])
+    again = Session([replica.client], lease_ms=60000)
     name = refusal(lambda: again.call("lock.acquire", name=LOCK, create=True, wait_ms=0))
     assert name in ("locked", "lock_delay"), name
     done = run(LOCKCTL, "--endpoints", replica.client, "locks")
@@ -127,7 +127,7 @@ def _():
         session.close_connection()
         # Another old replica still belongs to the old cell, and has no majority there.
         second.start(wait=False)
-        time.sleep(1.0)
+        wait_for("the refusal", lambda: "peer.refuse" in second.log())
         assert cell.find_master([second]) is None
         assert first.status()["cell_id"] == status["cell_id"]
         assert first.status()["serving"]
@@ -176,7 +176,7 @@ def _():
     with Cell() as cell:
         cell.start()
         with cell.client() as client:
-            client.call("node.put", name=NAME, content="precious")
+            client.read("node.put", name=NAME, content="precious")
         cell.wait_settled()
         first = cell.replicas[0]
         for replica in cell.replicas:
@@ -237,7 +237,7 @@ def _():
         cell.start()
         replica = cell.replicas[0]
         with cell.client() as client:
-            client.call("node.put", name=NAME, content="precious")
+            client.read("node.put", name=NAME, content="precious")
         (replica.folder / "store.db-wal").unlink()
         assert replica.wait_exit() == 1
         replica.start()
@@ -322,7 +322,7 @@ def _():
         cell.start()
         with cell.client() as client:
             for number in range(50):
-                client.call("node.put", name=f"{NAME}{number}", content="x" * 1000)
+                client.read("node.put", name=f"{NAME}{number}", content="x" * 1000)
         cell.wait_settled()
         replica = cell.followers()[0]
         replica.terminate()
@@ -349,7 +349,7 @@ def _():
         behind.terminate()
         with cell.client() as client:
             for number in range(50):
-                client.call("node.put", name=NAME, content=str(number))
+                client.read("node.put", name=NAME, content=str(number))
         lost.terminate()
         ahead.terminate()
         change_sum(ahead.folder / "store.db", "+ 1")

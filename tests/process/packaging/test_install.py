@@ -383,9 +383,8 @@ def _():
     need_bash_completion()
     with Cell() as cell:
         cell.start()
-        for name in ("acl", "conf"):
-            ok(cell.lockctl("mkdir", name))
-        for name in ("acl/admins", "conf/a b", "conf/app", "conf/apt", "motd"):
+        ok(cell.lockctl("mkdir", "conf"))
+        for name in ("conf/a b", "conf/app", "conf/apt", "motd"):
             ok(cell.lockctl("put", name, "*"))
         before = f"lockctl --endpoints {cell.addresses[0]} "
 
@@ -409,14 +408,14 @@ def _():
         offers("put /ls/local/motd x /ls/local/conf/app", ["/ls/local/conf/app"])
         offers("import conf.tar mo", ["motd"])
         offers("export mo", ["motd"])
-        offers("acl ls ", ["admins"])
+        offers("acl ls ", ["admins", "users"])
         offers("acl set --read a", ["anyone", "admins"])
         offers("acl set --read anyone mo", ["motd"])
         assert ok(cell.lockctl("ls", "conf/")) == "a b\napp\napt\n"
         offers("transfer ", ["1", "2", "3"])
         offers("member remove ", ["1", "2", "3"])
         offers("member add 4 ", [])
-        ok(cell.lockctl("group", "create", "prod"))
+        ok(cell.admin("group", "create", "prod"))
         offers("group move ", ["conf", "motd"])
         offers("group pin motd ", [cell.name])
         offers("group pin --remove motd ", [])
