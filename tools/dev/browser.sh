@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# browser.sh -- looks at samples of the replica's web page in a headless Chromium.
+# browser.sh -- looks at the replica's web page, live and in samples, in a headless Chromium.
 #
 #     tools/dev/browser.sh [DIR]
 #
@@ -25,4 +25,5 @@ esac
 need_packages chromium chromium-driver
 dir=${1:-$root/build-browser}
 mkdir -p "$dir"
-exec /usr/bin/python3 "$root/tests/process/browser/main.py" "$build/tests/unit/draw_samples" "$dir"
+PICTURES=$dir exec /usr/bin/python3 "$root/tests/process/browser/main.py" "$build/lockd/lockd" \
+    "$build/tools/lockctl"

@@ -5,7 +5,7 @@
     main.py LOCKD LOCKCTL
 
 The stories of lockd.rules.test.yml assume how metrics behave when replicas die.  This shows that
-they do.  All durations in the rules are divided by FASTER, and the order of events is the same.
+they do.  Where alerts must fire, all durations in the rules are divided by FASTER.
 """
 
 from __future__ import annotations
@@ -13,20 +13,26 @@ from __future__ import annotations
 import json
 import pathlib
 import re
+import ssl
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.parse
 import urllib.request
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness.cell import Cell
+from harness import protection
+from harness.cell import STEADY, Cell
+from harness.page import sections
+from harness.program import Program
 from harness.tap import PATIENCE, case, main, note, wait_for
-from harness.web import with_http
 
-RULES = pathlib.Path(__file__).resolve().parents[3] / "tools" / "monitoring" / "lockd.rules.yml"
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+RULES = ROOT / "tools" / "monitoring" / "lockd.rules.yml"
+PAGE = sections((ROOT / "docs" / "monitoring.md").read_text())
 FASTER = 20
 INTERVAL = "500ms"
 UNITS_S = {"m": 60, "h": 3600, "d": 86400}
@@ -40,21 +46,26 @@ def faster(rules: str) -> str:
         int(found[2]) * UNITS_S[found[3]] * 1000 // FASTER) + "ms", rules)
 
 
+def direct(cell: Cell, rules: str) -> str:
+    """A configuration that scrapes the replicas' own ports."""
+    (cell.folder / "rules.yml").write_text(rules)
+    return json.dumps({  # JSON is YAML, too.
+        "global": {"scrape_interval": INTERVAL, "scrape_timeout": INTERVAL,
+                   "evaluation_interval": INTERVAL},
+        "rule_files": ["rules.yml"],
+        "scrape_configs": [{
+            "job_name": "lockd-test",
+            "static_configs": [{"targets": [replica.http for replica in cell.replicas]}],
+        }],
+    })
+
+
 class Prometheus:
     """A server that scrapes a cell and evaluates the alerts, on the cell's own address."""
 
-    def __init__(self, cell: Cell) -> None:
+    def __init__(self, cell: Cell, config: str) -> None:
         self.address = f"{cell.host}:{cell.port + 99}"
-        (cell.folder / "rules.yml").write_text(faster(RULES.read_text()))
-        (cell.folder / "prometheus.yml").write_text(json.dumps({  # JSON is YAML, too.
-            "global": {"scrape_interval": INTERVAL, "scrape_timeout": INTERVAL,
-                       "evaluation_interval": INTERVAL},
-            "rule_files": ["rules.yml"],
-            "scrape_configs": [{
-                "job_name": "lockd-test",
-                "static_configs": [{"targets": [replica.http for replica in cell.replicas]}],
-            }],
-        }))
+        (cell.folder / "prometheus.yml").write_text(config)
         with open(cell.folder / "prometheus.log", "wb") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", "prometheus",
@@ -92,28 +103,74 @@ class Prometheus:
              f"{(time.monotonic() - begun) * FASTER / 60:.1f} min")
 
 
-@case("a fail-over fires no alert, lost replicas do, and all alerts end when they are back",
-      seconds=180)
+@case("a fail-over fires no alert", seconds=90)
 def _() -> None:
-    with with_http(Cell()) as cell, Prometheus(cell) as prometheus:
+    with Cell() as cell, Prometheus(cell, direct(cell, RULES.read_text())) as prometheus:
         first = cell.start()
         wait_for("all replicas to be scraped", lambda: prometheus.query("sum(up) == 3"))
-
         first.kill()
-        second = cell.master()
         wait_for("the loss to be noticed", lambda: prometheus.alerts() >= ONE_DOWN)
         first.start()
-        wait_for("the replica to be back", lambda: not prometheus.alerts() & ONE_DOWN)
+        wait_for("the replica to be back", lambda: not prometheus.alerts() & ONE_DOWN, 30)
         fired = prometheus.query('last_over_time(ALERTS{alertstate="firing"}[1h])')
         assert not fired, fired
 
-        second.kill()
-        third = cell.master()
-        prometheus.wait_firing(ONE_DOWN, seconds=60)
-        third.kill()
-        prometheus.wait_firing(ONE_DOWN | {"LockdNoMaster"}, seconds=30)
+
+@case("lost replicas fire alerts, and all alerts end when they are back", seconds=180)
+def _() -> None:
+    with Cell(**STEADY) as cell, Prometheus(cell, direct(cell, faster(RULES.read_text()))) as server:
+        first = cell.start()
+        wait_for("all replicas to be scraped", lambda: server.query("sum(up) == 3"))
+        first.kill()
+        server.wait_firing(ONE_DOWN, seconds=60)
+        cell.master().kill()
+        server.wait_firing(ONE_DOWN | {"LockdNoMaster"}, seconds=30)
         cell.restart_killed()
-        prometheus.wait_firing(set(), seconds=30)
+        server.wait_firing(set(), seconds=30)
+
+
+def proxy_config(cell: Cell, address: str) -> pathlib.Path:
+    """The page's configuration of nginx, in front of the first replica."""
+    server = dict(PAGE["Turn the port on"])["nginx"]
+    for field, name in (("cert", "replica-1.pem"), ("key", "replica-1.key"), ("ca", "ca.pem"),
+                        ("crl", "crl.pem")):
+        server = server.replace(f"/etc/lockd/tls/{name}", cell.replicas[0].config()["tls"][field])
+    server = server.replace("10.0.0.1:7601", address)
+    server = server.replace("127.0.0.1:7600", cell.replicas[0].http)
+    folders = "".join(f"{kind}_temp_path {cell.folder}/{kind};\n"
+                      for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    path = cell.folder / "nginx.conf"
+    path.write_text(f"daemon off; master_process off; pid {cell.folder}/nginx.pid; events {{}}\n"
+                    f"http {{ access_log off;\n{folders}{server}}}\n")
+    return path
+
+
+def is_admitted(address: str, context: ssl.SSLContext) -> bool:
+    try:
+        with urllib.request.urlopen(f"https://{address}/metrics", context=context):
+            return True
+    except urllib.error.HTTPError as error:
+        assert error.code == 400, error
+        return False
+
+
+@case("as docs/monitoring.md shows, Prometheus scrapes through a proxy that demands certificates")
+def _() -> None:
+    with Cell(1) as cell:
+        cell.start()
+        address, authority = f"{cell.host}:{cell.port + 98}", protection.authority()
+        revoked = protection.context("revoked")
+        authority.cert("revoke", protection.certificate("revoked")["LOCKD_CERT"])
+        protection.certificate("prometheus")
+        config = "".join(text for _kind, text in PAGE["Scrape a cell"])
+        config = re.sub(r"targets: .*", f'targets: ["{address}"]', config).replace("15s", "1s")
+        config = config.replace("/usr/local/share/lockd/monitoring", str(RULES.parent))
+        config = config.replace("/etc/prometheus/lockd", str(authority.folder))
+        with Program("nginx", "-e", "stderr", "-c", proxy_config(cell, address)), \
+                Prometheus(cell, config) as prometheus:
+            wait_for("a sample", lambda: prometheus.query("lockd_master == 1"), 30)
+            assert not is_admitted(address, authority.context())
+            assert not is_admitted(address, revoked)
 
 
 main()

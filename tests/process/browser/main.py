@@ -2,14 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """main.py -- the replica's web page in a real browser; tools/dev/browser.sh starts it.
 
-    main.py DRAW_SAMPLES FOLDER [TEXT]
+    PICTURES=FOLDER main.py LOCKD LOCKCTL [TEXT]
 
-DRAW_SAMPLES writes the pages to FOLDER, which also gets a picture of each.  With TEXT, only the
-cases with it in their names run.
+FOLDER gets samples of the page, and a picture of each.  With TEXT, only the cases with it in their
+names run.
 """
 
 from __future__ import annotations
 
+import os
 import pathlib
 import subprocess
 import sys
@@ -19,7 +20,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from browser import Browser
 
+from harness.cell import STEADY, Cell
+from harness.programs import BUILD
+from harness.sessions import Session
 from harness.tap import case, main, wait_for
+from harness.web import admit_page
 
 WINDOWS = {"phone": (360, 740), "desk": (1280, 900)}
 CONTRAST_MIN = 4.5  # Of text; WCAG 2, level AA.
@@ -46,7 +51,8 @@ return [...document.body.querySelectorAll('*')]
     .map(e => e.textContent.slice(0, 40));
 """ % CONTRAST_MIN
 
-DRAW_SAMPLES, FOLDER = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
+DRAW_SAMPLES = BUILD / "tests" / "unit" / "draw_samples"
+FOLDER = pathlib.Path(os.environ["PICTURES"]).resolve()
 
 
 def samples() -> list[str]:
@@ -86,7 +92,29 @@ def _():
         loaded = browser.run("return performance.timeOrigin")
         wait_for("another load", lambda: browser.run(
             f"return document.readyState == 'complete' && performance.timeOrigin != {loaded}"))
-        wait_for("the place", lambda: browser.run("return scrollY") == 900, seconds=1)
+        wait_for("the place", lambda: browser.run("return scrollY") == 900)
+
+
+@case("a follower of a protected cell leads to the master's page, which shows locks once it may")
+def _():
+    def shows(text):
+        return lambda: text in browser.run("return document.body?.innerText ?? ''")
+
+    with Cell(**STEADY) as cell, Browser() as browser:
+        master = cell.start()
+        holder = Session(cell.addresses, lease_ms=60000)
+        holder.acquire("/ls/local/nightly-job")
+        browser.show(*WINDOWS["phone"], dark=False)
+        browser.open(f"http://{cell.followers()[0].http}/")
+        browser.run(f"document.querySelector('a[href=\"http://{master.http}/\"]').click()")
+        wait_for("the master's page", shows("healthy"))
+        assert shows("hidden from this page")() and not shows("nightly-job")()
+        holder.keep_alive()
+        admit_page(cell)
+        wait_for("a refresh", shows("nightly-job"))
+        assert browser.run("return document.documentElement.scrollWidth") <= WINDOWS["phone"][0]
+        assert not browser.run(FAINT_TEXTS)
+        browser.shoot(FOLDER / "protected-phone-light.png")
 
 
 main()
