@@ -3,10 +3,14 @@
 
 from __future__ import annotations
 
+import atexit
+import contextlib
 import os
 import pathlib
+import signal
 import subprocess
 import sys
+import time
 from typing import Any, Mapping
 
 from harness.tap import PATIENCE
@@ -25,11 +29,29 @@ ENVIRONMENT = {
     # With its default quarantine, the sanitizer would dominate every measurement of memory.
     "ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=8:verify_asan_link_order=0",
     "UBSAN_OPTIONS": "halt_on_error=1:exitcode=99:print_stacktrace=1",
+    # Marks the processes of this test program, in whatever session they end up.
+    "STARTED_BY_TEST": f"{os.getpid()}.{time.monotonic_ns()}",
 }
 # Meson sets MALLOC_PERTURB_: malloc() would fill every allocation, which takes a replica seconds.
 for _name in (*IDENTITY_VARIABLES, "LOCKD_ENDPOINTS", "LOCKD_TLS_NAME", "XDG_STATE_HOME",
               "MALLOC_PERTURB_"):
     ENVIRONMENT.pop(_name, None)
+
+
+def _kill_leftovers(owner: int, mark: bytes) -> None:
+    """Kills the processes that the test program has started, and all that these have started."""
+    found = os.getpid() == owner  # A forked child of the program leaves them alone.
+    while found:
+        found = False
+        for path in pathlib.Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if mark in (path / "environ").read_bytes().split(b"\0"):
+                    os.kill(int(path.name), signal.SIGKILL)
+                    found = True
+
+
+atexit.register(_kill_leftovers, os.getpid(),
+                f"STARTED_BY_TEST={ENVIRONMENT['STARTED_BY_TEST']}".encode())
 
 
 def export(identity: Mapping[str, str]) -> dict[str, str]:

@@ -9,6 +9,7 @@
 Any other control character or sequence fails the case.
 """
 
+import contextlib
 import fcntl
 import os
 import pty
@@ -58,7 +59,12 @@ class Terminal:
         return self
 
     def __exit__(self, *_: object) -> None:
-        os.kill(self.pid, signal.SIGKILL)
+        # A hang-up isn't enough.  It comes with SIGCONT, and LeakSanitizer spins forever if that
+        # cancels the SIGSTOP with which it stops a program that exits.
+        for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
+            with contextlib.suppress(OSError):
+                if pid == self.pid or os.getsid(pid) == self.pid:
+                    os.kill(pid, signal.SIGKILL)
         os.close(self.file)
         os.waitpid(self.pid, 0)
 
