@@ -125,10 +125,19 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: elect ENDPOINTS NAME SECONDS\n");
         return 2;
     }
-    const struct lockd_client_options options = {.size = sizeof options, .endpoints = argv[1]};
+    const struct lockd_client_options options = {
+        .size = sizeof options,
+        .endpoints = argv[1],
+        .ca = getenv("LOCKD_CA"), /* These four are for a protected cell. */
+        .cert = getenv("LOCKD_CERT"),
+        .key = getenv("LOCKD_KEY"),
+        .credential = getenv("LOCKD_CREDENTIAL_FILE"),
+    };
     enum lockd_rc rc = lockd_client_new(&options, &client);
     if (rc != LOCKD_OK) {
-        return fail("client", rc);
+        char cause[256];
+        lockd_client_check(&options, cause, sizeof cause);
+        return fail(cause[0] != 0 ? cause : "client", rc);
     }
     rc = lockd_client_start(client);
     if (rc == LOCKD_OK) {

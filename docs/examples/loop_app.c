@@ -105,10 +105,19 @@ bool app_init(struct app *app, int argc, char **argv)
         fprintf(stderr, "usage: %s ENDPOINTS LOCK FILE\n", argv[0]);
         return false;
     }
-    const struct lockd_client_options options = {.size = sizeof options, .endpoints = argv[1]};
+    const struct lockd_client_options options = {
+        .size = sizeof options,
+        .endpoints = argv[1],
+        .ca = getenv("LOCKD_CA"), /* These four are for a protected cell. */
+        .cert = getenv("LOCKD_CERT"),
+        .key = getenv("LOCKD_KEY"),
+        .credential = getenv("LOCKD_CREDENTIAL_FILE"),
+    };
     const enum lockd_rc rc = lockd_client_new(&options, &app->client);
     if (rc != LOCKD_OK) {
-        fprintf(stderr, "%s: %s\n", argv[1], lockd_strerror(rc));
+        char cause[256];
+        lockd_client_check(&options, cause, sizeof cause);
+        fprintf(stderr, "%s: %s\n", cause[0] != 0 ? cause : "client", lockd_strerror(rc));
         return false;
     }
     app->lock_name = argv[2];

@@ -84,7 +84,14 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: watch ENDPOINTS NAME [REVISION]\n");
         return 2;
     }
-    const struct lockd_client_options options = {.size = sizeof options, .endpoints = argv[1]};
+    const struct lockd_client_options options = {
+        .size = sizeof options,
+        .endpoints = argv[1],
+        .ca = getenv("LOCKD_CA"), /* These four are for a protected cell. */
+        .cert = getenv("LOCKD_CERT"),
+        .key = getenv("LOCKD_KEY"),
+        .credential = getenv("LOCKD_CREDENTIAL_FILE"),
+    };
     const struct lockd_watch_options of_watch = {
         .size = sizeof of_watch,
         .scope = LOCKD_SCOPE_SUBTREE,
@@ -93,7 +100,9 @@ int main(int argc, char **argv)
     };
     enum lockd_rc rc = lockd_client_new(&options, &client);
     if (rc != LOCKD_OK) {
-        return fail("client", rc);
+        char cause[256];
+        lockd_client_check(&options, cause, sizeof cause);
+        return fail(cause[0] != 0 ? cause : "client", rc);
     }
     rc = lockd_client_start(client);
     if (rc == LOCKD_OK) {
