@@ -103,6 +103,15 @@ static bool start_cell(const struct settings *s, struct cell *cell)
     return cell_start(cell, s, lockd);
 }
 
+/* False: the endpoints or the files for TLS are unusable, and a message names the cause. */
+static bool check_client_options(const char *endpoints)
+{
+    char reason[REASON_MAX];
+    const struct lockd_client_options options = bench_client_options(endpoints, "lockbench");
+    lockd_client_check(&options, reason, sizeof reason);
+    return reason[0] == 0 || bench_fail("%s", reason);
+}
+
 static bool run_workload(struct run *run)
 {
     static bool (*const workloads[])(struct run *) = {
@@ -132,6 +141,9 @@ static bool run_once(const struct settings *s, json_t *runs)
     bool ok = run.cell == NULL || start_cell(s, &cell);
     if (ok) {
         use_tls(s, &cell);
+        ok = check_client_options(run.endpoints);
+    }
+    if (ok) {
         report_settings(&run);
         ok = run_workload(&run) && (s->workload == WORKLOAD_SCALE || report_run(&run, runs));
     }

@@ -7,11 +7,13 @@ import pathlib
 import re
 
 from harness.cell import LOCKCTL, LOCKD, Cell, run, shared_cell
-from harness.tap import Threads, case, main, note, wait_for
+from harness.outcome import fails, ok
+from harness.tap import Threads, case, main, note
 
 LOCKBENCH = LOCKCTL.with_name("lockbench")
 PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "lockbench.1"
 SHORT = ("--seconds", "0.2", "--warmup", "0")
+OWN = ("--tls", "yes", "--lockd", LOCKD)  # For a cell that lockbench starts.
 # On a busy machine, a shorter lease could end during a run.
 LEASES = {"heartbeat_ms": 200, "master_lease_ms": 5000}
 
@@ -33,6 +35,10 @@ def bench_until(enough, *arguments):
         if enough(result):
             return result
     raise AssertionError(result)
+
+
+def has_ops(result):
+    return result["ops"] > 0
 
 
 def judge(result):
@@ -83,7 +89,7 @@ def _():
               "--value-bytes", "100:8,5000:1,262144:1", "--clients", "3"))
     with shared_cell(**LEASES) as cell:
         for load in loads:
-            result = bench_until(lambda result: result["ops"] > 0, *load, *target(cell))
+            result = bench_until(has_ops, *load, *target(cell))
             assert result["workload"] == load[0]
             assert result["errors"] == 0, result
             assert result["client_cpu_us_per_op"] is not None
@@ -113,12 +119,12 @@ def _():
     with Cell(count=1) as cell:
         cell.start()
         # A rate that is easy to reach.  Each client's first operation may begin early.
-        result = bench("get", "--clients", "4", "--rate", "20", *SHORT, *target(cell))
+        result = bench_until(has_ops, "get", "--clients", "4", "--rate", "20", *target(cell))
         assert result["ops"] <= 20 * result["seconds"] + 6, result
         # A rate that can't be reached, so operations begin late.  Latencies counted from the
         # beginning of each operation could not add up to more than the window.
-        result = bench("get", "--rate", "10000000", "--seconds", "1", "--warmup", "0",
-                       *target(cell))
+        result = bench_until(lambda result: result["ops"] >= 100, "get", "--rate", "10000000",
+                             *target(cell))
         assert result["p50_us"] * result["ops"] / 2 > result["seconds"] * 1e6, result
         assert result["late"] > result["ops"] and result["unbegun"] > result["ops"], result
 
@@ -127,8 +133,7 @@ def _():
 def _():
     many = {"nodes": 1100, "sessions": 30, "locks": 20, "waiters": 25, "watches": 40, "writes": 50}
     with shared_cell(**LEASES) as cell:
-        result = bench_until(lambda result: result["ops"] > 0, "put", *options_of(many),
-                             *target(cell))
+        result = bench_until(has_ops, "put", *options_of(many), *target(cell))
         assert result["errors"] == 0, result
         assert many.items() <= result["settings"].items(), result
         with cell.client() as client:
@@ -141,16 +146,28 @@ def _():
 def _():
     with Cell(count=1) as cell:
         cell.start()
-        wait_for("the quota", lambda: cell.lockctl("quota", "/ls/local", "--bytes",
-                                                   "1MiB").returncode == 0)
+        ok(cell.root("quota", "/ls/local", "--bytes", "1MiB"))
         bench_until(lambda result: result["errors_by_code"].get("LOCKD_E_OVERLOADED"),
                     "put", "--clients", "24", "--value-bytes", "262144", *target(cell))
+
+
+@case("options for TLS override the variables, and an unusable file is named")
+def _():
+    with shared_cell(**LEASES) as cell:
+        files = cell.identity()
+        options = options_of({"ca": files["LOCKD_CA"], "cert": files["LOCKD_CERT"],
+                              "key": files["LOCKD_KEY"],
+                              "credential": files["LOCKD_CREDENTIAL_FILE"]})
+        idle = (LOCKBENCH, "idle", "--clients", "1", *SHORT, *target(cell))
+        missing = dict.fromkeys(files, "/none/file")
+        ok(run(*idle, *options, identity=missing))
+        fails(1, run(*idle, identity=missing), "No such file")
 
 
 @case("failover measures a gap after each kind of loss: kill, stop, term", seconds=120)
 def _():
     def lose(loss):
-        result = bench("failover", "--loss", loss, "--trials", "1", "--lockd", LOCKD)
+        result = bench("failover", "--loss", loss, "--trials", "1", *OWN)
         assert result["ops"] == 1 and result["max_us"] > 0, result
         assert result["server_cpu_us_per_op"] is None, result
 
@@ -162,20 +179,19 @@ def _():
 
 @case("failover kills several masters in a row while other clients put", seconds=120)
 def _():
-    result = bench("failover", "--deaths", "2", "--clients", "3", "--trials", "1", "--lockd", LOCKD)
+    result = bench("failover", "--deaths", "2", "--clients", "3", "--trials", "1", *OWN)
     assert result["ops"] == 1 and result["max_us"] > 0 and result["clients"] == 3, result
 
 
 @case("reconnect kills the master of many clients with TLS", seconds=120)
 def _():
-    result = bench("reconnect", "--clients", "50", "--tls", "yes", "--lockd", LOCKD)
+    result = bench("reconnect", "--clients", "50", *OWN)
     assert result["ops"] == 50 and result["errors"] == 0, result
 
 
 @case("restart kills a cell and starts it again with its files", seconds=120)
 def _():
-    result = bench("restart", "--trials", "2", "--nodes", "1100", "--cell", "1",
-                   "--lockd", LOCKD)
+    result = bench("restart", "--trials", "2", "--nodes", "1100", "--cell", "1", *OWN)
     assert result["ops"] == 2 and result["errors"] == 0, result
     assert result["max_us"] > 1000, result
 
@@ -183,8 +199,8 @@ def _():
 @case("--runs repeats a run; the printed settings, given as options, repeat it again",
       seconds=60)
 def _():
-    done = run(LOCKBENCH, "put", "--runs", "2", "--cell", "1", "--seed", "7", *SHORT, "--json",
-               timeout=60)
+    done = run(LOCKBENCH, "restart", "--runs", "2", "--trials", "1", "--nodes", "1", "--cell", "1",
+               "--seed", "7", "--json", timeout=60)
     assert done.returncode == 0, done.stderr.decode()
     assert "medians of 2 runs" in done.stderr.decode()
     runs = [json.loads(line) for line in done.stdout.splitlines()]
@@ -225,7 +241,7 @@ def _():
     options = set(re.findall(r"--([a-z-]+)", usage)) - {"help", "usage", "version"}
     workloads = set(re.findall(r"^  ([a-z-]+)  +[a-z]", usage, re.MULTILINE))
     assert len(options) > 20 and len(workloads) == 12, (options, workloads)
-    members = set(bench("put", "--cell", "1", *SHORT))
+    members = set(bench_until(has_ops, "put", "--cell", "1"))
     for word in {f"--{option}" for option in options} | workloads | members:
         assert re.search(rf"(?<![\w-]){re.escape(word)}(?![\w-])", page), word
 
