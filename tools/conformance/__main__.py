@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests a client of lockd, in any language, against a scripted cell that fails in many ways.
 
-    python3 tools/conformance [--only TEXT] [--verbose] -- COMMAND [ARG]...
+    python3 tools/conformance [--only TEXT] [--slow N] [--verbose] -- COMMAND [ARG]...
 
 Each scenario starts COMMAND once, with three replicas in LOCKD_ENDPOINTS.  COMMAND
 
@@ -17,6 +17,7 @@ within 10 s.  client.md, "Check your client", has more.
 
   --list         print the names of the scenarios
   --only TEXT    play only those with this text in their names
+  --slow N       for a slow or busy machine: multiply all time limits but the lease by N (1 to 100)
   --verbose      also print the lines exchanged in a scenario that failed
   --help         print this text
 
@@ -42,6 +43,7 @@ from scenarios import SCENARIOS, Scenario
 from trial import Misbehaved, Trial
 
 USAGE = 64
+SLOW_MAX = 100
 
 
 class Parser(argparse.ArgumentParser):
@@ -58,6 +60,7 @@ def parse(arguments: Sequence[str]) -> tuple[argparse.Namespace, list[str]]:
     parser.add_argument("--list", action="store_true")
     parser.add_argument("--verbose", action="store_true")
     parser.add_argument("--only", metavar="TEXT", default="")
+    parser.add_argument("--slow", metavar="N", default="1")
     options, others = parser.parse_known_args(arguments[:at])
     command = list(arguments[at + 1:])
     if others:
@@ -66,6 +69,8 @@ def parse(arguments: Sequence[str]) -> tuple[argparse.Namespace, list[str]]:
         parser.error('there is no command; it comes after "--"')
     if command and shutil.which(command[0]) is None:
         parser.error(f'there is no program "{command[0]}"')
+    if options.slow not in map(str, range(1, SLOW_MAX + 1)):
+        parser.error(f"--slow takes a whole number from 1 to {SLOW_MAX}")
     options.scenarios = [entry for entry in SCENARIOS if options.only in entry.name]
     if not options.scenarios:
         parser.error(f'no scenario has "{options.only}" in its name; --list prints them')
@@ -83,7 +88,8 @@ async def play(scenario: Scenario, trial: Trial) -> str | None:
         await trial.stop()
 
 
-async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], verbose: bool) -> bool:
+async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], slow: int,
+                   verbose: bool) -> bool:
     """Returns whether all scenarios passed."""
     # Clients that start at the same time would delay each other.
     starts = asyncio.Semaphore(os.cpu_count() or 1)
@@ -92,7 +98,7 @@ async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], verbos
     # A client that fails without any fault would fail the other scenarios, too.
     first = int(scenarios[0] is SCENARIOS[0])
     for group in (scenarios[:first], scenarios[first:]):
-        trials = [Trial(command, starts) for _ in group]
+        trials = [Trial(command, starts, slow) for _ in group]
         running = [asyncio.ensure_future(play(*pair)) for pair in zip(group, trials)]
         try:
             for scenario, trial, outcome in zip(group, trials, running):
@@ -111,7 +117,8 @@ async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], verbos
 
 async def run(options: argparse.Namespace, command: Sequence[str]) -> int:
     """Returns the exit status; a signal ends all clients, too."""
-    task = asyncio.ensure_future(play_all(options.scenarios, command, options.verbose))
+    task = asyncio.ensure_future(
+        play_all(options.scenarios, command, int(options.slow), options.verbose))
     signals: list[int] = []
 
     def stop(number: int) -> None:

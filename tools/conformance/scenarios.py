@@ -12,7 +12,7 @@ from typing import Awaitable, Callable
 
 from protocol import Refused
 from replicas import Fault
-from trial import STEP, Trial
+from trial import Trial
 
 NO_MASTER = 0.3  # How long an election takes, in seconds.
 
@@ -88,7 +88,7 @@ async def overloaded(t: Trial) -> None:
 async def open_lost(t: Trial) -> None:
     t.replicas.faults.append(Fault(("session.open",), cut="answer", times=1))
     await t.start()
-    await t.until(lambda: len(t.cell.opened) > 1, STEP, "opened another session")
+    await t.until(lambda: len(t.cell.opened) > 1, t.step, "opened another session")
     del t.cell.opened[0]  # No client knows its key.
     await t.held()
     await t.give_back()

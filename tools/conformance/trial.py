@@ -18,7 +18,6 @@ from replicas import Record, Replicas
 # In seconds.  Times are those at which bytes arrive here, so they are later than at the client.
 TOLERANCE = 0.2  # For `lost` after the end of the lease.
 AT_ONCE = 0.5  # For `lost` after the cell has said, or knows, that the lock is free.
-FIRST_REQUEST = 10.0
 STEP = 10.0  # For all else that needn't wait for a lease.
 FLOOD = 50  # So many requests within a second are too many for a cell that refuses them.
 
@@ -28,12 +27,14 @@ class Misbehaved(Exception):
 
 
 class Trial:
-    """`starts` limits how many clients start at the same time."""
+    """`starts` limits how many clients start at the same time.  `slow` multiplies the limits."""
 
-    def __init__(self, command: Sequence[str], starts: asyncio.Semaphore) -> None:
+    def __init__(self, command: Sequence[str], starts: asyncio.Semaphore, slow: int) -> None:
         self.loop = asyncio.get_running_loop()
         self.command = command
         self.starts = starts
+        self.slow = slow
+        self.tolerance, self.at_once, self.step = slow * TOLERANCE, slow * AT_ONCE, slow * STEP
         self.changed = asyncio.Event()
         self.record = Record()
         self.cell = Cell(self._on_freed)
@@ -53,19 +54,19 @@ class Trial:
                 await self.client.start(self.command, ",".join(self.cell.addresses))
             except OSError as error:
                 raise Misbehaved(f"it can't be started: {error.strerror}") from error
-            await self.until(lambda: self.replicas.requests > 0, FIRST_REQUEST,
+            await self.until(lambda: self.replicas.requests > 0, self.step,
                              "sent a request to an address in LOCKD_ENDPOINTS")
 
     async def held(self) -> Session:
         """Waits until the client relies on the lock; returns the session that holds it."""
-        await self.until(lambda: self.client.token is not None, STEP, 'printed "held TOKEN"')
+        await self.until(lambda: self.client.token is not None, self.step, 'printed "held TOKEN"')
         return self.session()
 
     async def lost(self, since: float, how: str = "") -> None:
         """Waits until the client no longer relies on the lock, for a lease from `since` on."""
         lease = self.session().lease
         await self.until(lambda: self.client.token is None,
-                         since + lease + TOLERANCE - self.loop.time(), 'printed "lost"',
+                         since + lease + self.tolerance - self.loop.time(), 'printed "lost"',
                          f"its lease of {lease:g} s{how}")
 
     async def give_back(self) -> None:
@@ -86,7 +87,7 @@ class Trial:
     async def end(self) -> None:
         self.asked_to_end = True
         self.client.ask_to_end()
-        await self.until(lambda: self.client.status is not None, STEP,
+        await self.until(lambda: self.client.status is not None, self.step,
                          "ended, although its standard input had")
 
     async def stop(self) -> None:
@@ -107,14 +108,14 @@ class Trial:
         session = self.session()
         for _ in range(count):
             number = len(session.renewals)
-            left = session.renewals[-1].arrived + session.lease / 2 + TOLERANCE - self.loop.time()
-            await self.until(lambda: len(session.renewals) > number, left,
+            due = session.renewals[-1].arrived + session.lease / 2 + self.tolerance
+            await self.until(lambda: len(session.renewals) > number, due - self.loop.time(),
                              "sent the next KeepAlive", f"half of its lease of {session.lease:g} s")
 
     async def acquires(self) -> None:
         """Waits until the client sends lock.acquire, or sends it again."""
         number = self.cell.acquires
-        await self.until(lambda: self.cell.acquires > number, STEP, "sent lock.acquire")
+        await self.until(lambda: self.cell.acquires > number, self.step, "sent lock.acquire")
 
     # ------------------------------------------------------------------- judging
 
@@ -133,11 +134,12 @@ class Trial:
         await self._passes(lambda: False, seconds)
 
     async def refused(self) -> None:
-        """The cell refuses all requests for a second, in which the client must pause."""
-        number = self.replicas.requests + FLOOD
-        if await self._passes(lambda: self.replicas.requests > number, 1.0):
-            raise Misbehaved(f"it sent more than {FLOOD} requests within a second, while the cell "
-                             "refused them")
+        """The cell refuses all requests for `slow` seconds, in which the client must pause."""
+        for _ in range(self.slow):
+            number = self.replicas.requests + FLOOD
+            if await self._passes(lambda: self.replicas.requests > number, 1.0):
+                raise Misbehaved(f"it sent more than {FLOOD} requests within a second, while the "
+                                 "cell refused them")
 
     async def _passes(self, condition: Callable[[], object], seconds: float) -> bool:
         deadline = self.loop.time() + seconds
@@ -156,7 +158,7 @@ class Trial:
 
     def _on_freed(self, token: int, why: str) -> None:
         self.freed[token] = (self.loop.time(), why)
-        self.loop.call_later(AT_ONCE + 0.01, self.changed.set)
+        self.loop.call_later(self.at_once + 0.01, self.changed.set)
 
     def _check(self) -> None:
         """Raises Misbehaved for what is wrong in every scenario."""
@@ -170,8 +172,8 @@ class Trial:
             raise Misbehaved(f'it printed "held {client.token}", but the cell had not granted it a '
                              "lock with this token")
         at, why = self.freed[client.token]
-        if self.loop.time() - at > AT_ONCE:
-            raise Misbehaved(f"it still relied on the lock {AT_ONCE:g} s after {why}")
+        if self.loop.time() - at > self.at_once:
+            raise Misbehaved(f"it still relied on the lock {self.at_once:g} s after {why}")
 
     def _hints(self) -> str:
         """What may explain why the client didn't go on."""

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import functools
 import pathlib
 import queue
 import subprocess
@@ -21,53 +22,56 @@ sys.path.append(str(KIT))
 import cell as scripted
 from replicas import Record, Replicas
 
-from harness.cell import LOCKCTL, run, shared_cell
+from harness.cell import LOCKCTL, STEADY, run, shared_cell
 from harness.outside import program
 from harness.rpc import Connection
-from harness.tap import case, main, wait_for
+from harness.tap import PATIENCE, case, main
 
 JOB = ("sh", KIT / "job.sh")
 
 
-def judge(*command: object, only: str = "") -> subprocess.CompletedProcess[bytes]:
-    return run(sys.executable, KIT, "--only", only, "--", *command, timeout=60)
+def judge(*command: object, only: str = "", slow: int = 1) -> subprocess.CompletedProcess[bytes]:
+    return run(sys.executable, KIT, "--only", only, "--slow", slow, "--", *command, timeout=90)
 
 
 def failures(*command: object) -> dict[str, str]:
-    """The scenarios in which the client fails, each with the reason."""
-    done = judge(*command)
+    """The scenarios in which the client fails, each with the reason.  With the default lease and
+    these limits, a verdict changes only if a process is delayed by seconds."""
+    done = judge(*command, slow=PATIENCE)
     lines = [line for line in done.stdout.decode().splitlines() if line.startswith("not ok  ")]
     assert done.returncode == (1 if lines else 0) and not done.stderr, done
     assert f" of {len(scenarios())} scenarios passed" in done.stdout.decode(), done
     return dict(line.removeprefix("not ok  ").split(": ", 1) for line in lines)
 
 
+def python_client(*changes: tuple[str, str]) -> tuple[object, ...]:
+    """The command of the program on docs/client.md, with longer timeouts and these changes."""
+    source = program("python")
+    for old, new in (("timeout=2", "timeout=5"), ("lease_left() < 1", "lease_left() < 2"),
+                     *changes):
+        assert old in source, old
+        source = source.replace(old, new)
+    return sys.executable, "-Sc", source, *JOB
+
+
+@functools.cache
 def scenarios() -> list[str]:
     return run(sys.executable, KIT, "--list").stdout.decode().splitlines()
 
 
 # ---------------------------------------------------------------------- right clients
 
-@case("liblockd passes all scenarios", timed="leases of 2 s")
+@case("liblockd and the Python program on docs/client.md pass all scenarios", seconds=90)
 def _() -> None:
-    found = failures(LOCKCTL, "lock", "--lease", "2s", "backup", "--", *JOB)
-    assert not found, found
-
-
-@case("the Python program on docs/client.md passes all scenarios", timed="leases of 6 s")
-def _() -> None:
-    source = program("python").replace('"session.open"', '"session.open", lease_ms=6000')
-    found = failures(sys.executable, "-c", source, *JOB)
-    assert not found, found
+    clients = ((LOCKCTL, "lock", "backup", "--", *JOB), python_client())
+    with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+        found = list(pool.map(lambda command: failures(*command), clients))
+    assert found == [{}, {}], found
 
 
 # --------------------------------------------------------------------- broken clients
 
-# The same program with a lease of 3 s.
-SHORT = (('"session.open"', '"session.open", lease_ms=3000'), ("timeout=2", "timeout=1"),
-         ("lease_left() < 1", "lease_left() < 0.5"))
-
-# A mistake: what it replaces in the program, and the scenarios that show it.  The slowest is first.
+# A mistake: what it replaces in the program, and the scenarios that show it.
 BROKEN = {
     "asks only the first replica": (
         "itertools.cycle(CELL)", "itertools.cycle(CELL[:1])",
@@ -94,36 +98,29 @@ BROKEN = {
 }
 
 
-def failures_of_broken(old: str, new: str) -> set[str]:
-    source = program("python")
-    for before, after in (*SHORT, (old, new)):
-        assert before in source, before
-        source = source.replace(before, after)
-    return set(failures(sys.executable, "-c", source, *JOB))
-
-
-@case("a broken client fails in the scenarios that are meant for its mistake", seconds=90,
-      timed="leases of 3 s")
+@case("a broken client fails in the scenarios that are meant for its mistake", seconds=90)
 def _() -> None:
-    with concurrent.futures.ThreadPoolExecutor(3) as pool:
-        olds, news, wanted = zip(*BROKEN.values())
-        found = dict(zip(BROKEN, pool.map(failures_of_broken, olds, news)))
-    assert found == dict(zip(BROKEN, wanted)), found
+    with concurrent.futures.ThreadPoolExecutor(len(BROKEN)) as pool:
+        found = {name: pool.submit(failures, *python_client((old, new)))
+                 for name, (old, new, _) in BROKEN.items()}
+    for name, (_, _, wanted) in BROKEN.items():
+        assert set(found[name].result()) == wanted, (name, found[name].result())
 
 
-@case("a broken client that asks again without a pause fails", timed="50 requests in a second")
+@case("a broken client that asks again without a pause fails")
 def _() -> None:
-    # On a busy machine, the client may be too slow to be noticed.
-    wanted = {"there is no master for a second", "the cell is overloaded for two seconds"}
-    wait_for("the client to fail", lambda: wanted == failures_of_broken(
-        "time.sleep(0.1)\n\ndef", "pass\n\ndef"), 30)
+    hasty = python_client(("time.sleep(0.1)\n\ndef", "pass\n\ndef"))
+    for scenario in ("there is no master for a second", "the cell is overloaded"):
+        # The first of these 100 seconds in which the client is fast enough ends the scenario.
+        done = judge(*hasty, only=scenario, slow=100)
+        assert done.returncode == 1 and b"more than 50 requests" in done.stdout, done
 
 
 @case("a client that says nothing useful, or doesn't end, gets a reason and leaves no process")
 def _() -> None:
     with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
         left = pathlib.Path(folder, "left")
-        stays = f"setsid sleep 600 & echo $! >{left}; {LOCKCTL} lock --lease 2s a -- sh -c " \
+        stays = f"setsid sleep 600 & echo $! >{left}; {LOCKCTL} lock a -- sh -c " \
             "'echo held $LOCKD_TOKEN; exec sleep 600'"
         clients = {
             "true": "it ended with status 0 before it had sent a request",
@@ -145,6 +142,7 @@ def _() -> None:
 def _() -> None:
     for arguments, reason in (((), "there is no command"), (("--", "./none"), "no program"),
                               (("lockctl",), 'the command comes after "--"'),
+                              (("--slow", "0", "--", "true"), "from 1 to 100"),
                               (("--only", "nix", "--", "true"), 'no scenario has "nix"')):
         done = run(sys.executable, KIT, *arguments)
         assert done.returncode == 64 and reason in done.stderr.decode(), done
@@ -247,7 +245,7 @@ def converse(master: str, follower: str, change_master: Callable[[], object]) ->
 
 @case("the scripted cell answers like a real one")
 def _() -> None:
-    with shared_cell() as cell, scripted_cell() as (state, elect):
+    with shared_cell(**STEADY) as cell, scripted_cell() as (state, elect):
         master, follower = cell.master(), cell.followers()[0]
         real = converse(master.client, follower.client, lambda: cell.transfer(follower.number))
         played = converse(*state.addresses[:2], lambda: elect(2))
