@@ -171,7 +171,7 @@ static void on_opened(void *context, const struct lockd_answer *answer)
     }
     g->phase = PAUSING;
     if (answer->rc != LOCKD_OK) {
-        finish(g, report_failure(g->ctl, g->reading->name, answer->rc, answer,
+        finish(g, report_failure(g->ctl, g->reading->name, opening_result(answer->rc), answer,
                                  /* creates= */ false));
     }
 }

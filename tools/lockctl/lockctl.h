@@ -231,6 +231,13 @@ void forget_log(struct lockctl *ctl);
 enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum lockd_rc rc,
                               const struct lockd_answer *answer, bool creates);
 
+/* The result to report for the opening of a session.  If its outcome is unknown, the user's own
+ * request was not sent yet, so that certainly had no effect. */
+static inline enum lockd_rc opening_result(enum lockd_rc rc)
+{
+    return rc == LOCKD_E_UNKNOWN ? LOCKD_E_UNAVAILABLE : rc;
+}
+
 /* Formats a Unix time, as "2001-02-03T04:05:06Z". */
 void time_text(uint64_t unix_ms, char ret_text[32]);
 

@@ -20,7 +20,6 @@ static void forget_session(struct lockctl *ctl)
     ctl->session = NULL;
 }
 
-/* Whatever happens to the request for a session, the write was not sent yet. */
 static enum lockd_rc open_session(struct lockctl *ctl)
 {
     if (ctl->session != NULL) {
@@ -28,7 +27,7 @@ static enum lockd_rc open_session(struct lockctl *ctl)
     }
     const enum lockd_rc rc = lockd_session_open(ctl->client, /* options= */ NULL,
                                                 (int)ctl->timeout_ms, &ctl->session);
-    return rc == LOCKD_E_UNKNOWN ? LOCKD_E_UNAVAILABLE : rc;
+    return opening_result(rc);
 }
 
 static int left_until(uint64_t end_ms)

@@ -33,24 +33,42 @@ def ended(process, status):
     return out.decode(), err.decode()
 
 
+def _read_claims(client, name):
+    try:
+        locks = client.read("lock.list", name=f"/ls/local/{name}")["locks"]
+    except RpcError as error:
+        assert error.name == "no_node", error
+        return []
+    return [claim for lock in locks for claim in lock["claims"]]
+
+
 def claims(cell, name):
     """Holders and waiters of a lock; [] also if there is no such node."""
     with cell.client() as client:
-        try:
-            locks = client.read("lock.list", name=f"/ls/local/{name}")["locks"]
-        except RpcError as error:
-            assert error.name == "no_node", error
-            return []
-    return [claim for lock in locks for claim in lock["claims"]]
+        return _read_claims(client, name)
 
 
 def wait_claims(cell, name, held, waiting, seconds=20.0):
     def look():
-        found = claims(cell, name)
+        found = _read_claims(client, name)
         counts = [claim["held"] for claim in found]
         return (found or True) if counts == [True] * held + [False] * waiting else None
 
-    return wait_for(f"{held} holders and {waiting} waiters of {name}", look, seconds)
+    with cell.client() as client:
+        return wait_for(f"{held} holders and {waiting} waiters of {name}", look, seconds)
+
+
+def wait_delayed(cell, name):
+    """Waits until the lock-delay of a failed holder runs, and returns its claim."""
+    with cell.client() as client:
+        return wait_for(f"a lock-delay of {name}", lambda: next(
+            (claim for claim in _read_claims(client, name) if claim.get("delayed")), None), 20, 0.1)
+
+
+def is_pending(pid, number):
+    """Whether a process has got this signal, and has not read it yet."""
+    status = pathlib.Path(f"/proc/{pid}/status").read_text()
+    return bool(int(status.partition("ShdPnd:")[2].split()[0], 16) >> (number - 1) & 1)
 
 
 def has_ended(pid):

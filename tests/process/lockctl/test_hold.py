@@ -9,8 +9,10 @@ import signal
 import subprocess
 import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, Cell, run, shared_cell
-from harness.holding import claims, ended, has_ended, lockctl, only_child, wait_claims
+from harness.cell import ENVIRONMENT, LOCKCTL, Cell, shared_cell
+from harness.holding import (claims, ended, has_ended, is_pending, lockctl, only_child, wait_claims,
+                             wait_delayed)
+from harness.line_proxy import Gate
 from harness.outcome import fails
 from harness.tap import PATIENCE, case, main, wait_for
 from harness.terminal import Terminal
@@ -120,8 +122,8 @@ def _():
 def _():
     with shared_cell(1) as cell, held(cell, "busy"):
         fails(9, cell.lockctl("lock", "--try", "-E", "9", "busy", "true"), "not acquired")
-        fails(0, cell.lockctl("lock", "-w", "0.1", "-E", "0", "busy", "true"), "within 0.1 s")
-        for wait in ("--try", "-w0.1"):
+        fails(0, cell.lockctl("lock", "-w", "3.5", "-E", "0", "busy", "true"), "within 3.5 s")
+        for wait in ("--try", "-w4"):
             done = cell.lockctl("--timeout", "9s", "lock", "--quiet", wait, "busy", "true")
             assert (done.returncode, done.stderr) == (TRY_AGAIN, b""), done
         fails(NO_NODE, cell.lockctl("lock", "--quiet", "-E", "9", "none/x", "true"), "mkdir")
@@ -145,9 +147,11 @@ def _():
 def _():
     with shared_cell(1) as cell, held(cell, "busy") as holder:
         with Terminal(cell, columns=200) as terminal:
-            terminal.type("lockctl lock --timeout 3s busy true\n")
+            terminal.type("lockctl lock busy echo r''an\n")
             terminal.wait_for("held exclusive by")
-            screen = "\n".join(terminal.wait_for("not acquired within 3 s"))
+            terminal.receive(2)
+            holder.terminate()
+            screen = "\n".join(terminal.wait_for("ran"))
             assert screen.count("waiting") == 1 and str(holder.pid) in screen, screen
 
 
@@ -158,11 +162,23 @@ def _():
         done = cell.lockctl("--timeout", "100ms", "lock", "--timeout", "1s", "x", "true")
         fails(UNAVAILABLE, done, "no master", "refused")
         assert time.monotonic() - start >= 1.0, "it gave up early"
-        with lockctl(cell, "--timeout", "100ms", "lock", "--timeout", "60s", "x", "true") as waiter:
+        with lockctl(cell, "--timeout", "100ms", "lock", "--timeout", "10m", "x", "true") as waiter:
             time.sleep(0.5)
             assert waiter.poll() is None, waiter.communicate()
             cell.start()
             ended(waiter, 0)
+
+
+@case("if no answer to session.open comes, nothing was requested, so no outcome is unknown")
+def _():
+    with shared_cell(1) as cell, Gate(cell.master(), b"session.open") as gate:
+        (cell.folder / "tree").mkdir()
+        assert cell.lockctl("mkdir", "tree").returncode == 0
+        for words in (("lock", "x", "true"), ("lock", "-w1", "x", "true"), ("open", "x"),
+                      ("create", "-s", "x"), ("get", "--cache", "x"), ("rm", "-r", "tree"),
+                      ("import", cell.folder / "tree", "x")):
+            done = cell.lockctl("--timeout", "1s", *words, endpoints=gate.address)
+            assert "unknown" not in fails(UNAVAILABLE, done), (words, done)
 
 
 @case("a lock that isn't granted because the cell was restored: the message says so")
@@ -171,11 +187,11 @@ def _():
         cell.start()
         [replica] = cell.replicas
         replica.kill()
-        done = run(LOCKD, "recover", "--force", "--config", replica.config_path)
+        done = replica.lockd("recover", "--force")
         assert done.returncode == 0, done
         replica.start()
         cell.master()
-        for wait in ("--try", "-w0.1"):
+        for wait in ("--try", "-w4"):
             done = cell.lockctl("lock", wait, "x", "true")
             fails(TRY_AGAIN, done, "all locks are closed for", "restored")
             seconds = int(re.search(rb"closed for (\d+) s", done.stderr)[1])
@@ -186,11 +202,11 @@ def _():
 def _():
     with shared_cell(1) as cell, subprocess.Popen(["sleep", "600"]) as script:
         [replica] = cell.replicas
-        with lockctl(cell, "lock", "--while-pid", script.pid, "x") as holder:
+        with lockctl(cell, "--timeout", "10m", "lock", "--while-pid", script.pid, "x") as holder:
             holder.stdout.readline()
             replica.pause()
             holder.terminate()
-            time.sleep(0.2)
+            wait_for("lockctl to read SIGTERM", lambda: not is_pending(holder.pid, signal.SIGTERM))
             script.kill()
             time.sleep(0.2)
             assert holder.poll() is None, "it didn't wait for the cell's answer"
@@ -237,7 +253,7 @@ def _():
 def _():
     with shared_cell(1) as cell:
         script = "setsid sleep 600 & echo $!; trap 'exit 0' TERM; while :; do sleep 0.05; done"
-        with lockctl(cell, "lock", "--max-hold", "1s", "x", "-c", script) as holder:
+        with lockctl(cell, "lock", "--max-hold", f"{PATIENCE}s", "x", "-c", script) as holder:
             left = int(holder.stdout.readline())
             holder.send_signal(signal.SIGSTOP)
             wait_for("the other process to end", lambda: has_ended(left), 5)
@@ -288,14 +304,14 @@ def _():
     with Cell(1) as cell:
         cell.start()
         [replica] = cell.replicas
-        assert cell.lockctl("lock", "--min-hold", "60s", "--lease", "3s", "x", "true"
+        assert cell.lockctl("lock", "--min-hold", "60s", "--lease", "6s", "x", "true"
                             ).returncode == 0
         keeper = keeper_of(cell, "x")
         replica.kill()
-        time.sleep(4)
+        time.sleep(6.5)
         replica.start()
         cell.master()
-        time.sleep(4)  # The next master has given the session a new lease.
+        time.sleep(6.5)  # The next master has given the session a new lease.
         assert keeper_of(cell, "x") == keeper and not has_ended(keeper)
         assert not claims(cell, "x")[0].get("delayed")
         os.kill(keeper, signal.SIGINT)
@@ -324,11 +340,10 @@ def _():
 @case("--min-hold: a stopped service leaves the lock closed by a lock-delay", seconds=60)
 def _():
     with shared_cell(1) as cell:
-        options = ("--min-hold", "60s", "--lease", "1s")
-        assert cell.lockctl("lock", *options, "unit", "true").returncode == 0
+        options = ("--min-hold", "60s")
+        assert cell.lockctl("lock", *options, "--lease", "6s", "unit", "true").returncode == 0
         os.kill(keeper_of(cell, "unit"), signal.SIGTERM)
-        [claim] = wait_for("the lease to end",
-                           lambda: [one for one in claims(cell, "unit") if one.get("delayed")])
+        claim = wait_delayed(cell, "unit")
         assert claim["lock_delay_ms"] == 60000, claim
         # All processes get the signal while CMD runs.
         with lockctl(cell, "lock", *options, "stop", "-c", "echo up; exec sleep 600") as holder:
@@ -345,7 +360,8 @@ def _():
             behind = only_child(holder.pid, "the process that holds the lock")
             os.kill(behind, signal.SIGSTOP)
             holder.terminate()
-            time.sleep(0.2)
+            wait_for("lockctl to pass on SIGTERM",
+                     lambda: is_pending(behind, signal.SIGRTMIN + signal.SIGTERM))
             os.kill(behind, signal.SIGTERM)
             os.kill(behind, signal.SIGCONT)
             ended(holder, 128 + signal.SIGTERM)
@@ -356,11 +372,11 @@ def _():
       seconds=60)
 def _():
     script = "trap 'exit 7' TERM; echo up; while :; do sleep 0.05; done"
-    options = ("--min-hold", "1ms", "--lease", "1s")
     with shared_cell(1) as cell:
         for number, status in ((signal.SIGKILL, 137), (signal.SIGTERM, 7)):
             for is_behind in (False, True):
-                with lockctl(cell, "lock", *options, "x", "-c", script) as holder:
+                name = f"ends-{number}-{is_behind}"
+                with lockctl(cell, "lock", "--min-hold", "1ms", name, "-c", script) as holder:
                     assert holder.stdout.readline() == b"up\n"
                     behind = only_child(holder.pid, "the process that holds the lock")
                     command = only_child(only_child(behind, "the guard"), "the command")
@@ -408,7 +424,7 @@ def _():
     with shared_cell(1) as cell, contextlib.ExitStack() as stack:
         def wait(command, *words):
             return stack.enter_context(
-                lockctl(cell, command, "--lease", "2s", *words, *SHOW, "ran"))
+                lockctl(cell, command, "--lease", "6s", *words, *SHOW, "ran"))
 
         with held(cell, "cut"), held(cell, "cut-n", "-n", "1"):
             with held(cell, "cut-late"):

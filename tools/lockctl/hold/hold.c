@@ -309,8 +309,8 @@ static void on_opened(void *context, const struct lockd_answer *answer)
     if (answer->rc == LOCKD_OK) {
         hold_wait(h);
     } else if (!h->interrupted || !hold_not_reopened(h, answer->rc)) {
-        h->exit_code =
-            (int)report_failure(h->ctl, h->name, answer->rc, answer, /* creates= */ false);
+        h->exit_code = (int)report_failure(h->ctl, h->name, opening_result(answer->rc), answer,
+                                           /* creates= */ false);
         h->phase = HOLD_OVER;
     }
 }

@@ -438,7 +438,8 @@ static void write_all(struct import_run *i)
     const enum lockd_rc rc =
         lockd_session_open(i->ctl->client, /* options= */ NULL, timeout_ms, &i->session);
     if (rc != LOCKD_OK) {
-        batch_failed(&i->batch, i->target, rc, /* answer= */ NULL, /* creates= */ false);
+        batch_failed(&i->batch, i->target, opening_result(rc), /* answer= */ NULL,
+                     /* creates= */ false);
         return;
     }
     if (!write_at_once(i) && !i->atomic && i->batch.failures == 0) {

@@ -265,7 +265,8 @@ static void delete_node(struct removal *r, const char *name)
     enum lockd_rc rc =
         lockd_stat_node(r->ctl->client, name, /* options= */ NULL, timeout_ms, &answer);
     if (rc == LOCKD_OK) {
-        rc = lockd_session_open(r->ctl->client, /* options= */ NULL, timeout_ms, &r->session);
+        rc = opening_result(
+            lockd_session_open(r->ctl->client, /* options= */ NULL, timeout_ms, &r->session));
     }
     if (rc != LOCKD_OK && !(rc == LOCKD_E_NO_NODE && r->force)) {
         batch_failed(&r->batch, name, rc, answer, /* creates= */ false);
