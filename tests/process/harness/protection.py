@@ -4,7 +4,7 @@
 All protected cells of a test program share one CA.  They have these principals:
 
     USER    may read and write everything but the access lists
-    ADMIN   may also change access lists, credentials and quotas, and the group
+    ADMIN   may also change access lists, credentials and the group
     HOST    has a valid certificate and no right
 
 Programs connect with the certificate of HOST and the credential of USER, so a connection on which
