@@ -34,6 +34,7 @@ process_tests = [
   'overload', 'pause', 'notify', 'failover_features', 'top', 'watch', 'old_copy', 'listings',
   'client_page', 'backup_levels', 'access',
   'descriptors',
+  'lockctl_users',
   'cert', 'config', 'crash', 'endpoints', 'fencing_sql', 'foreign_clients', 'http', 'lockcheck',
   'lockdump', 'log', 'loops', 'monitoring', 'overview', 'page', 'released_spans',
 ]

@@ -19,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 PRIVILEGED = {
     "builds": "configures builds in the tree",
     "install": "installs from the build's folder",
+    "lockctl_users": "starts processes of other users, and makes namespaces",
     "operations": "mounts small disks",
     "packages": "runs the scripts of the packages",
     "recipes": "needs a network namespace",

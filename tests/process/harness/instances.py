@@ -24,6 +24,7 @@ import time
 from typing import Callable, NamedTuple, Optional, Sequence
 
 SO_TIMESTAMPNS = 35
+STEP_SECONDS = 0.1  # Each program sleeps for this time after a step.
 GROUPS = itertools.count(61000)
 _INSIDE = "LOCKD_TEST_NAMESPACE"
 _PROBE = """ip link set lo up && nft 'table inet probe { chain sent {
@@ -81,10 +82,11 @@ class Line(NamedTuple):
 
 
 class Instance:
-    """One process that runs a program, and the lines that it has printed."""
+    """One process that runs a program, and the lines that it has printed.  `user` is a
+    command that drops privileges."""
 
     def __init__(self, name: str, source: pathlib.Path, environment: dict[str, str],
-                 network: Optional[Network], log: pathlib.Path) -> None:
+                 network: Optional[Network], log: pathlib.Path, user: Sequence[str] = ()) -> None:
         self.name = name
         self.lines: list[Line] = []
         self.log = log
@@ -92,12 +94,13 @@ class Instance:
         command = ["setpriv", "--pdeathsig", "KILL", "/usr/bin/python3", str(source)]
         if network is not None:
             network.add(self.group)
-            command[1:1] = ["--regid", str(self.group), "--clear-groups"]
+            user = ["setpriv", "--regid", str(self.group), "--clear-groups",
+                    *(word for word in user if not word.startswith("--regid"))]
         self._receiver, sender = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._receiver.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
         with sender, open(log, "ab") as errors:
             self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=sender.fileno(), stderr=errors,
+                [*user, *command], stdin=subprocess.DEVNULL, stdout=sender.fileno(), stderr=errors,
                 cwd=log.parent, env={**environment, "PYTHONUNBUFFERED": "1"})
         threading.Thread(target=self._receive, daemon=True).start()
 
@@ -123,7 +126,25 @@ class Instance:
         return [line for line in self.lines if line.word == word]
 
     def pause(self) -> None:
-        self.process.send_signal(signal.SIGSTOP)
+        """Stops the process between two steps.  No lock service can help a program that is
+        stopped after its look at the lock, and before the step."""
+
+        def stop_after_step() -> bool:
+            if not self._is_between_steps():
+                return False
+            self.process.send_signal(signal.SIGSTOP)
+            if self._is_between_steps():
+                return True
+            self.resume()
+            return False
+
+        if not wait_until(stop_after_step, 30):
+            self.process.send_signal(signal.SIGSTOP)
+
+    def _is_between_steps(self) -> bool:
+        last = self.lines[-1]
+        return last.word not in ("begin", "work") or \
+            (last.word == "work" and time.time() < last.at + 0.9 * STEP_SECONDS)
 
     def resume(self) -> None:
         self.process.send_signal(signal.SIGCONT)

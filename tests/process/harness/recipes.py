@@ -14,8 +14,11 @@ import threading
 import time
 from typing import Dict, List, NamedTuple, Optional, Protocol, Sequence
 
-from harness.cell import ENVIRONMENT, LOCKCTL, Cell
+from harness.cell import LOCKCTL, Cell
 from harness.instances import Instance, Network, Verdict, judge, wait_until
+from harness.programs import BUILD, environment
+from harness.tap import PATIENCE
+from harness.user import give_away, unprivileged
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 PAGE = ROOT / "docs" / "python.md"
@@ -41,7 +44,7 @@ class Lockd:
 
     def __init__(self, cell: Cell) -> None:
         self.cell = cell
-        self.environment = {**ENVIRONMENT, "LOCKD_ENDPOINTS": cell.endpoints,
+        self.environment = {**environment(cell.identity()), "LOCKD_ENDPOINTS": cell.endpoints,
                             "PYTHONPATH": str(LOCKCTL.parents[1] / "libclient" / "python")}
         cell.lockctl("mkdir", "-p", "conf")
 
@@ -130,10 +133,15 @@ class Writer:
 
 
 class Play:
-    """The five programs on a running cell, and one fault."""
+    """The five programs on a running cell, and one fault.
+
+    For a `test`, times don't matter: the programs run without privileges and get more time, and a
+    fault of the holders lasts until the others have taken over."""
 
     def __init__(self, servers: Servers, sources: Dict[str, pathlib.Path], folder: pathlib.Path,
-                 network: Optional[Network]) -> None:
+                 network: Optional[Network], test: bool = False) -> None:
+        self.test = test
+        self.patient = PATIENT * (PATIENCE if test else 1)
         self.servers = servers
         self.sources = sources
         self.folder = folder
@@ -142,16 +150,19 @@ class Play:
 
     def _start(self, name: str, which: str) -> Instance:
         instance = Instance(f"{name} {which}", self.sources[name], self.servers.environment,
-                            self.network, self.folder / f"{name}-{which}.log")
+                            self.network, self.folder / f"{name}-{which}.log",
+                            unprivileged(BUILD) if self.test else ())
         self.pairs.setdefault(name, []).append(instance)
         return instance
 
     def start(self) -> None:
         prepare_database(self.folder)
+        if self.test:
+            give_away(BUILD, self.folder)
         assert self.servers.put("0")
         first = [self._start(name, "A") for name in self.sources]
         for instance in first:
-            assert wait_until(lambda: instance.lines, PATIENT), f"{instance}: {words(instance)}"
+            assert wait_until(lambda: instance.lines, self.patient), words(instance)
         for name in self.sources:
             self._start(name, "B")
         time.sleep(2.0)
@@ -166,15 +177,21 @@ class Play:
         elif fault == "client stopped":
             for victim in victims:
                 victim.pause()
-            time.sleep(seconds)
+            self._wait_replaced(seconds)
             for victim in victims:
                 victim.resume()
         else:
             assert self.network is not None
             for victim in victims:
                 self.network.cut(victim.group)
-            time.sleep(seconds)
+            self._wait_replaced(seconds)
             self.network.heal()
+
+    def _wait_replaced(self, seconds: float) -> None:
+        time.sleep(seconds)
+        for name in set(self.pairs) - {"cron", "config"} if self.test else ():
+            heir = self.pairs[name][1]
+            assert wait_until(lambda: heir.did("begin"), self.patient), words(heir)
 
     def run(self, fault: str, seconds: float, after: float) -> Dict[str, Outcome]:
         """Plays it, and waits `after` seconds before it judges."""
@@ -191,10 +208,12 @@ class Play:
             verdict = judge(pair, since, until)
             ended = [words(one) for one in pair if one.process.poll() is not None]
             outcomes[name] = Outcome(verdict, ended, None)
-        time.sleep(1.0)
         if "config" in outcomes:
+            reader = self.pairs["config"][0]
+            wait_until(lambda: writer.latest_delay(reader, since) < float("inf"),
+                       self.patient if self.test else 1.0)
             ready = since if fault == "leader killed" else repaired  # A itself was not hurt.
-            late = writer.latest_delay(self.pairs["config"][0], ready)
+            late = writer.latest_delay(reader, ready)
             outcomes["config"] = outcomes["config"]._replace(late=late, back=0.0)
         for name, seconds_back in self._succession().items():
             outcomes[name] = outcomes[name]._replace(back=seconds_back)
@@ -207,7 +226,7 @@ class Play:
     def _finish_job(self, outcome: Outcome, since: float) -> Outcome:
         """The job ends by itself."""
         pair = self.pairs["cron"]
-        wait_until(lambda: all(one.process.poll() is not None for one in pair), PATIENT)
+        wait_until(lambda: all(one.process.poll() is not None for one in pair), self.patient)
         hanging = [f"{one} hangs" for one in pair if one.process.poll() is None]
         return outcome._replace(verdict=judge(pair, since, time.time()), ended=hanging, back=0.0,
                                 done=sum(len(one.did("end")) for one in pair))
@@ -225,7 +244,7 @@ class Play:
             def works() -> Optional[float]:
                 return next((line.at for line in heir.did("begin") if line.at > at), None)
 
-            wait_until(works, PATIENT - (time.time() - at))
+            wait_until(works, self.patient - (time.time() - at))
             began = works()
             found[name] = None if began is None else began - at
         return found

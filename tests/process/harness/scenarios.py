@@ -115,9 +115,9 @@ class Stage:
         path.write_text(self.change(source))
         return ["/usr/bin/python3" if language == "python" else "sh", path.name]
 
-    def run(self, name, *arguments):
+    def run(self, name, *arguments, **variables):
         """Runs a program to its end, and returns its output."""
-        return ok(self.shell(shlex.join([*self.source(name), *arguments])))
+        return ok(self.shell(shlex.join([*self.source(name), *arguments]), **variables))
 
     def start(self, name, arguments="", users=3, again=True):
         """Starts a program for so many users: again and again, unless it goes on by itself.  The

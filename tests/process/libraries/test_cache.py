@@ -4,24 +4,25 @@ die.  A client that doesn't answer delays a write by its cache lease at most."""
 
 import contextlib
 import signal
-import time
 
-from harness.cell import LOCKCTL, Cell, run, shared_cell
+from harness.cell import LOCKCTL, STEADY, Cell, run, shared_cell
 from harness.proxy import Proxy
 from harness.reading import Reader, Writer, judge, judge_order, now_us
-from harness.tap import case, main, note, wait_for
+from harness.tap import PATIENCE, case, main, note, wait_for
 
 LEASE = 3.0  # Seconds; the default of cache_lease_ms.
-SESSION_LEASE = 12.0
 NAME = "/ls/local/x"
 
 
 def put(cell, content, name=NAME):
-    """Writes a file; returns how long it took and when it was acknowledged."""
-    with cell.client() as client:
-        start = time.monotonic()
+    """Writes a file; returns when that was acknowledged."""
+    with cell.client(exchange=10.0 * PATIENCE) as client:
         client.call("node.put", name=name, content=content)
-        return time.monotonic() - start, now_us()
+        return now_us()
+
+
+def sessions(cell):
+    return cell.master().status()["sessions"]
 
 
 def count_cached(reads):
@@ -54,7 +55,7 @@ def _():
 @case("cached reads are never older than an acknowledged write, while masters are killed",
       seconds=180)
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         writer = Writer(cell, NAME)
         with Reader(cell.endpoints, NAME, "--cache") as one, \
@@ -89,33 +90,32 @@ def _():
 @case("a stopped or killed client delays a write by its cache lease at most; when it continues, "
       "it reads the new content", seconds=120)
 def _():
-    with shared_cell(1) as cell:
-        master = cell.master()
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            put(cell, "old")
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        with Cell(1) as cell:
+            master = cell.start()
+            started = put(cell, "old")
             with Reader(cell.endpoints, NAME, "--cache", every="10ms") as reader:
-                reader.wait_cached(now_us())
+                reader.wait_cached()
                 reader.signal(number)
-                took, acknowledged = put(cell, "new")
-                note(f"signal {number}: the write took {took:.2f} s")
-                assert took > LEASE / 6, "the write didn't wait for the cache"
-                assert took < SESSION_LEASE - LEASE, "the write waited for the session to expire"
-                took, acknowledged = put(cell, "newer")
-                assert took < LEASE, f"the second write waited for it again: {took}"
+                assert put(cell, "new") - started > LEASE * 1e6, "the write didn't wait for it"
+                status = master.status()
+                assert status["sessions"] == 1, "the write waited for the session to expire"
+                assert status["cached"] == 0, "the next write would wait again"
+                acknowledged = put(cell, "newer")
                 if number == signal.SIGSTOP:
                     reader.signal(signal.SIGCONT)
                     read = reader.wait("a read", lambda read: True, acknowledged)
                     assert read["content"] == "newer" and not read["cached"], read
                     reader.wait_cached(acknowledged)
                     put(cell, "newest")
-        assert master.status()["held"] == 0
+            assert master.status()["held"] == 0
 
 
 @case("a client that is cut off stops using its cache before a write is acknowledged, also by a "
       "new master", seconds=120)
 def _():
     with contextlib.ExitStack() as stack:
-        cell = stack.enter_context(Cell())
+        cell = stack.enter_context(Cell(cache_lease_ms=6000, **STEADY))
         # A proxy cuts its connections for good, so each turn has a port of its own.
         turns = {"guest": False, "other": True}
         proxies = {principal: [] for principal in turns}
@@ -138,9 +138,8 @@ def _():
                 cut = now_us()
                 if killed:
                     cell.master().kill()
-                took, acknowledged = put(cell, "new")
-                note(f"the write took {took:.2f} s{' at the new master' if killed else ''}")
-                assert took < SESSION_LEASE - LEASE, "the write waited for the session to expire"
+                acknowledged = put(cell, "new")
+                assert sessions(cell) > 0, "the write waited for the session to expire"
                 wait_for("half a second to pass", lambda: now_us() > acknowledged + 500000)
                 since = [read for read in reader.end() if read["asked_us"] > cut]
             late = [read for read in since if read["asked_us"] > acknowledged]
@@ -172,7 +171,7 @@ def _():
 
 @case("a client that exits on a signal, or because its output is closed, delays no write")
 def _():
-    with Cell(1) as cell:
+    with Cell(1, cache_lease_ms=60000) as cell:
         master = cell.start()
         put(cell, "old")
         with Reader(cell.endpoints, NAME, "--cache") as reader:
@@ -219,31 +218,30 @@ def _():
 
 @case("naming other access lists for a file, or changing a list, invalidates caches", seconds=90)
 def _():
-    with Cell(1, principals=("guest",)) as cell:
+    with Cell(1) as cell:
         cell.start()
-        for arguments in (("mkdir", "acl"), ("put", "acl/locals", "local"),
-                          ("put", "acl/both", "local\nguest"), ("put", "x", "secret")):
-            done = cell.lockctl(*arguments)
+        for arguments in (("put", "acl/both", "admin\ntester"), ("put", "x", "secret")):
+            done = cell.admin(*arguments)
             assert done.returncode == 0, done.stderr
         is_cached = lambda read: read["cached"] and "error" not in read
-        with Reader(",".join(cell.addresses_of("guest")), NAME, "--cache") as reader:
+        with Reader(cell.endpoints, NAME, "--cache") as reader:
             def change(*arguments):
-                done = cell.lockctl(*arguments)
+                done = cell.admin(*arguments)
                 assert done.returncode == 0, done.stderr
                 return now_us()
 
             since = 0
-            for deny, allow in ((("acl", "set", "--read", "locals", "x"),
+            for deny, allow in ((("acl", "set", "--read", "admins", "x"),
                                  ("acl", "set", "--read", "both", "x")),
-                                (("put", "acl/both", "local"),
-                                 ("put", "acl/both", "guest\nlocal"))):
+                                (("put", "acl/both", "admin"),
+                                 ("put", "acl/both", "tester\nadmin"))):
                 reader.wait("the cached file", is_cached, since)
                 since = change(*deny)
                 denied = reader.wait("a denial", lambda read: read.get("error") == "denied", since)
                 first = next(read for read in reader.reads if read["asked_us"] > since)
                 assert first == denied, (first, denied)
                 assert not denied["cached"], denied
-                assert cell.lockctl("get", "x").stdout == b"secret"
+                assert cell.admin("get", "x").stdout == b"secret"
                 since = change(*allow)
             reader.wait("the cached file", is_cached, since)
             first = next(read for read in reader.reads if read["asked_us"] > since)

@@ -5,14 +5,15 @@ import pathlib
 import subprocess
 import sys
 import tempfile
-import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, run, shared_cell
+from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, run, shared_cell
 from harness.outside import CLIENT_PAGE, STRICT, compiler, program
 from harness.tap import PATIENCE, case, main, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 LIBRARY = LOCKCTL.parents[1] / "libclient" / "liblockd.so"
+# The Python program is deliberately minimal, and has no TLS.
+PLAIN = {"plain": True, **STEADY}
 
 
 def locks(cell):
@@ -30,7 +31,7 @@ def under_lock(cell, source, script):
 @case("the C program compiles without warnings and acquires its lock")
 def _():
     command = (*compiler(LIBRARY), "-std=c11", *STRICT)
-    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder, shared_cell() as cell:
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder, shared_cell(1) as cell:
         binary = pathlib.Path(folder) / "leader"
         done = run(*command, "-xc", "-", f"-I{ROOT / 'libclient'}", f"-L{LIBRARY.parent}",
                    f"-Wl,-rpath,{LIBRARY.parent}", "-llockd", "-o", binary,
@@ -46,7 +47,7 @@ def _():
 
 @case("the Python program waits for its turn, also when the master dies or hands over")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**PLAIN) as cell:
         source = program("python")
         go = cell.folder / "go"
         script = f"echo $LOCKD_TOKEN; until [ -e {go} ]; do sleep 0.05; done"
@@ -67,7 +68,7 @@ def _():
 
 @case("the Python program ends its command when it is asked to stop")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**PLAIN) as cell:
         # The signal arrives just after the command has started.
         slow = program("python").replace("as job:\n", "as job:\n    time.sleep(0.5)\n")
         with under_lock(cell, slow, "echo $$; exec sleep 600") as holder:
@@ -82,7 +83,7 @@ def _():
 def _():
     page = CLIENT_PAGE.read_text()
     script = page[page.index("lockctl lock nightly"):].partition("```")[0]
-    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder, shared_cell() as cell:
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder, shared_cell(1) as cell:
         job = pathlib.Path(folder, "backup.sh")
         job.write_text("#!/bin/sh\necho once >>ran\n")
         job.chmod(0o755)
@@ -95,22 +96,19 @@ def _():
         assert pathlib.Path(folder, "ran").read_text() == "once\n"
 
 
-@case("the Python program ends its command before the lease when the cell is out of reach",
-      timed="the second between the end of the command and that of the lease")
+@case("the Python program ends its command when the cell is out of reach")
 def _():
-    with shared_cell() as cell:
+    # test_conformance.py checks that it does so before the lease ends.
+    with shared_cell(**PLAIN) as cell:
         short = program("python").replace('"session.open"', '"session.open", lease_ms=6000')
         with under_lock(cell, short, "echo $$; exec sleep 600") as holder:
             command = pathlib.Path("/proc", holder.stdout.readline().decode().strip())
             for replica in cell.replicas:
                 replica.pause()
-            paused_at = time.monotonic()
             wait_for("the end of the command", lambda: not command.exists(), 20)
-            seconds = time.monotonic() - paused_at
             for replica in cell.replicas:
                 replica.resume()
             assert holder.wait(20 * PATIENCE) == 1
-            assert seconds < 6, seconds
 
 
 main()

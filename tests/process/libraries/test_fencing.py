@@ -14,11 +14,11 @@ import subprocess
 import sys
 import tempfile
 
-from harness.cell import ENVIRONMENT, LOCKCTL, run, shared_cell
+from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, run, shared_cell
 from harness.tap import PATIENCE, case, main, wait_for
 
 SERVER = LOCKCTL.parents[1] / "libclient" / "fenced_files"
-SHORT = ("--lease", "3s")  # For a holder that must lose its lock.
+SHORT = ("--lease", "4s")  # For a holder that must lose its lock.
 USAGE, AGAIN, LOST = 64, 75, 79
 
 # Increments the counter: reads it, prints the number, waits for a line of input, writes,
@@ -71,7 +71,7 @@ class Server:
 
     def ask(self, request, data=b""):
         host, port = self.address.split(":")
-        with socket.create_connection((host, int(port)), 10) as connection:
+        with socket.create_connection((host, int(port)), 10 * PATIENCE) as connection:
             connection.sendall(request.encode() + b"\n" + data)
             connection.shutdown(socket.SHUT_WR)
             return connection.makefile("rb").read().decode()
@@ -169,7 +169,7 @@ def late_write(cell, server, between=lambda: None):
 
 @case("without fencing, a late write destroys another holder's update", seconds=90)
 def _():
-    with shared_cell() as cell, serving("--unfenced") as server:
+    with shared_cell(**STEADY) as cell, serving("--unfenced") as server:
         assert count_up(cell, server)[0] == 1
         answer, _ = late_write(cell, server)
         assert answer == "OK\n", answer
@@ -179,7 +179,7 @@ def _():
 
 @case("with fencing, the server refuses a late write, and no update is lost", seconds=90)
 def _():
-    with shared_cell() as cell, serving() as server:
+    with shared_cell(**STEADY) as cell, serving() as server:
         assert count_up(cell, server)[0] == 1
         answer, mark = late_write(cell, server)
         assert answer == f"STALE {mark}\n", (answer, mark)
@@ -192,7 +192,7 @@ def _():
 @case("a late write is refused also after a restart of the server, and under a new master",
       seconds=90)
 def _():
-    with shared_cell() as cell, serving() as server:
+    with shared_cell(**STEADY) as cell, serving() as server:
         with Holder(cell, server, *SHORT) as late:
             number, _ = late.read()
             late.pause()
@@ -207,7 +207,7 @@ def _():
 
 @case("a late write is refused as soon as the next holder has read", seconds=90)
 def _():
-    with shared_cell() as cell, serving() as server:
+    with shared_cell(**STEADY) as cell, serving() as server:
         assert count_up(cell, server)[0] == 1
         with Holder(cell, server, *SHORT) as late:
             late.read()
@@ -236,7 +236,7 @@ def _():
         for wrong in ("PUT a 9", "GET a", "GET ../a 0", "GET .fence 0", "PUT a 9 99999999",
                       "PUT a 0 0", "x" * 300, "GET a 0 1", "put a 9 0"):
             assert server.ask(wrong).startswith("ERROR "), wrong
-        content = os.urandom(1 << 20)
+        content = bytes(range(256)) * 4096
         assert server.ask("PUT big 1 1048576", content) == "OK\n"
         assert server.ask("GET a 0") == "OK 3\ntwo"
 

@@ -6,7 +6,8 @@ import pathlib
 import re
 import signal
 
-from harness.cell import LOCKCTL, Cell, run, shared_cell
+from harness.cell import LOCKCTL, STEADY, Cell, run, shared_cell
+from harness.outcome import fails
 from harness.program import Program
 from harness.tap import PATIENCE, Skip, case, main, wait_for
 
@@ -66,7 +67,7 @@ def holder(cell):
 
 
 def master_is_killed(name):
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         with Example(name, cell.endpoints) as program:
             token = program.finds(r"locked under token (\d+)")[1]
             program.finds(r"watching from revision \d+")
@@ -85,6 +86,7 @@ def ends_without_a_cell(name):
         assert (out, err) == ("session: closed\n", ""), (out, err)
         path = EXAMPLES / f"loop_{name}"
         assert run(path, "nowhere:x", LOCK, FILE).returncode == 2
+        fails(2, run(path, cell.endpoints, LOCK, FILE, identity={"LOCKD_CA": "/none"}), "/none")
         assert run(path).returncode == 2
 
 

@@ -6,7 +6,7 @@ import itertools
 import pathlib
 import re
 
-from harness.cell import shared_cell
+from harness.cell import STEADY, shared_cell
 from harness.group import Group
 from harness.outcome import fails, ok
 from harness.scenarios import Stage, programs, recorded
@@ -24,7 +24,7 @@ def below(state, directory):
 
 @case("a configuration is of one version, also while old ones are deleted")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.command("serve", 'echo "$1 $2" >>"$LOG"')
         with recorded(cell, "conf") as states:
             stage.run("publish", "0", "0", "0")
@@ -43,7 +43,7 @@ def _():
 
 @case("a service moves only from the owner that was expected")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.run("new_shard")
         with recorded(cell, "shards") as states:
             stage.start("move", '7 "$(lockctl get shards/7/owner | tee "from.$HOST")" "$HOST.$N" &&'
@@ -58,7 +58,7 @@ def _():
 
 @case("at most two hosts reboot at a time")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.command("reboot-and-wait",
                       'echo "+ $1" >>"$LOG"; sleep 0.05; echo "- $1" >>"$LOG"')
         (stage.folder / "hosts").write_text("a b c\n")
@@ -70,7 +70,7 @@ def _():
 
 @case("no job is lost, and none has two results")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.run("new_queue")
         stage.command("work", 'echo "$1" >>"$LOG"; echo "did $1"')
         with recorded(cell, "jobs", "results") as states:
@@ -90,7 +90,7 @@ def _():
 
 @case("only the leader writes its state")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.run("new_import")
         # Each fourth batch fails once, so that another host leads.
         stage.command("import-batch", """echo "$1 $LOCKD_SEQUENCER" >>"$LOG"
@@ -110,7 +110,7 @@ def _():
 
 @case("transfers keep the sum, and each is made once")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.run("new_accounts")
         with recorded(cell, "accounts", "transfers") as states:
             stage.start("transfer", f"{TWICE} $((N / 2 % 4)) $(((N / 2 + 1 + N / 8 % 3) % 4)) 7")
@@ -129,7 +129,7 @@ def _():
 
 @case("invoices have numbers without gaps")
 def _():
-    with shared_cell() as cell, Stage(cell) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
         stage.run("new_invoices")
         with recorded(cell, "invoices") as states:
             stage.start("invoice", TWICE)
@@ -146,7 +146,7 @@ def _():
     def hurry(source):
         return source.replace("15s", "3s").replace("sleep 5", "sleep 1")
 
-    with shared_cell() as cell, Stage(cell, hurry) as stage:
+    with shared_cell(**STEADY) as cell, Stage(cell, hurry) as stage:
         def registered():
             return cell.lockctl("ls", "web").stdout.decode().split()
 
@@ -161,8 +161,9 @@ def _():
 
 @case("a team can't exceed its quota, and others don't notice")
 def _():
-    with shared_cell() as cell, Stage(cell, lambda source: source.replace("100", "30")) as stage:
-        stage.run("quota")
+    with shared_cell(**STEADY) as cell, \
+            Stage(cell, lambda source: source.replace("100", "30")) as stage:
+        stage.run("quota", LOCKD_ENDPOINTS=cell.master().local, LOCKD_CREDENTIAL_FILE="")
         ok(cell.lockctl("mkdir", "teams/blue"))
         with recorded(cell, "teams") as states:
             stage.start_line('lockctl put "teams/red/$HOST.$N" x', "red")

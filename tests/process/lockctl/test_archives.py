@@ -12,9 +12,9 @@ import tempfile
 import zipfile
 import zlib
 
-from harness.cell import LOCKCTL, run, shared_cell
+from harness.cell import run, shared_cell
 from harness.outcome import fails, ok
-from harness.tap import Skip, case, main
+from harness.tap import case, main
 
 USAGE, NO_NODE = 64, 66
 SUFFIXES = ("tar", "tar.gz", "tar.bz2", "tar.xz", "tar.zst")
@@ -168,19 +168,6 @@ def _():
         packed[16] = 40  # The block's header asks for a dictionary of 4 GiB.
         packed[20:24] = zlib.crc32(packed[12:20]).to_bytes(4, "little")
         refuses(cell, bytes(packed), "256 MiB of memory")
-
-
-@case("an archive takes at most half of the free space in TMPDIR")
-def _():
-    if run("unshare", "--map-root-user", "--mount", "true").returncode != 0:
-        raise Skip("no mount namespace")
-    with shared_cell(count=1) as cell, tempfile.TemporaryDirectory() as root:
-        files = {f"{i}": bytes(200_000) for i in range(3)}
-        for archive in (tar_of(files), zip_of(files)):
-            done = run("unshare", "--map-root-user", "--mount", "env", f"TMPDIR={root}", "sh", "-c",
-                       'mount -t tmpfs -o size=1m none "$TMPDIR" && exec "$@"', "sh", LOCKCTL,
-                       "--endpoints", cell.endpoints, "import", "-", "refused", stdin=archive)
-            fails(1, done, "0.5 MiB", root, "TMPDIR", "nothing was written")
 
 
 main()

@@ -5,15 +5,16 @@ leader dies."""
 
 import contextlib
 import json
+import os
 import re
 import signal
-import time
 
-from harness.cell import LOCKCTL, shared_cell
+from harness.cell import LOCKCTL, STEADY, shared_cell
+from harness.holding import has_ended, wait_claims
 from harness.program import Program
-from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import PATIENCE, case, main, wait_for
+from harness.watching import Watcher
 
 ELECT = LOCKCTL.parents[1] / "libclient" / "elect"
 NAME = "/ls/local/leader"
@@ -35,42 +36,30 @@ class Candidate(Program):
         return rest, self.process.wait(20 * PATIENCE)
 
 
-def has_claims(cell, count):
-    """A condition for wait_for(): so many sessions hold the lock or wait for it."""
-    def look():
-        with cell.client() as client:
-            try:
-                locks = client.read("lock.list", name=NAME)["locks"]
-            except RpcError as error:
-                assert error.name == "no_node", error
-                return False
-            return sum(len(lock["claims"]) for lock in locks) == count
-    return look
-
-
-def check_file(cell, token):
-    with cell.client() as client:
-        content = client.read("node.get", name=NAME)["content"]
-        assert content.endswith(f"token {token}\n"), content
+def wait_announced(watcher, token):
+    """Waits until a leader has written its token into the file."""
+    watcher.wait(lambda: any(event.get("content", "").endswith(f"token {token}\n")
+                             for event in watcher.events[0]), f"token {token} in the file")
 
 
 @case("when a leader steps down, the next leads, also after the master's death", seconds=90)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell, \
+            Watcher(cell.addresses, {"name": NAME, "content": True}) as watcher:
         # The test holds the lock until both candidates have queued.
         session = Session(cell.addresses, lease_ms=60000)
         session.acquire(NAME)
         with Candidate(cell, 3) as first:
-            wait_for("the first to queue", has_claims(cell, 2))
+            wait_claims(cell, "leader", held=1, waiting=1)
             with Candidate(cell, 1) as second:
-                wait_for("the second to queue", has_claims(cell, 3))
+                wait_claims(cell, "leader", held=1, waiting=2)
                 session.close()
                 tokens = [first.token()]
-                check_file(cell, tokens[0])
+                wait_announced(watcher, tokens[0])
                 cell.master().kill()
                 assert first.end() == ("stepping down\n", 0)
                 tokens.append(second.token())
-                check_file(cell, tokens[1])
+                wait_announced(watcher, tokens[1])
                 assert second.end() == ("stepping down\n", 0)
         assert tokens[0] < tokens[1], tokens
 
@@ -104,7 +93,7 @@ def elect(cell, value, *options):
 @case("observe follows an election through a resignation and the death of leader and masters",
       seconds=120)
 def _():
-    with shared_cell() as cell, contextlib.ExitStack() as stack:
+    with shared_cell(**STEADY) as cell, contextlib.ExitStack() as stack:
         observer = stack.enter_context(Tool(cell, "observe", NAME))
         assert observer.read()["token"] is None
 
@@ -124,10 +113,10 @@ def _():
         cell.master().kill()  # The leader stays the same.
         # Only the leader that dies has a short lease.
         two = stack.enter_context(elect(cell, "two", "--lease", "6s"))
-        wait_for("the second to queue", has_claims(cell, 2))
+        wait_claims(cell, "leader", held=1, waiting=1)
         assert cell.lockctl("get", NAME).stdout == b"one"
         three = stack.enter_context(elect(cell, "three"))
-        wait_for("the third to queue", has_claims(cell, 3))
+        wait_claims(cell, "leader", held=1, waiting=2)
         one.end(0, signal.SIGTERM)
         second = two.read()
         assert seen("two") == second["token"] > first["token"]
@@ -145,18 +134,21 @@ def _():
 
 @case("observe ignores the exit of a child process that it didn't start")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         # The shell starts a background process before it becomes lockctl.
-        with Program("sh", "-c", 'sleep 0.5 & exec "$@"', "sh", LOCKCTL, "--endpoints",
+        with Program("sh", "-c", 'sleep 600 & echo $!; exec "$@"', "sh", LOCKCTL, "--endpoints",
                      cell.endpoints, "observe", "office") as observer:
+            child = int(observer.line())
             assert json.loads(observer.line())["token"] is None
-            time.sleep(1)
-            assert observer.process.poll() is None, "observe exited"
+            os.kill(child, signal.SIGKILL)
+            wait_for("the child to end", lambda: has_ended(child))
+            with Tool(cell, "elect", "office", "me"):
+                assert json.loads(observer.line())["value"] == "me"
 
 
 @case("observe and watch exit when their output is closed, even without an event")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         assert cell.lockctl("put", "x", "seen").returncode == 0
         for command in (["observe", "x"], ["watch", "--from", "0", "x"]):
             with Program(LOCKCTL, "--endpoints", cell.endpoints, *command) as reader:
@@ -168,7 +160,7 @@ def _():
 
 @case("elect runs a command as leader and resigns when it exits; a value may be binary")
 def _():
-    with shared_cell() as cell, contextlib.ExitStack() as stack:
+    with shared_cell(**STEADY) as cell, contextlib.ExitStack() as stack:
         observer = stack.enter_context(Tool(cell, "observe", "--count", "3", NAME))
         assert observer.read()["token"] is None
         value = cell.folder / "value"

@@ -4,7 +4,7 @@ working when that replica is lost for good.  lockctl refuses endpoints of two ce
 
 import re
 
-from harness.cell import LOCKCTL, Cell
+from harness.cell import LOCKCTL, STEADY, Cell
 from harness.program import Program
 from harness.tap import case, main
 
@@ -32,7 +32,7 @@ def put(cell, content):
 
 @case("a client given one replica of three survives the loss of that replica", seconds=90)
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         given = cell.start()
         with Watching(given.client, put(cell, "before")) as program:
             program.expect(put(cell, "with all"))

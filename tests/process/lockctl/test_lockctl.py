@@ -4,15 +4,14 @@
 import json
 import re
 import signal
-import socket
 import subprocess
 import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, run, shared_cell
+from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, run, shared_cell
+from harness.line_proxy import LosesAnswer
 from harness.outcome import fails
 from harness.program import Program
-from harness.rpc import Connection
-from harness.tap import PATIENCE, Threads, case, main, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 
 USAGE, CONFLICT, NO_NODE, UNAVAILABLE, UNKNOWN, TRY_AGAIN = 64, 65, 66, 69, 73, 75
 BINARY = bytes(range(256)) * 300 + b"\0\n\r\0"
@@ -148,46 +147,10 @@ def _():
         master.kill()
         fails(UNAVAILABLE, cell.lockctl("--timeout", "500ms", "get", "x"))
         fails(UNAVAILABLE, cell.lockctl("--timeout", "1", "put", "x", "1"))
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         for replica in cell.replicas[1:]:
             replica.kill()
         fails(UNAVAILABLE, cell.lockctl("--timeout", "1s", "get", "x"))
-
-
-class AnswerLosingProxy:
-    """Passes lines between clients and a replica, but drops the answer to a put.  Then it
-    closes the connection if `closes`; otherwise it leaves the client waiting."""
-
-    def __init__(self, address, closes):
-        self.address = address
-        self.closes = closes
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.threads = Threads()
-
-    def __enter__(self):
-        self.threads.start(self.run)
-        return f"127.0.0.1:{self.listener.getsockname()[1]}"
-
-    def __exit__(self, kind, _value, _trace):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
-        if kind is None:
-            self.threads.join(10.0)
-
-    def run(self):
-        while True:
-            try:
-                taken, _ = self.listener.accept()
-            except OSError:
-                return
-            with taken, taken.makefile("rb") as lines, Connection(self.address) as replica:
-                for line in lines:
-                    replica.send(line)
-                    answer = replica.line()
-                    if b"node.put" not in line:
-                        taken.sendall(answer + b"\n")
-                    elif self.closes:
-                        break
 
 
 @case("-v names the endpoint of the master, and says once why another endpoint failed")
@@ -204,10 +167,11 @@ def _():
 @case("exit status 73: the answer to a put is lost, so its outcome is unknown")
 def _():
     with shared_cell(count=1) as cell:
-        for closes, timeout in ((True, "1m"), (False, "3s")):
-            with AnswerLosingProxy(cell.master().client, closes) as address:
+        for closes, timeout in ((True, "1m"), (False, "8s")):
+            with LosesAnswer(cell.master(), b"node.put", closes) as proxy:
                 value = f"closes {closes}"
-                done = cell.lockctl("--timeout", timeout, "put", "lost", value, endpoints=address)
+                done = cell.lockctl("--timeout", timeout, "put", "lost", value,
+                                    endpoints=proxy.address)
                 fails(UNKNOWN, done)
                 assert ok(cell.lockctl("get", "lost")) == value.encode()
             with cell.client() as client:
@@ -217,7 +181,7 @@ def _():
 
 @case("lockctl finds the master from any endpoint, also from LOCKD_ENDPOINTS")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         master = cell.master()
         for replica in cell.replicas:
             ok(cell.lockctl("put", "x", str(replica.number), endpoints=replica.client))
@@ -229,7 +193,7 @@ def _():
 
 @case("status shows the replicas, the master, and how many more failures the cell survives")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         output = json.loads(ok(cell.lockctl("-o", "json", "status")))
         assert len(output["replicas"]) == 3 and output["serving"], output
         text = ok(cell.lockctl("status"))
@@ -239,7 +203,8 @@ def _():
 
         # --wait waits until there is a master.
         with subprocess.Popen([LOCKCTL, "--endpoints", cell.endpoints, "status", "--wait", "2m"],
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as waiting:
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              env=ENVIRONMENT) as waiting:
             try:
                 time.sleep(0.5)
                 assert waiting.poll() is None, waiting.communicate()
@@ -309,7 +274,7 @@ LINE = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z  (\w+) +(\d+) us  rev
 
 @case("get --every prints a line per read, with its source and an escaped value")
 def _():
-    with shared_cell(count=1) as cell:
+    with shared_cell(count=1, cache_lease_ms=60000) as cell:
         ok(cell.lockctl("put", "every", stdin=b"a\\b\n\tc\x7f\xc3\xa9"))
         done = cell.lockctl("-o", "json", "put", "binary", stdin=b"\xffx\0")
         newest = str(json.loads(ok(done))["revision"])
@@ -348,7 +313,8 @@ def _():
     with shared_cell(count=1) as cell:
         ok(cell.lockctl("put", "piped", stdin=b"x" * 200 * 1024))
         with subprocess.Popen([LOCKCTL, "--endpoints", cell.endpoints, "get", "piped"],
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              env=ENVIRONMENT) as process:
             process.stdout.close()
             output = process.stderr.read()
             status = process.wait(20 * PATIENCE)

@@ -8,8 +8,8 @@ import time
 
 from harness.cell import LOCKCTL, STEADY, Cell, shared_cell
 from harness.holding import ended, lockctl, wait_claims
+from harness.line_proxy import Meddler
 from harness.outcome import fails, ok
-from harness.proxy import Proxy
 from harness.rpc import Connection
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
@@ -27,6 +27,10 @@ def rows(cell, *arguments):
             ok(cell.lockctl("-o", "json", "history", *arguments)).splitlines()]
 
 
+def revision_of_put(cell, name, content):
+    return json.loads(ok(cell.lockctl("-o", "json", "put", name, content)))["revision"]
+
+
 # -------------------------------------------------------------------- history
 
 
@@ -35,7 +39,7 @@ def _():
     with Cell(1) as cell:
         cell.start()
         fails(NO_NODE, cell.lockctl("history", "f"), "no such node", "history")
-        ok(cell.lockctl("put", "f", "abc"))
+        created = revision_of_put(cell, "f", "abc")
         ok(cell.lockctl("put", "other", "x"))
         with lockctl(cell, "lock", "f") as holder:
             wait_claims(cell, "f", 1, 0)
@@ -43,8 +47,9 @@ def _():
                 wait_claims(cell, "f", 1, 1)
                 lines = history(cell, "f")
                 assert lines[0] == BEGIN and len(lines) == 3, lines
-                assert re.search(r"revision 1  created by local, 3 bytes$", lines[1]), lines
-                assert re.search(r"locked by local, session \w{16} \(lockctl@.*\), held for "
+                assert re.search(rf"revision {created}  created by tester, 3 bytes$",
+                                 lines[1]), lines
+                assert re.search(r"locked by tester, session \w{16} \(lockctl@.*\), held for "
                                  r"[\d.]+ s until now$", lines[2]), lines
                 time.sleep(0.3)
                 holder.terminate()
@@ -52,24 +57,25 @@ def _():
                 wait_claims(cell, "f", 1, 0)
                 waiter.terminate()
                 ended(waiter, 0)
-        ok(cell.lockctl("acl", "set", "--read", "anyone", "f"))
+        ok(cell.admin("acl", "set", "--read", "anyone", "f"))
         ok(cell.lockctl("put", "f", "x"))
         ok(cell.lockctl("rm", "f"))
         changes = rows(cell, "f")
         assert [row["kind"] for row in changes] == [
-            "created", "granted", "granted", "written", "deleted"], changes
+            "created", "granted", "granted", "acl_changed", "written", "deleted"], changes
         first, second = changes[1:3]
         assert first["released_revision"] == second["revision"] == second["token"], changes
         assert second["waited_ms"] > 200 and "waited_ms" not in first, changes
         assert first["released_ms"] - first["modified_ms"] > 200, changes
-        assert all(row["principal"] == "local" for row in changes), changes
+        assert [row["principal"] for row in changes] == [
+            *3 * ["tester"], "admin", *2 * ["tester"]], changes
         lines = history(cell, "f")
-        assert "after a wait of" in lines[3] and lines[-1].endswith("deleted by local"), lines
+        assert "after a wait of" in lines[3] and lines[-1].endswith("deleted by tester"), lines
         assert history(cell, "--limit", "2", "f") == lines[-2:]
         assert history(cell, "--since", "1h", "-n9", "f") == lines[1:]
         assert history(cell, "--since", "2100-01-01", "f") == []
         fails(USAGE, cell.lockctl("history", "--since", "yesterday", "f"), "2h", "UTC")
-        names = [row["name"] for row in rows(cell, "-r", "/")]
+        names = [row["name"] for row in rows(cell, "-r", "/") if row["revision"] >= created]
         assert {"/ls/test/f", "/ls/test/other"} == set(names), names
         # A directory's own history lacks what is created in it.
         ok(cell.lockctl("mkdir", "d"))
@@ -81,10 +87,10 @@ def _():
 @case("history says that a session expired with the lock, and how long that closed it")
 def _():
     with shared_cell(1) as cell:
-        session = Session(cell.addresses, lease_ms=1000)
+        session = Session(cell.addresses, lease_ms=4000)
         session.acquire("/ls/local/lost", lock_delay_ms=1500)
         session.close_connection()
-        wait_for("the end of the session", lambda: "released_ms" in rows(cell, "lost")[1])
+        wait_claims(cell, "lost", 0, 0)
         line = history(cell, "lost")[2]
         assert "until the session expired; then closed for 1.5 s" in line, line
         row = rows(cell, "lost")[1]
@@ -107,13 +113,14 @@ def write_many(cell, name, count):
 def _():
     with Cell(3, **STEADY) as cell:
         cell.start()
-        ok(cell.lockctl("put", "early", "x"))
+        first = revision_of_put(cell, "early", "x") + 1
+        end = first + 30000
         write_many(cell, "busy", 30000)
         ok(cell.lockctl("put", "late", "x"))
         revisions = [row["revision"] for row in rows(cell, "busy")]
-        assert revisions == list(range(2, 30002)), (len(revisions), revisions[:3])
+        assert revisions == list(range(first, end)), (len(revisions), revisions[:3])
         assert len(history(cell, "early")) == len(history(cell, "late")) == 2
-        ok(cell.lockctl("settings", "history=1MiB"))
+        ok(cell.root("settings", "history=1MiB"))
         ok(cell.lockctl("put", "late", "y"))
         lines = history(cell, "late")
         begin = re.match(r"history begins at (20\S+Z), revision (\d+); older changes are gone$",
@@ -122,22 +129,18 @@ def _():
         assert history(cell, "early") == lines[:1]
         gap, *changes = rows(cell, "busy")
         assert (gap["kind"], gap["revision"]) == ("gap", int(begin[2])), gap
-        assert [row["revision"] for row in changes] == list(range(gap["revision"] + 1, 30002))
+        assert [row["revision"] for row in changes] == list(range(gap["revision"] + 1, end))
 
 
 @case("history shows only what the user may read")
 def _():
-    with Cell(1, principals=("alice",)) as cell:
-        cell.start()
-        ok(cell.lockctl("mkdir", "acl"))
-        ok(cell.lockctl("put", "acl/admins", "local"))
+    with shared_cell(1) as cell:
         ok(cell.lockctl("put", "secret", "x"))
         ok(cell.lockctl("put", "open", "x"))
-        ok(cell.lockctl("acl", "set", "--read", "admins", "secret"))
-        endpoints = cell.replicas[0].ports["alice"]
-        fails(DENIED, cell.lockctl("history", "secret", endpoints=endpoints), "not allowed")
-        text = ok(cell.lockctl("history", "-r", "/", endpoints=endpoints))
-        assert "/open" in text and "access changed" not in text, text
+        ok(cell.admin("acl", "set", "--read", "admins", "secret"))
+        fails(DENIED, cell.lockctl("history", "secret"), "not allowed")
+        text = ok(cell.lockctl("history", "-r", "/"))
+        assert "/open" in text and "/secret  access changed" not in text, text
 
 
 # ------------------------------------------------------------------ deadlocks
@@ -228,22 +231,6 @@ def _():
         assert deadlocks(cell) == [["late", "r7", "writer"]]
 
 
-class BetweenLists(Proxy):
-    """Calls a function before the second list of locks is requested."""
-
-    def __init__(self, target, meddle):
-        super().__init__(target)
-        self.meddle = meddle
-        self.lists = 0
-
-    def change(self, data, to_replica):
-        if to_replica and b"lock.list" in data:
-            self.lists += 1
-            if self.lists == 2:
-                self.meddle()
-        return data
-
-
 @case("locks --deadlocks reports only what is in both of its lists")
 def _():
     with Cell(1) as cell:
@@ -252,9 +239,8 @@ def _():
         a.hold("1")
         b.hold("2")
         a.wait_for_lock("2")
-        with BetweenLists(cell.replicas[0].client, lambda: b.wait_for_lock("1")) as proxy:
+        with Meddler(cell.master(), b"lock.list", lambda: b.wait_for_lock("1"), count=2) as proxy:
             ok(cell.lockctl("locks", "--deadlocks", endpoints=proxy.address))
-            assert proxy.lists == 2, proxy.lists
         assert deadlocks(cell) == [["a", "b"]]
 
 

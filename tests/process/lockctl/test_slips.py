@@ -153,7 +153,9 @@ def _():
 @case("a command line in one word is refused without repeating it")
 def _():
     with shared_cell(count=1) as cell:
-        refused(cell.lockctl("lock", "f", f"echo {SECRET}"), "separate words", status=127)
+        # With a folder in PATH that the user may not search, the status would be 126.
+        refused(run("env", "PATH=/usr/bin", LOCKCTL, "--endpoints", cell.endpoints, "lock", "f",
+                    f"echo {SECRET}"), "separate words", status=127)
         assert ok(cell.lockctl("lock", "f", "-c", "echo a  b | cat")) == "a b\n"
 
 

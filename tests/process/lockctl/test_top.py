@@ -2,16 +2,19 @@
 """`lockctl top` in a terminal and without one, with hostile labels and names, and while the
 master fails."""
 
+import contextlib
 import json
 import os
 import re
+import select
 import signal
+import socket
 import socketserver
+import ssl
 import subprocess
 import threading
-import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, Cell, shared_cell
+from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, Cell, shared_cell
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
 from harness.terminal import CURSOR, SECOND_SCREEN, Terminal, width_of
@@ -44,7 +47,7 @@ def column_of(line: str, text: str) -> int:
 
 @case("in a terminal, it fits the window, and q leaves everything as it was", seconds=60)
 def _() -> None:
-    with shared_cell() as cell, Terminal(cell, columns=100, rows=30) as terminal:
+    with shared_cell(**STEADY) as cell, Terminal(cell, columns=100, rows=30) as terminal:
         held = holder(cell, WIDE, *(f"many/{WIDE}{i}" if i % 2 else f"lock{i}"
                                     for i in range(0, 60, 2)))
         terminal.type("echo be''fore\n")
@@ -52,7 +55,7 @@ def _() -> None:
         terminal.type("lockctl top --interval 200ms\n")
         screen = terminal.wait_for("lock0")
         assert not terminal.has_echo() and not terminal.modes[CURSOR]
-        assert any(line.startswith("healthy: 3 voters") for line in screen), screen
+        terminal.wait_for("healthy: 3 voters")
         assert len(screen) <= 30
         pages = terminal.pages
         terminal.wait_for("writes")  # Rates need two pages.
@@ -74,7 +77,7 @@ def _() -> None:
 
 @case("signals, Ctrl-Z and fg leave the terminal as it was", seconds=60)
 def _() -> None:
-    with shared_cell() as cell, Terminal(cell) as terminal:
+    with shared_cell(**STEADY) as cell, Terminal(cell) as terminal:
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
             terminal.type("lockctl top --interval 200ms\n")
             terminal.wait_for("healthy")
@@ -102,13 +105,13 @@ def _() -> None:
 
 @case("names and labels can't send commands to the terminal, and columns align", seconds=60)
 def _() -> None:
-    with shared_cell() as cell, Terminal(cell, columns=120) as terminal:
+    with shared_cell(**STEADY) as cell, Terminal(cell, columns=120) as terminal:
         held = [holder(cell, HOSTILE, "h\u202e\u200bh"), holder(cell, WIDE, "wide"),
                 holder(cell, "plain", f"{WIDE}x")]
         terminal.type("lockctl top --interval 200ms\n")
         screen = terminal.wait_for("plain")
         rows = [line for line in screen if "excl" in line]
-        assert len({column_of(line, "local") for line in rows}) == 1, screen
+        assert len({column_of(line, "tester") for line in rows}) == 1, screen
         assert any(f"{SHOWN} " in line for line in rows), screen
         assert any("/ls/test/h??h" in line for line in rows), screen
         assert any(WIDE in line for line in rows), screen
@@ -135,6 +138,7 @@ class FalseReplica(socketserver.StreamRequestHandler):
                 "serving": True, "low_space": False, "digest": evil, "master": evil,
                 "members": [{"id": 1, "peer": evil, "client": "a:1", "heard": True}],
                 "warnings": [evil], **dict.fromkeys(numbers, 0)},
+            "client.identify": {"principal": evil, "identity": "credential"},
             "cell.overview": {
                 "replica": 1, "now_ms": 1, "masters": [], "awaited": [lock], "held": [lock],
                 "sessions": [{**claim, "lease_ms": 1, "left_ms": 1, "held": 1, "waiting": 1}]},
@@ -151,8 +155,11 @@ class FalseReplica(socketserver.StreamRequestHandler):
 
 @case("a false replica can't send commands to the terminal either", seconds=60)
 def _() -> None:
-    with shared_cell() as cell, Terminal(cell, columns=200) as terminal, \
+    with shared_cell(**STEADY) as cell, Terminal(cell, columns=200) as terminal, \
             socketserver.ThreadingTCPServer((cell.host, 0), FalseReplica) as server:
+        files, context = cell.replicas[0].config()["tls"], ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(files["cert"], files["key"])
+        server.socket = context.wrap_socket(server.socket, server_side=True)
         server.daemon_threads = True
         threading.Thread(target=server.serve_forever, daemon=True).start()
         address = f"{cell.host}:{server.server_address[1]}"
@@ -172,8 +179,7 @@ def _() -> None:
 
 @case("it shows a fail-over, and goes on while no master serves", seconds=90)
 def _() -> None:
-    with Cell() as cell, Terminal(cell) as terminal:
-        cell.start()
+    with shared_cell(**STEADY) as cell, Terminal(cell) as terminal:
         first = cell.master()
         terminal.type("lockctl top --interval 300ms\n")
         terminal.wait_for("healthy")
@@ -182,8 +188,8 @@ def _() -> None:
         second = cell.master()
         terminal.wait_for(f"masters: replica {second.number} since")
         second.kill()
-        screen = terminal.wait_for("down: ")
-        assert any("refused" in line for line in screen), screen
+        terminal.wait_for("down: ")
+        terminal.wait_for("refused")
         last = next(r for r in cell.replicas if r not in (first, second))
         last.kill()
         terminal.wait_for("no replica answers")
@@ -196,23 +202,21 @@ def _() -> None:
 
 @case("a replica that doesn't answer delays no key", seconds=60)
 def _() -> None:
-    with Cell() as cell, Terminal(cell) as terminal:
-        cell.start()
-        for replica in cell.replicas:
-            replica.pause()
-        terminal.type("lockctl --timeout 60s top --interval 60s\n")
+    with shared_cell(**STEADY) as cell, Terminal(cell) as terminal, contextlib.ExitStack() as stack:
+        # It asks one after the other, and gives each a second.
+        silent = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(30)]
+        endpoints = ",".join(f"127.0.0.1:{one.getsockname()[1]}" for one in silent)
+        terminal.type(f"lockctl --endpoints {endpoints} --timeout 60s top --interval 60s; "
+                      "echo en''ded $?\n")
         terminal.wait_for("asking")
-        began = time.monotonic()
         terminal.type("q")
-        wait_for("the terminal's modes", terminal.has_echo)
-        assert time.monotonic() - began < 3, "it waited for the replica"
-        for replica in cell.replicas:
-            replica.resume()
+        terminal.wait_for("ended 0")
+        assert not select.select(silent[-1:], [], [], 0)[0], "it waited for all replicas"
 
 
 @case("without a terminal it prints pages, or JSON lines", seconds=60)
 def _() -> None:
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         held = holder(cell, HOSTILE, "plain-text")
         once = cell.lockctl("top", "--once")
         assert once.returncode == 0, once

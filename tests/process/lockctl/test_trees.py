@@ -3,6 +3,7 @@
 
 import contextlib
 import io
+import itertools
 import json
 import os
 import pathlib
@@ -10,17 +11,18 @@ import signal
 import socket
 import tarfile
 import tempfile
-import time
 import zipfile
 
-from harness.cell import LOCKCTL, Cell, run, shared_cell
+from harness.cell import LOCKCTL, STEADY, Cell, run, shared_cell
+from harness.line_proxy import Gate, LineProxy, Meddler
 from harness.outcome import fails, ok
 from harness.program import Program
-from harness.proxy import Proxy
-from harness.tap import case, main, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 from harness.terminal import Terminal
 
 USAGE, CONFLICT, NO_NODE, DENIED = 64, 65, 66, 77
+
+PATIENT = ("--timeout", "10m")  # For requests that a Gate holds back.
 
 # Contents and names as people have them.
 FILES = {
@@ -37,6 +39,11 @@ def json_of(cell, *arguments, **options):
 
 def names(cell, *arguments):
     return ok(cell.lockctl("ls", "-r", *arguments)).splitlines()
+
+
+def create(cell, name, kind="file"):
+    with cell.client() as client:
+        client.call("node.create", name=f"/ls/local/{name}", kind=kind)
 
 
 @contextlib.contextmanager
@@ -113,13 +120,10 @@ def _():
 @case("a directory that vanishes while ls -r lists others doesn't end the list")
 def _():
     with shared_cell(count=1) as cell:
-        with cell.client() as client:
-            client.call("node.create", name="/ls/local/vanish", kind="directory")
-            for i in range(200):
-                client.call("node.create", name=f"/ls/local/vanish/{i:03}", kind="directory")
-                for k in range(5):
-                    client.call("node.put", name=f"/ls/local/vanish/{i:03}/{k}{200 * 'n'}",
-                                content="")
+        with folder() as root:
+            write_tar(root / "x.tar", [(f"{i:03}/{k}{200 * 'n'}", tarfile.REGTYPE, "", b"")
+                                       for i in range(200) for k in range(5)])
+            ok(cell.lockctl("import", root / "x.tar", "vanish"))
         # The list waits for its reader, long before it comes to the last directory.
         with Program(LOCKCTL, "--endpoints", cell.endpoints, "ls", "-r", "vanish") as listing:
             assert listing.line() == "000"
@@ -128,7 +132,7 @@ def _():
             while "199" not in found:
                 found.add(listing.line())
             rest = listing.process.stdout.read().decode().splitlines()
-            assert len(rest) == 5 and listing.process.wait(10) == 0, rest
+            assert len(rest) == 5 and listing.process.wait(10 * PATIENCE) == 0, rest
             assert "198" in found and f"197/4{200 * 'n'}" in found
             assert f"198/0{200 * 'n'}" not in found
 
@@ -138,11 +142,11 @@ def _():
 @case("rm -r deletes a file or a directory with everything in it")
 def _():
     with shared_cell(count=1) as cell:
-        fill(cell, "gone/a", 3000, directories=30)
+        fill(cell, "gone/a", 1200, directories=30)
         ok(cell.lockctl("mkdir", "gone/empty"))
         ok(cell.lockctl("put", "gone-not", "x"))
         done = json_of(cell, "rm", "-r", "gone")
-        assert done["deleted"] == 3000 + 30 + 3 and done["failed"] == 0, done
+        assert done["deleted"] == 1200 + 30 + 3 and done["failed"] == 0, done
         fails(NO_NODE, cell.lockctl("stat", "gone"))
         fails(NO_NODE, cell.lockctl("rm", "-r", "gone"), "gone")
         assert ok(cell.lockctl("rm", "-rf", "gone")) == ok(cell.lockctl("rm", "-f", "gone")) == ""
@@ -164,7 +168,7 @@ def _():
             assert len(errors.splitlines()) == 1, errors
             assert names(cell, "locked") == ["a", "a/b", "a/b/held"]
             lock.process.send_signal(signal.SIGTERM)
-            lock.process.wait(10)
+            lock.process.wait(10 * PATIENCE)
         ok(cell.lockctl("rm", "-r", "locked"))
 
 
@@ -193,8 +197,8 @@ def _():
         ok(cell.lockctl("mkdir", "whole"))
         for name in ("a", "b"):
             (local / name).write_text("x")
-        with Meddler(cell.master().client, b"node.txn",
-                     lambda: ok(cell.lockctl("mkdir", "whole/b"))) as proxy:
+        with Meddler(cell.master(), b"node.txn",
+                     lambda: create(cell, "whole/b", "directory")) as proxy:
             fails(CONFLICT, cell.lockctl("import", "--atomic", local, "whole",
                                          endpoints=proxy.address), "whole/b", "nothing was written")
         assert names(cell, "whole") == ["b"]
@@ -220,29 +224,13 @@ def _():
         fails(CONFLICT, cell.lockctl("export", "rich", local / "other"), "contents of directories")
 
 
-class Meddler(Proxy):
-    """Calls a function once, before the first data with `sign` reaches the replica."""
-
-    def __init__(self, target, sign, meddle):
-        super().__init__(target)
-        self.sign = sign
-        self.meddle = meddle
-
-    def change(self, data, to_replica):
-        if to_replica and self.meddle and self.sign in data:
-            meddle, self.meddle = self.meddle, None
-            meddle()
-        return data
-
-
 @case("a node that is created while rm -r runs is reported, and the next run deletes it")
 def _():
     with shared_cell(count=1) as cell:
         # A small tree is deleted by one transaction, if that is possible.
         for count, sign in ((10, b"node.txn"), (300, b"node.delete")):
             fill(cell, "new", count)
-            with Meddler(cell.master().client, sign,
-                         lambda: ok(cell.lockctl("put", "new/d00000/late", "x"))) as proxy:
+            with Meddler(cell.master(), sign, lambda: create(cell, "new/d00000/late")) as proxy:
                 fails(CONFLICT, cell.lockctl("rm", "-r", "new", endpoints=proxy.address),
                       "new/d00000:", "repeat")
             assert names(cell, "new") == ["d00000", "d00000/late"]
@@ -251,59 +239,56 @@ def _():
 
 @case("rm -r refuses the root of the cell and its access lists")
 def _():
-    with Cell(1) as cell:
-        cell.start()
-        ok(cell.lockctl("mkdir", "acl"))
-        ok(cell.lockctl("put", "acl/admins", "*"))
+    with shared_cell(count=1) as cell:
+        lists = names(cell, "acl")
         for name in ("/ls/local", "/ls/test", "/ls/local/"):
-            fails(USAGE, cell.lockctl("rm", "-r", name), "root", "lockctl ls")
+            fails(USAGE, cell.admin("rm", "-r", name), "root", "lockctl ls")
         for name in ("acl", "acl/admins", "/ls/test/acl"):
-            fails(USAGE, cell.lockctl("rm", "-r", name), "access lists", "without -r")
-        fails(USAGE, cell.lockctl("rm", "-r", "--if-generation", "1", "x"), "exclude")
-        assert names(cell) == ["acl", "acl/admins"]
+            fails(USAGE, cell.admin("rm", "-r", name), "access lists", "without -r")
+        fails(USAGE, cell.admin("rm", "-r", "--if-generation", "1", "x"), "exclude")
+        assert names(cell, "acl") == lists
 
 
 @case("without some rights, each command names what it leaves out, and does the rest")
 def _():
-    with Cell(1, principals=["guest"]) as cell, folder() as root:
-        cell.start()
-        guest = cell.addresses_of("guest")[0]
-        for name in ("acl", "t", "t/open", "t/secret", "t/still"):
-            ok(cell.lockctl("mkdir", name))
-        ok(cell.lockctl("put", "acl/admins", "local"))
-        for name in ("open/f", "secret/f", "still/f", "still/hidden"):
-            ok(cell.lockctl("put", f"t/{name}", name))
-        ok(cell.lockctl("acl", "set", "--write", "admins", "/ls/local"))
-        for name in ("secret", "still/hidden"):
-            ok(cell.lockctl("acl", "set", "--read", "admins", "--write", "admins", f"t/{name}"))
-        done = cell.lockctl("ls", "-r", "t", endpoints=guest)
+    with shared_cell(count=1) as cell, folder() as root:
+        def all_names(name):
+            return ok(cell.admin("ls", "-r", name)).splitlines()
+
+        write_files(root / "in", {name: name.encode()
+                                  for name in ("open/f", "secret/f", "still/f", "still/hidden")})
+        ok(cell.admin("import", root / "in", "closed/t"))
+        ok(cell.admin("mkdir", "closed/letterbox"))
+        ok(cell.admin("acl", "set", "--write", "admins", "closed"))
+        for name in ("closed/t/secret", "closed/t/still/hidden"):
+            ok(cell.admin("acl", "set", "--read", "admins", "--write", "admins", name))
+        done = cell.lockctl("ls", "-r", "closed/t")
         fails(DENIED, done, "t/secret:")
         assert done.stdout.decode().split() == [
             "open", "open/f", "secret", "still", "still/f", "still/hidden"], done
-        fails(DENIED, cell.lockctl("export", "t", root / "out", endpoints=guest), "t/secret:",
+        fails(DENIED, cell.lockctl("export", "closed/t", root / "out"), "t/secret:",
               "t/still/hidden:")
         assert files_in(root / "out") == {"open/f": b"open/f", "still/f": b"still/f"}
-        ok(cell.lockctl("import", root / "out", "t/copy/of", endpoints=guest))
-        fails(DENIED, cell.lockctl("import", root / "out", "u/v", endpoints=guest), "/ls/local/u/v")
-        ok(cell.lockctl("rm", "-r", "t/copy", endpoints=guest))
+        ok(cell.lockctl("import", root / "out", "closed/t/copy/of"))
+        fails(DENIED, cell.lockctl("import", root / "out", "closed/u/v"), "/ls/local/closed/u/v")
+        ok(cell.lockctl("rm", "-r", "closed/t/copy"))
         # A directory can be open only for writing.
-        ok(cell.lockctl("mkdir", "letterbox"))
-        ok(cell.lockctl("acl", "set", "--read", "admins", "--write", "anyone", "letterbox"))
-        ok(cell.lockctl("import", root / "out", "letterbox/new", endpoints=guest))
-        assert names(cell, "letterbox/new") == ["open", "open/f", "still", "still/f"]
-        fails(DENIED, cell.lockctl("rm", "-r", "t", endpoints=guest), "t/secret:",
-              "t/still/hidden:")
-        assert names(cell, "t") == ["secret", "secret/f", "still", "still/hidden"]
-        ok(cell.lockctl("rm", "-r", "t"))
+        ok(cell.admin("acl", "set", "--read", "admins", "closed/letterbox"))
+        ok(cell.lockctl("import", root / "out", "closed/letterbox/new"))
+        assert all_names("closed/letterbox/new") == ["open", "open/f", "still", "still/f"]
+        fails(DENIED, cell.lockctl("rm", "-r", "closed/t"), "t/secret:", "t/still/hidden:")
+        assert all_names("closed/t") == ["secret", "secret/f", "still", "still/hidden"]
+        ok(cell.admin("rm", "-r", "closed"))
 
 
-@case("rm -r deletes 10,000 files in seconds", timed="how long it takes")
+@case("rm -r sends many deletes without waiting for their answers")
 def _():
-    with shared_cell(count=1) as cell:
-        fill(cell, "quick", 10000)
-        start = time.monotonic()
-        ok(cell.lockctl("rm", "-r", "quick"))
-        assert time.monotonic() - start < 5, time.monotonic() - start
+    with shared_cell(count=1) as cell, Gate(cell.master(), b"node.delete") as gate:
+        fill(cell, "quick", 300)
+        with Program(LOCKCTL, "--endpoints", gate.address, *PATIENT, "rm", "-r", "quick") as rm:
+            wait_for("100 deletes", lambda: len(gate.held) >= 100)
+            gate.let_pass()
+            assert "nodes: 302" in rm.line()
 
 
 # ------------------------------------------------------------- export and import
@@ -358,8 +343,6 @@ def _():
             "stat"]["generation"] == 1
         write_files(root / "out", {"same": b"1", "changed": b"old", "mine": b"m"})
         (root / "out" / "changed").chmod(0o600)
-        if os.geteuid() == 0:
-            os.chown(root / "out" / "changed", 1234, 1235)
         with Program(LOCKCTL, "--endpoints", cell.endpoints, "open", "--ephemeral", "merge/up",
                      "x") as opened:
             opened.line()
@@ -371,7 +354,6 @@ def _():
             "same": b"1", "changed": b"3", "new": b"2", "other": b"1", "mine": b"m"}
         changed = (root / "out" / "changed").stat()
         assert changed.st_mode & 0o777 == 0o600
-        assert os.geteuid() != 0 or (changed.st_uid, changed.st_gid) == (1234, 1235)
         stat = json.loads(ok(cell.lockctl("-o", "json", "stat", "merge/changed")))["stat"]
         assert int(changed.st_mtime * 1000) == stat["modified_ms"]
         ok(cell.lockctl("rm", "-r", "merge"))
@@ -380,14 +362,16 @@ def _():
 @case("an interrupted import or export goes on, and leaves no incomplete file")
 def _():
     with shared_cell(count=1) as cell, folder() as root:
-        total, content = 4000, 20000 * b"x"
+        total, content = 600, 20000 * b"x"
         write_files(root / "in", {f"{i:04}": content + b"%d" % i for i in range(total)})
 
         def interrupt(number, condition, *arguments):
-            with Program(LOCKCTL, "--endpoints", cell.endpoints, *arguments) as program:
-                wait_for("its first files", condition, every=0.001)
+            """Sends the signal before the last files are done."""
+            with Gate(cell.master(), b"halt/05") as gate, \
+                    Program(LOCKCTL, "--endpoints", gate.address, *PATIENT, *arguments) as program:
+                wait_for("its first files", lambda: gate.held and condition())
                 program.process.send_signal(number)
-                assert program.process.wait(10) == -number, "it was faster"
+                assert program.process.wait(10 * PATIENCE) == -number
 
         interrupt(signal.SIGKILL, lambda: cell.lockctl("get", "halt/0000").returncode == 0,
                   "import", root / "in", "halt")
@@ -412,22 +396,19 @@ def _():
 
 @case("a fail-over interrupts neither an import nor rm -r")
 def _():
-    with shared_cell() as cell, folder() as root:
-        write_tar(root / "x.tar", [(f"{i:05}", tarfile.REGTYPE, "", b"x") for i in range(20000)])
+    with shared_cell(**STEADY) as cell, folder() as root:
+        write_tar(root / "x.tar", [(f"{i:05}", tarfile.REGTYPE, "", b"x") for i in range(2000)])
 
-        def survive(condition, *arguments):
-            with Program(LOCKCTL, "--endpoints", cell.endpoints, *arguments) as program:
-                wait_for("its first changes", condition, every=0.001)
-                cell.master().kill()
-                output, errors = program.process.communicate(timeout=60)
-                assert program.process.returncode == 0, (output, errors)
+        def survive(*arguments):
+            master = cell.master()
+            with Meddler(master, b"survive/00900", master.kill) as proxy:
+                ok(cell.lockctl(*PATIENT, *arguments, endpoints=proxy.address))
             cell.restart_killed()
 
-        survive(lambda: cell.lockctl("get", "survive/00000").returncode == 0, "import",
-                root / "x.tar", "survive")
-        assert len(names(cell, "survive")) == 20000
-        survive(lambda: cell.lockctl("get", "survive/00000").returncode == NO_NODE, "rm", "-r",
-                "survive")
+        survive("import", root / "x.tar", "survive")
+        assert len(names(cell, "survive")) == 2000
+        survive("rm", "-r", "survive")
+        fails(NO_NODE, cell.lockctl("stat", "survive"))
 
 
 REFUSED = (
@@ -520,8 +501,10 @@ def _():
 def _():
     with shared_cell(count=1) as cell, folder() as root:
         with open(root / "x.tar", "wb") as tar:
-            for i in range(90000):
-                tar.write(tarfile.TarInfo(f"{45 * 'd/'}{i}/f").tobuf(tarfile.USTAR_FORMAT))
+            # These names have the same bytes, so their headers have the same checksum.
+            header = tarfile.TarInfo(f"{60 * 'd/'}abcdefghi/f").tobuf(tarfile.USTAR_FORMAT)
+            for name in itertools.islice(itertools.permutations(b"abcdefghi"), 66000):
+                tar.write(header.replace(b"abcdefghi", bytes(name)))
             tar.write(tarfile.TarInfo("../up").tobuf() + bytes(1024))
         errors = fails(USAGE, cell.lockctl("import", root / "x.tar", "shared", timeout=60), "by ..")
         assert len(errors.splitlines()) == 2, errors
@@ -532,8 +515,8 @@ def _():
     with shared_cell(count=1) as cell:
         fill(cell, "cut", 2000)
         master = cell.master()
-        with Meddler(master.client, b"f000900", master.kill) as proxy:
-            done = cell.lockctl("--timeout", "1s", "export", "cut", "-", endpoints=proxy.address)
+        with Meddler(master, b"f000900", master.kill) as proxy:
+            done = cell.lockctl("--timeout", "5s", "export", "cut", "-", endpoints=proxy.address)
         assert done.returncode != 0 and done.stdout, done.stderr
         assert b"repeat the command" in done.stderr, done.stderr
         size = len(done.stdout) // 512 * 512
@@ -573,7 +556,7 @@ def _():
         ok(cell.lockctl("rm", "-r", "inside"))
 
 
-class Renamer(Proxy):
+class Renamer(LineProxy):
     """Shows a directory "zz" of the cell as ".."."""
 
     def change(self, data, to_replica):
@@ -587,7 +570,7 @@ def _():
     with shared_cell(count=1) as cell, folder() as root:
         ok(cell.lockctl("mkdir", "-p", "leave/zz"))
         ok(cell.lockctl("put", "leave/zz/f", "x"))
-        with Renamer(cell.master().client) as proxy:
+        with Renamer(cell.master()) as proxy:
             assert ok(cell.lockctl("ls", "-r", "leave", endpoints=proxy.address)) == "..\n../f\n"
             fails(1, cell.lockctl("export", "leave", root / "out", endpoints=proxy.address),
                   "out/..")
@@ -596,17 +579,16 @@ def _():
 
 @case("access lists are copied only by their own name")
 def _():
-    with Cell(2) as cells, folder() as root:
-        cells.start()
-        ok(cells.lockctl("mkdir", "acl"))
-        ok(cells.lockctl("put", "acl/admins", "local"))
-        ok(cells.lockctl("put", "motd", "x"))
-        assert "access lists" in ok(cells.lockctl("export", "/ls/local", root / "all"))
+    with Cell(1) as cell, folder() as root:
+        cell.start()
+        ok(cell.lockctl("put", "motd", "x"))
+        assert "access lists" in ok(cell.lockctl("export", "/ls/local", root / "all"))
         assert files_in(root / "all") == {"motd": b"x"}
-        ok(cells.lockctl("import", root / "all", "/ls/local"))
-        ok(cells.lockctl("export", "acl", root / "all" / "acl"))
-        fails(USAGE, cells.lockctl("import", root / "all", "/ls/local"), "access lists")
-        assert json_of(cells, "import", root / "all" / "acl", "acl")["unchanged"] == 1
+        ok(cell.lockctl("import", root / "all", "/ls/local"))
+        ok(cell.lockctl("export", "acl", root / "all" / "acl"))
+        fails(USAGE, cell.admin("import", root / "all", "/ls/local"), "access lists")
+        # Two lists and a credential.
+        assert json_of(cell, "import", root / "all" / "acl", "acl")["unchanged"] == 3
 
 
 @case("without libarchive, folders work and archives name what is missing")
@@ -631,27 +613,36 @@ def _():
 @case("on a terminal, a line shows the progress and then goes away")
 def _():
     with shared_cell(count=1) as cell, folder() as root, Terminal(cell) as terminal:
-        write_tar(root / "x.tar", [(f"{i:05}", tarfile.REGTYPE, "", b"x") for i in range(40000)])
-        terminal.type(f"lockctl import {root}/x.tar shown\n")
-        terminal.wait_for("lockctl: import: ")
-        screen = terminal.wait_for("written")
-        assert not any("lockctl: import: " in line for line in screen), screen
+        @contextlib.contextmanager
+        def slowed(line, result):
+            """Types a command of lockctl, and yields a function that lets one request for a file
+            pass and returns the line of progress, if there is one.  Then waits for the result."""
+            def step():
+                gate.let_pass(1)
+                terminal.receive(0.1)
+                return progress()
+
+            with Gate(cell.master(), b"/file") as gate:
+                terminal.type(f"lockctl --endpoints {gate.address} --timeout 10m {line}\n")
+                wait_for("its first request", lambda: gate.held)
+                yield step
+                gate.let_pass()
+                terminal.wait_for(result)
+            assert not progress(), terminal.screen()
+
+        def progress():
+            return next((line for line in terminal.screen() if line.startswith("lockctl: ")), "")
+
+        write_tar(root / "x.tar", [(f"file{i:03}", tarfile.REGTYPE, "", b"x") for i in range(500)])
+        with slowed(f"import {root}/x.tar shown", "written") as step:
+            assert wait_for("progress", step).startswith("lockctl: import: ")
         # It doesn't wrap, and doesn't disturb the user's next command.
         terminal.resize(columns=20, rows=30)
-        terminal.type("lockctl rm -r shown\n")
-        wait_for("progress", lambda: any(
-            line.startswith("lockctl: rm: ") for line in terminal.screen()) or terminal.receive(.1))
-        screen = terminal.screen()
-        assert all(len(line) < 20 for line in screen if line.startswith("lockctl: ")), screen
-        terminal.wait_for("deleted")
-        terminal.type(f"lockctl import {root}/x.tar shown2 &\n")
-
-        def has_ended():
-            terminal.receive(0.1)
-            assert not any("lockctl: import: " in line for line in terminal.screen())
-            return any("shown2: files" in line for line in terminal.screen())
-
-        wait_for("the import in the background", has_ended)
+        with slowed("rm -r shown", "deleted") as step:
+            line = wait_for("progress", step)
+            assert line.startswith("lockctl: rm: ") and len(line) < 20, line
+        with slowed(f"import {root}/x.tar shown2 &", "shown2: files") as step:
+            assert not any(step() for _ in range(10)), terminal.screen()
         done = cell.lockctl("rm", "-r", "shown2")
         assert ok(done) and not done.stderr, done
 

@@ -2,17 +2,17 @@
 """Transactions and writes with options from the shell: `lockctl txn`, `put`, `create`, `quota`."""
 
 import json
-import os
 import pathlib
 import re
 import tempfile
 
 from harness.cell import LOCKCTL, Cell, shared_cell
+from harness.line_proxy import LosesAnswer
 from harness.outcome import fails, ok
-from harness.proxy import Proxy
+from harness.protection import ADMIN
 from harness.tap import case, main, wait_for
 
-USAGE, CONFLICT, NO_NODE, AGAIN, LOST, ELSE = 64, 65, 66, 75, 79, 80
+USAGE, CONFLICT, NO_NODE, AGAIN, DENIED, LOST, ELSE = 64, 65, 66, 75, 77, 79, 80
 
 SALE = """{
   "if":   [{"name": "stock", "content": "1"}],
@@ -131,7 +131,7 @@ def _():
         zeros = bytes(257 * 1024)
         fails(USAGE, cell.lockctl("put", p1, "1", p2, "-", stdin=zeros), p2, "256 KiB")
         with tempfile.NamedTemporaryFile() as file:
-            file.write(os.urandom(250 * 1024))
+            file.write(bytes(range(256)) * 1000)
             file.flush()
             words = [word for i in range(4) for word in (f"{p1}.{i}", f"@{file.name}")]
             fails(USAGE, cell.lockctl("put", *words), "together")
@@ -157,7 +157,7 @@ def _():
             "$0" rm --if-lock job other; echo "$LOCKD_SEQUENCER" """
         done = ok(cell.lockctl("lock", "--also", "disk", "job", "env",
                                f"LOCKD_ENDPOINTS={cell.endpoints}", "sh", "-c", script, LOCKCTL,
-                               *both))
+                               *both, principal=ADMIN))  # For `acl set`.
         sequencer = done.splitlines()[-1]
         assert ok(cell.lockctl("get", "status")) == "2"
         for command in (("put", "status", "3"), ("put", *both),
@@ -165,7 +165,7 @@ def _():
                         ("acl", "set", "--read", "anyone", "status")):
             at = 2 if command[0] == "acl" else 1
             words = (*command[:at], "--if-lock", sequencer, *command[at:])
-            fails(LOST, cell.lockctl(*words), "not held")
+            fails(LOST, cell.admin(*words) if at == 2 else cell.lockctl(*words), "not held")
         fails(USAGE, cell.lockctl("put", "--if-lock", "job", "status", "3"), "lockctl lock job")
         assert ok(cell.lockctl("get", "status")) == "2"
         fails(NO_NODE, cell.lockctl("stat", "other"))
@@ -212,23 +212,6 @@ def _():
 # ----------------------------------------------------------------- exactly once
 
 
-class LosesAnswer(Proxy):
-    """Closes the connection instead of the first answer to `method`."""
-
-    def __init__(self, target, method):
-        super().__init__(target)
-        self.method = method
-        self.asked = self.lost = False
-
-    def change(self, data, to_replica):
-        if to_replica:
-            self.asked |= self.method in data
-        elif self.asked and not self.lost:
-            self.lost = True
-            raise OSError("the answer is lost")
-        return data
-
-
 @case("writes that can't be repeated by hand are executed once, though their answer is lost")
 def _():
     with Cell(1) as cell:
@@ -244,12 +227,12 @@ def _():
 
         for method, *words in ((b"node.txn", "txn"), (b"node.create", "create", "-s", "jobs/"),
                                (b"node.txn", "put", "/ls/local/a", "1", "/ls/local/b", "2")):
-            with LosesAnswer(replica.client, method) as proxy:
+            with LosesAnswer(replica, method) as proxy:
                 ok(cell.lockctl(*words, stdin=add.encode(), endpoints=proxy.address))
                 assert proxy.lost
         assert len(ok(cell.lockctl("ls", "jobs")).split()) == 2
         assert generation("a") == 1, "written twice"
-        with LosesAnswer(replica.client, b"node.create") as proxy:
+        with LosesAnswer(replica, b"node.create") as proxy:
             ok(cell.lockctl("lock", "lock", "sh", "-c", script, LOCKCTL, proxy.address))
             assert proxy.lost
         assert replica.status()["sessions"] == 0, "a session was left"
@@ -263,28 +246,31 @@ def _():
     with Cell(1) as cell:
         cell.start()
         ok(cell.lockctl("mkdir", "small"))
-        assert "no quota" in fails(0, cell.lockctl("quota"))
-        text = ok(cell.lockctl("quota", "--nodes", "2", "--bytes", "1k", "small"))
+        assert "no quota" in fails(0, cell.root("quota"))
+        text = ok(cell.root("quota", "--nodes", "2", "--bytes", "1k", "small"))
         assert text == "/ls/test/small  0 of 2 nodes, 0 of 1024 bytes\n", text
         ok(cell.lockctl("put", "/ls/local/small/a", "1", "/ls/local/small/b", "2"))
         fails(AGAIN, cell.lockctl("put", "small/c", "3"), "quota of /ls/test/small")
-        ok(cell.lockctl("quota", "--nodes", "none", "small"))
+        ok(cell.root("quota", "--nodes", "none", "small"))
         ok(cell.lockctl("put", "small/c", "3"))
         fails(AGAIN, cell.lockctl("put", "small/c", "x" * 2000), "quota")
-        ok(cell.lockctl("quota", "--principal", "local", "--nodes", "100"))
-        assert ok(cell.lockctl("quota")).splitlines() == [
-            "/ls/test/small  3 nodes, 3 of 1024 bytes", "principal local  4 of 100 nodes, 3 bytes"]
+        ok(cell.root("quota", "--principal", "tester", "--nodes", "100"))
+        fails(0, cell.lockctl("quota"), "root sees them")
+        fails(DENIED, cell.admin("quota", "--remove", "small"), "only root")
+        assert ok(cell.root("quota")).splitlines() == [
+            "/ls/test/small  3 nodes, 3 of 1024 bytes",
+            "principal tester  4 of 100 nodes, 3 bytes"]
         text = ok(cell.lockctl("stat", "small"))
-        for line in ("owner            local", "owner_quota      4 of 100 nodes, 3 bytes",
+        for line in ("owner            tester", "owner_quota      4 of 100 nodes, 3 bytes",
                      "quota            3 nodes, 3 of 1024 bytes"):
             assert line in text.splitlines(), text
-        shown = [json.loads(line) for line in ok(cell.lockctl("-o", "json", "quota")).splitlines()]
+        shown = [json.loads(line) for line in ok(cell.root("-o", "json", "quota")).splitlines()]
         assert shown[0] == {"name": "/ls/test/small", "bytes": 1024, "used_nodes": 3,
                             "used_bytes": 3}, shown
-        ok(cell.lockctl("quota", "--remove", "small"))
+        ok(cell.root("quota", "--remove", "small"))
         ok(cell.lockctl("put", "small/c", "x" * 2000))
-        fails(NO_NODE, cell.lockctl("quota", "--nodes", "1", "none"), "no such node")
-        fails(CONFLICT, cell.lockctl("quota", "--nodes", "1", "small/a"), "is a file")
+        fails(NO_NODE, cell.root("quota", "--nodes", "1", "none"), "no such node")
+        fails(CONFLICT, cell.root("quota", "--nodes", "1", "small/a"), "is a file")
         for words in (("--nodes", "x", "small"), ("--bytes", "1x", "small"), ("--nodes", "1"),
                       ("--remove",), ("--remove", "--nodes", "1", "small"),
                       ("--principal", "p", "small")):

@@ -11,7 +11,7 @@ import subprocess
 import threading
 import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, shared_cell
+from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, shared_cell
 from harness.program import Program
 from harness.rpc import Unknown
 from harness.tap import PATIENCE, Threads, case, main, note, wait_for
@@ -140,7 +140,7 @@ def read_until(watch, events, name, content):
 @case("no event is missing or repeated while masters are killed under load",
       seconds=180)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         writers = [Writer(cell, f"w{number}") for number in range(3)]
         stop, threads, events = threading.Event(), Threads(), []
         with Watch(cell, "--recursive", "--kinds", "content", "--content", "/ls/local") as watch:
@@ -171,7 +171,7 @@ def _():
 
 @case("--from resumes an ended watch without missing or repeating an event", seconds=90)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         seen, resume = [], None
         for round_ in range(3):
             start = [] if resume is None else ["--from", str(resume)]
@@ -196,7 +196,7 @@ def _():
 
 @case("scopes and kinds select events; members of each event")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         ok(cell.lockctl("mkdir", "d"))
         with Watch(cell, "--recursive", "--content", "--old-content", "d") as tree, \
                 Watch(cell, "--children", "--kinds", "content", "d") as children, \
@@ -245,23 +245,24 @@ def _():
 
 @case("events name the principal that caused the change")
 def _():
-    with shared_cell() as cell, Watch(cell, "changed") as watch:
+    with shared_cell(**STEADY) as cell, Watch(cell, "changed") as watch:
         watch.wait_set()
         root = cell.master().local
-        for endpoints, principal in ((None, "local"), (root, "root")):
-            ok(cell.lockctl("put", "changed", principal, endpoints=endpoints))
+        for lockctl, principal in ((cell.lockctl, "tester"), (cell.admin, "admin"),
+                                   (cell.root, "root")):
+            ok(lockctl("put", "changed", principal))
             event = watch.event()
             assert event["principal"] == principal, event
-        ok(cell.lockctl("lock", "changed", "--", LOCKCTL, "--endpoints", root, "put", "changed",
-                        "mine"))
+        ok(cell.lockctl("lock", "changed", "--", "env", "-u", "LOCKD_CREDENTIAL_FILE", LOCKCTL,
+                        "--endpoints", root, "put", "changed", "mine"))
         events = [watch.event() for _ in range(3)]
         assert [(event["kind"], event["principal"]) for event in events] == [
-            ("granted", "local"), ("written", "root"), ("released", "local")], events
+            ("granted", "tester"), ("written", "root"), ("released", "tester")], events
 
 
 @case("--kinds conflict reports requests for a held lock, with their session")
 def _():
-    with shared_cell() as cell, Watch(cell, "--kinds", "conflict", "crowded") as watch:
+    with shared_cell(**STEADY) as cell, Watch(cell, "--kinds", "conflict", "crowded") as watch:
         watch.wait_set()
         lock = [LOCKCTL, "--endpoints", cell.endpoints, "lock", "crowded"]
         with Program(*lock) as holder:
@@ -273,7 +274,7 @@ def _():
 
 @case("--from beyond the history gives a gap event, then later changes")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         ok(cell.lockctl("put", "beyond", "1"))
         with Watch(cell, "--from", str(10**9), "beyond") as watch:
             event = watch.event()
@@ -288,7 +289,7 @@ def _():
 
 @case("the command runs once per event, in order, with the event in environment and stdin")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         script = ('echo "$LOCKD_EVENT_KIND $LOCKD_EVENT_NAME $LOCKD_EVENT_REVISION'
                   ' $LOCKD_EVENT_GENERATION $LOCKD_EVENT_INSTANCE $LOCKD_EVENT_PRINCIPAL'
                   ' [$LOCKD_EVENT_CONTENT]";'
@@ -304,13 +305,13 @@ def _():
             event = json.loads(event)
             kind = "created" if number == 1 else "written"
             assert words == (f"{kind} {ROOT}/ran {event['revision']} {number} {event['instance']}"
-                             f" local [value {number}]\n"), (words, event)
+                             f" tester [value {number}]\n"), (words, event)
             assert event["kind"] == kind and over == "over\n", (event, over)
 
 
 @case("a failed command ends the watch with its exit status, unless --keep-going is given")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         with Watch(cell, "failed", "--", "sh", "-c", "exit 7") as watch, \
                 Watch(cell, "--keep-going", "--count", "2", "failed", "--", "false") as going:
             watch.wait_set()
@@ -327,7 +328,7 @@ def _():
 
 @case("exit status 64 for usage, 69 without a cell; a missing node can be watched")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         for wrong in ((), ("--kinds", "colour", "x"), ("--from", "now", "x"), ("--count", "0", "x"),
                       ("--children", "--recursive", "x"), ("x", "--"), ("x", "y"), ("a//b",),
                       ("--instance", "0", "x"), ("-z", "x")):
@@ -344,7 +345,7 @@ def _():
 
 @case("a watch of a missing node says so, names what is missing, and waits for the node")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         ok(cell.lockctl("mkdir", "there"))
         ok(cell.lockctl("put", "there/file", ""))
         there = "/ls/local/there"

@@ -9,7 +9,7 @@ import re
 import threading
 import time
 
-from harness.cell import LOCKCTL, Cell, run
+from harness.cell import LOCKCTL, STEADY, Cell, run
 from harness.rpc import RpcError, Unknown
 from harness.sessions import Session
 from harness.tap import Threads, case, main, wait_for
@@ -286,7 +286,7 @@ def access_fenced(cell, recorder, highest):
 @case("the history of a cell with killed masters is valid; false lines in it are found",
       seconds=120)
 def _():
-    with Cell() as cell:
+    with Cell(**STEADY) as cell:
         cell.start()
         recorder, threads, highest = Recorder(), Threads(), [0]
         for _ in range(3):
