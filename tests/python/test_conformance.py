@@ -13,7 +13,7 @@ KIT = pathlib.Path(__file__).resolve().parents[2] / "tools" / "conformance"
 
 THREADS = """
 import lockd, sys, threading
-with lockd.connect(lease=2) as cell:
+with lockd.connect() as cell:
     held = cell.lock("backup").acquire()
     print("held", held.token, flush=True)
     threading.Thread(target=lambda: held.lost.wait() and print("lost", flush=True),
@@ -29,7 +29,7 @@ import asyncio, lockd.aio, os
 async def main():
     loop, end = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(0, lambda: os.read(0, 99) or (loop.remove_reader(0), end.set()))
-    async with lockd.aio.connect(lease=2) as cell:
+    async with lockd.aio.connect() as cell:
         try:
             async with cell.lock("backup") as held:
                 print("held", held.token, flush=True)
@@ -43,6 +43,6 @@ asyncio.run(main())
 
 @pytest.mark.parametrize("source", [THREADS, LOOP], ids=["threads", "asyncio"])
 def test_client_passes(source: str) -> None:
-    done = subprocess.run([sys.executable, KIT, "--", sys.executable, "-c", source],
+    done = subprocess.run([sys.executable, KIT, "--slow", "4", "--", sys.executable, "-c", source],
                           stdout=subprocess.PIPE, check=False)
     assert done.returncode == 0, done.stdout.decode()
