@@ -2,18 +2,20 @@
 #include "tests/sim/world/pool.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 enum {
     JOBS_MAX = 64,
-    SEED_SECONDS_MAX = 120, /* Of real time; a seed that takes longer is killed. */
+    SEED_SECONDS_MAX = 120, /* Of processor time; a seed that takes longer is killed. */
     TWICE_EVERY = 100,
 };
 
@@ -102,7 +104,8 @@ static bool may_continue(const struct pool_options *options, const struct shared
 static void run_once(const struct pool_options *options, uint64_t seed,
                      struct run_result *ret_result)
 {
-    alarm(SEED_SECONDS_MAX);
+    const struct itimerval limit = {.it_value = {.tv_sec = SEED_SECONDS_MAX}};
+    setitimer(ITIMER_PROF, &limit, /* old= */ NULL);
     if (options->play != NULL) {
         options->play(seed, &options->run, ret_result);
     } else {
@@ -176,7 +179,9 @@ static void report_crash(const struct pool_options *options, struct shared *s, u
         return;
     }
     char text[64];
-    if (WIFSIGNALED(status)) {
+    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGPROF) {
+        snprintf(text, sizeof text, "more than %d s of processor time", (int)SEED_SECONDS_MAX);
+    } else if (WIFSIGNALED(status)) {
         snprintf(text, sizeof text, "%s", strsignal(WTERMSIG(status)));
     } else {
         snprintf(text, sizeof text, "exit status %d", WEXITSTATUS(status));
