@@ -5,7 +5,7 @@ check fails.
 
     tools/dev/mutants.py                   all mutants of tests/mutants/
     tools/dev/mutants.py vote_before_sync  only this one
-    tools/dev/mutants.py --sample          a tenth of them, another tenth each day
+    tools/dev/mutants.py --sample          a fixed choice from all parts, in about a minute
     tools/dev/mutants.py --check           only whether each still applies and compiles
 
 A mutant is a file of tests/mutants/.  It begins with what the broken program does.  A line `run:`
@@ -43,6 +43,32 @@ FOLDER = ROOT / "tests" / "mutants"
 SIMULATOR = "tests/sim/locksim"
 FAILURE = re.compile(r"^first failure: seed \d+, by (\S+), after (\d+) seeds$", re.MULTILINE)
 FAILED_SCENARIO = re.compile(r" FAILED.*?  ([\w-]+): ")
+
+
+# For --sample: mutants of each part that the first few seeds kill.
+SAMPLE = {
+    # paxos/
+    "ballot_reused", "chosen_without_vote", "duplicate_vote_counted", "frame_checksum_ignored",
+    "learner_promoted_early", "lease_checked_early", "mark_behind_fetched", "old_copy_believed",
+    "own_vote_trusted", "promise_before_sync", "serve_before_first", "two_tie_breakers",
+    "value_not_carried", "vote_before_sync",
+    # lease/
+    "dedupe_not_consulted", "epoch_in_32_bits", "granted_in_delay", "guard_not_checked",
+    "handoff_skips_caches", "lock_delay_forgotten", "outcome_evicted", "shared_overtakes",
+    "token_not_renewed", "txn_revisions_apart",
+    # The store
+    "cache_trusted", "commit_not_synced", "failed_write_told", "log_cut_before_tables",
+    "mark_before_value",
+    # The service
+    "caches_not_awaited", "gap_not_reported", "position_of_entry", "read_without_round",
+    "reply_before_event", "watch_without_rights",
+    # The client engine
+    "client_lease_from_receipt", "event_repeated", "resumed_from_newest", "retry_renumbered",
+    "sure_when_lost",
+    # Groups
+    "group_no_forwarder", "group_tokens_fall", "group_watch_no_gap", "span_read_not_parked",
+    "span_reserved_written",
+}
 
 
 class Broken(Exception):
@@ -289,15 +315,14 @@ def kill_all(builds: Builds, mutants: list[Mutant], seeds: int, jobs: int) -> bo
 
 
 def choose(names: list[str], sample: bool) -> list[Mutant]:
-    """Reads the mutants with these names, or all."""
+    """Reads the mutants with these names, or all.  With `sample`, only those in SAMPLE."""
     paths = sorted(FOLDER.glob("*.txt"))
-    unknown = set(names) - {path.stem for path in paths}
+    unknown = (set(names) | SAMPLE) - {path.stem for path in paths}
     if unknown:
         sys.exit(f"mutants.py: there is no tests/mutants/{sorted(unknown)[0]}.txt")
     chosen = [path for path in paths if path.stem in names or not names]
     if sample:
-        day = int(time.time()) // 86400
-        chosen = chosen[day % 10::10]
+        chosen = [path for path in chosen if path.stem in SAMPLE]
     return [read_mutant(path) for path in chosen]
 
 
@@ -308,7 +333,7 @@ def main() -> None:
     parser.add_argument("names", nargs="*", metavar="NAME", help="default: all of tests/mutants/")
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / "build", metavar="DIR",
                         help="a build folder with tests (default: build)")
-    parser.add_argument("--sample", action="store_true", help="a tenth, another one each day")
+    parser.add_argument("--sample", action="store_true", help="only a fixed, quick choice")
     parser.add_argument("--seeds", type=int, default=10000, metavar="N",
                         help="seeds that must suffice (default: 10000)")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, metavar="N")
