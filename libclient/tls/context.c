@@ -200,17 +200,52 @@ static bool load_cas(const struct loading *l, const char *path)
     return count > 0 || refuse(l, path, "there is no certificate in PEM format in it");
 }
 
-/* Has one of the CAs in use signed the list?  Another list would protect nothing. */
-static bool is_signed(X509_STORE *store, X509_CRL *crl)
+/* Notes which CAs in use have signed the list.  False: none, so it would protect nothing. */
+static bool note_signers(struct tls_context *c, X509_CRL *crl)
 {
     bool found = false;
-    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
-    for (int i = 0; i < sk_X509_OBJECT_num(objects) && !found; i++) {
+    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->ssl));
+    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
         X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
-        found = ca != NULL && X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1;
+        if (ca != NULL && X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1) {
+            found = sk_X509_push(c->listed, ca) > 0;
+        }
     }
     ERR_clear_error();
     return found;
+}
+
+static bool has_list(const struct tls_context *c, const X509 *ca)
+{
+    bool found = false;
+    for (int i = 0; i < sk_X509_num(c->listed) && !found; i++) {
+        const X509 *listed = sk_X509_value(c->listed, i);
+        found = EVP_PKEY_eq(X509_get0_pubkey(listed), X509_get0_pubkey(ca)) == 1;
+    }
+    ERR_clear_error();
+    return found;
+}
+
+static bool is_above_another(STACK_OF(X509_OBJECT) * objects, X509 *ca)
+{
+    bool found = false;
+    for (int i = 0; i < sk_X509_OBJECT_num(objects) && !found; i++) {
+        X509 *other = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+        found = other != NULL && other != ca && X509_check_issued(ca, other) == X509_V_OK;
+    }
+    return found;
+}
+
+/* A root needs no list as long as only its intermediate CAs issue certificates. */
+static void note_unlisted(struct tls_context *c)
+{
+    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->ssl));
+    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
+        X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+        if (ca != NULL && !has_list(c, ca) && !is_above_another(objects, ca)) {
+            X509_NAME_oneline(X509_get_subject_name(ca), c->unlisted, sizeof c->unlisted);
+        }
+    }
 }
 
 static bool load_crls(const struct loading *l, const char *path, const char *ca)
@@ -226,7 +261,7 @@ static bool load_crls(const struct loading *l, const char *path, const char *ca)
     bool good = true;
     while (good && (crl = PEM_read_bio_X509_CRL(file, NULL, NULL, NULL)) != NULL) {
         note_expiry(&c->expiry.crl, X509_CRL_get0_nextUpdate(crl));
-        good = is_signed(store, crl) && X509_STORE_add_crl(store, crl) == 1;
+        good = note_signers(c, crl) && X509_STORE_add_crl(store, crl) == 1;
         X509_CRL_free(crl);
         count++;
     }
@@ -237,6 +272,7 @@ static bool load_crls(const struct loading *l, const char *path, const char *ca)
     if (!at_end()) {
         return refuse(l, path, "a list of revoked certificates is damaged");
     }
+    note_unlisted(c);
     return (count > 0 && X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK |
                                                          X509_V_FLAG_CRL_CHECK_ALL) == 1) ||
            refuse(l, path, "there is no list of revoked certificates (CRL) in it");
@@ -310,8 +346,10 @@ struct tls_context *tls_context_new(const struct tls_files *files,
     atomic_init(&c->references, 1);
     c->ssl = SSL_CTX_new(TLS_method());
     c->method = tls_bio_method();
+    c->listed = sk_X509_new_null();
     const struct loading l = {.context = c, .error = ret_error};
-    if (c->ssl == NULL || c->method == NULL || !set_options(c->ssl) || !load(&l, files)) {
+    if (c->ssl == NULL || c->method == NULL || c->listed == NULL || !set_options(c->ssl) ||
+        !load(&l, files)) {
         ERR_clear_error();
         tls_context_release(c);
         return NULL;
@@ -331,6 +369,7 @@ void tls_context_release(struct tls_context *context)
     if (context != NULL && atomic_fetch_sub(&context->references, 1) == 1) {
         SSL_CTX_free(context->ssl);
         BIO_meth_free(context->method);
+        sk_X509_free(context->listed);
         free(context);
     }
 }
@@ -338,6 +377,43 @@ void tls_context_release(struct tls_context *context)
 struct tls_expiry tls_context_expiry(const struct tls_context *context)
 {
     return context->expiry;
+}
+
+const char *tls_context_unlisted(const struct tls_context *context)
+{
+    return context->unlisted;
+}
+
+static bool own_ca_has_list(const struct tls_context *c)
+{
+    bool found = false;
+    X509 *own = SSL_CTX_get0_certificate(c->ssl);
+    for (int i = 0; own != NULL && i < sk_X509_num(c->listed) && !found; i++) {
+        found = X509_verify(own, X509_get0_pubkey(sk_X509_value(c->listed, i))) == 1;
+    }
+    ERR_clear_error();
+    return found;
+}
+
+bool tls_context_lacks_list(const struct tls_context *next, const struct tls_context *current,
+                            const struct tls_files *files, bool mutual,
+                            char ret_error[TLS_ERROR_MAX])
+{
+    const struct loading l = {.error = ret_error};
+    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(SSL_CTX_get_cert_store(next->ssl));
+    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
+        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+        if (ca != NULL && has_list(current, ca) && !has_list(next, ca)) {
+            char name[TLS_NAMES_MAX] = "";
+            X509_NAME_oneline(X509_get_subject_name(ca), name, sizeof name);
+            return !refuse(&l, files->crl,
+                           "the list of the CA %s is missing; add it, or remove that CA", name);
+        }
+    }
+    return mutual && own_ca_has_list(current) && !own_ca_has_list(next) &&
+           !refuse(&l, files->cert,
+                   "other replicas would refuse it, because its CA has no list in %.100s",
+                   files->crl);
 }
 
 bool tls_context_revokes(const struct tls_context *context, X509 *certificate)

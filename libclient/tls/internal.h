@@ -27,6 +27,8 @@ struct tls_context {
     BIO_METHOD *method;
     bool has_ca;
     struct tls_expiry expiry;
+    STACK_OF(X509) * listed;      /* The CAs that have a revocation list; `ssl` owns them. */
+    char unlisted[TLS_NAMES_MAX]; /* See tls_context_unlisted(). */
 };
 
 struct tls_stream {
@@ -44,6 +46,13 @@ struct tls_stream {
 
 /* context.c: does a revocation list name the certificate? */
 bool tls_context_revokes(const struct tls_context *context, X509 *certificate);
+
+/* context.c: before `next` is shared, finds whether it would refuse certificates that `current`
+ * accepts, merely because a CA has no revocation list.  `mutual`: the other sides judge the own
+ * certificate by the same CAs and lists.  True: `ret_error` has the reason. */
+bool tls_context_lacks_list(const struct tls_context *next, const struct tls_context *current,
+                            const struct tls_files *files, bool mutual,
+                            char ret_error[TLS_ERROR_MAX]);
 
 /* stream.c: lets accepting streams give tickets, and connecting ones keep them.  False: out of
  * memory. */

@@ -55,6 +55,12 @@ static struct tls_context *load(const struct tls_source *s, char ret_error[TLS_E
         tls_context_release(context);
         return NULL;
     }
+    if (context != NULL && s->context != NULL &&
+        tls_context_lacks_list(context, s->context, &files, /* mutual= */ s->uri != NULL,
+                               ret_error)) {
+        tls_context_release(context);
+        return NULL;
+    }
     return context;
 }
 

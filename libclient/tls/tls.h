@@ -60,6 +60,10 @@ void tls_context_release(struct tls_context *context); /* Takes NULL. */
 
 struct tls_expiry tls_context_expiry(const struct tls_context *context);
 
+/* If there are revocation lists, the name of a CA that has none; else "".  Its certificates are
+ * refused, because any of them may have been revoked. */
+const char *tls_context_unlisted(const struct tls_context *context);
+
 /* Does the own certificate have this URI, or is it valid for this host? */
 bool tls_context_has_uri(const struct tls_context *context, const char *uri);
 bool tls_context_has_host(const struct tls_context *context, const char *host);
@@ -67,7 +71,9 @@ bool tls_context_has_host(const struct tls_context *context, const char *host);
 /* ------------------------------------------------------- files that change */
 
 /* Loads a context, and again when its files change.  Connections go on with the context that
- * they began with.  If changed files can't be used, the last context stays. */
+ * they began with.  The last context stays if changed files can't be used, if a CA in them has
+ * lost its revocation list, or with a `uri`, if the own certificate moves to a CA without one.
+ */
 struct tls_source;
 
 /* `uri`: the own certificate must have it; NULL: none.  NULL: `ret_error` has the reason. */

@@ -64,6 +64,14 @@ bool certificates_problem(const struct tls_source *source, uint64_t wall_ms,
                  "the changed files can't be used, so the old ones stay: %.300s", refusal);
         return true;
     }
+    const char *unlisted = tls_context_unlisted(tls_source_context(source));
+    if (unlisted[0] != '\0') {
+        snprintf(ret_problem, CERTIFICATES_PROBLEM_MAX,
+                 "all certificates of the CA %s are refused; add its list of revoked "
+                 "certificates to the file in \"crl\"",
+                 unlisted);
+        return true;
+    }
     const struct tls_expiry expiry = tls_context_expiry(tls_source_context(source));
     return expires_soon(&expiry, (int64_t)(wall_ms / 1000), ret_problem);
 }

@@ -219,6 +219,65 @@ static void changed_files_are_loaded_and_broken_ones_are_not(void **state)
     tls_source_close(source);
 }
 
+/* Writes two files, or with `second` NULL one, to `path`. */
+static void join(const char *path, const char *first, const char *second)
+{
+    char one[4096], two[4096] = "";
+    read_file(first, one);
+    if (second != NULL) {
+        read_file(second, two);
+    }
+    write_file(path, one, two, "");
+}
+
+static void a_missing_list_cuts_no_replica_off(void **state)
+{
+    (void)state;
+    char error[TLS_ERROR_MAX], cert[PATH_SIZE], ca[PATH_SIZE], crl[PATH_SIZE];
+    snprintf(cert, sizeof cert, "%s/own.pem", authority.folder);
+    snprintf(ca, sizeof ca, "%s/cas.pem", authority.folder);
+    snprintf(crl, sizeof crl, "%s/lists.pem", authority.folder);
+    const struct tls_files files = {.cert = cert, .key = cert, .ca = ca, .crl = crl};
+    const struct authority *old = &authority, *new = &stranger;
+    const struct pair moved =
+        authority_make(new, "moved", "URI:lockd://c/replica/1", 10, /* revoked= */ false);
+    const struct {
+        const struct pair *own;
+        const char *cas[2], *lists[2];
+        const char *refusal;
+        bool warns;
+    } steps[] = {
+        {&server, {old->path}, {old->crl}, "", false},
+        {&server, {old->path, new->path}, {old->crl}, "", true},
+        {&moved, {old->path, new->path}, {old->crl}, "its CA has no list", true},
+        {&moved, {old->path, new->path}, {new->crl}, "is missing", true},
+        {&server, {old->path, new->path}, {old->crl}, "", true},
+        {&moved, {old->path, new->path}, {old->crl, new->crl}, "", false},
+        {&moved, {new->path}, {new->crl}, "", false},
+    };
+    struct tls_source *source = NULL;
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        join(cert, steps[i].own->cert, steps[i].own->key);
+        join(ca, steps[i].cas[0], steps[i].cas[1]);
+        join(crl, steps[i].lists[0], steps[i].lists[1]);
+        struct tls_source *started = tls_source_open(&files, "lockd://c/replica/1", error);
+        assert_non_null(started); /* A start has no other files. */
+        if (source == NULL) {
+            source = tls_source_copy(started);
+        }
+        tls_source_close(started);
+        assert_true(tls_source_update(source, TLS_UPDATE_ALWAYS));
+        const char *refusal = tls_source_refusal(source);
+        const char *unlisted = tls_context_unlisted(tls_source_context(source));
+        if (strstr(refusal, steps[i].refusal) == NULL ||
+            (refusal[0] == '\0') != (steps[i].refusal[0] == '\0') ||
+            (unlisted[0] != '\0') != steps[i].warns) {
+            fail_msg("step %zu: \"%s\", \"%s\"", i, refusal, unlisted);
+        }
+    }
+    tls_source_close(source);
+}
+
 /* ------------------------------------------------------------------- streams */
 
 static void content_arrives_whole_in_any_pieces(void **state)
@@ -385,6 +444,7 @@ int main(void)
         cmocka_unit_test(files_load_as_people_save_them),
         cmocka_unit_test(wrong_files_are_named_with_the_reason),
         cmocka_unit_test(changed_files_are_loaded_and_broken_ones_are_not),
+        cmocka_unit_test(a_missing_list_cuts_no_replica_off),
         cmocka_unit_test(content_arrives_whole_in_any_pieces),
         cmocka_unit_test(each_refusal_has_a_reason_on_both_sides),
         cmocka_unit_test(a_ticket_is_good_for_its_context_only),
