@@ -140,7 +140,7 @@ _lockctl_offer_operand() {
         fence | backup | import | export\ * | txn) _filedir ;;
         member) _lockctl_offer list add remove replace ;;
         settings) _lockctl_offer history= ;;
-        cert) _lockctl_offer ca replica client revoke ;;
+        cert) _lockctl_offer ca replica client revoke new-ca drop-old-ca ;;
         credential) _lockctl_offer create list revoke ;;
         'cert revoke'*) _filedir ;;
         'member remove' | 'member replace' | transfer) _lockctl_offer_members "${@:2}" ;;

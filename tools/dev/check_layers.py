@@ -41,7 +41,7 @@ class Except(set):
 SHELL = Except({"sqlite3.h", "jansson.h", "xxhash.h", "liburing.h"})
 
 # Only these files use OpenSSL.
-OPENSSL = ("libclient/tls/*", "tools/lockctl/certificate*", "tools/lockctl/cert.c", "tests/*")
+OPENSSL = ("libclient/tls/*", "tools/lockctl/cert*", "tests/*")
 
 # paths; headers of this tree that they may include; system headers
 TABLE = (

@@ -2,22 +2,19 @@
  *
  * cert.c -- lockctl cert: a small CA in a folder.
  *
- *     ca.pem ca.key crl.pem        the CA, its key, and the list of revoked certificates
+ *     ca.pem ca.key crl.pem        the CA, its key, and its revocation list: cert_folder.h
  *     replica-ID.pem .key          for replicas
  *     client-NAME.pem .key         for clients
  *
- * Each file appears complete, or not at all.  Replicas notice changed files by themselves.
+ * Replicas notice changed files by themselves.
  */
-#include "tools/lockctl/certificate.h"
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cert_folder.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <getopt.h>
 #include <limits.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,113 +32,14 @@ enum {
 
 struct maker {
     struct lockctl *ctl;
-    const char *dir;
+    struct cert_folder folder;
     int days; /* 0: the default. */
-    struct certificate ca;
 };
 
-/* ------------------------------------------------------------------------ files */
-
-static bool path_of(const struct maker *m, const char *name, const char *suffix,
-                    char ret_path[PATH_MAX])
+static enum exit_code openssl_failed(const struct maker *m, const char *what)
 {
-    if (snprintf(ret_path, PATH_MAX, "%s/%s%s", m->dir, name, suffix) >= PATH_MAX) {
-        print_error(m->ctl, name, "the path is too long");
-        return false;
-    }
-    return true;
-}
-
-static bool fail(const struct maker *m, const char *path)
-{
-    print_error(m->ctl, path, "%s", strerror(errno));
-    return false;
-}
-
-enum item { CERTIFICATE, KEY, CRL };
-
-static bool print_item(FILE *file, enum item item, const void *value)
-{
-    switch (item) {
-    case CERTIFICATE:
-        return PEM_write_X509(file, value) == 1;
-    case KEY:
-        return PEM_write_PKCS8PrivateKey(file, value, /* cipher= */ NULL, NULL, 0, NULL,
-                                         NULL) == 1;
-    case CRL:
-        return PEM_write_X509_CRL(file, value) == 1;
-    }
-    return false;
-}
-
-/* Writes another file first, and then puts it in the place of the last one. */
-static bool write_item(const struct maker *m, const char *name, const char *suffix,
-                       enum item item, const void *value)
-{
-    char path[PATH_MAX], temporary[PATH_MAX];
-    if (!path_of(m, name, suffix, path) || !path_of(m, name, ".new", temporary)) {
-        return false;
-    }
-    (void)unlink(temporary);
-    const int fd =
-        open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-             item == KEY ? S_IRUSR | S_IWUSR : S_IRUSR | S_IWUSR | S_IRGRP | S_IROTH);
-    FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
-    if (file == NULL) {
-        return fail(m, temporary);
-    }
-    const bool printed = print_item(file, item, value) && fflush(file) == 0 && fsync(fd) == 0;
-    if (fclose(file) != 0 || !printed || rename(temporary, path) != 0) {
-        fail(m, path);
-        (void)unlink(temporary);
-        return false;
-    }
-    return true;
-}
-
-static FILE *open_item(const struct maker *m, const char *path, const char *hint)
-{
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        print_error(m->ctl, path, "%s%s", strerror(errno), errno == ENOENT ? hint : "");
-    }
-    return file;
-}
-
-static bool read_certificate(const struct maker *m, const char *path, const char *hint,
-                             X509 **ret_x509)
-{
-    FILE *file = open_item(m, path, hint);
-    if (file == NULL) {
-        return false;
-    }
-    *ret_x509 = PEM_read_X509(file, NULL, NULL, NULL);
-    fclose(file);
-    if (*ret_x509 == NULL) {
-        print_error(m->ctl, path, "there is no certificate in PEM format in it");
-    }
-    return *ret_x509 != NULL;
-}
-
-static bool load_ca(struct maker *m)
-{
-    static const char hint[] = "; make the CA first: lockctl cert ca";
-    char path[PATH_MAX];
-    if (!path_of(m, "ca", ".pem", path) || !read_certificate(m, path, hint, &m->ca.x509) ||
-        !path_of(m, "ca", ".key", path)) {
-        return false;
-    }
-    FILE *file = open_item(m, path, "; only the holder of this key can make certificates");
-    if (file == NULL) {
-        return false;
-    }
-    m->ca.key = PEM_read_PrivateKey(file, NULL, NULL, NULL);
-    fclose(file);
-    if (m->ca.key == NULL || X509_check_private_key(m->ca.x509, m->ca.key) != 1) {
-        print_error(m->ctl, path, "this is not the key of the CA beside it");
-        return false;
-    }
-    return true;
+    print_error(m->ctl, what, "%s", ERR_reason_error_string(ERR_peek_last_error()));
+    return EXIT_OTHER;
 }
 
 /* ------------------------------------------------------------------------- names */
@@ -190,24 +88,42 @@ static void print_made(const struct maker *m, const char *name, const X509 *x509
     if (ASN1_TIME_to_tm(X509_get0_notAfter(x509), &tm) == 1) {
         strftime(date, sizeof date, "%Y-%m-%d", &tm);
     }
-    printf("%s/%s.pem and %s.key, valid until %s\n", m->dir, name, name, date);
+    printf("%s/%s.pem and %s.key, valid until %s\n", m->folder.dir, name, name, date);
 }
 
 static enum exit_code make(struct maker *m, const char *file, const char *name,
                            const char *names, bool serves)
 {
     struct certificate made;
-    if (!certificate_make(&m->ca, name, names, serves, m->days > 0 ? m->days : DAYS, &made)) {
-        print_error(m->ctl, file, "%s", ERR_reason_error_string(ERR_peek_last_error()));
+    if (!cert_folder_load(&m->folder)) {
         return EXIT_OTHER;
     }
-    const bool written = write_item(m, file, ".key", KEY, made.key) &&
-                         write_item(m, file, ".pem", CERTIFICATE, made.x509);
+    if (!certificate_make(&m->folder.newest, name, names, serves, m->days > 0 ? m->days : DAYS,
+                          &made)) {
+        return openssl_failed(m, file);
+    }
+    const bool written = cert_folder_write(&m->folder, file, &made);
     if (written) {
         print_made(m, file, made.x509);
     }
     certificate_free(&made);
     return written ? EXIT_DONE : EXIT_OTHER;
+}
+
+static enum exit_code add_ca(struct maker *m)
+{
+    struct certificate ca = {.x509 = NULL};
+    X509_CRL *crl = NULL;
+    if (!certificate_make_ca(m->days > 0 ? m->days : CA_DAYS, &ca) ||
+        (crl = certificate_revoke(&ca, NULL, NULL)) == NULL) {
+        certificate_free(&ca);
+        return openssl_failed(m, "ca");
+    }
+    if (!cert_folder_add_ca(&m->folder, ca, crl)) {
+        return EXIT_OTHER;
+    }
+    print_made(m, "ca", ca.x509);
+    return EXIT_DONE;
 }
 
 static enum exit_code make_ca(struct maker *m, char **arguments)
@@ -216,32 +132,61 @@ static enum exit_code make_ca(struct maker *m, char **arguments)
     if (arguments[0] != NULL) {
         return usage_error(m->ctl, "ca has no argument");
     }
-    if (mkdir(m->dir, S_IRWXU) != 0 && errno != EEXIST) {
-        fail(m, m->dir);
+    if (mkdir(m->folder.dir, S_IRWXU) != 0 && errno != EEXIST) {
+        print_error(m->ctl, m->folder.dir, "%s", strerror(errno));
         return EXIT_OTHER;
     }
-    if (!path_of(m, "ca", ".key", path)) {
+    if (!cert_folder_path(&m->folder, "ca", ".key", path)) {
         return EXIT_OTHER;
     }
     if (access(path, F_OK) == 0) {
-        print_error(m->ctl, path,
-                    "there is a CA already; a new one would make all its certificates invalid");
+        print_error(m->ctl, path, "there is a CA already; to change it: lockctl cert new-ca");
         return EXIT_CONFLICT;
     }
-    X509_CRL *crl = NULL;
-    const bool made = certificate_make_ca(m->days > 0 ? m->days : CA_DAYS, &m->ca) &&
-                      (crl = certificate_revoke(&m->ca, NULL, NULL)) != NULL;
-    if (!made) {
-        print_error(m->ctl, path, "%s", ERR_reason_error_string(ERR_peek_last_error()));
+    return add_ca(m);
+}
+
+static enum exit_code make_new_ca(struct maker *m, char **arguments)
+{
+    if (arguments[0] != NULL) {
+        return usage_error(m->ctl, "new-ca has no argument");
     }
-    const bool written = made && write_item(m, "crl", ".pem", CRL, crl) &&
-                         write_item(m, "ca", ".pem", CERTIFICATE, m->ca.x509) &&
-                         write_item(m, "ca", ".key", KEY, m->ca.key);
-    if (written) {
-        print_made(m, "ca", m->ca.x509);
+    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
+        return EXIT_OTHER;
     }
-    X509_CRL_free(crl);
-    return written ? EXIT_DONE : EXIT_OTHER;
+    if (cert_folder_old_ca(&m->folder).x509 != NULL) {
+        print_error(m->ctl, m->folder.dir,
+                    "the last change of the CA isn't finished; replace all certificates, and "
+                    "then: lockctl cert drop-old-ca");
+        return EXIT_CONFLICT;
+    }
+    const enum exit_code code = add_ca(m);
+    if (code == EXIT_DONE) {
+        printf("copy ca.pem and crl.pem to all machines before you replace a certificate\n");
+    }
+    return code;
+}
+
+static enum exit_code drop_old_ca(struct maker *m, char **arguments)
+{
+    if (arguments[0] != NULL) {
+        return usage_error(m->ctl, "drop-old-ca has no argument");
+    }
+    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
+        return EXIT_OTHER;
+    }
+    const struct certificate old = cert_folder_old_ca(&m->folder);
+    if (old.x509 == NULL) {
+        print_error(m->ctl, m->folder.dir,
+                    "there is no old CA; a change begins with: lockctl cert new-ca");
+        return EXIT_CONFLICT;
+    }
+    if (!cert_folder_drop_ca(&m->folder, old)) {
+        return EXIT_OTHER;
+    }
+    printf("%s/ca.pem and crl.pem no longer have the old CA; copy them to all machines\n",
+           m->folder.dir);
+    return EXIT_DONE;
 }
 
 static enum exit_code make_replica(struct maker *m, char **arguments)
@@ -267,9 +212,6 @@ static enum exit_code make_replica(struct maker *m, char **arguments)
             return EXIT_USAGE;
         }
     }
-    if (!load_ca(m)) {
-        return EXIT_OTHER;
-    }
     snprintf(file, sizeof file, "replica-%u", (unsigned)id);
     snprintf(name, sizeof name, "replica %u of %.40s", (unsigned)id, cell);
     return make(m, file, name, names, /* serves= */ true);
@@ -282,71 +224,26 @@ static enum exit_code make_client(struct maker *m, char **arguments)
         return usage_error(m->ctl, "client needs one NAME, of 1 to 64 printable characters "
                                    "without blanks, # and /");
     }
-    if (!load_ca(m)) {
-        return EXIT_OTHER;
-    }
     snprintf(file, sizeof file, "client-%s", arguments[0]);
     return make(m, file, arguments[0], /* names= */ NULL, /* serves= */ false);
 }
 
-static bool read_list(const struct maker *m, X509_CRL **ret_crl)
-{
-    char path[PATH_MAX];
-    FILE *file = path_of(m, "crl", ".pem", path) ? open_item(m, path, "") : NULL;
-    if (file == NULL) {
-        return false;
-    }
-    *ret_crl = PEM_read_X509_CRL(file, NULL, NULL, NULL);
-    fclose(file);
-    if (*ret_crl == NULL) {
-        print_error(m->ctl, path, "there is no list of revoked certificates in it");
-    }
-    return *ret_crl != NULL;
-}
-
-/* Adds the certificate of a file to the list. */
-static bool revoke_file(struct maker *m, const char *path, X509_CRL **crl)
-{
-    X509 *revoked = NULL;
-    X509_REVOKED *entry = NULL;
-    if (!read_certificate(m, path, "", &revoked)) {
-        return false;
-    }
-    bool good = X509_verify(revoked, m->ca.key) == 1;
-    if (!good) {
-        print_error(m->ctl, path, "the CA in %s has not made this certificate", m->dir);
-    } else if (X509_CRL_get0_by_cert(*crl, &entry, revoked) == 0) {
-        X509_CRL *longer = certificate_revoke(&m->ca, *crl, revoked);
-        good = longer != NULL;
-        if (good) {
-            X509_CRL_free(*crl);
-            *crl = longer;
-        } else {
-            print_error(m->ctl, path, "%s", ERR_reason_error_string(ERR_peek_last_error()));
-        }
-    }
-    X509_free(revoked);
-    return good;
-}
-
 static enum exit_code revoke_files(struct maker *m, char **arguments)
 {
-    X509_CRL *crl = NULL;
     if (arguments[0] == NULL) {
         return usage_error(m->ctl, "revoke needs the FILE of a certificate");
     }
-    bool good = load_ca(m) && read_list(m, &crl);
+    bool good = cert_folder_load(&m->folder) && cert_folder_load_lists(&m->folder);
     for (char **path = arguments; good && *path != NULL; path++) {
-        good = revoke_file(m, *path, &crl);
+        good = cert_folder_revoke(&m->folder, *path);
     }
-    good = good && write_item(m, "crl", ".pem", CRL, crl);
-    if (good) {
-        printf("%s/crl.pem lists %d revoked certificate%s; replicas read it by themselves\n",
-               m->dir, sk_X509_REVOKED_num(X509_CRL_get_REVOKED(crl)),
-               sk_X509_REVOKED_num(X509_CRL_get_REVOKED(crl)) == 1 ? "" : "s");
+    if (!good || !cert_folder_write_lists(&m->folder)) {
+        return EXIT_OTHER;
     }
-    X509_CRL_free(crl);
-    return good ? EXIT_DONE : EXIT_OTHER;
+    const int count = cert_folder_count_revoked(&m->folder);
+    printf("%s/crl.pem lists %d revoked certificate%s; replicas read it by themselves\n",
+           m->folder.dir, count, count == 1 ? "" : "s");
+    return EXIT_DONE;
 }
 
 static bool take_options(struct maker *m, int argc, char **argv)
@@ -360,7 +257,7 @@ static bool take_options(struct maker *m, int argc, char **argv)
         case -1:
             return true;
         case 'd':
-            m->dir = optarg;
+            m->folder.dir = optarg;
             break;
         case 'n':
             if (!take_number(m->ctl, "--days", 1, &days)) {
@@ -383,20 +280,19 @@ enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
     static const struct {
         const char *name;
         enum exit_code (*run)(struct maker *m, char **arguments);
-    } actions[] = {{"ca", make_ca},
-                   {"replica", make_replica},
-                   {"client", make_client},
-                   {"revoke", revoke_files}};
-    struct maker m = {.ctl = ctl, .dir = "."};
+    } actions[] = {{"ca", make_ca},         {"replica", make_replica},
+                   {"client", make_client}, {"revoke", revoke_files},
+                   {"new-ca", make_new_ca}, {"drop-old-ca", drop_old_ca}};
+    struct maker m = {.ctl = ctl, .folder = {.ctl = ctl, .dir = "."}};
     if (!take_options(&m, argc, argv)) {
         return EXIT_USAGE;
     }
     for (size_t i = 0; optind < argc && i < sizeof actions / sizeof actions[0]; i++) {
         if (strcmp(argv[optind], actions[i].name) == 0) {
             const enum exit_code code = actions[i].run(&m, argv + optind + 1);
-            certificate_free(&m.ca);
+            cert_folder_free(&m.folder);
             return code;
         }
     }
-    return usage_error(ctl, "ca, replica, client or revoke is expected");
+    return usage_error(ctl, "ca, replica, client, revoke, new-ca or drop-old-ca is expected");
 }

@@ -402,7 +402,9 @@ const struct command commands[] = {
      "[--dir DIR] [--days N] ca\n"
      "       lockctl cert [--dir DIR] [--days N] replica CELL ID HOST...\n"
      "       lockctl cert [--dir DIR] [--days N] client NAME\n"
-     "       lockctl cert [--dir DIR] revoke FILE...",
+     "       lockctl cert [--dir DIR] revoke FILE...\n"
+     "       lockctl cert [--dir DIR] [--days N] new-ca\n"
+     "       lockctl cert [--dir DIR] drop-old-ca",
      "Make a CA, and certificates for replicas and clients.\n"
      "\n"
      "Doesn't use the cell.  Writes to DIR (default: the current folder):\n"
@@ -413,6 +415,9 @@ const struct command commands[] = {
      "             each HOST is a name or address by which clients find the replica\n"
      "  client     client-NAME.pem and .key, for lockctl --cert and --key\n"
      "  revoke     adds certificates to crl.pem\n"
+     "  new-ca     adds a second CA to ca.pem, ca.key and crl.pem, which makes all further\n"
+     "             certificates; those of the old CA stay valid\n"
+     "  drop-old-ca  removes the old CA from them, once all certificates are replaced\n"
      "\n"
      "  --days N   how long it is valid (default 365; a CA 3650)\n"
      "\n"

@@ -59,6 +59,32 @@ def _():
         assert is_valid(authority, "client-bob", "sslclient", *checked)
 
 
+@case("while the CA changes, the certificates of both CAs are valid and can be revoked")
+def _():
+    with Authority() as authority, Authority() as foreign:
+        def valid():
+            return [name for name in ("a", "b", "c", "d", "foreign") if is_valid(
+                authority, f"client-{name}", "sslclient", "-crl_check", "-CRLfile", "crl.pem")]
+
+        foreign.cert("client", "foreign")
+        shutil.copy(foreign.folder / "client-foreign.pem", authority.folder)
+        for name in ("ca.pem", "crl.pem"):  # A CA that was added by hand stays, with its list.
+            path = authority.folder / name
+            path.write_text((foreign.folder / name).read_text() + path.read_text())
+        for command in ("client a", "client b", "new-ca", "client c", "client d"):
+            authority.cert(*command.split())
+        assert valid() == ["a", "b", "c", "d", "foreign"]
+        done = run(LOCKCTL, "cert", "--dir", authority.folder, "new-ca")
+        assert done.returncode == CONFLICT and b"drop-old-ca" in done.stderr, done
+        authority.cert("revoke", *(authority.folder / f"client-{name}.pem" for name in "ac"))
+        assert valid() == ["b", "d", "foreign"]
+        authority.cert("drop-old-ca")
+        assert valid() == ["d", "foreign"]
+        for name, count in (("ca.pem", 2), ("crl.pem", 2), ("ca.key", 1)):
+            assert (authority.folder / name).read_text().count("BEGIN") == count, name
+        assert (authority.folder / "ca.key").stat().st_mode & 0o777 == 0o600
+
+
 @case("files that the environment names for clients needn't exist yet")
 def _():
     with tempfile.TemporaryDirectory() as folder:
@@ -79,9 +105,11 @@ def _():
             shutil.copy(other.folder / "client-eve.pem", authority.folder)
         before = {path: path.read_bytes() for path in authority.folder.iterdir()}
         for status, reason, *arguments in (
-                (USAGE, "ca, replica, client or revoke"),
-                (USAGE, "ca, replica, client or revoke", "server"),
+                (USAGE, "ca, replica, client, revoke"),
+                (USAGE, "ca, replica, client, revoke", "server"),
                 (CONFLICT, "there is a CA already", "ca"),
+                (CONFLICT, "there is no old CA", "drop-old-ca"),
+                (USAGE, "has no argument", "new-ca", "x"),
                 (USAGE, "--days takes a number from 1", "--days", "0", "client", "x"),
                 (USAGE, "36500 days at most", "--days", "99999", "client", "x"),
                 (USAGE, "at least one HOST", "replica", "a", "1"),
