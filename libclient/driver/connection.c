@@ -287,7 +287,10 @@ static void continue_tls(struct connection *c)
         return;
     }
     if (got <= 0) {
-        fail(c, got == 0 ? "it closed the connection" : strerror(errno));
+        fail(c,
+             got == 0 || errno == ECONNRESET
+                 ? "it closed the connection before the handshake; it may have too many clients"
+                 : strerror(errno));
         return;
     }
     /* There is no content yet, because a replica doesn't begin to speak. */

@@ -261,7 +261,9 @@ void conns_free(struct conns *all)
     free(all);
 }
 
-static void refuse_client(int fd, const char *from, uint32_t clients_max)
+/* A client that expects TLS would take a plain refusal for a wrong port, and wouldn't retry. */
+static void refuse_client(const struct conn_accepted *accepted, const char *from,
+                          uint32_t clients_max)
 {
     trace_event(TRACE_WARN, "client.refused", trace_text("from", from),
                 trace_text("reason", "too many connections"));
@@ -271,12 +273,13 @@ static void refuse_client(int fd, const char *from, uint32_t clients_max)
              "this replica has too many connections: at most %u (clients_max); try again later",
              clients_max);
     wire_print_refusal(&out, &refusal);
-    if (!out.failed) {
-        const ssize_t sent = send(fd, out.data, out.size, MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (!out.failed && accepted->tls == NULL) {
+        const ssize_t sent =
+            send(accepted->fd, out.data, out.size, MSG_NOSIGNAL | MSG_DONTWAIT);
         (void)sent;
     }
     wire_buffer_free(&out);
-    close(fd);
+    close(accepted->fd);
 }
 
 /* Without a limit, the kernel would buffer megabytes for each client that never reads.  Output
@@ -353,7 +356,7 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     const uint32_t spare = accepted->from.storage.ss_family == AF_UNIX ? CONN_LOCAL_SPARE : 0;
     if ((HASH_COUNT(all->table) >= all->clients_max + spare && !make_room(all)) ||
         (c = calloc(1, sizeof *c)) == NULL) {
-        refuse_client(fd, name, all->clients_max);
+        refuse_client(accepted, name, all->clients_max);
         tls_context_release(accepted->tls);
         all->handler.forget(all->handler.context, client);
         return;
