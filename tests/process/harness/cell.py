@@ -54,6 +54,8 @@ for _signal in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
 
 # Settings for a cell that must keep its master on a busy machine.  The default lease is 500 ms.
 STEADY = {"master_lease_ms": 2000}
+# The same for a case that never waits for a lease.  A master that exits is still replaced at once.
+FIRM = {"master_lease_ms": 600000, "disk_stall_ms": 600000}
 
 BAD_LOG = ("AddressSanitizer", "LeakSanitizer", "ThreadSanitizer", "runtime error:", "Assertion `")
 
@@ -217,6 +219,16 @@ class Replica:
     def _state(self):
         stat = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text()
         return stat.rpartition(")")[2].split()[0]
+
+    def wait_idle(self):
+        """Waits until all threads sleep at five looks in a row, which a busy loop prevents."""
+
+        def sleeps():
+            time.sleep(0.005)
+            tasks = pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/stat")
+            return all(task.read_text().rpartition(")")[2].split()[0] == "S" for task in tasks)
+
+        wait_for(f"{self} to be idle", lambda: all(sleeps() for _ in range(5)))
 
     def rss_kib(self, field="VmRSS:"):
         for line in pathlib.Path(f"/proc/{self.process.pid}/status").read_text().splitlines():

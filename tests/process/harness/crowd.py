@@ -15,8 +15,8 @@ WINDOW = 200  # Requests on their way; fewer than a session may leave unacknowle
 class Crowd:
     """One connection to the master, with any number of sessions that last a minute."""
 
-    def __init__(self, cell: Cell) -> None:
-        self.connection = cell.master().connect(timeout=60)
+    def __init__(self, cell: Cell, principal: str | None = None) -> None:
+        self.connection = cell.master().connect(timeout=60, principal=principal)
         self.numbers: dict[str, int] = {}  # The last request of each session.
         self.waiting: dict[str, int] = {}  # Its first acquire that waits.
 

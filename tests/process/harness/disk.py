@@ -6,7 +6,9 @@ import os
 import subprocess
 
 from harness.cell import FAULTY_DISK
+from harness.programs import BUILD
 from harness.tap import Skip
+from harness.user import give_away
 
 SMALL_MIB = 112  # Besides the ballast, this leaves a third more space than the reserve needs.
 
@@ -19,6 +21,7 @@ def mount_small(folder):
     if done.returncode != 0:
         raise Skip("can't mount a small file system: " +
                    done.stderr.decode(errors="replace").strip())
+    give_away(BUILD, folder)
 
 
 def unmount(folder):

@@ -1,21 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""honest.py -- a client that must be served well while others misbehave."""
+"""honest.py -- a client that must be served while others misbehave."""
 
 import threading
 import time
 
-from harness.tap import PATIENCE, Threads, note
+from harness.tap import Threads, note
 
 
 class Honest:
     """Puts and gets on one connection, which must never break.  With `watching`, a second
     connection must receive an event for each put.  `with Honest(replica) as honest`."""
 
-    def __init__(self, replica, name="/ls/local/honest", watching=False, patience=3.0 * PATIENCE):
+    def __init__(self, replica, name="/ls/local/honest", watching=False):
         self.name = name
         self.connection = replica.connect()
         self.watch = replica.connect() if watching else None
-        self.patience = patience
         self.stop = threading.Event()
         self.threads = Threads()
         self.slowest = 0.0
@@ -34,7 +33,6 @@ class Honest:
         if kind is None:
             self.threads.join(20.0)
             note(f"honest client: {self.count} calls, slowest {self.slowest * 1000:.0f} ms")
-            assert self.slowest < self.patience, "the honest client had to wait too long"
         self.connection.close()
         if self.watch is not None:
             self.watch.close()

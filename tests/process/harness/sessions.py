@@ -7,6 +7,7 @@ request with the same request number, so the cell executes each request once.
 """
 
 import time
+from typing import Any
 
 from harness.rpc import Closed, Connection, RpcError
 from harness.tap import PATIENCE
@@ -16,9 +17,11 @@ _RETRYABLE = ("not_master", "unavailable", "overloaded", "unknown_outcome")
 
 
 class Session:
-    """One session with its own connection.  Not thread-safe."""
+    """One session with its own connection.  Not thread-safe.  `context` is that of a
+    Connection."""
 
-    def __init__(self, addresses, lease_ms=12000, label="test"):
+    def __init__(self, addresses, lease_ms=12000, label="test", context=None):
+        self.context = context
         self.addresses = list(addresses)
         self.lease_ms = lease_ms
         self.connection = None
@@ -49,7 +52,7 @@ class Session:
             address = self.addresses[self.turn % len(self.addresses)]
             self.turn += 1
         self.hint = None
-        self.connection = Connection(address, timeout=1.0)
+        self.connection = Connection(address, timeout=1.0, context=self.context)
         self.keepalive_id = None
         self.keepalive_at = 0.0
 
@@ -124,3 +127,21 @@ class Session:
     def close(self):
         self.call("session.close")
         self.close_connection()
+
+
+def open_doomed(connection: Connection, method: str, label: str = "doomed",
+                **params: Any) -> tuple[dict[str, Any], dict[str, Any], float]:
+    """Opens a session with the shortest lease that suffices for one request on this machine, and
+    lets it expire.  Returns the results of session.open and of the request, and a time before
+    the lease began."""
+    lease_ms = 1000
+    while True:
+        start = time.monotonic()
+        opened = connection.call("session.open", lease_ms=lease_ms, label=label)
+        try:
+            result = connection.call(method, session=opened["session"], request=1, **params)
+            return opened, result, start
+        except RpcError as error:
+            if error.name != "session_expired":
+                raise
+        lease_ms *= 2

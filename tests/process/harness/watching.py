@@ -56,7 +56,8 @@ class Watcher:
     """Watches, each given by its parameters: `with Watcher(addresses, {...}) as watcher`.
     The events of the first one are `watcher.events[0]`."""
 
-    def __init__(self, addresses, *watches):
+    def __init__(self, addresses, *watches, context=None):
+        self.context = context
         self.addresses = list(addresses)
         self.watches = [_Watch(number, options) for number, options in enumerate(watches, 1)]
         self.events = [watch.events for watch in self.watches]
@@ -89,7 +90,7 @@ class Watcher:
             self.turn += self.hint is None
             self.hint = None
             try:
-                with Connection(address, timeout=2.0) as connection:
+                with Connection(address, timeout=2.0, context=self.context) as connection:
                     self._set(connection)
                     self._receive(connection)
             except (Closed, OSError):
