@@ -32,7 +32,7 @@ process_tests = [
   'hostile_watch', 'sessions', 'lockctl', 'span', 'audit', 'fencing', 'disk', 'archives',
   'install', 'read_levels', 'elect', 'limits', 'handover', 'slips', 'txn', 'group_reach',
   'overload', 'pause', 'notify', 'failover_features', 'top', 'watch', 'old_copy', 'listings',
-  'client_page', 'backup_levels', 'access',
+  'client_page', 'backup_levels', 'access', 'superuser', 'tls_drills', 'access_drills',
   'descriptors',
   'lockctl_users',
   'cert', 'config', 'crash', 'endpoints', 'fencing_sql', 'foreign_clients', 'http', 'lockcheck',

@@ -18,12 +18,14 @@ HERE = pathlib.Path(__file__).resolve().parent
 # These keep root's privileges.  Their replicas still run without.
 PRIVILEGED = {
     "builds": "configures builds in the tree",
+    "disk": "mounts small file systems",
     "install": "installs from the build's folder",
     "lockctl_users": "starts processes of other users, and makes namespaces",
     "operations": "mounts small disks",
     "packages": "runs the scripts of the packages",
     "recipes": "needs a network namespace",
     "released_spans": "needs a network namespace",
+    "superuser": "acts as root and as a second user",
     "upgrade": "builds the releases in the tree",
 }
 

@@ -54,6 +54,10 @@ class LineProxy:
     def forward(self, line: bytes, to_replica: bool, writer: asyncio.StreamWriter) -> None:
         writer.write(self.change(line, to_replica))
 
+    async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        return await asyncio.open_connection(*parse_address(self.target), ssl=self.onward,
+                                             limit=LINE_MAX)
+
     async def _run(self) -> None:
         self.loop, self.ended = asyncio.get_running_loop(), asyncio.Event()
         self.started.set()
@@ -64,8 +68,7 @@ class LineProxy:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError, asyncio.CancelledError), contextlib.closing(writer):
-            far_reader, far_writer = await asyncio.open_connection(
-                *parse_address(self.target), ssl=self.onward, limit=LINE_MAX)
+            far_reader, far_writer = await self.connect()
             with contextlib.closing(far_writer):
                 await asyncio.gather(self._pass(reader, far_writer, to_replica=True),
                                      self._pass(far_reader, writer, to_replica=False))

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 
 from harness.cell import shared_cell
+from harness.protection import USER, context
 from harness.rpc import parse_address
 from harness.tap import PATIENCE, Skip, case, main
 
@@ -21,7 +22,7 @@ def _():
         b'"params":{"name":"/ls/local/motd","content":"hello"}}\n',
         b'{"jsonrpc":"2.0","id":2,"method":"node.get","params":{"name":"/ls/local/motd"}}\n',
     )
-    with shared_cell(1) as cell:
+    with shared_cell(1, plain=True) as cell:  # nc has no TLS.
         host, port = parse_address(cell.master().client)
         with subprocess.Popen([nc, host, str(port)], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE) as process:
@@ -45,7 +46,7 @@ def _():
         raise Skip("nc is not installed (Debian: netcat-openbsd)")
     ask = (b'{"jsonrpc":"2.0","id":1,"method":"watch.add","params":{"watches":'
            b'[{"watch":1,"name":"/ls/local/news","content":true}]}}\n')
-    with shared_cell(1) as cell:
+    with shared_cell(1, plain=True) as cell:
         replica = cell.master()
         host, port = parse_address(replica.client)
         with subprocess.Popen([nc, "-N", host, str(port)], stdin=subprocess.PIPE,
@@ -85,7 +86,8 @@ def _():
             arrived.set()
 
     async def talk(host, port):
-        async with aiorpcx.connect_rs(host, port, session_factory=Watcher) as session:
+        async with aiorpcx.connect_rs(host, port, session_factory=Watcher,
+                                      ssl=context(USER)) as session:
             watches = [{"watch": 1, "name": "/ls/local/watched"}]
             await session.send_request("watch.add", {"watches": watches})
             await session.send_request("node.put", {"name": "/ls/local/watched", "content": "x"})
@@ -106,7 +108,7 @@ def _():
         raise Skip("aiorpcX is not installed (Debian: python3-aiorpcx)") from error
 
     async def talk(host, port):
-        async with aiorpcx.connect_rs(host, port) as session:
+        async with aiorpcx.connect_rs(host, port, ssl=context(USER)) as session:
             name = {"name": "/ls/local/stock"}
             put = await session.send_request("node.put", {**name, "content": "hello"})
             got = await session.send_request("node.get", name)

@@ -7,10 +7,12 @@ import contextlib
 import json
 import random
 import socket
+import ssl
 import time
 
 from harness import hostile
-from harness.cell import SANITIZED, Cell, elapsed, shared_cell
+from harness.cell import FIRM, SANITIZED, Cell, elapsed, shared_cell
+from harness.holding import ended, lockctl
 from harness.honest import Honest
 from harness.rpc import Closed, RpcError, parse_address
 from harness.tap import PATIENCE, Threads, case, main, note, wait_for
@@ -20,8 +22,7 @@ LINES = 3000
 CONNECTIONS = 8
 GROWTH_KIB = 24 * 1024  # Enough for the bookkeeping of the sanitizers, too.
 OVERHEAD = 3 if SANITIZED else 1  # What sanitizers add to memory that changes fast.
-# On a busy machine, a shorter lease could end although nothing disturbs the master.
-LEASES = {"heartbeat_ms": 200, "master_lease_ms": 5000}
+BROKEN = (Closed, ConnectionError, ssl.SSLError)  # The replica has closed the connection.
 
 
 class Attacker:
@@ -57,7 +58,7 @@ class Attacker:
         replies, answered = 0, False
         try:
             connection.send(text + json.dumps(request).encode() + b"\n")
-        except ConnectionError:
+        except BROKEN:
             pass  # Earlier answers can still be read.
         try:
             while replies < count or not answered:
@@ -98,17 +99,15 @@ def attack(replica, seed, lines):
     return seen
 
 
-@case(f"{LINES} bad lines: clear errors, no leak, and an honest client isn't disturbed",
-      seconds=120)
-def _():
-    with shared_cell(**LEASES) as cell:
+def check_bad_lines(lines, **settings):
+    with shared_cell(**FIRM, **settings) as cell:
         master = cell.master()
         note(f"seed {SEED}")
         with Honest(master):
-            attack(master, SEED, LINES // 4)  # Warms up the allocator and caches.
+            attack(master, SEED, lines // 4)  # Warms up the allocator and caches.
             before = master.rss_kib()
             descriptors = master.descriptors()
-            seen = attack(master, SEED + 1000, LINES)
+            seen = attack(master, SEED + 1000, lines)
             after = master.rss_kib()
         note(", ".join(f"{name} {count}" for name, count in seen.most_common()))
         note(f"resident memory {before} KiB before, {after} KiB after")
@@ -120,50 +119,73 @@ def _():
         assert master.terminate() == 0, "it has leaked memory"  # With LeakSanitizer.
 
 
-@case("random bytes sent to the peer ports don't disturb the cell")
+@case(f"{LINES} bad lines: clear errors, no leak, and an honest client isn't disturbed",
+      seconds=120)
+def _():
+    check_bad_lines(LINES)
+
+
+@case("the same without TLS and threads", seconds=120)
+def _():
+    check_bad_lines(LINES // 3, count=1, plain=True)
+
+
+def send_noise(rng, address, context):
+    """Sends random bytes: through TLS if there is a context, and sometimes after half a hello."""
+    address = parse_address(address)
+    with contextlib.ExitStack() as stack, contextlib.suppress(*BROKEN):
+        noise = rng.choice((b"", b"\x16\x03\x01")) + rng.randbytes(rng.randrange(1, 4096))
+        waits = rng.random() < 0.5
+        port = stack.enter_context(socket.create_connection(address, 5 * PATIENCE))
+        if context is not None:
+            port = stack.enter_context(context.wrap_socket(port, server_hostname=address[0]))
+        port.sendall(noise)
+        if waits:
+            with contextlib.suppress(OSError):  # The replica may have reset the connection.
+                port.shutdown(socket.SHUT_WR)
+            while port.recv(65536):
+                pass
+
+
+@case("random bytes sent to any port, inside TLS or instead of it, don't disturb the cell")
 def _():
     rng = random.Random(SEED)
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(**FIRM) as cell:
         master = cell.master()
         with Honest(master):
-            for n in range(100):
-                target = cell.replicas[n % 3].peer
-                with socket.create_connection(parse_address(target), 5 * PATIENCE) as peer:
-                    try:
-                        peer.sendall(rng.randbytes(rng.randrange(1, 4096)))
-                        if n % 2:
-                            peer.shutdown(socket.SHUT_WR)
-                            while peer.recv(65536):
-                                pass
-                    except ConnectionError:
-                        pass
+            for n, replica in enumerate(cell.replicas):
+                files = cell.replicas[n - 1].config()["peer_tls"]
+                member = ssl.create_default_context(cafile=files["ca"])
+                member.load_cert_chain(files["cert"], files["key"])
+                for _ in range(12):
+                    for address in (replica.peer, replica.client, replica.http):
+                        send_noise(rng, address, None)
+                    send_noise(rng, replica.peer, member)
         assert cell.master() is master, "mastership changed"
 
 
 @case("pipelined requests are each answered once, and writes take effect in their order")
 def _():
     count, name = 3000, "/ls/local/pipelined"
-    with shared_cell(**LEASES) as cell, cell.master().connect() as connection:
+    with shared_cell(**FIRM) as cell, cell.master().connect() as connection:
         connection.call("node.put", name=name, content="")
         written = {}  # The content that each request writes, or None if it reads.
 
-        def send():
-            for n in range(count):
-                content = str(n) if n % 4 == 0 else None
-                params = {} if content is None else {"content": content}
-                method = "node.get" if content is None else "node.put"
-                written[connection.request(method, name=name, **params)] = content
+        def send(n):
+            content = str(n) if n % 4 == 0 else None
+            params = {} if content is None else {"content": content}
+            method = "node.get" if content is None else "node.put"
+            written[connection.request(method, name=name, **params)] = content
 
-        threads = Threads()
-        threads.start(send)
         found = {}
         for _ in range(count):
+            while len(written) < min(count, len(found) + 1000):  # The answers fit the buffers.
+                send(len(written))
             message = connection.answer()
             assert message["id"] not in found, f"two answers to {message['id']}"
             if "error" in message:
                 assert message["error"]["data"]["code"] == "overloaded", message
             found[message["id"]] = message.get("result")
-        threads.join(10.0)
         assert found.keys() == written.keys()
         done = [(found[number]["index"], content) for number, content in sorted(written.items())
                 if content is not None and found[number] is not None]
@@ -177,7 +199,7 @@ def _():
 @case("clients that never read their answers cost bounded memory")
 def _():
     readers, unread_kib = 20, 1024
-    with Cell(output_max_bytes=unread_kib * 1024, **LEASES) as cell:
+    with Cell(1, output_max_bytes=unread_kib * 1024, **FIRM) as cell:
         master = cell.start()
         with master.connect() as connection:
             connection.call("node.put", name="/ls/local/big", content="x" * 200 * 1024)
@@ -187,21 +209,21 @@ def _():
         slow = []
         with Honest(master) as client:
             for _ in range(readers):
-                reader = socket.socket()
+                reader = master.connect().socket
                 reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-                reader.connect(parse_address(master.client))
                 reader.setblocking(False)
                 slow.append(reader)
                 # The server reads no more at some point, or closes the connection.
-                reader.send(request * 2000)
+                with contextlib.suppress(ssl.SSLWantWriteError, *BROKEN):
+                    reader.sendall(request * 2000)
             # Whenever the master serves the honest client, it could serve these, too.
             sizes, rounds = [before], client.count + 100
 
-            def served():
+            def done():
                 sizes.append(master.rss_kib())
                 return client.count >= rounds or client.threads.troubles
 
-            wait_for("100 rounds of the honest client", served, 30)
+            wait_for("100 rounds of the honest client", done, 30)
         for reader in slow:
             reader.close()
         note(f"resident memory {before} KiB before, {max(sizes)} KiB at most")
@@ -214,13 +236,13 @@ def _():
     limit_mib, clients = 256, []  # A quarter of it is for clients' buffers.
     request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "node.get",
                           "params": {"name": "/ls/local/big"}}).encode() + b"\n"
-    with Cell(memory_limit_mib=limit_mib, **LEASES) as cell:
+    with Cell(1, memory_limit_mib=limit_mib, **FIRM) as cell:
         master = cell.start()
         with master.connect() as connection:
             connection.call("node.put", name="/ls/local/big", content="x" * 200 * 1024)
         before = master.rss_kib()
         for _ in range(200):
-            clients.append(socket.create_connection(parse_address(master.client)))
+            clients.append(master.connect().socket)
         for client in clients:
             with contextlib.suppress(OSError):  # The master closes some to save memory.
                 client.sendall(request * 64)
@@ -234,6 +256,20 @@ def _():
         assert answered > 0
         allowed_kib = OVERHEAD * (limit_mib * 1024 // 4 + GROWTH_KIB)
         assert peak - before < allowed_kib, "too much for the answers"
+
+
+def served(replica):
+    """A connection that the replica has answered; None if it is refused."""
+    with contextlib.ExitStack() as stack, contextlib.suppress(*BROKEN):
+        connection = stack.enter_context(replica.connect())
+        try:
+            connection.call("cell.status")
+        except RpcError as error:
+            assert error.name == "overloaded", error
+            return None
+        stack.pop_all()
+        return connection
+    return None
 
 
 @case("a connection is closed after half a line, and when idle, each after its own deadline")
@@ -252,35 +288,34 @@ def _():
                     raise AssertionError(f"it has received {connection.line(timeout=0.1)}")
                 except TimeoutError:
                     return False
-                except (Closed, ConnectionError):
+                except BROKEN:
                     return True
 
             start = time.monotonic()
-            with master.connect() as connection:
+            with contextlib.suppress(*BROKEN), master.connect() as connection:
                 wait_for("the end of the connection", is_closed)
             note(f"{data!r}: closed after {elapsed(start):.1f} s")
             return elapsed(start)
 
-        with Honest(master):
-            # The first one is never idle, so only the deadline for a line can close it.
-            assert closed_after(b"[") > half_line - tick
-            assert closed_after(b"") > silence - tick
+        # The first one is never idle, so only the deadline for a line can close it.
+        assert closed_after(b"[") > half_line - tick
+        began = time.monotonic()
+        with wait_for("a handshake within the deadline", lambda: served(master)) as idle:
+            start, last = time.monotonic(), began
+            with contextlib.suppress(*BROKEN):
+                while elapsed(start) < silence + 1:  # Requests keep it open.
+                    sent = time.monotonic()
+                    idle.call("cell.status")
+                    last = sent
+                    time.sleep(0.2)
+                idle.line()
+            assert elapsed(last) > silence - tick
 
 
 def flood(replica, count):
-    """Opens `count` connections; returns them, and how many of them were served."""
-    connections, served = [], 0
-    for _ in range(count):
-        try:
-            connection = replica.connect()
-            connections.append(connection)
-            connection.call("cell.status")
-            served += 1
-        except RpcError as error:
-            assert error.name == "overloaded", error
-        except (Closed, ConnectionError):
-            pass
-    return connections, served
+    """Opens `count` connections; returns those that were served, and their number."""
+    connections = list(filter(None, (served(replica) for _ in range(count))))
+    return connections, len(connections)
 
 
 def close_and_wait(replica, connections):
@@ -290,21 +325,26 @@ def close_and_wait(replica, connections):
     wait_for("a connection to be served again", replica.status)
 
 
-@case("connections beyond clients_max are refused; once the others end, new ones are served")
+@case("connections beyond clients_max are refused; a client tries again until there is room")
 def _():
     limit = 50
     with Cell(count=1, clients_max=limit) as cell:
         master = cell.start()
         with Honest(master):
-            connections, served = flood(master, 2 * limit)
-            note(f"{served} of {2 * limit} served")
-            assert limit // 2 <= served <= limit
-            close_and_wait(master, connections)
+            connections, count = flood(master, 2 * limit)
+            note(f"{count} of {2 * limit} served")
+            assert limit // 2 <= count <= limit
+            refusals = master.log().count("too many connections")
+            with lockctl(cell, "--timeout", "1h", "get", "honest") as waiting:
+                wait_for("lockctl to try again", lambda: waiting.poll() is not None or
+                         master.log().count("too many connections") >= refusals + 3)
+                close_and_wait(master, connections)
+                ended(waiting, 0)
 
 
 def run_out_of_descriptors(**settings):
     descriptors = 300  # With fewer there are no threads for clients.
-    with Cell(**LEASES, **settings) as cell:
+    with Cell(**FIRM, **settings) as cell:
         cell.init()
         for replica in cell.replicas:
             replica.start(under=["prlimit", f"--nofile={descriptors}:{descriptors}"], wait=False)
@@ -315,19 +355,15 @@ def run_out_of_descriptors(**settings):
             wait_for("all of them to be accepted or closed",
                      lambda: master.descriptors() > descriptors // 2, 10)
             # Clients that send requests take the places of idle ones.
-            connections, served = flood(master, 10)
-            assert served == 10, served
+            connections, count = flood(master, 10)
+            assert count == 10, count
             assert master.descriptors() < descriptors, "no descriptor is left"
 
-            more, served = flood(master, descriptors)
-            note(f"{served} of {descriptors} further ones served")
-            assert descriptors // 2 < served < descriptors, "idle clients made no room"
+            more, count = flood(master, descriptors)
+            note(f"{count} of {descriptors} further ones served")
+            assert descriptors // 2 < count < descriptors, "idle clients made no room"
         waiting = [socket.create_connection(parse_address(master.client)) for _ in range(10)]
-        start, cpu = time.monotonic(), master.cpu_seconds()
-        time.sleep(1.0)
-        share = (master.cpu_seconds() - cpu) / elapsed(start)
-        note(f"{share * 100:.0f} % of a processor meanwhile")
-        assert share < 0.15, "the master is in a busy loop"
+        master.wait_idle()
         close_and_wait(master, idle + connections + more + waiting)
         assert cell.master() is master, "mastership changed"
         assert "listener.exhausted" not in master.log(), "a client was closed, idle or not"
@@ -338,9 +374,9 @@ def _():
     run_out_of_descriptors()
 
 
-@case("the same while threads serve the clients")
+@case("descriptors run out in the same way without TLS and threads")
 def _():
-    run_out_of_descriptors(io_threads=2, io_busy_percent=0)
+    run_out_of_descriptors(plain=True)
 
 
 @case("a replica that can't open its files and ports says so")

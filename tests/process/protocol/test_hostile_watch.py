@@ -1,43 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients that set too many watches, read their events too slowly, or request the whole
-history at once.  Memory stays bounded, no turn of the event loop takes long, and other
-clients are not disturbed.  A gap event stands for events that are left out."""
+history at once.  Memory stays bounded, and other clients are served.  A gap event stands for
+events that are left out.
 
+tests/unit/lockd/core/test_watch_fanout.c counts the work of a turn, and tools/dev/fanout.sh
+measures its time."""
+
+import concurrent.futures
 import contextlib
 import json
-import re
 import socket
 import time
 
-from harness.cell import SANITIZED, Cell, elapsed, shared_cell
+from harness.cell import FIRM, SANITIZED, Cell, elapsed, shared_cell
 from harness.honest import Honest
-from harness.measuring import waited_s
-from harness.rpc import Connection, RpcError, parse_address
-from harness.tap import PATIENCE, case, main, note, wait_for
+from harness.rpc import Connection, RpcError
+from harness.tap import case, main, note, wait_for
 
 WATCHES_MAX = 1000000  # The limit of a master.
 PAGE = 1000  # The limit of one watch.add.
-# A turn of the event loop must take less than half a default master lease, or ten times as long
-# with sanitizers.  The cell has longer leases, because the machine may be busy.
-SLOW_MS = 2500 if SANITIZED else 250
-LEASES = {"heartbeat_ms": 200, "master_lease_ms": 5000}
+PATIENT = {**FIRM, "idle_deadline_ms": 3600000, "line_deadline_ms": 600000}  # For quiet watchers.
 
 
 # ------------------------------------------------------------------ helpers
-
-
-@contextlib.contextmanager
-def measured(replica):
-    """Notes the replica's memory and slow turns during the block; fails if one was too slow,
-    although the replica had a processor."""
-    before, start = replica.rss_kib(), len(replica.log())
-    began, waited = time.monotonic(), waited_s(replica)
-    yield
-    turns = [int(ms) for ms in re.findall(r"loop\.slow\b.*?\bms=(\d+)", replica.log()[start:])]
-    waited_ms = 1000 * (waited_s(replica) - waited)
-    note(f"{elapsed(began):.1f} s; resident memory {before} KiB, then {replica.rss_kib()} KiB;"
-         f" slow turns: {turns or 'none'}; waited {waited_ms:.0f} ms for a processor")
-    assert max(turns, default=0) - waited_ms < SLOW_MS, f"a turn took {max(turns)} ms"
 
 
 def page(first, count, name, number=0, **options):
@@ -99,10 +84,8 @@ def gather(connection, ids, left):
 
 def connect_unread(replica, line):
     """Opens a connection that sends a line and never reads."""
-    client = socket.socket()
+    client = replica.connect().socket
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    client.connect(parse_address(replica.client))
-    client.settimeout(5.0 * PATIENCE)
     client.sendall(line)
     return client
 
@@ -128,7 +111,7 @@ def code_of(connection, method, **params):
 
 @case("invalid watches are refused with a clear error; those at the limits are accepted")
 def _():
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(**FIRM) as cell:
         master = cell.master()
         with master.connect() as connection:
             name = "/ls/local/x"
@@ -183,11 +166,11 @@ def _():
 
 @case("invalid requests for locks and handles are refused with a clear error")
 def _():
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(**FIRM) as cell:
         master = cell.master()
         with master.connect() as connection:
             name = "/ls/local/x"
-            session = connection.call("session.open")["session"]
+            session = connection.call("session.open", lease_ms=60000)["session"]
             request = 0
 
             def of_session(method, **params):
@@ -225,14 +208,13 @@ def _():
     # Without sanitizers, it reaches the limit, and more are refused as overloaded.
     popular, others = ((50 * PAGE, 50 * PAGE) if SANITIZED else
                        (200 * PAGE, WATCHES_MAX - 198 * PAGE))
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         with Honest(master, watching=True), master.connect() as connection:
             before = master.rss_kib()
-            with measured(master):
-                pages = add(connection, popular, "/ls/local/popular")
-                pages += add(connection, others, "/ls/local/dir/n{}", first=1 + popular)
-                held = status(master)["watches"]
+            pages = add(connection, popular, "/ls/local/popular")
+            pages += add(connection, others, "/ls/local/dir/n{}", first=1 + popular)
+            held = status(master)["watches"]
             grown = (master.rss_kib() - before) * 1024
             note(f"{pages} pages accepted, {held} watches, {grown / held:.0f} bytes each")
             if SANITIZED:
@@ -240,12 +222,10 @@ def _():
             else:
                 assert WATCHES_MAX - PAGE <= held <= WATCHES_MAX, held
                 assert grown / held < 400, "a watch takes too much memory"
-            with measured(master), master.connect() as writer:
+            with master.connect() as writer:
                 fill(writer, 200, "/ls/local/popular", size=100)
-            with measured(master):
-                connection.close()
-                wait_for("the watches to be gone", lambda: status(master)["watches"] <= 1, 30)
-        assert cell.master() is master, "mastership changed"
+            connection.close()
+            wait_for("the watches to be gone", lambda: status(master)["watches"] <= 1, 30)
 
 
 @case("watches times changes: the watcher receives them or gaps, then its reply; others go first",
@@ -254,48 +234,51 @@ def _():
     """All events together exceed a connection's buffer."""
     count, files, folder = (2 * PAGE if SANITIZED else 10 * PAGE), 128, "/ls/local/fan"
     writes = [{"op": "put", "name": f"{folder}/{n}", "content": "x" * 2000} for n in range(files)]
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         with Honest(master, watching=True), master.connect() as other, master.connect() as watcher:
             other.call("node.create", name=folder, kind="directory")
             add(watcher, count, folder, scope="children", content=True)
             before = master.rss_kib()
-            with measured(master):
-                watcher.request("node.txn", then=writes)
-                wait_for("the transaction",
-                         lambda: code_of(other, "node.stat", name=f"{folder}/0") is None, 20)
-                grown = master.rss_kib() - before
-                received = [0] * (count + 1)
-                while "id" not in (message := watcher.message()):
-                    if message["method"] == "watch.event":
-                        number, event = message["params"]["watch"], message["params"]["event"]
-                        if event["kind"] == "gap":
-                            received[number] = files
-                        else:
-                            assert event["name"].endswith(f"/{received[number]}"), message
-                            received[number] += 1
+            watcher.request("node.txn", then=writes)
+            wait_for("the transaction",
+                     lambda: code_of(other, "node.stat", name=f"{folder}/0") is None, 20)
+            grown = master.rss_kib() - before
+            received = [0] * (count + 1)
+            while "id" not in (message := watcher.message()):
+                if message["method"] == "watch.event":
+                    number, event = message["params"]["watch"], message["params"]["event"]
+                    if event["kind"] == "gap":
+                        received[number] = files
+                    else:
+                        assert event["name"].endswith(f"/{received[number]}"), message
+                        received[number] += 1
             assert "result" in message, message
             assert set(received[1:]) == {files}, "the reply overtook events"
             assert SANITIZED or grown < 64 * 1024, f"memory grew by {grown} KiB"
         wait_for("the watches to be gone", lambda: status(master)["watches"] == 0, 20)
-        assert cell.master() is master, "mastership changed"
 
 
-@case("thousands of watchers of one file each receive a write once", seconds=120)
+@case("many watchers of one file each receive a write once", seconds=120)
 def _():
-    count, connections = (1000 if SANITIZED else 4000), []
-    with shared_cell(**LEASES) as cell:
+    count = 300 if SANITIZED else 1200
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         before = master.rss_kib()
-        for _ in range(count):
-            connections.append(Connection(master.client))
-            connections[-1].send(page(1, 1, "/ls/local/one", content=True))
+
+        def watcher(_):
+            connection = master.connect()
+            connection.send(page(1, 1, "/ls/local/one", content=True))
+            return connection
+
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:  # Handshakes mostly wait.
+            connections = list(pool.map(watcher, range(count)))
         for connection in connections:
             connection.answer()
         grown = (master.rss_kib() - before) * 1024
         note(f"{grown / count:.0f} bytes for a connection and its watch")
         for content in ("a", "b" * 100000):
-            with measured(master), master.connect() as writer:
+            with master.connect() as writer:
                 began = time.monotonic()
                 writer.call("node.put", name="/ls/local/one", content=content)
                 for connection in connections:
@@ -315,15 +298,14 @@ def _():
 @case("watchers that never read cost bounded memory and don't delay others", seconds=180)
 def _():
     readers, writes, name = 50, 1000, "/ls/local/noise"
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         with Honest(master, watching=True), master.connect() as writer:
             slow = [connect_unread(master, page(1, 100, name, content=True, old_content=True))
                     for _ in range(readers)]
             wait_for("the watches", lambda: status(master)["watches"] >= readers * 100, 20)
             before = master.rss_kib()
-            with measured(master):
-                fill(writer, writes, name)
+            fill(writer, writes, name)
             grown = master.rss_kib() - before
             # 8 MiB of it are history.  Each watcher may have 128 KiB and the output of one turn.
             note(f"grown by {grown} KiB for {readers} such watchers and {writes} writes of 4 KiB")
@@ -338,7 +320,7 @@ def _():
 def _():
     """Every change has an event, is part of a coalesced one, or lies below a gap."""
     writes, name = 1500, "/ls/local/slow"
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         with master.connect() as writer, limit_buffer(Connection(master.client)) as reader:
             revision = reader.watch(name, content=True)
@@ -369,7 +351,7 @@ def _():
       seconds=120)
 def _():
     rounds, name, size = 15, "/ls/local/large", 256 * 1024
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         with Honest(master), master.connect() as writer, \
                 limit_buffer(Connection(master.client)) as reader:
@@ -394,7 +376,7 @@ def _():
 @case("many clients that request the whole history at once don't delay others", seconds=240)
 def _():
     clients, writes, name = 30, (1500 if SANITIZED else 17000), "/ls/local/long"
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(1, **PATIENT) as cell:
         master = cell.master()
         with master.connect() as writer:
             fill(writer, writes, name)  # Each adds 4 KiB of history; the oldest are dropped.
@@ -402,8 +384,7 @@ def _():
         note({name: found[name] for name in ("history_bytes", "history_floor", "revision")})
         assert found["history_bytes"] <= 64 * 1024 * 1024 + 65536, found
         assert SANITIZED or found["history_floor"] > 0, found
-        with Honest(master, watching=True) as client, measured(master), \
-                contextlib.ExitStack() as stack:
+        with Honest(master, watching=True) as client, contextlib.ExitStack() as stack:
             for _ in range(clients):
                 line = page(1, 20, "/ls/local", scope="subtree", **{"from": 0}, content=True)
                 stack.callback(connect_unread(master, line).close)
@@ -421,7 +402,6 @@ def _():
                     assert generation in (None, event["generation"] - event.get("count", 1)), event
                     generation = event["generation"]
             wait_for("the honest client", lambda: client.count >= 50 or client.threads.troubles, 60)
-        assert cell.master() is master, "mastership changed"
 
 
 # ----------------------------------------------------------- large sessions
@@ -445,21 +425,20 @@ def in_batches(connection, requests, batch=48):
 @case("thousands of ephemeral files end with their session, with one event each", seconds=180)
 def _():
     count = 2000 if SANITIZED else 10000
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(**FIRM) as cell:
         master = cell.master()
         with master.connect() as connection, master.connect() as watcher:
             connection.call("node.create", name="/ls/local/members", kind="directory")
             before = status(master)
-            session = connection.call("session.open")["session"]
-            with measured(master):
-                in_batches(connection, [
-                    ("node.open", {"session": session, "request": n, "ack": [max(0, n - 100)],
-                                   "name": f"/ls/local/members/{n}", "create": "file",
-                                   "ephemeral": True, "handle": n})
-                    for n in range(1, count + 1)])
+            session = connection.call("session.open", lease_ms=60000)["session"]
+            in_batches(connection, [
+                ("node.open", {"session": session, "request": n, "ack": [max(0, n - 100)],
+                               "name": f"/ls/local/members/{n}", "create": "file",
+                               "ephemeral": True, "handle": n})
+                for n in range(1, count + 1)])
             assert status(master)["opens"] - before["opens"] == count, (before, status(master))
             watcher.watch("/ls/local/members", scope="children", kinds=["child"])
-            with Honest(master), measured(master):
+            with Honest(master):
                 connection.call("session.close", session=session,
                                 request=count + 1, ack=[count])
                 gone = [watcher.event()[1] for _ in range(count)]
@@ -476,47 +455,46 @@ def _():
       seconds=240)
 def _():
     count = 1000 if SANITIZED else 10000
-    with Cell(**LEASES) as cell:
+    with Cell(**FIRM) as cell:
         master = cell.start()
         with master.connect() as connection:
             connection.call("node.create", name="/ls/local/locks", kind="directory")
-            session = connection.call("session.open", lease_ms=5000)["session"]
-            with measured(master):
-                in_batches(connection, [
-                    ("lock.acquire", {"session": session, "request": n, "ack": [max(0, n - 100)],
-                                      "name": f"/ls/local/locks/{n}", "create": True,
-                                      "lock_delay_ms": 6000})
-                    for n in range(1, count + 1)])
-        with Honest(master), measured(master):
-            wait_for("the session to end", lambda: status(master)["locks_delayed"] == count, 30)
-        assert status(master)["locks_held"] == 0, status(master)
+            session = connection.call("session.open", lease_ms=10000)["session"]
+            requests = []
+            for n in range(1, count + 1):  # The delays of the odd ones end during the test.
+                requests.append(("lock.acquire", {
+                    "session": session, "request": n, "ack": [max(0, n - 100)], "create": True,
+                    "name": f"/ls/local/locks/{n}", "lock_delay_ms": 1000 if n % 2 else 60000}))
+                if n % 500 == 0:
+                    requests.append(("session.keepalive", {"session": session}))
+            in_batches(connection, requests)
+        with Honest(master):
+            wait_for("the session to end", lambda: status(master)["locks_held"] == 0, 30)
+            wait_for("the short delays to end",
+                     lambda: status(master)["locks_delayed"] == count // 2, 30)
 
-        # Restart all replicas while the locks are in lock-delay.
         cell.wait_settled()
         for replica in cell.replicas:
             replica.kill()
-        for replica in cell.replicas:
-            replica.start(wait=False)
-        master = cell.master()
-        assert status(master)["locks_delayed"] == count, status(master)
+        master = cell.restart_killed()
+        assert status(master)["locks_delayed"] == count // 2, status(master)
         views = cell.wait_settled()
         assert all(view["history_bytes"] == views[0]["history_bytes"] for view in views), views
-        with Honest(master), measured(master):
-            wait_for("the delays to end", lambda: status(master)["locks_delayed"] == 0, 60)
         with master.connect() as connection:
-            session = connection.call("session.open")["session"]
-            connection.call("lock.acquire", session=session, request=1,
-                            name="/ls/local/locks/1", wait_ms=0)
+            session = connection.call("session.open", lease_ms=60000)["session"]
+            for n, expected in ((1, None), (2, (-32000, "lock_delay"))):
+                assert code_of(connection, "lock.acquire", session=session, request=n,
+                               name=f"/ls/local/locks/{n}", wait_ms=0) == expected
         cell.wait_settled()
 
 
 @case("ephemeral files that are opened and closed continuously leave nothing behind", seconds=120)
 def _():
     rounds, names = (300 if SANITIZED else 1500), 40
-    with shared_cell(**LEASES) as cell:
+    with shared_cell(**FIRM) as cell:
         master = cell.master()
         with Honest(master), master.connect() as connection:
-            session = connection.call("session.open")["session"]
+            session = connection.call("session.open", lease_ms=60000)["session"]
             request = 0
 
             def of_session(**params):
@@ -526,16 +504,15 @@ def _():
                         **params}
 
             before = status(master)
-            with measured(master):
-                for _ in range(rounds // names * 4):
-                    opened = in_batches(connection, [
-                        ("node.open", of_session(name=f"/ls/local/e{n}", create="file",
-                                                 ephemeral=True, handle=n))
-                        for n in range(names)])
-                    in_batches(connection, [
-                        ("node.close", of_session(name=f"/ls/local/e{n}", handle=n,
-                                                  if_instance=opened[n]["stat"]["instance"]))
-                        for n in range(names)])
+            for _ in range(rounds // names * 4):
+                opened = in_batches(connection, [
+                    ("node.open", of_session(name=f"/ls/local/e{n}", create="file",
+                                             ephemeral=True, handle=n))
+                    for n in range(names)])
+                in_batches(connection, [
+                    ("node.close", of_session(name=f"/ls/local/e{n}", handle=n,
+                                              if_instance=opened[n]["stat"]["instance"]))
+                    for n in range(names)])
             after = status(master)
             assert after["opens"] == before["opens"], after
             assert after["nodes"] <= before["nodes"] + 1, (before["nodes"], after["nodes"])

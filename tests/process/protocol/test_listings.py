@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Listings beyond one page are complete or say that they aren't; refusals name their limit."""
 
+import asyncio
 import json
 
 from harness.cell import Cell, shared_cell
 from harness.crowd import Crowd
 from harness.group import Group
+from harness.line_proxy import LINE_MAX, LineProxy
 from harness.outcome import fails, ok
-from harness.proxy import Proxy
 from harness.rpc import RpcError
 from harness.tap import case, main
 from harness.web import get, with_http
@@ -19,8 +20,8 @@ def objects(done):
     return [json.loads(line) for line in done.stdout.splitlines()]
 
 
-def json_of(cell, *arguments):
-    done = cell.lockctl("-o", "json", *arguments)
+def json_of(cell, *arguments, **options):
+    done = cell.lockctl("-o", "json", *arguments, **options)
     ok(done)
     return objects(done)
 
@@ -72,11 +73,19 @@ def _():
         assert page(1) == [("s3", False), ("s4", False)], "another skip counts from the head"
 
 
-class Older(Proxy):
-    """Shows a cell that knows neither pages of quotas nor watches that never merge."""
+class Older(LineProxy):
+    """Shows a cell that knows neither pages of quotas nor watches that never merge.  It leads to
+    the local socket, so that a client without a credential may set quotas."""
 
-    def change(self, data, to_replica):
-        return data.replace(b'"quotas_next"', b'"quotas_none"').replace(b'"each"', b'"what"')
+    def __init__(self, replica):
+        super().__init__(replica)
+        self.path = replica.local.removeprefix("unix:")
+
+    async def connect(self):
+        return await asyncio.open_unix_connection(self.path, limit=LINE_MAX)
+
+    def change(self, line, to_replica):
+        return line.replace(b'"quotas_next"', b'"quotas_none"').replace(b'"each"', b'"what"')
 
 
 @case("history has every holding of a busy lock, also where the cell merges events")
@@ -89,7 +98,7 @@ def _():
                 crowd.hold([(sessions[0], "busy")])
                 crowd.wait([(session, "busy") for session in sessions[1:]])
                 crowd.run(("session.close", {"session": session}) for session in sessions)
-        with Older(cell.master().client) as older:
+        with Older(cell.master()) as older:
             for endpoints in (cell.endpoints, older.address):
                 rows = ok(cell.lockctl("history", "busy", endpoints=endpoints)).splitlines()
                 assert sum(" locked by " in row and "until now" not in row for row in rows) == 4000
@@ -98,48 +107,70 @@ def _():
 
 @case("quota finds, keeps and lists limits beyond the first hundred, and views say what they cut")
 def _():
-    with with_http(Cell(1)) as cell:
+    with Cell(1) as cell:
         cell.start()
         names = [f"q{i}" for i in range(250)]
-        with Crowd(cell) as crowd:
+        root = {"endpoints": cell.master().local, "principal": "root"}
+        with Crowd(cell, "root") as crowd:
             crowd.quotas(names)
             session, = crowd.sessions(1)
             crowd.hold((session, name) for name in names[:51])
-        ok(cell.lockctl("quota", "--principal", "bob", "--bytes", "9"))
-        assert [quota.get("name", "") for quota in json_of(cell, "quota")] == [
+        ok(cell.root("quota", "--principal", "bob", "--bytes", "9"))
+        assert [quota.get("name", "") for quota in json_of(cell, "quota", **root)] == [
             *(f"/ls/test/{name}" for name in names), ""]
+        assert b"no quota that you may see" in cell.lockctl("quota").stderr
         for subject, size in ((["q249"], 7), (["--principal", "bob"], 9)):
-            quota, = json_of(cell, "quota", *subject, "--nodes", "6")
+            quota, = json_of(cell, "quota", *subject, "--nodes", "6", **root)
             assert (quota["nodes"], quota["bytes"]) == (6, size), quota
-        top, = json_of(cell, "top", "--once")
+        top, = json_of(cell, "top", "--once", **root)
         assert top["more"] == ["held", "quotas"] and len(top["held"]) == 50, top["more"]
         assert "and more; see: lockctl locks" in ok(cell.lockctl("top", "--once"))
-        assert "<code>lockctl quota</code> lists all" in get(cell.master(), "/").text
-        with Older(cell.master().client) as older:
-            done = cell.lockctl("-o", "json", "quota", endpoints=older.address)
+        with Older(cell.master()) as older:
+            done = cell.root("-o", "json", "quota", endpoints=older.address)
             fails(1, done, "incomplete", "first 100")
             assert objects(done)[100:] == [{"more": True}]
-            fails(1, cell.lockctl("quota", "--principal", "bob", "--nodes", "1",
-                                  endpoints=older.address), "set both")
-            assert "of 7 bytes" in ok(cell.lockctl("quota", "q248", "--nodes", "1",
-                                                   endpoints=older.address))
+            fails(1, cell.root("quota", "--principal", "bob", "--nodes", "1",
+                               endpoints=older.address), "set both")
+            assert "of 7 bytes" in ok(cell.root("quota", "q248", "--nodes", "1",
+                                                endpoints=older.address))
 
 
-@case("a group lists the names, claims and quotas of all cells, and names a transaction's limits")
+@case("a group lists the claims of all cells, and names a transaction's limits")
 def _():
     with Group("east", "west") as group:
         group.form()
         near, far = (group.free_name(cell, cell.name) for cell in group.cells.values())
         with Crowd(group["east"]) as east, Crowd(group["west"]) as west:
             for crowd, top in ((east, near), (west, far)):
-                crowd.quotas([top])
-                crowd.run([("cell.configure", {"name": f"/ls/local/{top}", "nodes": 2000})])
-                crowd.quotas([f"{top}/{i}" for i in range(110)])
+                crowd.directories([top])
                 session, = crowd.sessions(1)
                 crowd.hold([(session, top)] * 1100, mode="shared")
                 crowd.files([f"{top}/large"], 200_000 * "x")
             assert [len(lock["claims"]) for lock in json_of(group, "locks")] == [1100, 1100]
             assert len(json_of(group, "locks", far)[0]["claims"]) == 1100
+        assert "cells" in json_of(group, "top", "--once")[0]["more"]
+        assert "only, of the group prod" in group.ctl("top", "--once")
+        for top, other in ((near, far), (far, near)):
+            puts = [{"op": "put", "name": f"{top}/{name}", "content": 150_000 * "x"}
+                    for name in "ab"]
+            txn = {"then": [{"op": "put", "name": f"{other}/c", "content": ""}, *puts]}
+            fails(USAGE, group.lockctl("txn", stdin=json.dumps(txn).encode()), "share", "272 KiB")
+        txn = {"then": [{"op": "get", "name": f"{top}/large"} for top in (near, far)]}
+        fails(USAGE, group.lockctl("txn", stdin=json.dumps(txn).encode()), "reads at most 256 KiB")
+
+
+@case("a group without access lists shows the quotas of all cells, or says which are missing")
+def _():
+    with Group("east", "west", plain=True) as group:  # Else only root sees them, in its own cell.
+        with_http(group["east"])
+        group.form()
+        for cell in group.cells.values():
+            top = group.free_name(cell, cell.name)
+            with Crowd(cell) as crowd:
+                crowd.quotas([top])
+                crowd.run([("cell.configure", {"name": f"/ls/local/{top}", "nodes": 2000})])
+                crowd.quotas([f"{top}/{i}" for i in range(110)])
+        assert "<code>lockctl quota</code> lists all" in get(group["east"].master(), "/").text
         cells = [quota["cell"] for quota in json_of(group, "quota")]
         assert cells == 111 * ["east"] + 111 * ["west"], cells
         local = group["west"].master().local
@@ -150,17 +181,11 @@ def _():
             assert done.returncode == 0 and b"incomplete" in done.stderr, done
             assert [(each["cell"], each["more"]) for each in objects(done)] == count * [
                 ("west", True)]
-        assert "cells" in json_of(group, "top", "--once")[0]["more"]
-        assert "only, of the group prod" in group.ctl("top", "--once")
-        for top, other in ((near, far), (far, near)):
-            puts = [{"op": "put", "name": f"{top}/{name}", "content": 150_000 * "x"}
-                    for name in "ab"]
-            txn = {"then": [{"op": "put", "name": f"{other}/c", "content": ""}, *puts]}
-            fails(USAGE, group.lockctl("txn", stdin=json.dumps(txn).encode()), "share", "272 KiB")
-        txn = {"then": [{"op": "get", "name": f"{top}/large"} for top in (near, far)]}
-        fails(USAGE, group.lockctl("txn", stdin=json.dumps(txn).encode()), "reads at most 256 KiB")
         group.kill("west")
-        done = group.lockctl("--timeout", "300ms", "-o", "json", "quota")
+        for timeout in ("1s", "4s", "16s", "64s"):  # Until east had the time to answer.
+            done = group.lockctl("--timeout", timeout, "-o", "json", "quota")
+            if len(objects(done)) > 111:
+                break
         fails(UNAVAILABLE, done, "incomplete", "west")
         assert objects(done)[111:] == [{"more": True}]
 

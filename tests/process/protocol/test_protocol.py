@@ -13,15 +13,13 @@ import json
 import pathlib
 import re
 import socket
-import subprocess
-import sys
-import tempfile
+import ssl
+
+from harness.cell import FIRM, Cell
+from harness.rpc import parse_address
+from harness.tap import PATIENCE, case, main, wait_for
 
 HERE = pathlib.Path(__file__).resolve().parent
-
-from harness.tap import PATIENCE, case, main, wait_for  # pylint: disable=wrong-import-position
-
-LOCKD = pathlib.Path(sys.argv[1]).resolve()
 PAGE = HERE.parents[2] / "docs" / "protocol.md"
 SECONDS = 10.0 * PATIENCE
 
@@ -29,50 +27,41 @@ SECONDS = 10.0 * PATIENCE
 # ------------------------------------------------------------------- a cell
 
 
-class DevCell:
-    """`lockd --dev` on a free port, in a folder of its own."""
+class EmptyCell:
+    """A cell without access lists, since transcripts begin with an empty tree.  It starts at its
+    first use."""
 
-    def __init__(self):
-        self.folder = tempfile.TemporaryDirectory(prefix="lockd-protocol-")
-        self.process = None
-        self.address = None
+    def __init__(self, plain=False):
+        self.plain = plain
+        self.cell = None
 
-    def start(self):
-        if self.process is not None:
-            assert self.process.poll() is None, f"lockd ended: {self.process.returncode}"
-            return
-        with open(f"{self.folder.name}/log", "wb") as log:
-            self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-                [LOCKD, "--dev", "--data-dir", f"{self.folder.name}/data",
-                 "--listen", "127.0.0.1:0"],
-                stdout=subprocess.PIPE, stderr=log)
-        atexit.register(self.process.kill)  # In case TEXT leaves out the case that stops it.
-        ready = self.process.stdout.readline().decode()
-        found = re.search(r"client=(\S+):(\d+)", ready)
-        assert found, (ready, pathlib.Path(f"{self.folder.name}/log").read_text(encoding="utf-8"))
-        self.address = (found[1], int(found[2]))
-        status = getattr(JsonRpc(self.address), "cell.status")
-        wait_for("the master", lambda: status()["serving"])
+    def connect(self):
+        """Returns a socket of the principal "local"."""
+        if self.cell is None:
+            self.cell = Cell(1, "dev", plain=self.plain, **FIRM)
+            atexit.register(self.cell.end)  # In case TEXT leaves out the case that stops it.
+            self.cell.init()
+            self.cell.restart_killed()
+        assert not self.cell.troubles(), self.cell.troubles()
+        address = parse_address(self.cell.replicas[0].client)
+        connected = socket.create_connection(address, SECONDS)
+        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self.plain:
+            return connected
+        return self.cell.context("local").wrap_socket(connected, server_hostname=address[0])
 
     def stop(self):
         """Ends it with SIGTERM.  The exit status must be 0, so LeakSanitizer found nothing."""
-        if self.process is None:
-            return
-        self.process.terminate()
-        try:
-            status = self.process.wait(15 * PATIENCE)
-        finally:
-            self.process.kill()
-            self.process.wait()
-            self.process.stdout.close()
-        assert status == 0, (status, pathlib.Path(f"{self.folder.name}/log").read_text("utf-8"))
+        if self.cell is not None:
+            with self.cell:
+                assert self.cell.replicas[0].terminate() == 0
 
 
 class Connection:
     """Lines to and from a replica."""
 
     def __init__(self, cell):
-        self.socket = socket.create_connection(cell.address, SECONDS)
+        self.socket = cell.connect()
         self.reader = self.socket.makefile("rb")
 
     def send(self, data):
@@ -129,7 +118,7 @@ class Bindings:
         return result is not None
 
 
-VERBS = (">", ">hex", ">repeat", "<", "*", "closed", "connect", "on")
+VERBS = (">", ">hex", ">repeat", "<", "*", "until", "closed", "connect", "on")
 
 
 def parse(lines):
@@ -191,8 +180,15 @@ class Connections:
             connection.close()
 
 
+def repeat_until(connection, bindings, request, pattern):
+    def matches():
+        connection.send(request)
+        return bindings.match(pattern, connection.line())
+
+    wait_for(pattern, matches)
+
+
 def replay(cell, lines):
-    cell.start()
     bindings, connections, out = Bindings(), Connections(cell), b""
     try:
         for verb, arguments in parse(lines):
@@ -204,6 +200,9 @@ def replay(cell, lines):
             elif verb == ">repeat":
                 count, _, text = rest.partition(" ")
                 out += text.encode() * int(count)
+            elif verb == "until":
+                repeat_until(connections.current, bindings, out, rest)
+                out = b""
             else:
                 send_all(connections.current, out)
                 out = b""
@@ -223,7 +222,7 @@ def replay(cell, lines):
 def send_all(connection, out):
     try:
         connection.send(out)
-    except (BrokenPipeError, ConnectionResetError):
+    except (ConnectionError, ssl.SSLEOFError):
         pass  # The replica has closed the connection.  Its last lines can still be read.
 
 
@@ -255,11 +254,11 @@ def blocks_of_file(path):
     yield title, lines
 
 
-def add_source(path, blocks):
-    cell = DevCell()
+def add_source(path, blocks, plain=False):
+    cell, name = EmptyCell(plain), path.name + (" without TLS" if plain else "")
     for title, lines in blocks:
-        case(f"{path.name}: {title}", seconds=60)(lambda lines=lines: replay(cell, lines))
-    case(f"{path.name}: the replica ends with status 0", seconds=30)(cell.stop)
+        case(f"{name}: {title}", seconds=60)(lambda lines=lines: replay(cell, lines))
+    case(f"{name}: the replica ends with status 0", seconds=30)(cell.stop)
 
 
 # ------------------------------------------------------------ a generic client
@@ -268,8 +267,8 @@ def add_source(path, blocks):
 class JsonRpc:
     """A JSON-RPC 2.0 client over lines, as any library has it, without code for lockd."""
 
-    def __init__(self, address):
-        self.file = socket.create_connection(address, SECONDS).makefile("rwb")
+    def __init__(self, connected):
+        self.file = connected.makefile("rwb")
         self.calls = 0
 
     def __getattr__(self, method):
@@ -290,9 +289,8 @@ class JsonRpc:
 
 @case("a generic JSON-RPC 2.0 client can put, get and receive an error")
 def _():
-    cell = DevCell()
-    cell.start()
-    rpc = JsonRpc(cell.address)
+    cell = EmptyCell()
+    rpc = JsonRpc(cell.connect())
     put, get = getattr(rpc, "node.put"), getattr(rpc, "node.get")
     for content in ("plain", "größe ☃ 🔒", 'quotes " and \\', "a\tb\r\nc", ""):
         put(name="/ls/local/file", content=content)
@@ -309,4 +307,5 @@ def _():
 add_source(PAGE, blocks_of_page(PAGE))
 for file in sorted(HERE.glob("*.txt")):
     add_source(file, blocks_of_file(file))
+add_source(HERE / "envelope.txt", blocks_of_file(HERE / "envelope.txt"), plain=True)
 main()

@@ -3,14 +3,12 @@
 names its cause."""
 
 import json
-import os
 import shutil
 import socket
 import subprocess
-import tempfile
-import time
 
 from harness.cell import ENVIRONMENT, LOCKD, SANITIZED, Cell, run
+from harness.protection import USER, replica_files
 from harness.rpc import CellClient, Connection, RpcError, parse_address
 from harness.tap import PATIENCE, Skip, case, main, wait_for
 
@@ -101,10 +99,12 @@ def _():
     with Cell(count=1) as cell:
         replica = cell.replicas[0]
         replica.init()
-        for field, value in (("replica", 2), ("cell", "another")):
-            replica.write_config(**{field: value, "peers": {"1": replica.peer, "2": "127.0.0.1:1"}})
+        for name, number in (("test", 2), ("another", 1)):
+            replica.write_config(cell=name, replica=number,
+                                 peers={"1": replica.peer, "2": "127.0.0.1:1"},
+                                 peer_tls=replica_files(name, number, cell.host))
             done = run(LOCKD, "--config", replica.config_path)
-            assert done.returncode != 0, f"{field}: {done}"
+            assert done.returncode != 0, done
             assert b"another" in done.stderr or b"belongs" in done.stderr, done.stderr
 
 
@@ -134,22 +134,12 @@ def _():
         replica.start()
         other = cell.folder / "other.json"
         other.write_text(json.dumps(replica.config(listen="127.0.0.1:0", listen_peer="127.0.0.1:0",
-                                                   advertise=None)))
+                                                   advertise=None, http=None, audit=None)))
         done = run(LOCKD, "--config", other)
         assert done.returncode not in (0, 99), done
         assert str(replica.folder).encode() in done.stderr, done.stderr
         with cell.client() as client:
             client.call("node.put", name="/ls/local/x", content="still served")
-
-
-def unprivileged(*command):
-    """Returns the command; root runs it as another user, as root may write any file."""
-    if os.geteuid() != 0:
-        return [str(part) for part in command]
-    if shutil.which("setpriv") is None:
-        raise Skip("root needs setpriv to become another user")
-    return ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
-            *[str(part) for part in command]]
 
 
 @case("init names the folder that is missing above data_dir")
@@ -167,19 +157,11 @@ def _():
     with Cell(count=1) as cell:
         replica = cell.replicas[0]
         replica.init()
-        cell.folder.chmod(0o755)
-        replica.config_path.chmod(0o644)
         for path in replica.folder.iterdir():
             path.chmod(0o444)
         replica.folder.chmod(0o555)
         try:
-            # The other user may have no access to the build folder.
-            with tempfile.TemporaryDirectory(prefix="lockd-bin-") as folder:
-                os.chmod(folder, 0o755)
-                binary = shutil.copy(LOCKD, folder)
-                done = subprocess.run(
-                    unprivileged(binary, "--config", replica.config_path),
-                    capture_output=True, timeout=20 * PATIENCE, env=ENVIRONMENT, check=False)
+            done = replica.lockd()
         finally:
             replica.folder.chmod(0o755)
         assert done.returncode not in (0, 99), done
@@ -252,28 +234,27 @@ def _():
         with cell.client() as client:
             for _ in range(10):
                 client.call("node.put", name="/ls/local/a", content="x")
-        before = replica.cpu_seconds()
-        time.sleep(1)
-        assert replica.cpu_seconds() - before < 0.2
+        replica.wait_idle()
 
 
 @case("port 0 is allowed; the ready line has the actual ports")
 def _():
     with Cell(count=1) as cell:
         replica = cell.replicas[0]
-        replica.write_config(listen="127.0.0.1:0", advertise=None, peers={"1": "127.0.0.1:0"})
+        replica.write_config(listen="127.0.0.1:0", advertise=None, peers={"1": "127.0.0.1:0"},
+                             http="127.0.0.1:0")
         replica.init()
         line = replica.start() or replica.ready_line
         words = dict(word.split("=", 1) for word in line.split()[1:])
-        assert set(words) == {"client", "peer"}, line
-        assert parse_address(words["client"])[1] > 0, line
-        with CellClient([words["client"]]) as client:
+        assert set(words) == {"client", "peer", "http"}, line
+        assert all(parse_address(address)[1] > 0 for address in words.values()), line
+        with CellClient([words["client"]], context=cell.context(USER)) as client:
             client.call("node.put", name="/ls/local/x", content="1")
 
 
 @case("lockd --dev needs no configuration, and its files survive a restart")
 def _():
-    with Cell(count=1) as cell:
+    with Cell(count=1, plain=True) as cell:
         replica = cell.replicas[0]
         environment = {**ENVIRONMENT, "XDG_STATE_HOME": str(cell.folder / "state")}
         for turn in range(2):
@@ -299,29 +280,6 @@ def _():
                     assert f" local={local}\n" in log, log
                 finally:
                     process.kill()
-
-
-@case("a store that the superuser makes in another user's folder belongs to that user")
-def _():
-    with Cell(count=1) as cell:
-        if os.geteuid() != 0:
-            raise Skip("needs root")
-        os.chown(cell.folder, 65534, 65534)
-        replica = cell.replicas[0]
-        replica.folder.mkdir()
-        (replica.folder / "own").write_text("")
-        (replica.folder / "other").hardlink_to(cell.folder / "1.json")
-        (replica.folder / "link").symlink_to(cell.folder / "1.json")
-        cell.init()
-        owners = {path.name: path.lstat().st_uid for path in replica.folder.iterdir()}
-        assert owners == {"store.db": 65534, "store.lock": 65534, "ballast": 65534, "own": 65534,
-                          "other": 0, "link": 0}
-        assert (replica.folder.stat().st_uid, replica.config_path.stat().st_uid) == (65534, 0)
-
-        os.chown(cell.folder, 0, 0)  # As with /var/lib/lockd for data_dir.
-        done = run(LOCKD, "recover", "--salvage", "--force", "--config", replica.config_path)
-        assert done.returncode == 0, done
-        assert (replica.folder / "store.db").stat().st_uid == 65534
 
 
 main()

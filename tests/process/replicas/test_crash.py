@@ -2,7 +2,7 @@
 """Replicas are killed while clients write.  No acknowledged write is lost, and no
 write is executed twice."""
 
-from harness.cell import Cell, shared_cell
+from harness.cell import FIRM, Cell, shared_cell
 from harness.rpc import Unknown
 from harness.tap import case, main, note
 from harness.writers import Writers
@@ -12,7 +12,7 @@ CLIENTS = 32
 
 @case("kill -9 of the master under 32 writing clients, twice", seconds=150)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         with Writers(cell, CLIENTS) as writers:
             for _ in range(2):
                 writers.wait(200)
@@ -28,7 +28,7 @@ def _():
 
 @case("kill -9 of all three under writing clients, and restart: no write is lost", seconds=90)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         with Writers(cell, CLIENTS) as writers:
             writers.wait(200)
             for replica in cell.replicas:
@@ -52,7 +52,7 @@ def _():
 
 @case("a follower killed under load catches up: equal slots, equal digests", seconds=90)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         follower = cell.followers()[0]
         with Writers(cell, 8) as writers:
             writers.wait(100)
@@ -68,7 +68,7 @@ def _():
 @case("five replicas: kill -9 of a follower and the master, and later of the next master",
       seconds=120)
 def _():
-    with Cell(count=5) as cell:
+    with Cell(count=5, **FIRM) as cell:
         cell.start()
         with Writers(cell, CLIENTS) as writers:
             writers.wait(200)
@@ -90,7 +90,7 @@ def _():
 
 @case("without a majority no write is acknowledged; once restored, the cell goes on", seconds=90)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         with cell.client() as client:
             client.call("node.put", name="/ls/local/before", content="1")
         first, second = cell.followers()

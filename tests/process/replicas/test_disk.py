@@ -2,13 +2,15 @@
 """Full, slow and failing disks: what the cell still serves, and how it recovers."""
 
 import contextlib
+import json
 import mmap
 import os
 import pathlib
 import shutil
 
-from harness.cell import STEADY, Cell
+from harness.cell import FIRM, STEADY, Cell
 from harness.disk import faulty, fill, mount_small, unmount
+from harness.protection import USER
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import Skip, case, main, note, wait_for
@@ -16,13 +18,13 @@ from harness.writers import Writers
 
 NAME = "/ls/local/f"
 LOCK = "/ls/local/lock"
-STALL = 40  # Seconds, much longer than any answer takes.  Killing the replica ends the stall.
+STALL_MS = 3600000  # Killing the replica ends the stall.
 
 
 @contextlib.contextmanager
 def small_disks():
     """A cell in which each replica has its own small file system."""
-    with contextlib.ExitStack() as stack, Cell(**STEADY) as cell:
+    with contextlib.ExitStack() as stack, Cell(**FIRM) as cell:
         # The cell can't delete the folders while they are mounted.
         stack.callback(shutil.rmtree, cell.folder, ignore_errors=True)
         for replica in cell.replicas:
@@ -119,14 +121,46 @@ def _():
         cell.wait_settled()
 
 
+@case("a full disk for the audit log stops no request; health warns until it has space again")
+def _():
+    with contextlib.ExitStack() as stack, Cell(count=1) as cell:
+        stack.callback(shutil.rmtree, cell.folder, ignore_errors=True)
+        folder, replica = cell.folder / "small", cell.replicas[0]
+        mount_small(folder)
+        stack.callback(unmount, folder)
+        replica.write_config(audit={"file": str(folder / "audit")})
+        cell.start()
+
+        def health():
+            return cell.lockctl("health").stdout.decode()
+
+        assert "audit" not in health()
+        fill(folder, 0)
+        names = [f"/ls/test/f{number}" for number in range(41)]  # More than a block takes.
+        with replica.connect() as connection:
+            for name in names[:-1]:
+                connection.call("node.put", name=name, content="")
+            wait_for("a warning", lambda: "the audit log can't be written: No space" in health())
+            assert "No space" in cell.lockctl("status").stdout.decode()
+            assert "error audit.failed" in replica.log()
+            connection.call("node.put", name=names[-1], content="")
+        (folder / "core").unlink()
+        wait_for("no warning", lambda: "audit" not in health())
+        wait_for("the last line", lambda: names[-1] in (folder / "audit").read_text())
+        lines = [json.loads(line) for line in (folder / "audit").read_text().splitlines()]
+        assert [line["name"] for line in lines if line["principal"] == USER] == names, lines
+        assert "audit.resumed" in replica.log()
+
+
 @case("a replica exits at once when a sync fails, and loses nothing that it acknowledged",
       seconds=90)
 def _():
-    with Cell() as cell:
+    with Cell(**FIRM) as cell:
         cell.init()
         controls = {replica: cell.folder / f"disk{replica.number}" for replica in cell.replicas}
         for replica in cell.replicas:
             replica.start(wait=False, under=faulty(controls[replica]))
+        cell.restrict()
         master = cell.master()
         with Writers(cell, 4) as writers:
             writers.wait(50)
@@ -145,11 +179,11 @@ def _():
 def on_a_faulty_disk():
     """Runs a cell of one replica; yields a connection to it, and the file that controls its
     disk."""
-    with Cell(count=1) as cell:
+    with Cell(count=1, **FIRM) as cell:
         cell.init()
         replica, control = cell.replicas[0], cell.folder / "disk"
         replica.start(under=faulty(control))
-        cell.master()
+        cell.restrict()
         with replica.connect() as connection:
             yield connection, control
             control.unlink()
@@ -198,29 +232,30 @@ def _():
         connection.call("node.put", name=NAME, content="x" * 256 * 1024)
         session = connection.call("session.open")["session"]
         connection.call("node.get", name=NAME)
-        control.write_text(f"slow {STALL * 1000}")
+        control.write_text(f"slow {STALL_MS}")
         connection.request("node.put", name=NAME, content="small")
         number = connection.request("session.keepalive", session=session)
-        assert connection.answer(timeout=STALL / 2)["id"] == number, "the write was answered first"
+        assert connection.answer()["id"] == number, "the write was answered first"
 
 
 @case("cell.status is answered while 100 writes wait for the disk")
 def _():
     with on_a_faulty_disk() as (connection, control):
-        control.write_text(f"slow {STALL * 1000}")
+        control.write_text(f"slow {STALL_MS}")
         for _ in range(100):
             connection.request("node.put", name=NAME, content="small")
         number = connection.request("cell.status")
-        assert connection.answer(timeout=STALL / 2)["id"] == number, "the write was answered first"
+        assert connection.answer()["id"] == number, "the write was answered first"
 
 
 @case("a master whose disk stalls hands over, and the cell goes on", seconds=90)
 def _():
-    with Cell(disk_stall_ms=500) as cell:
+    with Cell(disk_stall_ms=500, **STEADY) as cell:
         cell.init()
         controls = {replica: cell.folder / f"disk{replica.number}" for replica in cell.replicas}
         for replica in cell.replicas:
             replica.start(wait=False, under=faulty(controls[replica]))
+        cell.restrict()
         slow = cell.master()
         with Writers(cell, 4) as writers:
             writers.wait(50)

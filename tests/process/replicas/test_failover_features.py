@@ -8,9 +8,9 @@ import subprocess
 import threading
 import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, shared_cell
+from harness.cell import ENVIRONMENT, FIRM, LOCKCTL, shared_cell
 from harness.rpc import RpcError
-from harness.sessions import Session
+from harness.sessions import Session, open_doomed
 from harness.tap import PATIENCE, Threads, case, main, note, wait_for
 from harness.watching import Watcher
 
@@ -19,7 +19,8 @@ LOCK = ROOT + "/lock"
 MEMBER = ROOT + "/member"
 OFFICE = ROOT + "/office"  # The file of the election.
 LOG = ROOT + "/log"
-DELAY = 8.0  # Seconds; a replica must restart in this time.
+CLOSED = "/ls/local/closed"  # Its lock-delay is the longest there is, and outlasts the test.
+DELAY_MS, LONGEST_MS = 3000, 60000
 
 
 # ------------------------------------------------------------------ helpers
@@ -29,7 +30,7 @@ class BackgroundSession:
     """A session that a background thread keeps alive; a lock serialises the calls."""
 
     def __init__(self, cell, label):
-        self.session = Session(cell.addresses, lease_ms=12000, label=label)
+        self.session = Session(cell.addresses, lease_ms=60000, label=label)
         self.lock = threading.Lock()
         self.stop = threading.Event()
         self.threads = Threads()
@@ -59,7 +60,7 @@ class LogWriter:
     once, also when masters die."""
 
     def __init__(self, cell):
-        self.session = Session(cell.addresses, label="log")
+        self.session = Session(cell.addresses, lease_ms=60000, label="log")
         self.written = 0
         self.stop = threading.Event()
         self.threads = Threads()
@@ -74,7 +75,7 @@ class LogWriter:
             self.threads.join(60.0)
 
     def _run(self):
-        while not self.stop.wait(0.01):
+        while not self.stop.wait(0.02):
             self.session.call("node.put", name=LOG, content=str(self.written + 1))
             self.written += 1
         self.session.close()
@@ -118,13 +119,13 @@ def delayed(cell, name):
     return wait_for("a lock-delay", look, 20)
 
 
-def kill_master(cell):
-    """Kills the master, waits for the next one and restarts the old one; returns the time of
-    death."""
+def kill_master(cell, watcher):
+    """Kills the master, waits for the next one and restarts the old one; returns a time before
+    its death."""
     dead = cell.master()
+    masters, died = watcher.masters, time.monotonic()
     dead.kill()
-    died = time.monotonic()
-    cell.master()
+    watcher.wait(lambda: watcher.masters > masters, "the next master")
     note(f"{dead} killed; another serves after {time.monotonic() - died:.2f} s")
     dead.start()
     cell.wait_caught_up(dead)
@@ -143,7 +144,7 @@ def short(event):
 @case("a lock-delay, an ephemeral file, an election and a watch survive two dead masters",
       seconds=180)
 def _():
-    with shared_cell() as cell, contextlib.ExitStack() as stack:
+    with shared_cell(**FIRM) as cell, contextlib.ExitStack() as stack:
         with cell.client() as client:
             for path in (ROOT, ROOT + "/empty"):
                 client.call("node.create", name=path, kind="directory")
@@ -164,37 +165,38 @@ def _():
         assert member["ephemeral"] is True, member
         term = one.call("lock.acquire", name=OFFICE, create=True)["token"]
         one.call("node.put", name=OFFICE, content="one")
-        watcher.wait(lambda: leaders[-1]["token"] == term, "the first leader")
+        watcher.wait(lambda: leaders[-1].get("value") == "one", "the first leader")
 
-        # The holder of a lock fails while another session waits for the lock.
+        # The holders of two locks fail, and another session waits for one of the locks.
         other = Session(cell.addresses, lease_ms=60000, label="waiting")
-        failing = Session(cell.addresses, lease_ms=3000, label="failing")
-        first = failing.acquire(LOCK, lock_delay_ms=int(DELAY * 1000))
-        threads, granted = Threads(), []
+        with cell.master().connect() as connection:
+            closing, closed, _ = open_doomed(connection, "lock.acquire", label="failing",
+                                             name=CLOSED, create=True, lock_delay_ms=LONGEST_MS)
+            failing, held, opened = open_doomed(connection, "lock.acquire", name=LOCK,
+                                                create=True, lock_delay_ms=DELAY_MS)
+        first, threads, granted = held["token"], Threads(), []
 
         def contend():
             granted.append((other.acquire(LOCK), time.monotonic()))
             other.close()
 
         threads.start(contend)
-        wait_for("the other session to wait", lambda: len(claims(cell, LOCK)) == 2)
-        failing.close_connection()
-        claim = delayed(cell, LOCK)
-        assert claim["session"] == failing.id and claim["token"] == first, claim
-        assert claim["label"] == "failing", claim
+        watcher.wait(lambda: any(event.get("failed") for event in everything), "the failure")
+        wait_for("a part of the lock-delay to pass",
+                 lambda: delayed(cell, CLOSED)["left_ms"] < LONGEST_MS - 1000)
 
         # Each new master restarts the lock-delay, and nothing else.
         for _ in range(2):
-            died = kill_master(cell)
-            assert not granted, "granted during the lock-delay"
-            claim = delayed(cell, LOCK)
-            assert claim["session"] == failing.id and claim["token"] == first, claim
-            assert 0 < claim["left_ms"] <= DELAY * 1000 * 1.03, claim
+            died = kill_master(cell, watcher)
+            claim = delayed(cell, CLOSED)
+            assert (claim["session"], claim["token"], claim["label"]) == (
+                closing["session_id"], closed["token"], "failing"), claim
+            least_ms = LONGEST_MS - 1000 * (time.monotonic() - died)
+            assert least_ms <= claim["left_ms"] <= LONGEST_MS * 1.03, (least_ms, claim)
         threads.join(60.0)
         second, when = granted[0]
-        note(f"granted {when - died:.1f} s after the second master's death")
         assert second > first, (first, second)
-        assert when - died >= DELAY, when - died
+        assert when - opened >= (failing["lease_ms"] + DELAY_MS) / 1000, when - opened
 
         # The ephemeral file and the leader are still there, and end when session one says so.
         with cell.client() as client:
@@ -212,7 +214,7 @@ def _():
         one.call("lock.release", name=OFFICE, token=term)
         next_term = two.call("lock.acquire", name=OFFICE)["token"]
         two.call("node.put", name=OFFICE, content="two")
-        watcher.wait(lambda: leaders[-1]["token"] == next_term, "the second leader")
+        watcher.wait(lambda: leaders[-1].get("value") == "two", "the second leader")
 
         # The watcher and observe have received every event, once.
         log_writer.stop.set()
@@ -233,8 +235,10 @@ def _():
         assert revisions == sorted(revisions), "out of order"
         found = [short(event) for event in everything if not event["name"].endswith("/log")]
         of_lock = [text for text in found if text.startswith("lock ")]
-        assert of_lock == ["lock created", "lock granted", "lock contended",
-                           "lock released failed", "lock granted", "lock released"], of_lock
+        if "lock contended" in of_lock:  # Unless the waiter came after the failure.
+            of_lock.remove("lock contended")
+        assert of_lock == ["lock created", "lock granted", "lock released failed", "lock granted",
+                           "lock released"], of_lock
         of_member = [text for text in found if text.startswith("member ")]
         assert of_member == ["member created", "member deleted"], of_member
         of_office = [text for text in found if text.startswith("office ")]
@@ -242,7 +246,7 @@ def _():
                              "office released", "office granted", "office written"], of_office
         failures = [event for event in everything if event.get("failed")]
         assert [(event["session"], event["token"], event["lock_delay_ms"])
-                for event in failures] == [(failing.id, first, DELAY * 1000)], failures
+                for event in failures] == [(failing["session_id"], first, DELAY_MS)], failures
         assert leaders[0]["token"] is None, leaders
         wait_for("the third line of observe", lambda: len(leaders) >= 3)
         terms = [line["token"] for line in leaders if line["token"] is not None]
@@ -253,7 +257,7 @@ def _():
 
 @case("a master that hands over ends its watches; clients set them at the next one", seconds=60)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         name = "/ls/local/file"
         master = cell.master()
         with master.connect() as connection:

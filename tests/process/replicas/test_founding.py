@@ -21,6 +21,11 @@ def assert_no_master(cell, seconds):
         time.sleep(0.1)
 
 
+def put(client, content):
+    """The master may change meanwhile, and this write can be repeated like a read."""
+    client.read("node.put", name="/ls/local/x", content=content)
+
+
 def log_has(replica, *words):
     """A condition for wait_for(): one line of the log contains all the words."""
     return lambda: any(all(word in line for word in words) for line in replica.log().splitlines())
@@ -115,7 +120,7 @@ def _():
         wait_for("the refusal in a log", lambda: any(
             log_has(replica, refusal)() for replica in cell.replicas))
         with cell.client() as client:
-            client.call("node.put", name="/ls/local/x", content="1")
+            put(client, "1")
             assert client.read("node.get", name="/ls/local/x")["content"] == "1"
 
             # One member and the new store are no majority.
@@ -133,7 +138,7 @@ def _():
     with Cell() as cell:
         old = cell.start().status()["cell_id"]
         with cell.client() as client:
-            client.call("node.put", name="/ls/local/x", content="old")
+            put(client, "old")
         cell.wait_settled()
         for replica in cell.replicas:
             replica.kill()
@@ -151,7 +156,7 @@ def _():
         # Killed so soon, it may not have stored that its cell was formed, and name none.
         assert wait_for("the replica's status", victim.status)["cell_id"] != new
         with cell.client() as client:
-            client.call("node.put", name="/ls/local/x", content="1")
+            put(client, "1")
 
             # One member and the replica of the old cell are no majority.
             [member] = [replica for replica in cell.followers() if replica is not victim]

@@ -1,78 +1,67 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A master that gets SIGTERM hands over: the gap in service is short, no write is lost,
-and the exit status is 0.  For comparison, masters are also killed."""
+"""A master that gets SIGTERM hands over: no replica waits for its lease, no write is lost, and the
+exit status is 0.  `locksim --fail-overs` measures the gaps in service."""
 
-import functools
 import socket
 import time
 
-from harness.cell import Cell, shared_cell
+from harness.cell import FIRM, STEADY, Cell, elapsed, shared_cell
 from harness.rpc import parse_address
-from harness.tap import case, main, note, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 from harness.writers import Writers
 
-TRIALS = 2
 
-
-def gap_of(cell, end):
-    """Ends the master with `end`; returns the longest time without an acknowledgement."""
+def end_masters(cell, end):
+    """Ends two masters while clients write.  With FIRM, a lease would outlast the case."""
     with Writers(cell, 4) as writers:
-        writers.wait(100)
-        master = cell.master()
-        end(master)
-        writers.wait(100)
+        for _ in range(2):
+            writers.wait(50)
+            master = cell.master()
+            end(master)
+            writers.wait(50)
+            master.start()
+            cell.wait_caught_up(master)
     writers.check()
-    master.start()
-    cell.wait_settled()
-    return writers.longest_gap()
-
-
-@functools.cache
-def gaps(end, **settings):
-    """Ends masters with `end` while clients write; returns the gaps in service, shortest first."""
-    with shared_cell(**settings) as cell:
-        found = sorted(gap_of(cell, end) for _ in range(TRIALS))
-    note("gaps " + ", ".join(f"{gap * 1000:.0f} ms" for gap in found))
-    return found
 
 
 def terminate(master):
-    start = time.monotonic()
     status = master.terminate()
-    note(f"ended after {(time.monotonic() - start) * 1000:.0f} ms with status {status}")
     assert status == 0, f"exit status {status}"
 
 
-def kill(master):
-    master.kill()
-
-
-@case("a master that gets SIGTERM exits with status 0; also with lease_reads, no write is lost",
-      seconds=120)
+@case("after SIGTERM or kill -9, another master serves without waiting for the lease", seconds=120)
 def _():
-    gaps(terminate)
-    gaps(terminate, lease_reads=True)
+    with shared_cell(**FIRM) as cell:
+        end_masters(cell, terminate)
+        end_masters(cell, lambda master: master.kill())
+
+
+@case("also with lease_reads, a handover doesn't wait for the lease", seconds=120)
+def _():
+    with Cell(lease_reads=True, **FIRM) as cell:
+        cell.start()
+        terminate(cell.master())
+        with cell.client() as client:
+            client.call("node.put", name="/ls/local/x", content="")
 
 
 @case("with lease_reads, no other master serves before the lease of a killed one has expired",
       seconds=90)
 def _():
-    assert gaps(kill, lease_reads=True)[0] > 0.3
-
-
-# gaps() has measured most of it for the cases above, and does so again if this one runs alone.
-@case("another master serves within a second, and with lease_reads, a handover is shorter than a "
-      "lease", seconds=180, timed="the time without a master")
-def _():
-    assert gaps(terminate)[0] < 1.0
-    assert gaps(kill)[0] < 1.0
-    assert gaps(kill, lease_reads=True)[0] < 2.0
-    assert gaps(terminate, lease_reads=True)[0] < gaps(kill, lease_reads=True)[0] / 2
+    with Cell(lease_reads=True, **STEADY) as cell:
+        cell.start()
+        with cell.client() as client:
+            session = client.read("session.open", lease_ms=60000)["session"]
+            start = time.monotonic()
+            epoch = client.read("session.keepalive", session=session)["epoch"]  # Renews the lease.
+        cell.master().kill()
+        assert cell.master().status()["epoch"] > epoch
+        assert elapsed(start) > 0.9 * STEADY["master_lease_ms"] / 1000
 
 
 @case("SIGTERM of all replicas: each exits with status 0, and no data is lost", seconds=60)
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         with cell.client() as client:
             client.call("node.put", name="/ls/local/kept", content="kept")
         for replica in cell.replicas:
@@ -85,10 +74,29 @@ def _():
             assert client.read("node.get", name="/ls/local/kept")["content"] == "kept"
 
 
-@case("a replica dials at once when a peer that was back for a moment hangs up",
-      timed="the time until it dials")
+def dial_time(replica, peer, hello):
+    """Plays a peer that comes back and hangs up; returns the time until the replica dials."""
+    replica.log_path.unlink(missing_ok=True)
+    replica.start()
+    time.sleep(1.5)  # Until the backoff is at least half a second.
+    with socket.create_server(parse_address(peer.peer)) as port:
+        port.settimeout(10 * PATIENCE)
+        with socket.create_connection(parse_address(replica.peer)) as inbound:
+            inbound.sendall(hello)
+            wait_for("the hello", lambda: "peer.accepted" in replica.log())
+            outbound = port.accept()[0]
+        wait_for("the end of the connection", lambda: "peer.ended" in replica.log())
+        closed = time.monotonic()
+        outbound.close()
+        port.accept()[0].close()
+        took = elapsed(closed)
+    replica.kill()
+    return took
+
+
+@case("a replica dials without a backoff when a peer that was back for a moment hangs up")
 def _():
-    with Cell() as cell:
+    with Cell(plain=True) as cell:  # The test replays the bytes of a hello.
         cell.init()
         replica, _, peer = cell.replicas
         with socket.create_server(parse_address(replica.peer)) as port:
@@ -97,18 +105,8 @@ def _():
                 hello = connection.recv(6, socket.MSG_WAITALL)
                 hello += connection.recv(int.from_bytes(hello[4:], "big"), socket.MSG_WAITALL)
             peer.kill()
-        replica.start()
-        time.sleep(1.5)  # Until the pauses between its attempts are long.
-        with socket.create_server(parse_address(peer.peer)) as port:
-            with socket.create_connection(parse_address(replica.peer)) as inbound:
-                inbound.sendall(hello)
-                wait_for("the hello", lambda: "peer.accepted" in replica.log())
-                outbound = port.accept()[0]
-            wait_for("the end of the connection", lambda: "peer.ended" in replica.log())
-            outbound.close()
-            closed = time.monotonic()
-            port.accept()[0].close()
-            assert time.monotonic() - closed < 0.4
+        # A busy machine can delay a dial, but nothing can shorten a backoff.
+        wait_for("a dial without a backoff", lambda: dial_time(replica, peer, hello) < 0.4, 30)
 
 
 main()

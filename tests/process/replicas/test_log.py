@@ -4,7 +4,7 @@
 import re
 
 from harness.cell import Cell, shared_cell
-from harness.sessions import Session
+from harness.sessions import open_doomed
 from harness.tap import case, main, wait_for
 
 LOCK = "/ls/local/lock"
@@ -14,10 +14,12 @@ LOCK = "/ls/local/lock"
 def _():
     with shared_cell(count=1) as cell:
         log = cell.replicas[0].log
-        holder = Session(cell.addresses, lease_ms=1000, label='a "job" x=1')
-        token = holder.acquire(LOCK)
+        with cell.master().connect() as connection:
+            opened, held, _ = open_doomed(connection, "lock.acquire", label='a "job" x=1',
+                                          name=LOCK, create=True)
+        token = held["token"]
         wait_for("the end of the lock", lambda: "lock.lost" in log())
-        lines = [line for line in log().splitlines() if "lock." in line or "session." in line]
+        lines = [line for line in log().splitlines() if opened["session_id"] in line]
         events = [line.split()[2] for line in lines]
         assert events == ["session.opened", "lock.granted", "session.expired", "lock.lost"], lines
         for line in lines:
@@ -36,9 +38,10 @@ def _():
             stat = replica.log_path.stat()
             inode = stat.st_ino if to_journal else stat.st_ino + 1
             replica.start(under=["env", f"JOURNAL_STREAM={stat.st_dev}:{inode}"])
-            prefix = "<6>" if to_journal else ""
+            assert replica.log()
             for line in replica.log().splitlines():
-                assert re.match(prefix + r"\d{4}-\d\d-\d\dT\S+ info ", line), line
+                prefix, level = re.match(r"(<\d>)?\d{4}-\d\d-\d\dT\S+ (\w+) ", line).groups()
+                assert prefix == ({"info": "<6>", "warn": "<4>"}[level] if to_journal else None)
 
 
 main()

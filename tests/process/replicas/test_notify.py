@@ -10,7 +10,7 @@ import socket
 import time
 from collections.abc import Iterator
 
-from harness.cell import LOCKD, Cell, Replica, run
+from harness.cell import FIRM, Cell, Replica
 from harness.tap import PATIENCE, case, main, wait_for
 
 FINAL = 78
@@ -74,7 +74,7 @@ def _() -> None:
 
 @case("a replica with peers is ready when it listens, and its status follows the cell")
 def _() -> None:
-    with Cell() as cell, manager(cell) as reader:
+    with Cell(**FIRM) as cell, manager(cell) as reader:
         cell.init()
         first, *others = cell.replicas
         notified(first, reader)
@@ -85,24 +85,29 @@ def _() -> None:
         reader.wait(READY="1", STATUS="follows replica 2")
 
 
-@case("the event loop feeds the watchdog at half of its interval, and not while it hangs",
-      timed="the interval of the watchdog")
+@case("the event loop feeds the watchdog at half of its interval, and not while it hangs")
 def _() -> None:
     with Cell(1) as cell, manager(cell) as reader:
         cell.init()
+        start = time.monotonic()
         notified(cell.replicas[0], reader, "WATCHDOG_USEC=1000000")
         reader.wait(READY="1", WATCHDOG="1", WATCHDOG_USEC="1000000")
-        start = time.monotonic()
-        for _ in range(6):
+
+        def feed() -> float:
             reader.wait(WATCHDOG="1")
-        took = time.monotonic() - start
-        assert 2.5 < took < 4, took
+            return time.monotonic()
+
+        assert [feed() for _ in range(4)][-1] - start > 1.4
+        wait_for("two feeds within less than an interval", lambda: -feed() + feed() < 0.75)
         cell.replicas[0].pause()
+        reader.socket.setblocking(False)
+        with contextlib.suppress(BlockingIOError):
+            while reader.next():  # Sent before the pause.
+                pass
         reader.socket.settimeout(1.2)
         with contextlib.suppress(TimeoutError):
-            reader.next()  # Sent just before.
-            reader.next()
-            raise AssertionError("a stopped process has fed the watchdog")
+            raise AssertionError(f"a stopped process has sent {reader.next()}")
+        reader.socket.settimeout(20 * PATIENCE)
         cell.replicas[0].resume()
         reader.wait(WATCHDOG="1")
 
@@ -117,15 +122,15 @@ def _() -> None:
 
 @case("the watchdog is off while a replica reads a snapshot in place of its store")
 def _() -> None:
-    with Cell() as cell, manager(cell) as reader:
+    with Cell(**FIRM) as cell, manager(cell) as reader:
         cell.start()
         joiner = Replica(cell, 4)
         cell.replicas.append(joiner)
         joiner.write_config()
         assert cell.lockctl("put", "motd", "hello").returncode == 0
-        assert run(LOCKD, "init", "--join", "--config", joiner.config_path).returncode == 0
+        assert joiner.lockd("init", "--join").returncode == 0
         notified(joiner, reader, "WATCHDOG_USEC=20000000")
-        done = cell.lockctl("member", "add", 4, joiner.peer)
+        done = cell.root("member", "add", 4, joiner.peer)
         assert done.returncode == 0, done
         assert reader.wait(WATCHDOG_USEC="0") == {
             "WATCHDOG_USEC": "0", "STATUS": "reads its store again"}
@@ -151,7 +156,7 @@ def status_of(replica: Replica, *under: str) -> int:
 
 @case("only a service manager gets another exit status if no later start can succeed")
 def _() -> None:
-    with Cell() as cell, manager(cell) as reader:
+    with Cell(**FIRM) as cell, manager(cell) as reader:
         lost = cell.replicas[2]
         assert status_of(lost) == 1  # There is no store.
         assert status_of(lost, *reader.under()) == FINAL
@@ -160,7 +165,7 @@ def _() -> None:
         lost.start(under=reader.under())
         cell.wait_settled()
         lost.killed = True  # It ends by itself.
-        assert cell.lockctl("member", "remove", 3).returncode == 0
+        assert cell.root("member", "remove", 3).returncode == 0
         assert lost.wait_exit() == FINAL
         assert status_of(lost, *reader.under()) == FINAL
         assert status_of(lost) == 1

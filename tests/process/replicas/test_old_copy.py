@@ -2,13 +2,15 @@
 """Old copies: a replica whose disk was rolled back is ended by the others, even if all of them have
 restarted since."""
 
-import time
+import contextlib
+import sqlite3
+import tempfile
 
-from harness.cell import STEADY, Cell
+from harness.cell import FIRM, Cell
 from harness.tap import case, main, wait_for
 
 NAME = "/ls/local/f"
-RECORDED_S = 8  # By then the others have stored what a replica had reported.
+META_PEERS = 7  # The row of a store with what the other replicas have reported.
 
 
 def read_disk(replica):
@@ -17,6 +19,15 @@ def read_disk(replica):
     files = {path: path.read_bytes() for path in replica.folder.glob("store.*")}
     replica.resume()
     return files
+
+
+def stored_reports(replica):
+    with tempfile.TemporaryDirectory() as folder:
+        for path, content in read_disk(replica).items():
+            with open(f"{folder}/{path.name}", "wb") as copy:
+                copy.write(content)
+        with contextlib.closing(sqlite3.connect(f"{folder}/store.db")) as store:
+            return store.execute("SELECT value FROM meta WHERE id = ?", [META_PEERS]).fetchall()
 
 
 def roll_back(files):
@@ -50,7 +61,7 @@ def check_ended(cell, replica):
 
 @case("a follower's disk is rolled back after all replicas were stopped")
 def _():
-    with Cell(**STEADY) as cell:
+    with Cell(**FIRM) as cell:
         cell.start()
         write(cell, "old")
         cell.wait_settled()
@@ -66,13 +77,18 @@ def _():
 
 @case("the master's disk is rolled back after all replicas were killed")
 def _():
-    with Cell(**STEADY) as cell:
+    with Cell(**FIRM) as cell:
         replica = cell.start()
         write(cell, "old")
         cell.wait_settled()
         files = read_disk(replica)
         write(cell, "new")
-        time.sleep(RECORDED_S)
+        cell.wait_settled()
+        for follower in cell.followers():
+            before = stored_reports(follower)
+            write(cell, "new")
+            wait_for(f"{follower} to store what the master has reported",
+                     lambda: stored_reports(follower) != before, 20, every=0.2)
         assert cell.master() is replica
         for other in cell.replicas:
             other.kill()

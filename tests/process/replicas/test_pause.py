@@ -7,7 +7,7 @@ import struct
 import subprocess
 import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, Cell, elapsed, shared_cell
+from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, STEADY, Cell, elapsed, shared_cell
 from harness.rpc import Closed, RpcError
 from harness.tap import Skip, case, main, note, wait_for
 
@@ -67,8 +67,9 @@ def written(client, name):
 @case("a paused master serves nothing under its old epoch when it resumes")
 def _():
     """Requests from before and during the pause are in its sockets."""
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         old = cell.master()
+        meanwhile = old.connect()  # A stopped process answers no handshake.
         with old.connect() as before:
             before.call("node.put", name="/ls/local/state", content="old")
             epoch = before.call("cell.status")["epoch"]
@@ -86,7 +87,7 @@ def _():
 
                 # These wait in its sockets until it resumes.
                 late_reads, late_writes = send_requests(before, "late")
-                with old.connect() as meanwhile:
+                with meanwhile:
                     fresh_reads, fresh_writes = send_requests(meanwhile, "fresh")
                     # The other replicas also give up their connections to it.
                     time.sleep(max(0.0, PAUSE_S - elapsed(start)))
@@ -146,6 +147,7 @@ def _():
                   for replica in cell.replicas}
         for replica in cell.replicas:
             replica.start(wait=False, under=clocks[replica].under)
+        cell.restrict()
         old = cell.master()
         with old.connect() as connection:
             connection.call("node.put", name="/ls/local/state", content="old")
@@ -169,31 +171,32 @@ def _():
 
 @case("setting the time of day forward by an hour ends no command under a lock")
 def _():
-    with shared_cell() as cell:
+    with shared_cell(**STEADY) as cell:
         clocks = Clocks(cell.folder / "clock")
-        command = (*clocks.under, LOCKCTL, "--endpoints", cell.endpoints, "lock", "x", "--",
-                   "sh", "-c", "echo begun; sleep 2; echo done")
-        with subprocess.Popen([str(part) for part in command], stdout=subprocess.PIPE,
-                              env=ENVIRONMENT) as process:
+        command = (*clocks.under, LOCKCTL, "--endpoints", cell.endpoints, "lock", "--lease", "60s",
+                   "x", "--", "sh", "-c", "echo begun; cat; sleep 2; echo done")
+        with subprocess.Popen([str(part) for part in command], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, env=ENVIRONMENT) as process:
             assert process.stdout.readline() == b"begun\n"
             clocks.add(ahead=3600 * 10**9)
+            process.stdin.close()
             assert process.stdout.read() == b"done\n", "the command was killed"
         assert process.returncode == 0
 
 
 @case("a paused follower disturbs no write, and catches up")
 def _():
-    with shared_cell(heartbeat_ms=200, master_lease_ms=2000) as cell:
+    with shared_cell(master_lease_ms=5000, disk_stall_ms=600000) as cell:
         follower = cell.followers()[0]
         with cell.master().connect() as connection:
             epoch = connection.call("cell.status")["epoch"]
             follower.pause()
             start = time.monotonic()
             count = 0
-            while elapsed(start) < 2.5 or count < 50:  # Longer than a lease.
+            while elapsed(start) < 5.5 or count < 50:  # Longer than a lease.
                 connection.call("node.put", name="/ls/local/count", content=str(count))
                 count += 1
-                time.sleep(0.01)
+                time.sleep(0.05)
             follower.resume()
             cell.wait_settled()
             assert connection.call("cell.status")["epoch"] == epoch, "mastership changed"

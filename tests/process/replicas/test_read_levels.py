@@ -7,13 +7,13 @@ import json
 import signal
 import time
 
-from harness.cell import elapsed, shared_cell
+from harness.cell import FIRM, STEADY, elapsed, shared_cell
 from harness.reading import Reader, Writer, judge, judge_order, now_us
 from harness.rpc import RpcError
 from harness.tap import PATIENCE, case, main, note, wait_for
 
 NAME = "/ls/local/x"
-TOO_OLD = 75
+UNAVAILABLE, TOO_OLD = 69, 75
 WAIT_MS = 5000 * PATIENCE
 
 
@@ -47,7 +47,7 @@ def wait_reads(reader, count=20):
 
 @case("followers serve sequential and stale reads; only the master serves the others")
 def _():
-    with shared_cell() as cell, cell.client() as client:
+    with shared_cell(**FIRM) as cell, cell.client() as client:
         put = client.call("node.put", name=NAME, content="1")
         for follower in cell.followers():
             with follower.connect() as connection:
@@ -72,7 +72,7 @@ def _():
             assert ("age_ms" in read) == (level in ("sequential", "stale")), read
             if level != "lease":
                 assert read["level"] == level, read
-        options = ("--level", "sequential", "--max-age", "10s")
+        options = ("--level", "sequential", "--max-age", "1h")
         for command in (("stat", *options, "x"), ("ls", *options), ("ls", "-l", *options),
                         ("acl", "get", *options, "x")):
             done = cell.lockctl(*command, endpoints=follower.client)
@@ -81,7 +81,7 @@ def _():
 
 @case("a sequential read waits until the follower has reached min_revision")
 def _():
-    with shared_cell() as cell, cell.client() as client:
+    with shared_cell(**FIRM) as cell, cell.client() as client:
         with cell.followers()[0].connect() as connection:
             for number in range(20):  # A write may take a heartbeat to get there.
                 put = client.call("node.put", name=NAME, content=str(number))
@@ -95,7 +95,7 @@ def _():
       seconds=120)
 def _():
     name = "/ls/local/paused"
-    with shared_cell() as cell, contextlib.ExitStack() as stack:
+    with shared_cell(**STEADY) as cell, contextlib.ExitStack() as stack:
         writer = Writer(cell, name, pause=0.005)
         writer.client.exchange = 1.0  # It looks for another master soon.
         readers = {(replica, level): stack.enter_context(
@@ -135,16 +135,17 @@ def _():
 
 @case("an isolated follower reports its growing age, and refuses reads with a lower --max-age")
 def _():
-    with shared_cell() as cell, cell.client() as client:
+    with shared_cell(**FIRM) as cell, cell.client() as client:
         client.call("node.put", name=NAME, content="isolated")
         follower = cell.followers()[0]
 
         def read(level):
-            done = get(cell, follower, "--level", level, "--max-age", "1m")
+            done = get(cell, follower, "--level", level, "--max-age", "1h")
             assert done.returncode == 0, done
             return json.loads(done.stdout)
 
         wait_for("the file on the follower", lambda: read("stale")["content"] == "isolated")
+        asked = time.monotonic()
         assert get(cell, follower, "--level", "stale", "--max-age", "1s").returncode == 0
         for replica in cell.replicas:
             if replica is not follower:
@@ -155,10 +156,13 @@ def _():
             least_ms = 1000 * elapsed(isolated)
             found = read(level)
             assert found["content"] == "isolated" and found["age_ms"] >= least_ms, found
-            assert found["age_ms"] < 1000 * (elapsed(isolated) + 2 * PATIENCE), found
+            assert found["age_ms"] < 1.1 * 1000 * (1 + elapsed(asked)), found
             with follower.connect() as connection:
                 refused("too_old", connection, level=level, max_age_ms=1000)
-        done = get(cell, follower, "--level", "stale", "--max-age", "1s", timeout="2s")
+        for timeout in ("1s", "4s", "16s", "64s"):  # Until lockctl had the time to get an answer.
+            done = get(cell, follower, "--level", "stale", "--max-age", "1s", timeout=timeout)
+            if done.returncode != UNAVAILABLE:
+                break
         assert done.returncode == TOO_OLD, done
         assert b"--max-age" in done.stderr, done.stderr
         rows = cell.lockctl("status", "--wait", "0", endpoints=follower.client).stdout.decode()
@@ -170,7 +174,7 @@ def _():
 @case("a sequential reader never goes back, whichever replica serves it", seconds=120)
 def _():
     name = "/ls/local/forth"
-    with shared_cell() as cell:
+    with shared_cell(**FIRM) as cell:
         writer = Writer(cell, name, pause=0.005)
         ahead, behind = cell.followers()
         endpoints = f"{ahead.client},{behind.client},{cell.master().client}"
@@ -182,8 +186,10 @@ def _():
                 wait_reads(reader)
                 for replica in cell.running():
                     replica.kill()
+                behind.audit_path.write_text("")
                 behind.start()
-                time.sleep(1.0)  # It is alone with an old state, which the reader must refuse.
+                wait_for("the reader to meet a replica that is alone with an old state",
+                         lambda: '"node.get"' in behind.audit_path.read_text(), 30)
                 cell.restart_killed()
                 wait_reads(reader)
             reads = reader.end()

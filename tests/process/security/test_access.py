@@ -3,23 +3,19 @@
 allows, also after a change of master.  An administrator who has locked everyone out
 regains access through the local socket."""
 
-import os
 import pathlib
 import re
-import shutil
-import stat
 import subprocess
-import sys
 import threading
 
-from harness.cell import ENVIRONMENT, LOCKD, STEADY, Cell, run, shared_cell
-from harness.rpc import Connection, RpcError
+from harness.cell import ENVIRONMENT, FIRM, LOCKD, Cell, run
+from harness.protection import ADMIN
+from harness.rpc import RpcError
 from harness.sessions import Session
-from harness.tap import PATIENCE, Skip, case, main, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 from harness.watching import Watcher
 
-# Each has only the right that its name says, and its own port.  The first port belongs
-# to the principal "local", which creates the files.
+# Each has only the right that its name says in /ls/local/d.  The administrator creates the files.
 PRINCIPALS = ("reader", "writer", "changer")
 LISTS = {"reading": "reader", "writing": "# a comment\n\twriter # another\n", "changing": "changer"}
 ACL = {"read": "reading", "write": "writing", "change": "changing"}
@@ -82,7 +78,7 @@ OF_ROOT = (
     ("cell.transfer", {}),
     ("cell.configure", {"history_bytes": 1 << 21}),
     ("cell.backup", {}),
-    ("group.order", {"content": "x"}),  # No list protects acl/, so it has no administrators.
+    ("group.order", {"content": "x"}),  # Administrators may, too.
     ("group.query", {"content": "x"}),
     ("group.relay", {"content": "x"}),
 )
@@ -107,14 +103,17 @@ def refusal(function, *arguments, **params):
     raise AssertionError(f"{arguments} {params} was not refused: {result}")
 
 
+def session_of(cell, principal):
+    return Session(cell.addresses, lease_ms=60000, context=cell.context(principal))
+
+
 class Fixture:
     """A cell with files in /ls/local/d, and access lists that name the three principals."""
 
     def __init__(self, cell):
         self.cell = cell
-        self.local = Session(cell.addresses, lease_ms=60000)
-        call = self.local.call
-        call("node.create", name="/ls/local/acl", kind="directory")
+        self.admin = session_of(cell, ADMIN)
+        call = self.admin.call
         for name, content in LISTS.items():
             call("node.put", name=f"/ls/local/acl/{name}", content=content)
         call("node.put", name="/ls/local/acl/none", content="# nobody\n")
@@ -126,14 +125,12 @@ class Fixture:
         for name in (f"{D}/f", f"{D}/held", f"{D}/e", D):
             call("node.set_acl", name=name, **ACL)
         call("node.set_acl", name=f"{D}/hidden", **{**ACL, "read": "none"})
-        self.sessions = {
-            principal: Session(cell.addresses_of(principal), lease_ms=60000)
-            for principal in PRINCIPALS
-        }
+        self.sessions = {principal: session_of(cell, principal) for principal in PRINCIPALS}
+        self.clients = {principal: cell.client(principal) for principal in PRINCIPALS}
 
     def set_list(self, name, content):
         """Replaces an access list."""
-        self.local.call("node.put", name=f"/ls/local/acl/{name}", content=content)
+        self.admin.call("node.put", name=f"/ls/local/acl/{name}", content=content)
 
     def attempt(self, principal, method, params):
         """Makes a request as a principal; returns "ok" or the error."""
@@ -142,8 +139,7 @@ class Fixture:
             if method in IN_SESSION:
                 session.call(method, **params)
             else:
-                with self.cell.client(principal) as client:
-                    client.read(method, **params)
+                self.clients[principal].read(method, **params)
         except RpcError as error:
             return error
         return "ok"
@@ -152,6 +148,7 @@ class Fixture:
         """Makes every request as every principal."""
         table = (*TABLE, ("lock.check", {"sequencer": self.sequencer}, "reader", "ok"))
         denials = set()
+        self.admin.keep_alive()
         for method, params, allowed, expected in table:
             # First those that are denied: their requests must change nothing.
             for principal in sorted(PRINCIPALS, key=lambda each: each in allowed):
@@ -198,8 +195,8 @@ class Fixture:
 
 @case("not_master names the master's port for the same principal")
 def _():
-    with shared_cell(principals=PRINCIPALS, **STEADY) as cell:
-        master = cell.master()
+    with Cell(principals=PRINCIPALS, plain=True, **FIRM) as cell:
+        master = cell.start()
         cell.wait_settled()
         for follower in cell.followers():
             for principal in (None, *PRINCIPALS, "root"):
@@ -220,7 +217,8 @@ def _():
 @case("principals with one right each: every operation, also after failover and restart",
       seconds=240)
 def _():
-    with shared_cell(principals=PRINCIPALS, **STEADY) as cell:
+    with Cell(principals=PRINCIPALS, **FIRM) as cell:
+        cell.start()
         fixture = Fixture(cell)
         fixture.check()
         fixture.check_levels()
@@ -274,7 +272,7 @@ def _():
 
 @case("a watcher receives events only while it may read the node", seconds=120)
 def _():
-    with Cell(principals=PRINCIPALS, **STEADY) as cell:
+    with Cell(principals=PRINCIPALS, **FIRM) as cell:
         cell.start()
         fixture = Fixture(cell)
         writer, changer = fixture.sessions["writer"], fixture.sessions["changer"]
@@ -282,8 +280,8 @@ def _():
         def put(name, content):
             writer.call("node.put", name=f"{D}/{name}", content=content)
 
-        with Watcher(cell.addresses_of("reader"),
-                     {"name": D, "scope": "subtree", "content": True}) as watcher:
+        with Watcher(cell.addresses, {"name": D, "scope": "subtree", "content": True},
+                     context=cell.context("reader")) as watcher:
             received = watcher.events[0]
             expected = []
 
@@ -324,10 +322,10 @@ def _():
     with Cell(count=1, principals=PRINCIPALS) as cell:
         cell.start()
         fixture = Fixture(cell)
-        fixture.set_list("writing", "writer\nlocal\n")
+        fixture.set_list("writing", "writer\nchanger\n")
         writer = fixture.sessions["writer"]
         token = writer.acquire(f"{D}/f")
-        waiting = Session(cell.addresses)
+        waiting = fixture.sessions["changer"]
         outcome = []
 
         def wait():
@@ -374,7 +372,7 @@ def _():
 
 @case("if the master has no port for a principal, the error message names the master's address")
 def _():
-    with Cell(principals=("ops",), **STEADY) as cell:
+    with Cell(principals=("ops",), plain=True, **FIRM) as cell:
         for replica in cell.replicas[:2]:
             replica.write_config(listeners=None)
         cell.start()
@@ -395,21 +393,19 @@ def _():
 @case("an administrator who is locked out regains access through the local socket",
       seconds=120)
 def _():
-    with Cell(**STEADY) as cell:
+    with Cell(**FIRM) as cell:
         cell.start()
         admins = {"name": "/ls/local/acl/admins"}
-        with cell.client() as client:
-            client.call("node.create", name="/ls/local/acl", kind="directory")
-            client.call("node.put", **admins, content="local\n")
+        with cell.client(ADMIN) as client:
             for name in ("/ls/local/acl/admins", "/ls/local/acl", "/ls/local"):
                 client.call("node.set_acl", name=name, read="admins", write="admins",
                             change="admins")
-            client.call("node.put", **admins, content="lokal\n")  # A typo.
+            client.call("node.put", **admins, content="adnim\n")  # A typo.
 
             def check_locked_out():
                 for method, params in (
                     ("node.get", admins),
-                    ("node.put", {**admins, "content": "local\n"}),
+                    ("node.put", {**admins, "content": "admin\n"}),
                     ("node.set_acl", {**admins, "write": ""}),
                     ("node.delete", admins),
                     ("node.list", {"name": "/ls/local"}),
@@ -420,12 +416,12 @@ def _():
             check_locked_out()
             for follower in cell.followers():
                 with follower.connect(principal="root") as connection:
-                    error = refusal(connection.call, "node.put", **admins, content="local\n")
+                    error = refusal(connection.call, "node.put", **admins, content="admin\n")
                     assert error.name == "not_master", error
             with cell.master().connect(principal="root") as connection:
-                assert connection.call("node.get", **admins)["content"] == "lokal\n"
-                connection.call("node.put", **admins, content="local\n")
-            assert client.call("node.get", **admins)["content"] == "local\n"
+                assert connection.call("node.get", **admins)["content"] == "adnim\n"
+                connection.call("node.put", **admins, content="admin\n")
+            assert client.call("node.get", **admins)["content"] == "admin\n"
 
             # The same if the list is deleted, and after a change of master.
             client.call("node.delete", **admins)
@@ -437,33 +433,10 @@ def _():
                 error = refusal(connection.call, "node.set_acl", name="/ls/local/acl",
                                 write="admins")
                 assert error.name == "no_acl", error
-                connection.call("node.put", **admins, content="local\n")
+                connection.call("node.put", **admins, content="admin\n")
                 acl = connection.call("node.get_acl", name="/ls/local")["acl"]
                 assert acl == {"read": "admins", "write": "admins", "change": "admins"}, acl
             client.call("node.put", name="/ls/local/x", content="in again")
-
-
-@case("only the owner can connect to the local socket")
-def _():
-    with Cell(count=1) as cell:
-        path = cell.folder / "socket"
-        replica = cell.replicas[0]
-        replica.write_config(local_socket=str(path))
-        cell.start()
-        assert not (replica.folder / "lockd.sock").exists()
-        found = path.lstat()
-        assert stat.S_ISSOCK(found.st_mode) and stat.S_IMODE(found.st_mode) == 0o600, found
-        with Connection(f"unix:{path}") as connection:
-            assert connection.call("cell.status")["serving"]
-        if os.geteuid() != 0 or shutil.which("setpriv") is None:
-            raise Skip("needs root and setpriv to become another user")
-        cell.folder.chmod(0o755)
-        program = ("import socket, sys; made = socket.socket(socket.AF_UNIX)\n"
-                   "try: made.connect(sys.argv[1])\n"
-                   "except PermissionError: sys.exit(13)")
-        done = run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
-                   sys.executable, "-c", program, path)
-        assert done.returncode == 13, done
 
 
 @case("a stale local socket is replaced; one in use, or another file, prevents the start")

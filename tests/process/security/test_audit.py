@@ -10,8 +10,8 @@ import signal
 import socket
 import struct
 
-from harness.cell import LOCKD, Cell, run
-from harness.disk import fill, mount_small, unmount
+from harness.cell import FIRM, LOCKD, Cell, run
+from harness.protection import ADMIN, USER
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import Skip, case, main, wait_for
@@ -21,14 +21,16 @@ PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "access.md"
 
 
 class Audited:
-    """A cell of one replica with an audit log."""
+    """A cell of one replica, whose audit log begins after the cell has got its access lists."""
 
-    def __init__(self, cell, folder=None, reads=False, **settings):
+    def __init__(self, cell, **audit):
         self.cell = cell
-        self.replica = cell.replicas[0]
-        self.path = (folder or cell.folder) / "audit.log"
-        self.replica.write_config(audit={"file": str(self.path), "reads": reads}, **settings)
-        cell.start()
+        self.replica = cell.start()
+        self.path = self.replica.audit_path
+        assert self.replica.terminate() == 0
+        self.path.unlink()
+        self.replica.write_config(audit={"file": str(self.path), **audit})
+        cell.restart_killed()
 
     def lines(self, path=None):
         """All complete lines.  Each must be valid JSON."""
@@ -44,9 +46,9 @@ class Audited:
 
 
 @contextlib.contextmanager
-def audited(principals=(), **options):
-    with Cell(count=1, principals=principals) as cell:
-        yield Audited(cell, **options)
+def audited(settings=None, **audit):
+    with Cell(count=1, **FIRM, **settings or {}) as cell:
+        yield Audited(cell, **audit)
 
 
 def attempt(connection, method, **params):
@@ -59,7 +61,8 @@ def attempt(connection, method, **params):
 
 
 def local_address(connection):
-    return "{}:{}".format(*connection.socket.getsockname())
+    name = connection.socket.getsockname()
+    return "{}:{}".format(*name) if name else "local"
 
 
 # Requests, their results and what else their lines have.  SESSION stands for a session's
@@ -104,8 +107,11 @@ READS = (
     ("lock.list", {}, set()),
     ("watch.add", {"watches": [{"watch": 1, "name": f"{D}d", "scope": "subtree"}]}, {"scope"}),
 )
-# The loop serves the clients, or threads do.
-THREADS = ({}, {"io_threads": 2, "io_busy_percent": 0})
+# Threads serve the clients, or the loop does.
+THREADS = ({}, {"io_threads": 0})
+# The principals of the methods that USER may not call.
+CALLERS = {"node.set_acl": ADMIN, "cell.configure": "root", "member.add": "root",
+           "member.remove": "root", "cell.transfer": "root", "cell.backup": "root"}
 ALWAYS = {"time", "replica", "from", "principal", "method", "result"}
 
 
@@ -113,14 +119,14 @@ def check_line(line, connection, method, name, result, more):
     assert set(line) == ALWAYS | set(more) | ({"name"} if name else set()), line
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", line["time"]), line
     assert (line["replica"], line["from"]) == (1, local_address(connection)), line
-    assert (line["principal"], line["method"]) == ("local", method), line
+    assert (line["principal"], line["method"]) == (CALLERS.get(method, USER), method), line
     assert line.get("name") == (name and name.replace("/ls/local", "/ls/test")), line
     assert line["result"] == result, line
 
 
 def make_commands(log, connection):
     """Makes all COMMANDS and checks their lines."""
-    session = connection.call("session.open", label="label")["session"]
+    session = connection.call("session.open", label="label", lease_ms=60000)["session"]
     opened = log.wait_lines(1)[0]
     assert opened["method"] == "session.open", opened
     assert opened["session"] == session.partition("-")[0], opened
@@ -129,10 +135,11 @@ def make_commands(log, connection):
             params = {**params, "session": session, "request": number}
         if method == "cell.backup":
             wait_for("tables to copy", lambda: log.replica.status()["slot_tables"])
-        found = attempt(connection, method, **params)
-        assert found == result, (method, found)
-        line = log.wait_lines(number)[-1]
-        check_line(line, connection, method, params.get("name"), result, more)
+        with log.replica.connect(principal=CALLERS.get(method)) as caller:
+            found = attempt(caller, method, **params)
+            assert found == result, (method, found)
+            line = log.wait_lines(number)[-1]
+            check_line(line, caller, method, params.get("name"), result, more)
         assert line.get("session", opened["session"]) == opened["session"], line
         connection.call("session.keepalive", session=session) if number < 5 else None
     text = log.path.read_text(encoding="utf-8")
@@ -143,7 +150,7 @@ def make_commands(log, connection):
 @case("each command, each operator's request and each refusal has a line; reads have none")
 def _():
     for settings in THREADS:
-        with audited(**settings) as log, log.replica.connect() as connection:
+        with audited(settings) as log, log.replica.connect() as connection:
             make_commands(log, connection)
             connection.call("node.put", name=f"{D}d/g", content="")
             for method, params, _ in READS:
@@ -155,7 +162,7 @@ def _():
 @case("each operation of a transaction has a line, as if it were a request")
 def _():
     for settings in THREADS:
-        with audited(**settings) as log, log.replica.connect() as connection:
+        with audited(settings) as log, log.replica.connect() as connection:
             put = {"op": "put", "name": f"{D}a", "content": "secret"}
             create = {"op": "create", "name": f"{D}b-", "kind": "file", "sequential": True}
             read = {"op": "get", "name": f"{D}a"}
@@ -187,13 +194,12 @@ def _():
 
 
 def check_refusals(**settings):
-    with audited(principals=("ops",), **settings) as log:
+    with audited(settings) as log:
         root = log.replica.connect(principal="root")
-        root.call("node.create", name=f"{D}acl", kind="directory")
         root.call("node.put", name=f"{D}acl/none", content="")
         root.call("node.put", name=f"{D}f", content="")
         root.call("node.set_acl", name=f"{D}f", read="none", write="none", change="none")
-        lines = log.wait_lines(4)
+        lines = log.wait_lines(3)
         assert {(line["principal"], line["from"]) for line in lines} == {("root", "local")}, lines
 
         with log.replica.connect(principal="ops") as ops:
@@ -205,7 +211,7 @@ def check_refusals(**settings):
             assert "error" in ops.answer()
             assert attempt(ops, "node.put", nme=1) == "invalid_params"
             assert attempt(ops, "node.burn") == "method_not_found"
-            lines = log.wait_lines(11)[4:]
+            lines = log.wait_lines(10)[3:]
             assert {(line["principal"], line["from"]) for line in lines} == {
                 ("ops", local_address(ops))}, lines
         assert [(line.get("method"), line["result"]) for line in lines] == [
@@ -224,13 +230,7 @@ def _():
 @case("a request is logged with the principal as which it was executed")
 def _():
     with audited() as log, log.replica.connect(principal="root") as connection:
-        connection.call("node.create", name=f"{D}acl", kind="directory")
-        connection.call("node.put", name=f"{D}acl/none", content="")
-        connection.call("node.set_acl", name=f"{D}acl", write="none", change="none")
-        file = log.cell.folder / "credential"
-        done = log.cell.lockctl("credential", "create", "--file", file, "web",
-                                endpoints=log.replica.local)
-        assert done.returncode == 0, done
+        file = pathlib.Path(log.cell.identity()["LOCKD_CREDENTIAL_FILE"])
         # Sent together, so the client identifies itself before its first command is answered.
         requests = (("node.put", {"name": f"{D}1", "content": ""}),
                     ("client.identify", {"credential": file.read_text().strip()}),
@@ -239,24 +239,23 @@ def _():
             json.dumps({"jsonrpc": "2.0", "id": f"r{number}", "method": method, "params": params})
             + "\n" for number, (method, params) in enumerate(requests)).encode())
         assert all("result" in connection.answer() for _ in range(3))
-        wait_for("the last line", lambda: log.lines()[-1].get("name") == "/ls/test/2")
+        wait_for("the last line", lambda: any(line.get("name") == "/ls/test/2"
+                                              for line in log.lines()))
         lines = log.lines()[-2:]
         assert [(line["principal"], line["name"]) for line in lines] == [
-            ("root", "/ls/test/1"), ("web", "/ls/test/2")], lines
+            ("root", "/ls/test/1"), (USER, "/ls/test/2")], lines
 
 
 @case("each replica logs what its own clients request")
 def _():
-    with Cell() as cell:
-        for replica in cell.replicas:
-            replica.write_config(audit={"file": f"{cell.folder}/{replica.number}.audit"})
+    with Cell(**FIRM) as cell:
         master = cell.start()
         follower = cell.followers()[0]
         for replica, result in ((follower, "not_master"), (master, "ok")):
             with replica.connect() as connection:
                 assert attempt(connection, "node.put", name=f"{D}f", content="") == result
-            path = cell.folder / f"{replica.number}.audit"
-            line = json.loads(wait_for("a line", path.read_text))
+            line = json.loads(wait_for("a line", lambda: re.search(
+                r'.*"/ls/test/f".*\n', replica.audit_path.read_text()))[0])
             assert (line["replica"], line["result"]) == (replica.number, result), line
 
 
@@ -329,56 +328,23 @@ def _():
         log.cell.master()
         with log.replica.connect() as connection:
             connection.call("node.put", name=f"{D}f", content="3")
-        lines = wait_for("the last line", lambda: (
-            text := log.path.read_text(encoding="utf-8").split("\n"))[3:4] != [""] and text)
+        lines = wait_for("the last line", lambda: len(
+            text := log.path.read_text(encoding="utf-8").split("\n")) > 4 and text)
         assert lines[2] == '{"time":"20' and lines[4:] == [""], lines
         assert json.loads(lines[3])["result"] == "ok", lines
 
 
 @case("a full file is renamed, and no line is lost")
 def _():
-    with Cell(count=1) as cell:
-        log = Audited(cell)
-        log.replica.terminate()
-        log.replica.write_config(audit={"file": str(log.path), "max_mib": 1})
-        log.replica.start()
-        cell.master()
+    with audited(max_mib=1) as log:
         count, name = 1000, "/".join(["x" * 250] * 4)  # More than one file, but less than two.
         with log.replica.connect() as connection:
             for _ in range(count):
                 attempt(connection, "node.put", name=D + name, content="")
-        old = log.path.with_name("audit.log.1")
+        old = log.path.with_name(f"{log.path.name}.1")
         wait_for("all lines", lambda: old.exists() and
                  len(log.lines(old)) + len(log.lines()) == count)
         assert 900_000 < old.stat().st_size <= 1 << 20, old.stat()
-
-
-@case("a full disk stops no request; health warns until lines can be written again")
-def _():
-    with contextlib.ExitStack() as stack, Cell(count=1) as cell:
-        # The cell can't delete the folder while it is mounted.
-        stack.callback(shutil.rmtree, cell.folder, ignore_errors=True)
-        folder = cell.folder / "small"
-        mount_small(folder)
-        stack.callback(unmount, folder)
-        log = Audited(cell, folder=folder)
-
-        def health():
-            return cell.lockctl("health").stdout.decode()
-
-        assert "audit" not in health()
-        fill(folder, 0)
-        with log.replica.connect() as connection:
-            for number in range(40):  # More than the file's last block takes.
-                connection.call("node.put", name=f"{D}{number}", content="")
-            wait_for("a warning", lambda: "the audit log can't be written: No space" in health())
-            assert "No space" in cell.lockctl("status").stdout.decode()
-            assert "error audit.failed" in log.replica.log()
-            connection.call("node.put", name=f"{D}last", content="")
-            (folder / "core").unlink()
-            assert log.wait_lines(41)[-1]["name"] == "/ls/test/last"
-            wait_for("no warning", lambda: "audit" not in health())
-            assert "audit.resumed" in log.replica.log()
 
 
 @case("the searches of docs/access.md find what they should")
@@ -387,13 +353,12 @@ def _():
         raise Skip("needs jq")
     searches = re.findall(r"^\$ (jq .*)$", PAGE.read_text(), re.MULTILINE)
     with audited() as log, log.replica.connect(principal="root") as root:
-        root.call("node.create", name=f"{D}acl", kind="directory")
         root.call("node.put", name=f"{D}acl/none", content="")
         root.call("node.put", name=f"{D}motd", content="")
         root.call("node.set_acl", name=f"{D}motd", read="none")
         with log.replica.connect() as connection:
             assert attempt(connection, "node.get", name=f"{D}motd") == "denied"
-        log.wait_lines(5)
+        log.wait_lines(4)
         with open(log.path, "a", encoding="utf-8") as file:
             file.write('{"time":"20\n')
         found = []
@@ -403,7 +368,7 @@ def _():
             assert done.returncode == 0 and not done.stderr, done
             found.append([json.loads(line) for line in done.stdout.splitlines()])
         assert [line["method"] for line in found[0]] == ["node.put", "node.set_acl"], found
-        assert [line[1::2] for line in found[1]] == [["local", "/ls/test/motd"]], found
+        assert [line[1::2] for line in found[1]] == [[USER, "/ls/test/motd"]], found
 
 
 @case("lockd refuses to start without its log, and names the reason")

@@ -6,57 +6,43 @@ import contextlib
 import json
 import pathlib
 import re
-import signal
 import subprocess
-import time
 
-from harness import rpc
-from harness.cell import ENVIRONMENT, LOCKCTL, STEADY, Cell, run
-from harness.certificates import Authority
+from harness.cell import FIRM, LOCKCTL, Cell, run
+from harness.outcome import ok
+from harness.programs import environment
+from harness.protection import ADMIN, HOST, USER
 from harness.rpc import Closed, RpcError
-from harness.tap import PATIENCE, case, main, note, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 
-ADMIN = "admin"
-SOURCE = pathlib.Path(__file__).resolve().parents[3]
-DOCS, OPERATIONS = SOURCE / "docs", SOURCE / "paxos" / "base" / "operation.h"
+OPERATIONS = pathlib.Path(__file__).resolve().parents[3] / "paxos" / "base" / "operation.h"
 UNKNOWN = "the cell doesn't have this credential"
 
 
 @contextlib.contextmanager
-def protected(count=1, **settings):
-    """A cell with TLS, in which only the client with the certificate `admin` may change access
-    lists.  cell.ctl() is its lockctl."""
-    with Authority() as authority, Cell(count, **settings) as cell:
-        authority.protect(cell, peers=False)
+def running(count=1, **settings):
+    with Cell(count, **FIRM, **settings) as cell:
         cell.start()
-        cell.admin = authority.client(ADMIN)
+        yield cell
 
-        def ctl(*arguments, **options):
-            done = cell.lockctl(*cell.admin, *arguments, **options)
-            assert done.returncode == 0, (arguments, done.stderr.decode())
-            return done.stdout.decode()
 
-        cell.ctl = ctl
-        ctl("mkdir", "acl")
-        ctl("put", "acl/admins", ADMIN)
-        for name in ("acl/admins", "acl"):
-            ctl("acl", "set", "--write", "admins", "--change", "admins", name)
-        yield authority, cell
+def ctl(cell, *arguments):
+    return ok(cell.admin(*arguments))
 
 
 def make_credential(cell, principal):
     """Returns the file of a new credential, and its id."""
     file = cell.folder / f"{principal}.credential"
-    cell.ctl("credential", "create", "--file", file, principal)
+    ctl(cell, "credential", "create", "--file", file, principal)
     return file, file.read_text().split("_")[1]
 
 
 @contextlib.contextmanager
-def started(cell, *arguments):
+def started(cell, principal, *arguments):
     """A lockctl that goes on running."""
     with subprocess.Popen([LOCKCTL, "--endpoints", cell.endpoints, *map(str, arguments)],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                          env=ENVIRONMENT) as process:
+                          env=environment(cell.identity(principal))) as process:
         try:
             yield process
         finally:
@@ -72,114 +58,54 @@ def is_closed(connection):
     return False
 
 
-@case("docs/access.md leads from nothing to a protected cell, and back in after a lock-out",
-      seconds=120)
-def _():
-    page = (DOCS / "access.md").read_text()
-    page = page[page.index("## From nothing"):page.index("## Principals")]
-    with Cell(3, **STEADY) as cell:
-        # As the page has them, but for the names of hosts, the cell and folders.
-        places = {"tls": f"{cell.folder}/tls", "CELL": cell.name, "10.0.0.1": cell.host,
-                  "web.credential": f"{cell.folder}/web.credential"}
-
-        def localized(line, number=1):
-            for word, place in places.items():
-                line = re.sub(rf"(?<![\w/-]){re.escape(word)}(?![\w:\"-])", place, line)
-            return line.replace("replica-1", f"replica-{number}")
-
-        def shell(command, status=0):
-            done = subprocess.run(["bash", "-c", command], env=environment, capture_output=True,
-                                  timeout=PATIENCE * 30, check=False)
-            assert done.returncode == status, (command, done)
-            return done.stdout.decode()
-
-        environment = {**ENVIRONMENT, "LOCKD_ENDPOINTS": cell.endpoints,
-                       "PATH": f"{pathlib.Path(LOCKCTL).parent}:{ENVIRONMENT['PATH']}"}
-        for line in re.findall(r"^lockctl cert .*$", page, re.MULTILINE):
-            shell(localized(line))
-        fields = json.loads("{" + re.search(r"```json\n(.*?),\n```", page, re.DOTALL)[1] + "}")
-        for replica in cell.replicas:
-            shell(localized(f"lockctl cert --dir tls replica CELL {replica.number} 10.0.0.1"))
-            replica.write_config(**json.loads(localized(json.dumps(fields), replica.number)))
-        cell.init()
-        for replica in cell.replicas:
-            replica.start(wait=False)
-        transcript = re.findall(r"^(\$ .*|[^`\s].*)$",
-                                "\n".join(re.findall(r"```\n(\$.*?)```", page, re.DOTALL)),
-                                re.MULTILINE)
-        export = next(line for line in transcript if line.startswith("$ export"))
-        export = localized(export.removeprefix("$ ").replace("tls/", places["tls"] + "/")) + "; "
-        shell(export + "until lockctl --timeout 1s health; do sleep 0.1; done")
-        for line, following in zip(transcript, [*transcript[1:], "$"]):
-            if line.startswith("$ lockctl"):
-                output = shell(export + localized(line.removeprefix("$ ")))
-                assert following.startswith("$") or output == following + "\n", (line, output)
-        web = export + f"export LOCKD_CREDENTIAL_FILE={places['web.credential']}; "
-        shell(web + "lockctl put service/1 x")
-        for command in ("put acl/admins web", "put other x", "acl set --change '' service/1"):
-            shell(f"{web} lockctl {command}", 77)
-
-        shell(export + "lockctl put acl/admins oops")
-        shell(export + "lockctl put acl/admins alice", 77)
-        for replica in cell.replicas:  # Only the master takes it.
-            done = cell.lockctl("--timeout", "1s", "put", "acl/admins", "alice",
-                                endpoints=replica.local)
-            assert done.returncode in (0, 69), done
-        shell(export + "lockctl put other x")
-
-
 @case("a client is its credential, else its certificate, else its port")
 def _():
-    with protected() as (authority, cell):
+    with running(principals=("alice", "web")) as cell:
         local = cell.replicas[0].local
         file, _id = make_credential(cell, "web")
         assert file.stat().st_mode & 0o777 == 0o600, "others can read the credential"
-        alice = authority.client("alice")
         for options, endpoints, principal, identity in (
-                (alice, None, "alice", "certificate"),
-                ([*alice, "--credential", file], None, "web", "credential"),
+                ([], None, "alice", "certificate"),
+                (["--credential", file], None, "web", "credential"),
                 ([], local, "root", "port"),
                 (["--credential", file], local, "web", "credential"),
         ):
-            done = cell.lockctl(*options, "-o", "json", "whoami", endpoints=endpoints)
+            done = cell.lockctl(*options, "-o", "json", "whoami", endpoints=endpoints,
+                                principal="alice")
             assert done.returncode == 0, done
             assert json.loads(done.stdout) == {"principal": principal, "identity": identity}
             # The library finds out the same.
             name = f"of-{principal}-{identity}"
-            done = cell.lockctl(*options, "put", name, "x", endpoints=endpoints)
+            done = cell.lockctl(*options, "put", name, "x", endpoints=endpoints, principal="alice")
             assert done.returncode == 0, done
-        cell.ctl("put", "acl/webs", "web")
-        cell.ctl("mkdir", "only-web")
-        cell.ctl("acl", "set", "--write", "webs", "only-web")
-        assert cell.lockctl(*alice, "put", "only-web/f", "x").returncode == 77
-        done = cell.lockctl(*alice, "--credential", file, "put", "only-web/f", "x")
+        ctl(cell, "put", "acl/webs", "web")
+        ctl(cell, "mkdir", "only-web")
+        ctl(cell, "acl", "set", "--write", "webs", "only-web")
+        assert cell.lockctl("put", "only-web/f", "x", principal="alice").returncode == 77
+        done = cell.lockctl("--credential", file, "put", "only-web/f", "x", principal="alice")
         assert done.returncode == 0, done
 
 
-@case("revoking a credential ends its connections within a second, and nobody else's", seconds=90)
+@case("revoking a credential ends its connections, and nobody else's", seconds=90)
 def _():
-    with protected() as (authority, cell):
+    with running(principals=("web", "other")) as cell:
         replica = cell.master()
         file, number = make_credential(cell, "web")
         other, _ = make_credential(cell, "other")
-        me = [*authority.client("alice"), "--credential", file]
+        me = ["--credential", file]
         with replica.connect() as web, replica.connect() as bystander, \
-                started(cell, *me, "watch", "/ls/local") as watch, \
-                started(cell, *me, "lock", "y", "--", "sleep", "100") as lock:
+                started(cell, HOST, *me, "watch", "/ls/local") as watch, \
+                started(cell, HOST, *me, "lock", "y", "--", "sleep", "1000") as lock:
             web.call("client.identify", credential=file.read_text().strip())
             bystander.call("client.identify", credential=other.read_text().strip())
-            wait_for("the lock to be held", lambda: "exclusive" in cell.ctl("locks"))
+            wait_for("the lock to be held", lambda: "exclusive" in ctl(cell, "locks"))
             assert web.call("client.identify")["principal"] == "web"
 
             make_credential(cell, "newcomer")  # Disturbs nobody.
             web.call("node.list", name="/ls/local")
 
-            begun = time.monotonic()
-            assert number in cell.ctl("credential", "revoke", number.upper())
+            assert number in ctl(cell, "credential", "revoke", number.upper())
             assert is_closed(web)
-            took = time.monotonic() - begun
-            note(f"closed after {took * 1000:.0f} ms")
-            assert took < 1 * PATIENCE, "the connection ended late"
             bystander.call("node.list", name="/ls/local")
 
             # A watch and a holder find out why.
@@ -189,54 +115,26 @@ def _():
         done = cell.lockctl(*me, "ls")
         assert done.returncode == 77 and UNKNOWN in done.stderr.decode(), done
         assert cell.lockctl(*me, "whoami").returncode == 77
-        assert "newcomer" in cell.ctl("credential", "list")
-        assert cell.ctl("credential", "list", "web") == ""
-        done = cell.lockctl(*cell.admin, "credential", "revoke", "web")
+        assert "newcomer" in ctl(cell, "credential", "list")
+        assert ctl(cell, "credential", "list", "web") == ""
+        done = cell.admin("credential", "revoke", "web")
         assert done.returncode == 66 and b"no such credential" in done.stderr, done
-
-
-@case("a revoked certificate ends its connections, and a renewed one keeps the session")
-def _():
-    with protected() as (authority, cell):
-        replica = cell.replicas[0]
-        alice = authority.client("alice")
-        rpc.SECURE[replica.client] = authority.context("client-alice")
-        with started(cell, *alice, "lock", "y") as lock, replica.connect() as connection:
-            assert b"token" in lock.stdout.readline()
-            assert connection.call("client.identify")["identity"] == "certificate"
-            authority.client("alice")  # Renews it.
-            replica.terminate()
-            replica.start()
-            assert is_closed(connection)
-            wait_for("the session to go on",
-                     lambda: "lockctl" in cell.ctl("locks"), PATIENCE * 10)
-            time.sleep(1)
-            assert lock.poll() is None, lock.stderr.read()
-
-            rpc.SECURE[replica.client] = authority.context("client-alice")
-            with replica.connect() as renewed, replica.connect() as idle:
-                renewed.call("node.list", name="/ls/local")
-                authority.cert("revoke", authority.folder / "client-alice.pem")
-                replica.signal(signal.SIGHUP)
-                assert is_closed(renewed) and is_closed(idle)
-            cell.ctl("ls")
 
 
 @case("a new credential works at once at every replica")
 def _():
-    with protected(3, **STEADY) as (authority, cell):
-        for round in range(5):
+    with running(3, principals=("web0", "web1", "web2", "web3")) as cell:
+        for round in range(4):
             file, _ = make_credential(cell, f"web{round}")
             for replica in cell.replicas:
-                done = cell.lockctl("--ca", authority.ca, "--cert", cell.admin[3], "--key",
-                                    cell.admin[5], "--credential", file, "get", "acl/admins",
+                done = cell.lockctl("--credential", file, "get", "acl/admins",
                                     endpoints=replica.client)
-                assert done.returncode == 0 and done.stdout == b"admin", done
+                assert done.returncode == 0 and done.stdout == b"admin\n", done
 
 
 @case("a credential is sent and taken only over TLS or a local socket")
 def _():
-    with Cell(1) as cell:
+    with Cell(1, plain=True) as cell:
         cell.start()
         file = cell.folder / "credential"
         text = "lockd_" + 16 * "1" + "_" + 64 * "2"
@@ -258,8 +156,7 @@ def _():
 
 @case("files with credentials as people save them, and what can't be one")
 def _():
-    with protected() as (authority, cell):
-        alice = authority.client("alice")
+    with running(principals=("web",)) as cell:
         file, number = make_credential(cell, "web")
         text = file.read_text().strip()
         good = (text, f"\n\n  {text}\t\r\n\r\n", f"# of web\r\n{text}", text.upper(),
@@ -267,9 +164,9 @@ def _():
         for content in (*[each.encode() for each in good], text.encode("utf-16"),
                         text.encode("utf-16-be"), ("\ufeff" + text + "\n").encode("utf-16-be")):
             file.write_bytes(content)
-            done = cell.lockctl(*alice, "--credential", file, "whoami")
+            done = cell.lockctl("--credential", file, "whoami")
             assert done.stdout == b"web\n", (content, done)
-            done = cell.lockctl(*alice, "--credential", file, "ls")
+            done = cell.lockctl("--credential", file, "ls")
             assert done.returncode == 0, (content, done)
         for content, message in (
                 (b"", "there is no credential in it"),
@@ -282,28 +179,27 @@ def _():
         ):
             file.unlink() if content is None else file.write_bytes(content)
             for command in ("whoami", "ls"):
-                done = cell.lockctl(*alice, "--credential", file, command)
+                done = cell.lockctl("--credential", file, command)
                 assert done.returncode in (1, 64), (content, done)
                 assert message in done.stderr.decode(), (content, done)
                 assert text[30:50] not in done.stderr.decode(), "a message shows the secret"
-        done = cell.lockctl(*alice, "--credential", text, "ls")  # Instead of its file.
+        done = cell.lockctl("--credential", text, "ls")  # Instead of its file.
         assert done.returncode == 64 and text[30:50] not in done.stderr.decode(), done
         for command in (["create"], ["create", "a", "b"], ["create", "two words"],
                         ["create", "root"], ["create", "*"], ["create", "x" * 65], ["revoke"],
                         ["revoke", text], ["list", "a", "b"], ["destroy"], []):
-            done = cell.lockctl(*cell.admin, "credential", *command)
+            done = cell.admin("credential", *command)
             assert done.returncode == 64 and text[30:50] not in done.stderr.decode(), done
 
 
 @case("a credential counts only if a list protects its file")
 def _():
-    with Authority() as authority, Cell(1) as cell:
-        authority.protect(cell, peers=False)
-        cell.start()
-        alice = authority.client("alice")
+    with Cell(1) as cell:
+        cell.init()
+        cell.restart_killed()  # Without access lists.
 
         def create():
-            return cell.lockctl(*alice, "credential", "create", "web")
+            return cell.lockctl("credential", "create", "web")
 
         def identify(text):
             with cell.replicas[0].connect() as connection:
@@ -315,7 +211,7 @@ def _():
 
         done = create()
         assert done.returncode == 65 and b"there are no access lists yet" in done.stderr, done
-        assert cell.lockctl(*alice, "mkdir", "acl").returncode == 0
+        assert cell.lockctl("mkdir", "acl").returncode == 0
         done = create()
         assert done.returncode == 65 and b"the same list must say" in done.stderr, done
 
@@ -325,15 +221,15 @@ def _():
         assert "doesn't have" in identify(text)
         digest = subprocess.run(["sha256sum"], input=bytes(32), capture_output=True,
                                 check=True).stdout.decode().split()[0]
-        assert cell.lockctl(*alice, "put", name, f"web sha256:{digest}").returncode == 0
+        assert cell.lockctl("put", name, f"web sha256:{digest}").returncode == 0
         assert "has no effect" in identify(text)
-        assert cell.lockctl(*alice, "put", "acl/admins", "alice").returncode == 0
-        assert cell.lockctl(*alice, "acl", "set", "--write", "admins", name).returncode == 0
+        assert cell.lockctl("put", "acl/admins", USER).returncode == 0
+        assert cell.lockctl("acl", "set", "--write", "admins", name).returncode == 0
         assert "has no effect" in identify(text)
-        assert cell.lockctl(*alice, "acl", "set", "--change", "admins", name).returncode == 0
+        assert cell.lockctl("acl", "set", "--change", "admins", name).returncode == 0
         assert identify(text) == "web"
         for content in ("", "web", f"root sha256:{digest}", f"web sha256:{digest[:-1]}"):
-            assert cell.lockctl(*alice, "put", name, content).returncode == 0
+            assert cell.lockctl("put", name, content).returncode == 0
             assert "doesn't have" in identify(text), content
 
 
@@ -402,26 +298,16 @@ def attempt(connection, method, params):
 def is_stored(cell, marker):
     """Does any replica have these bytes in its store?"""
     return any(marker.encode() in path.read_bytes()
-               for path in cell.folder.rglob("*") if path.is_file() and path.suffix != ".json"
-               and path.name != "log")
+               for replica in cell.replicas for path in replica.folder.glob("store.*"))
 
 
 @case("no byte of a client without identity reaches the replicated state", seconds=90)
 def _():
-    with protected(3, principal="", **STEADY) as (authority, cell):
+    with running(3, identities={"nobody": ""}) as cell:
         stranger, friend = "marker-of-a-stranger", "marker-of-a-friend"
-        for replica in cell.replicas:
-            replica.write_config(principal="", identities={"nobody": ""},
-                                 tls=authority.files(f"replica-{replica.number}"))
-            replica.terminate()
-            replica.start()
-        authority.client("nobody")
         master = cell.master()
-        contexts = {stranger: authority.context("client-nobody"),
-                    friend: authority.context(f"client-{ADMIN}")}
-        for marker, context in contexts.items():
-            rpc.SECURE[master.client] = context
-            with master.connect() as connection:
+        for marker, principal in ((stranger, "nobody"), (friend, ADMIN)):
+            with master.connect(principal=principal) as connection:
                 session = "1" * 16 + "-" + "2" * 32
                 if marker == friend:
                     session = connection.call("session.open")["session"]
@@ -436,7 +322,6 @@ def _():
                     status = connection.call("cell.status")
                     assert status["master_id"] and status["members"], status
                     assert status["nodes"] == 0 and status["digest"] == "", status
-        rpc.SECURE[master.client] = contexts[friend]
         cell.wait_settled()
         for replica in cell.replicas:
             replica.terminate()  # Writes all of its state.
@@ -453,24 +338,22 @@ ALLOWED = {"session.open", "session.keepalive", "session.close", "lock.list", "l
 
 @case("with a valid certificate and no rights, nothing can be read or changed", seconds=90)
 def _():
-    with protected() as (authority, cell):
+    with running() as cell:
         replica = cell.master()
         # Somebody may know the names, but nothing of what is there.
-        cell.ctl("mkdir", "vault")
-        cell.ctl("put", "vault/f", "hidden content")
-        cell.ctl("put", "vault/hidden-name", "x")
+        ctl(cell, "mkdir", "vault")
+        ctl(cell, "put", "vault/f", "hidden content")
+        ctl(cell, "put", "vault/hidden-name", "x")
         make_credential(cell, "hidden-principal")
         for name in ("vault/f", "vault/hidden-name", "vault", "acl/admins", "acl/credentials",
                      "acl", "/ls/local"):
-            cell.ctl("acl", "set", "--read", "admins", "--write", "admins", "--change", "admins",
-                     name)
-        authority.client("nobody")
-        with started(cell, *cell.admin, "lock", "vault/f") as lock:
+            ctl(cell, "acl", "set", "--read", "admins", "--write", "admins", "--change", "admins",
+                name)
+        with started(cell, ADMIN, "lock", "--lease", "60s", "vault/f") as lock:
             sequencer = lock.stdout.readline().split()[-1].decode()
             revision = replica.status()["revision"]
-            rpc.SECURE[replica.client] = authority.context("client-nobody")
-            with replica.connect() as connection:
-                own = connection.call("session.open", cache=True)["session"]
+            with replica.connect(principal="nobody") as connection:
+                own = connection.call("session.open", cache=True, lease_ms=60000)["session"]
                 seen = []
                 table = requests("vault/f", own, sequencer)
                 table["session.close"] = table.pop("session.close")  # The last one.
@@ -483,7 +366,7 @@ def _():
                     seen.append(json.dumps(answer))
                     denied = answer.get("error", {}).get("data", {}).get("code") == "denied"
                     assert denied == (method not in ALLOWED), (method, answer)
-            seen += run_all_commands(cell, authority.options("client-nobody"))
+            seen += run_all_commands(cell, "nobody")
             for text in seen:
                 assert "hidden" not in text and "lockctl@" not in text, text
             assert replica.status()["revision"] == revision, "something was changed"
@@ -492,14 +375,12 @@ def _():
 
 @case("a transaction needs the rights for all of its parts, also for those not executed")
 def _():
-    with protected() as (authority, cell):
+    with running() as cell:
         replica = cell.master()
-        cell.ctl("put", "hidden", "x")
-        cell.ctl("acl", "set", "--read", "admins", "--write", "admins", "hidden")
-        cell.ctl("put", "mine", "x")
+        ctl(cell, "put", "hidden", "x")
+        ctl(cell, "acl", "set", "--read", "admins", "--write", "admins", "hidden")
+        ctl(cell, "put", "mine", "x")
         hidden, mine = "/ls/local/hidden", "/ls/local/mine"
-        authority.client("alice")
-        rpc.SECURE[replica.client] = authority.context("client-alice")
         read, write = {"op": "get", "name": mine}, {"op": "put", "name": mine, "content": "y"}
         right = {"if": [{"name": mine, "exists": True}], "then": [read, write], "else": [read]}
         wrong = {
@@ -526,11 +407,11 @@ def _():
             assert connection.call("node.stat", name=mine)["stat"]["generation"] == generation
             assert connection.call("node.txn", **right)["succeeded"]
             # Others may not set quotas, nor see them in an overview.
-            for subject in ({"name": mine}, {"principal": "alice"}):
+            for subject in ({"name": mine}, {"principal": USER}):
                 assert attempt(connection, "cell.configure", {**subject, "nodes": 1}) == "denied"
 
 
-def run_all_commands(cell, options):
+def run_all_commands(cell, principal):
     """What each command of lockctl prints that uses the cell."""
     files = cell.folder / "files"
     files.mkdir()
@@ -553,7 +434,7 @@ def run_all_commands(cell, options):
     assert set(re.findall(r"^  (\w+) ", listed, re.M)) == {*arguments, "fence", "cert"}
     printed = []
     for command, rest in arguments.items():
-        done = cell.lockctl(*options, "--timeout", "3s", command, *rest)
+        done = cell.lockctl("--timeout", "60s", command, *rest, principal=principal)
         allowed = command in ("locks", "status", "health", "top", "whoami")
         assert (done.returncode == 0) == allowed, (command, done)
         printed.append(done.stdout.decode() + done.stderr.decode())

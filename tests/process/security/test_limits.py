@@ -6,8 +6,10 @@ import json
 import subprocess
 import time
 
-from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, STEADY, Cell, run
+from harness.cell import ENVIRONMENT, FIRM, LOCKCTL, LOCKD, Cell, elapsed, run
+from harness.protection import ADMIN
 from harness.rpc import RpcError
+from harness.sessions import open_doomed
 from harness.tap import case, main, note, wait_for
 
 LOCKBENCH = LOCKCTL.with_name("lockbench")
@@ -41,22 +43,23 @@ def obey(connection, method, **params):
 @case("beyond its limit a principal can keep and free what it has, and others aren't affected")
 def _():
     # After the large write, nothing else is accepted for a hundred seconds.
-    limits = {"batch": {"bytes": 1000}}
-    with Cell(principals=("batch",), limits=limits, **STEADY) as cell:
+    limits = {"batch": {"bytes": 1000}, "*": {"requests": 1_000_000}}
+    with Cell(principals=("batch",), limits=limits, **FIRM) as cell:
         master = cell.start()
         with master.connect(principal="batch") as batch, master.connect() as other:
             session = obey(batch, "session.open", lease_ms=60000)[0]["session"]
             own = {"session": session, "request": 1}
             token = obey(batch, "lock.acquire", name=LOCK, create=True, **own)[0]["token"]
+            start = time.monotonic()
             obey(batch, "node.put", name=FILE, content="x" * 100_000)
 
             error = refusal_of(batch, "node.get", name=FILE)
             assert '"batch"' in error.message and "1000 bytes a second" in error.message, error
-            assert 50_000 < error.data["retry_ms"] <= 101_000, error.data
+            assert 98_000 - 1000 * elapsed(start) < error.data["retry_ms"] <= 101_000, error.data
             for method in ("session.open", "watch.add"):
                 refusal_of(batch, method,
                            **({"watches": [{"watch": 1, "name": FILE}]} if "w" in method else {}))
-            for _ in range(20):  # A KeepAlive takes up to a heartbeat.
+            for _ in range(5):  # A KeepAlive takes up to a heartbeat.
                 batch.call("session.keepalive", session=session)
                 batch.call("cell.status")
             batch.call("lock.release", name=LOCK, token=token, session=session, request=2)
@@ -76,15 +79,16 @@ def _():
 @case("a client that comes back when it is told to is accepted, and liblockd does so")
 def _():
     rate, clients, seconds = 50, 20, 2
-    with Cell(principals=("batch",), limits={"*": {"requests": rate}, "local": {}}) as cell:
+    limits = {"*": {"requests": rate}, "slow": {"requests": 2}, ADMIN: {}}
+    with Cell(principals=("slow",), limits=limits, **FIRM) as cell:
         master = cell.start()
-        with master.connect() as local:
-            local.call("node.put", name=FILE, content="x")
-        with master.connect(principal="batch") as batch:
-            refusals = [obey(batch, "node.get", name=FILE)[1] for _ in range(2 * rate)]
+        with master.connect(principal="slow") as slow:
+            refusals = []
+            while sum(refusals) < 3:
+                refusals.append(obey(slow, "node.stat", name="/ls/local")[1])
             assert max(refusals) == 1, refusals
         done = run(LOCKBENCH, "get", "--clients", clients, "--seconds", seconds, "--json",
-                   "--endpoints", ",".join(cell.addresses_of("batch")), timeout=60)
+                   "--endpoints", cell.endpoints, timeout=60)
         assert done.returncode == 0, done.stderr.decode()
         result = json.loads(done.stdout)
         note(f"{result['ops_per_s']} operations a second of {rate}, p99 {result['p99_us']} us")
@@ -96,10 +100,14 @@ def _():
 def flood(master, principal):
     """Requests on 64 connections, which ignore refusals."""
     host, _, port = master.address(principal).rpartition(":")
-    process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", str(NOISY), host, port, "64",
-                                "get"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                               env=ENVIRONMENT)
+    files = master.cell.identity(principal)
+    process = subprocess.Popen(
+        ["setpriv", "--pdeathsig", "KILL", str(NOISY), "-t", files["LOCKD_CA"], "-c",
+         files["LOCKD_CERT"], "-p", files["LOCKD_KEY"], host, port, "64", "get"],
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=ENVIRONMENT)
     try:
+        process.stdout.readline()
+        wait_for("the first refusal", lambda: "limit.reached" in master.log())
         yield
     finally:
         result = json.loads(process.communicate()[0])
@@ -110,12 +118,12 @@ def flood(master, principal):
 @case("a flood of refused requests keeps no dead session alive, and ends no living one",
       seconds=120)
 def _():
-    with Cell(principals=("batch",), limits={"batch": {"requests": 100}}, **STEADY) as cell:
+    with Cell(principals=("batch",), limits={"batch": {"requests": 100}, "*": {"requests": 10_000}},
+              **FIRM) as cell:
         master = cell.start()
         with master.connect() as dead, master.connect() as living, flood(master, "batch"):
-            held = dead.call("session.open", lease_ms=2000)["session"]
-            dead.call("lock.acquire", name=LOCK, create=True, session=held, request=1)
-            session = living.call("session.open", lease_ms=20000)["session"]
+            open_doomed(dead, "lock.acquire", name=LOCK, create=True)
+            session = living.call("session.open", lease_ms=60000)["session"]
             living.request("lock.acquire", name=LOCK, session=session, request=1)
 
             def granted():

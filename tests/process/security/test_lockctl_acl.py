@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """ACLs: `lockctl acl`, what each principal may read and do, and access as root through the
-local socket.  Each principal has a port of its own."""
+local socket."""
 
 import itertools
 import json
@@ -8,8 +8,10 @@ import pathlib
 import shlex
 import subprocess
 
-from harness.cell import ENVIRONMENT, LOCKCTL, LOCKD, SANITIZED, Cell, run
+from harness.cell import FIRM, LOCKCTL, LOCKD, SANITIZED, Cell, run
 from harness.outcome import fails, ok
+from harness.programs import environment
+from harness.protection import ADMIN
 from harness.tap import PATIENCE, Skip, case, main
 
 FAILING_MEMORY = LOCKD.parents[1] / "tests" / "process" / "failing_memory.so"
@@ -17,13 +19,14 @@ PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "access.md"
 OK, USAGE, CONFLICT, NO_NODE, UNAVAILABLE, DENIED = 0, 64, 65, 66, 69, 77
 
 
-def ports_of(cell, principal):
-    """The endpoints for this principal; "local" has the first port of each replica."""
-    return ",".join(cell.addresses_of(None if principal == "local" else principal))
-
-
 def as_(cell, principal, *arguments, stdin=b""):
-    return cell.lockctl(*arguments, endpoints=ports_of(cell, principal), stdin=stdin)
+    return cell.lockctl(*arguments, principal=principal, stdin=stdin)
+
+
+def start_without_lists(cell):
+    """For cases that make the cell's first access lists themselves."""
+    cell.init()
+    return cell.restart_killed()
 
 
 def json_of(done):
@@ -40,12 +43,12 @@ def steps_of_help():
 @case("the steps of `acl --help` lock others out, not the administrator; an administrator who "
       "is locked out can repair the ACLs through the local socket")
 def _():
-    with Cell(1, principals=["guest"]) as cell:
-        master = cell.start()
+    with Cell(1) as cell:
+        master = start_without_lists(cell)
         *steps, way_back = steps_of_help()
         assert len(steps) >= 5 and way_back[0] == "--endpoints", (steps, way_back)
         for step in steps:
-            ok(as_(cell, "local", *[word.replace("ADMIN", "local") for word in step]))
+            ok(as_(cell, ADMIN, *[word.replace("ADMIN", ADMIN) for word in step]))
         for attempt in (("put", "acl/admins", "guest"), ("rm", "acl/admins"),
                         ("put", "acl/own", "guest"),
                         ("acl", "set", "--write", "anyone", "acl"),
@@ -53,28 +56,27 @@ def _():
                         ("acl", "set", "--change", "anyone", "/ls/local")):
             fails(DENIED, as_(cell, "guest", *attempt), "not allowed")
         ok(as_(cell, "guest", "put", "x", "1"))
-        ok(as_(cell, "local", "put", "acl/admins", "local\nboss"))
-        ok(as_(cell, "local", "acl", "set", "--change", "admins", "acl/admins"))
+        ok(as_(cell, ADMIN, "put", "acl/admins", "admin\nboss"))
+        ok(as_(cell, ADMIN, "acl", "set", "--change", "admins", "acl/admins"))
 
-        ok(as_(cell, "local", "put", "acl/admins", "nobody-at-all"))
+        ok(as_(cell, ADMIN, "put", "acl/admins", "nobody-at-all"))
         back = ("acl", "set", "--change", "anyone", "/ls/local")
-        fails(DENIED, as_(cell, "local", *back), "not allowed")
+        fails(DENIED, as_(cell, ADMIN, *back), "not allowed")
         socket = way_back[1].replace("DATA_DIR", str(master.folder))
         ok(run(LOCKCTL, "--endpoints", socket, *way_back[2:]))
-        ok(as_(cell, "local", *back))
+        ok(as_(cell, ADMIN, *back))
 
 
 @case("a principal with one of the rights read, write, change can do only what it allows")
 def _():
     with Cell(1, principals=["reader", "writer", "changer"]) as cell:
         cell.start()
-        ok(as_(cell, "local", "mkdir", "acl"))
         for right in ("reader", "writer", "changer"):
-            ok(as_(cell, "local", "put", f"acl/{right}s", right))
-        ok(as_(cell, "local", "mkdir", "vault"))
-        ok(as_(cell, "local", "put", "vault/gold", "7"))
+            ok(as_(cell, ADMIN, "put", f"acl/{right}s", right))
+        ok(as_(cell, ADMIN, "mkdir", "vault"))
+        ok(as_(cell, ADMIN, "put", "vault/gold", "7"))
         for name in ("vault", "vault/gold"):
-            ok(as_(cell, "local", "acl", "set", "--read", "readers", "--write", "writers",
+            ok(as_(cell, ADMIN, "acl", "set", "--read", "readers", "--write", "writers",
                    "--change", "changers", name))
         may = {
             "reader": (("get", "vault/gold"), ("stat", "vault/gold"), ("ls", "vault"),
@@ -88,7 +90,7 @@ def _():
         }
         for owner, commands in may.items():
             # One of the others for each command; test_access.py has all combinations.
-            others = itertools.cycle(sorted({"local", *may} - {owner}))
+            others = itertools.cycle(sorted({ADMIN, *may} - {owner}))
             for command in commands:
                 fails(DENIED, as_(cell, next(others), *command))
             for command in commands:
@@ -96,41 +98,40 @@ def _():
         # The right to change the ACL names includes reading them, not the node.
         for principal in ("reader", "changer"):
             assert "writers" in ok(as_(cell, principal, "acl", "get", "vault/gold"))
-        for principal in ("local", "writer"):
+        for principal in (ADMIN, "writer"):
             fails(DENIED, as_(cell, principal, "acl", "get", "vault/gold"))
         # A new node inherits the ACL names of its directory.
         ok(as_(cell, "writer", "put", "vault/new", "1"))
         assert ok(as_(cell, "reader", "get", "vault/new")) == "1"
-        fails(DENIED, as_(cell, "local", "get", "vault/new"))
+        fails(DENIED, as_(cell, ADMIN, "get", "vault/new"))
         # Without the right to read, a missing node can't be told from an existing one.
         for name in ("vault/gold", "vault/none", "vault/none/deeper"):
             fails(DENIED, as_(cell, "writer", "get", name), "not allowed")
             fails(DENIED, as_(cell, "writer", "locks", name), "not allowed")
         fails(NO_NODE, as_(cell, "reader", "get", "vault/none"))
         # Nor may it be watched.
-        fails(DENIED, as_(cell, "local", "watch", "--count", "1", "vault/gold"))
+        fails(DENIED, as_(cell, ADMIN, "watch", "--count", "1", "vault/gold"))
         # `locks` omits nodes that the principal may not read; `ls` marks them.
-        for principal, seen in (("local", False), ("reader", True)):
-            shown = ok(as_(cell, "writer", "lock", "vault/gold", "--", LOCKCTL, "--endpoints",
-                           ports_of(cell, principal), "locks"))
+        for principal, seen in ((ADMIN, False), ("reader", True)):
+            identity = [f"{name}={value}" for name, value in cell.identity(principal).items()]
+            shown = ok(as_(cell, "writer", "lock", "vault/gold", "--", "env", *identity, LOCKCTL,
+                           "--endpoints", cell.endpoints, "locks"))
             assert ("/ls/test/vault/gold" in shown) == seen, shown
-        rows = ok(as_(cell, "local", "ls", "-l")).splitlines()
+        rows = ok(as_(cell, ADMIN, "ls", "-l")).splitlines()
         assert any(row.split()[:2] == ["directory", "denied"] and row.endswith("  vault")
                    for row in rows), rows
         entries = [json.loads(line)
-                   for line in ok(as_(cell, "local", "-o", "json", "ls")).splitlines()]
+                   for line in ok(as_(cell, ADMIN, "-o", "json", "ls")).splitlines()]
         assert {"name": "vault", "kind": "directory", "denied": True} in entries, entries
-        assert ok(as_(cell, "local", "ls")).split() == ["acl", "vault"]
+        assert ok(as_(cell, ADMIN, "ls")).split() == ["acl", "vault"]
 
 
 @case("mkdir -p passes directories that the user may neither read nor write")
 def _():
     with Cell(1, principals=["guest"]) as cell:
         cell.start()
-        ok(as_(cell, "local", "mkdir", "-p", "acl"))
-        ok(as_(cell, "local", "put", "acl/admins", "local"))
-        ok(as_(cell, "local", "mkdir", "-p", "hidden/team"))
-        ok(as_(cell, "local", "acl", "set", "--read", "admins", "--write", "admins", "hidden"))
+        ok(as_(cell, ADMIN, "mkdir", "-p", "hidden/team"))
+        ok(as_(cell, ADMIN, "acl", "set", "--read", "admins", "--write", "admins", "hidden"))
         ok(as_(cell, "guest", "mkdir", "-p", "hidden/team/a/b"))
         fails(DENIED, as_(cell, "guest", "mkdir", "-p", "hidden/other"), "mkdir /ls/local/hidden")
 
@@ -139,18 +140,17 @@ def _():
 def _():
     with Cell(1, principals=["guest"]) as cell:
         cell.start()
-        for command in (("mkdir", "acl"), ("put", "acl/locals", "local"), ("mkdir", "d"),
-                        ("put", "d/open", "0"), ("put", "d/shut", "0"),
-                        ("acl", "set", "--read", "locals", "d/shut")):
-            ok(as_(cell, "local", *command))
+        for command in (("mkdir", "d"), ("put", "d/open", "0"), ("put", "d/shut", "0"),
+                        ("acl", "set", "--read", "admins", "d/shut")):
+            ok(as_(cell, ADMIN, *command))
         with subprocess.Popen(["setpriv", "--pdeathsig", "KILL", LOCKCTL, "--endpoints",
-                               ports_of(cell, "guest"), "-v", "watch", "-r", "--count", "2", "d"],
+                               cell.endpoints, "-v", "watch", "-r", "--count", "2", "d"],
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                              env=ENVIRONMENT) as watch:
+                              env=environment(cell.identity("guest"))) as watch:
             try:
                 assert any(b"watching from" in line for line in watch.stderr)
                 for name in ("d/open", "d/shut", "d/shut", "d/open"):
-                    ok(as_(cell, "local", "put", name, "1"))
+                    ok(as_(cell, ADMIN, "put", name, "1"))
                 events = [json.loads(line) for line in watch.stdout]
                 assert watch.wait(20 * PATIENCE) == 0
             finally:
@@ -160,18 +160,18 @@ def _():
 
 @case("acl get, set and ls: output and errors")
 def _():
-    with Cell(1, principals=["guest"]) as cell:
-        cell.start()
+    with Cell(1) as cell:
+        start_without_lists(cell)
 
         def run_ok(*arguments):
-            return ok(as_(cell, "local", *arguments))
+            return ok(as_(cell, ADMIN, *arguments))
 
         assert run_ok("acl", "ls") == ""
-        assert "no ACLs yet" in as_(cell, "local", "-v", "acl", "ls").stderr.decode()
+        assert "no ACLs yet" in as_(cell, ADMIN, "-v", "acl", "ls").stderr.decode()
         run_ok("mkdir", "acl")
         run_ok("put", "acl/staff", "  ann \t\nbob smith # since May\n\n# nobody else\n*\n")
         run_ok("put", "acl/none", "# nobody")
-        run_ok("put", "acl/shut", "local")
+        run_ok("put", "acl/shut", ADMIN)
         run_ok("acl", "set", "--read", "shut", "acl/shut")
         run_ok("mkdir", "acl/folder")
         run_ok("put", "f", "1")
@@ -195,7 +195,7 @@ def _():
 
         assert run_ok("acl", "ls", "staff") == "ann\nbob smith\n*\n"
         assert run_ok("acl", "ls").splitlines() == [
-            "none              (nobody)", "shut              local",
+            "none              (nobody)", "shut              admin",
             "staff             ann, bob smith, *"]
         assert ok(as_(cell, "guest", "acl", "ls")).splitlines()[1] == "shut              (denied)"
         lines = [json.loads(line)
@@ -203,35 +203,35 @@ def _():
         assert lines == [{"name": "none", "principals": []}, {"name": "shut", "denied": True},
                          {"name": "staff", "principals": ["ann", "bob smith", "*"]}], lines
 
-        fails(NO_NODE, as_(cell, "local", "acl", "set", "--read", "unmade", "f"), "no ACL",
+        fails(NO_NODE, as_(cell, ADMIN, "acl", "set", "--read", "unmade", "f"), "no ACL",
               "acl --help")
-        fails(NO_NODE, as_(cell, "local", "acl", "set", "--read", "folder", "f"), "no ACL")
-        fails(CONFLICT, as_(cell, "local", "acl", "set", "--if-generation", "7", "--read", "staff",
+        fails(NO_NODE, as_(cell, ADMIN, "acl", "set", "--read", "folder", "f"), "no ACL")
+        fails(CONFLICT, as_(cell, ADMIN, "acl", "set", "--if-generation", "7", "--read", "staff",
                             "f"))
-        fails(NO_NODE, as_(cell, "local", "acl", "get", "unmade"))
-        fails(NO_NODE, as_(cell, "local", "acl", "ls", "unmade"))
+        fails(NO_NODE, as_(cell, ADMIN, "acl", "get", "unmade"))
+        fails(NO_NODE, as_(cell, ADMIN, "acl", "ls", "unmade"))
         fails(DENIED, as_(cell, "guest", "acl", "ls", "shut"), "acl get /ls/local/acl/shut")
-        fails(USAGE, as_(cell, "local", "acl"), "get, set or ls")
-        fails(USAGE, as_(cell, "local", "acl", "frob"), "get, set or ls")
-        fails(USAGE, as_(cell, "local", "acl", "set", "f"), "--read")
-        fails(USAGE, as_(cell, "local", "acl", "set", "--read", "staff"), "NAME")
-        fails(USAGE, as_(cell, "local", "acl", "set", "--if-generation", "x", "--read", "staff",
+        fails(USAGE, as_(cell, ADMIN, "acl"), "get, set or ls")
+        fails(USAGE, as_(cell, ADMIN, "acl", "frob"), "get, set or ls")
+        fails(USAGE, as_(cell, ADMIN, "acl", "set", "f"), "--read")
+        fails(USAGE, as_(cell, ADMIN, "acl", "set", "--read", "staff"), "NAME")
+        fails(USAGE, as_(cell, ADMIN, "acl", "set", "--if-generation", "x", "--read", "staff",
                          "f"), "--if-generation takes a number")
-        fails(NO_NODE, as_(cell, "local", "acl", "set", "--read", "a/b", "f"), "no ACL")
-        fails(USAGE, as_(cell, "local", "acl", "set", "--read", "x" * 65, "f"))
-        fails(USAGE, as_(cell, "local", "acl", "ls", "a", "b"))
+        fails(NO_NODE, as_(cell, ADMIN, "acl", "set", "--read", "a/b", "f"), "no ACL")
+        fails(USAGE, as_(cell, ADMIN, "acl", "set", "--read", "x" * 65, "f"))
+        fails(USAGE, as_(cell, ADMIN, "acl", "ls", "a", "b"))
 
 
 @case("a list can include others: `acl ls` shows who is on it, and these have its rights")
 def _():
-    with Cell(1, principals=["ann", "bob", "eve"]) as cell:
-        cell.start()
+    with Cell(1) as cell:
+        start_without_lists(cell)
 
-        def run_ok(*arguments, principal="local"):
+        def run_ok(*arguments, principal=ADMIN):
             return ok(as_(cell, principal, *arguments))
 
         run_ok("mkdir", "acl")
-        run_ok("put", "acl/admins", "local\n  LIST\toncall # changes weekly\n")
+        run_ok("put", "acl/admins", "admin\n  LIST\toncall # changes weekly\n")
         run_ok("put", "acl/oncall", "\ufeffann\r\nlist admins\nlist secret\n")
         run_ok("put", "acl/secret", "bob\nann\n")
         run_ok("put", "plan", "1")
@@ -240,21 +240,21 @@ def _():
             assert as_(cell, principal, "put", "plan", "2").returncode == status, principal
 
         assert run_ok("acl", "ls", "admins").splitlines() == [
-            "local", "ann               list oncall", "bob               list secret",
+            "admin", "ann               list oncall", "bob               list secret",
             "ann               list secret"]
         assert run_ok("acl", "ls").splitlines() == [
-            "admins            local, list oncall",
+            "admins            admin, list oncall",
             "oncall            ann, list admins, list secret",
             "secret            bob, ann"]
         assert json.loads(run_ok("-o", "json", "acl", "ls", "admins")) == {
-            "name": "admins", "principals": ["local", "ann", "bob"], "lists": ["oncall", "secret"]}
+            "name": "admins", "principals": ["admin", "ann", "bob"], "lists": ["oncall", "secret"]}
 
-        run_ok("put", "acl/locals", "local")
+        run_ok("put", "acl/locals", ADMIN)
         run_ok("acl", "set", "--read", "locals", "acl/secret")
         assert run_ok("acl", "ls", "admins", principal="eve").splitlines()[-1] == (
             "(denied)          list secret")
         assert json.loads(run_ok("-o", "json", "acl", "ls", "admins", principal="eve")) == {
-            "name": "admins", "principals": ["local", "ann"], "lists": ["oncall"],
+            "name": "admins", "principals": ["admin", "ann"], "lists": ["oncall"],
             "denied_lists": ["secret"]}
 
         run_ok("put", "acl/oncall", "")  # The change takes effect at once.
@@ -267,15 +267,15 @@ def _():
         raise Skip("the sanitizer has its own malloc()")
     with Cell(1) as cell:
         cell.start()
-        ok(cell.lockctl("mkdir", "acl"))
-        ok(cell.lockctl("put", "acl/staff", "ann\nbob\nlist more"))
-        ok(cell.lockctl("put", "acl/more", "carl"))
-        show = ("--endpoints", cell.endpoints, "-o", "json", "acl", "ls", "staff")
-        whole = ok(run(LOCKCTL, *show))
+        ok(cell.admin("put", "acl/staff", "ann\nbob\nlist more"))
+        ok(cell.admin("put", "acl/more", "carl"))
+        # With TLS, all these allocations would be those of OpenSSL's start.
+        show = ("--endpoints", cell.replicas[0].local, "-o", "json", "acl", "ls", "staff")
+        whole = ok(run(LOCKCTL, *show, identity={}))
         failed = 0
         for number in range(1, 100):
             done = run("env", f"LD_PRELOAD={FAILING_MEMORY}", f"LOCKD_TEST_ALLOCATION={number}",
-                       LOCKCTL, *show)
+                       LOCKCTL, *show, identity={})
             assert done.returncode > 0 or done.stdout.decode() == whole, (number, done)
             failed += done.returncode != 0
         assert failed > 3, failed
@@ -285,14 +285,13 @@ def _():
 def _():
     with Cell(1) as cell:
         cell.start()
-        ok(as_(cell, "local", "mkdir", "acl"))
         section = PAGE.read_text(encoding="utf-8").split("### Lists that include others")[1]
         steps = section.split("```")[1].strip().split("$ lockctl ")[1:]
         assert len(steps) == 3, steps
         for step in steps:
             command, _, expected = step.partition("\n")
             words = shlex.split(command.replace("$'", "'").replace("\\n", "\n"))
-            output = ok(as_(cell, "local", *words))
+            output = ok(as_(cell, ADMIN, *words))
             assert not expected.strip() or output.strip() == expected.strip(), (command, output)
 
 
@@ -300,46 +299,43 @@ def _():
 def _():
     with Cell(1) as cell:
         cell.start()
-        ok(as_(cell, "local", "mkdir", "acl"))
         for content, message in (
                 ("ann\nbob smith", "acl/staff: line 2 gives no right: it is neither"),
                 ("x" * 65, "acl/staff: line 1 gives no right"),
                 ("ann".encode("utf-16"), "acl/staff: the file has NUL bytes, as in UTF-16")):
             content = content.encode() if isinstance(content, str) else content
             for arguments in (("put", "acl/staff"), ("acl", "ls", "staff")):
-                done = as_(cell, "local", *arguments, stdin=content)
+                done = as_(cell, ADMIN, *arguments, stdin=content)
                 ok(done)
                 errors = done.stderr.decode()
                 assert message in errors and errors.count("\n") == 1, (arguments, errors)
         for name in ("staff", "acl/folder/staff"):
-            ok(as_(cell, "local", "mkdir", "-p", "acl/folder"))
-            done = as_(cell, "local", "put", name, "two words")
+            ok(as_(cell, ADMIN, "mkdir", "-p", "acl/folder"))
+            done = as_(cell, ADMIN, "put", name, "two words")
             assert ok(done) and not done.stderr, done
 
-        ok(as_(cell, "local", "put", "acl/staff", "ann\nlist typo\nlist folder\nlist folder/staff"))
-        done = as_(cell, "local", "acl", "ls", "staff")
+        ok(as_(cell, ADMIN, "put", "acl/staff", "ann\nlist typo\nlist folder\nlist folder/staff"))
+        done = as_(cell, ADMIN, "acl", "ls", "staff")
         assert ok(done) == "ann\n", done
         for line in (2, 3, 4):
             assert f"line {line} gives no right: there is no such list" in done.stderr.decode()
 
         for number in range(33):
-            ok(as_(cell, "local", "put", f"acl/{number}", f"p{number}\nlist {number + 1}"))
-        done = as_(cell, "local", "acl", "ls", "0")
+            ok(as_(cell, ADMIN, "put", f"acl/{number}", f"p{number}\nlist {number + 1}"))
+        done = as_(cell, ADMIN, "acl", "ls", "0")
         assert ok(done).split()[-3:] == ["p31", "list", "31"], done
         assert "line 2 gives no right: only the first 32 lists count" in done.stderr.decode(), done
 
 
 @case("the master's local socket takes every command, a follower's only status and stale reads")
 def _():
-    with Cell() as cell:
+    with Cell(**FIRM) as cell:
         master = cell.start()
         follower = cell.followers()[0]
-        ok(cell.lockctl("put", "x", "1", endpoints=master.local))
-        assert ok(cell.lockctl("get", "x", endpoints=master.local)) == "1"
-        environment = {**ENVIRONMENT, "LOCKD_ENDPOINTS": master.local}
-        done = subprocess.run([LOCKCTL, "get", "x"], env=environment, capture_output=True,
-                              timeout=20 * PATIENCE, check=False)
-        assert ok(done) == "1"
+        ok(cell.lockctl("put", "x", "1", endpoints=master.local, principal="root"))
+        assert ok(cell.lockctl("get", "x", endpoints=master.local, principal="root")) == "1"
+        assert ok(run(LOCKCTL, "get", "x", identity={"LOCKD_ENDPOINTS": master.local})) == "1"
+        cell.wait_settled()
         done = cell.lockctl("--timeout", "3s", "put", "x", "2", endpoints=follower.local)
         fails(UNAVAILABLE, done, master.client)
         assert ok(cell.lockctl("get", "--level", "sequential", "x", endpoints=follower.local))

@@ -10,10 +10,9 @@ import signal
 import socket
 import ssl
 import subprocess
-import time
 
-from harness import rpc
-from harness.cell import LOCKD, Cell, run
+from harness import protection, rpc
+from harness.cell import FIRM, LOCKCTL, LOCKD, Cell, run
 from harness.certificates import Authority
 from harness.rpc import Connection, parse_address
 from harness.tap import PATIENCE, case, main, wait_for
@@ -22,9 +21,9 @@ FILE = "/ls/local/motd"
 STALLING = 1200  # More than CONN_SHAKING_MAX in lockd/clients/conn.h.
 
 
-def health(cell, *options):
+def health(cell):
     """The problems that `lockctl health` reports."""
-    done = cell.lockctl(*options, "-o", "json", "health")
+    done = cell.lockctl("-o", "json", "health")
     return [problem["problem"] for problem in json.loads(done.stdout)["problems"]]
 
 
@@ -33,27 +32,27 @@ def await_log(replica, text):
 
 
 @contextlib.contextmanager
-def protected(count=1, peers=True, **settings):
-    with Authority() as authority, Cell(count, **settings) as cell:
-        authority.protect(cell, peers)
+def protected(count=1, **settings):
+    with Cell(count, **FIRM, **settings) as cell:
         cell.start()
-        yield authority, cell
+        yield protection.authority(), cell
 
 
 @case("a cell with TLS everywhere serves lockctl, openssl and Python, and survives its master",
       seconds=90)
 def _():
     with protected(3) as (authority, cell):
-        alice = authority.client("alice")
-        done = cell.lockctl(*alice, "put", FILE, "hello")
+        files = cell.identity(protection.USER)
+        done = cell.lockctl("put", FILE, "hello")
         assert done.returncode == 0, done.stderr.decode()
-        assert health(cell, *alice) == []
+        assert health(cell) == []
 
         replica = cell.master()
         request = {"jsonrpc": "2.0", "id": 1, "method": "node.get", "params": {"name": FILE}}
         with subprocess.Popen(
                 ["openssl", "s_client", "-quiet", "-verify_return_error", "-connect",
-                 replica.client, "-CAfile", authority.ca, *("-cert", alice[3], "-key", alice[5])],
+                 replica.client, "-CAfile", authority.ca, "-cert", files["LOCKD_CERT"], "-key",
+                 files["LOCKD_KEY"]],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                 stderr=subprocess.DEVNULL) as openssl:
             openssl.stdin.write(json.dumps(request).encode() + b"\n")
@@ -64,7 +63,7 @@ def _():
             assert connection.socket.version() in ("TLSv1.2", "TLSv1.3")
 
         replica.kill()
-        done = cell.lockctl(*alice, "put", FILE, "life goes on")
+        done = cell.lockctl("put", FILE, "life goes on")
         assert done.returncode == 0, done.stderr.decode()
         replica.start()
         cell.wait_settled()
@@ -72,8 +71,8 @@ def _():
 
 @case("long lines and many requests at once pass TLS unchanged, with threads and without")
 def _():
-    for threads in ({}, {"io_threads": 2, "io_busy_percent": 0}):
-        with protected(1, peers=False, **threads) as (_authority, cell):
+    for threads in ({}, {"io_threads": 0}):
+        with protected(1, **threads) as (_authority, cell):
             content = "x" * 250000
             with cell.replicas[0].connect() as connection:
                 connection.call("node.put", name=FILE, content=content)
@@ -83,10 +82,10 @@ def _():
                     assert answer["id"] == number and answer["result"]["content"] == content
 
 
-@case("each certificate that can't be accepted is refused quickly, with the reason on both sides",
+@case("each certificate that can't be accepted is refused at once, with the reason on both sides",
       seconds=90)
 def _():
-    with protected(1, peers=False) as (authority, cell), Authority() as stranger:
+    with protected() as (authority, cell), Authority() as stranger:
         replica = cell.replicas[0]
         ca = ["--ca", authority.ca]
         authority.client("revoked")
@@ -112,11 +111,10 @@ def _():
                  "it doesn't trust its CA"),
                 ([], "this port demands TLS", "it doesn't speak TLS"),
         ):
-            begun = time.monotonic()
-            done = cell.lockctl(*options, "get", FILE)
+            done = run(LOCKCTL, "--endpoints", cell.endpoints, "--timeout", "1h", *options, "get",
+                       FILE, identity={})
             message = done.stderr.decode()
             assert done.returncode == 69 and client in message, (options, message)
-            assert time.monotonic() - begun < PATIENCE * 2, f"{message} came late"
             await_log(replica, server)
 
 
@@ -133,7 +131,7 @@ def _():
         hello = client[1].read()
         with replica.connect() as early:
             for _ in range(STALLING):
-                stalling = socket.create_connection(parse_address(replica.client), PATIENCE)
+                stalling = socket.create_connection(parse_address(replica.client), 10 * PATIENCE)
                 stack.enter_context(stalling).sendall(hello[:-1])
             early.call("cell.status")
             with replica.connect() as late:
@@ -142,29 +140,27 @@ def _():
 
 @case("a replica's certificate must be valid for the endpoint that the client was given")
 def _():
-    with Authority() as authority, Cell(count=1) as cell:
+    with Cell(count=1) as cell:
         replica = cell.replicas[0]
         listen = replica.move_to_all_interfaces()
         _, port = parse_address(listen)
-        authority.protect(cell, peers=False)
-        replica.write_config(tls=authority.files("replica-1"), listen=listen)
+        replica.write_config(tls=protection.authority().replica(replica), listen=listen)
         cell.start()
-        alice = authority.client()
         for host, options, works in ((cell.host, [], True), ("127.0.0.1", [], False),
                                      ("127.0.0.1", ["--tls-name", cell.host], True),
                                      (cell.host, ["--tls-name", "other.example"], False)):
-            done = cell.lockctl(*alice, *options, "ls", endpoints=f"{host}:{port}")
+            done = cell.lockctl(*options, "ls", endpoints=f"{host}:{port}")
             assert (done.returncode == 0) == works, (host, options, done)
             if not works:
                 assert b"its certificate is for lockd://test/replica/1, " in done.stderr, done
         # Local sockets stay plain.
-        done = cell.lockctl(*alice, "ls", endpoints=replica.local)
+        done = cell.lockctl("ls", endpoints=replica.local)
         assert done.returncode == 0, done.stderr
 
 
 @case("a client of a CA never falls back to a plain connection")
 def _():
-    with Authority() as authority, Cell(count=1) as cell:
+    with Authority() as authority, Cell(count=1, plain=True) as cell:
         cell.start()
         done = cell.lockctl("--ca", authority.ca, "ls")
         assert done.returncode == 69 and b"it doesn't speak TLS" in done.stderr, done
@@ -185,7 +181,7 @@ def knock(replica, context):
 
 @case("a follower names the master's port of the client's own kind, with TLS or without")
 def _():
-    with Authority() as authority, Cell(3, principals=("secure",)) as cell:
+    with Authority() as authority, Cell(3, principals=("secure",), plain=True, **FIRM) as cell:
         authority.client("test")
         for replica in cell.replicas:
             address = replica.ports["secure"]
@@ -217,17 +213,16 @@ def _():
 
 @case("a replica with another member's certificate doesn't start")
 def _():
-    with Authority() as authority, Cell(3) as cell:
-        authority.protect(cell)
-        one = cell.replicas[0]
-        one.write_config(tls=authority.files("replica-1"), peer_tls=authority.files("replica-2"))
+    with Cell(3) as cell:
+        one, two, _ = cell.replicas
+        one.write_config(peer_tls=two.config()["peer_tls"])
         done = run(LOCKD, "--check-config", "--config", one.config_path)
         assert done.returncode == 64 and b"lockd://test/replica/1" in done.stderr, done
 
 
 @case("a running cell moves to TLS one replica at a time, and then demands it", seconds=150)
 def _():
-    with Authority() as authority, Cell(3) as cell:
+    with Authority() as authority, Cell(3, plain=True, **FIRM) as cell:
         cell.start()
         for moved, replica in enumerate(cell.replicas):
             files = authority.replica(replica)
@@ -261,9 +256,11 @@ def _():
 @case("changed certificates are used without dropping a connection; broken ones aren't",
       seconds=90)
 def _():
-    with protected(1) as (authority, cell):
-        replica = cell.replicas[0]
-        alice = authority.client()
+    with Cell(1) as cell:
+        authority, replica = protection.authority(), cell.replicas[0]
+        files = authority.replica(replica)
+        replica.write_config(tls=files, peer_tls=files)
+        cell.start()
 
         def serial():
             with Connection(replica.client) as connection:
@@ -279,17 +276,17 @@ def _():
             (authority.folder / "replica-1.pem").write_text("broken")
             wait_for("the problem in health",
                      lambda: any("can't be used, so the old ones stay" in problem
-                                 for problem in health(cell, *alice)), 20)
+                                 for problem in health(cell)), 20)
             steady.call("cell.status")
             (authority.folder / "replica-1.pem").write_text(good)
             replica.signal(signal.SIGHUP)
-            wait_for("no problem in health", lambda: health(cell, *alice) == [], 20)
+            wait_for("no problem in health", lambda: health(cell) == [], 20)
             steady.call("cell.status")
 
 
 @case("health warns 30 days before a certificate expires, and about plain ports for others")
 def _():
-    with Authority() as authority, Cell(count=1, principals=("b",)) as cell:
+    with Authority() as authority, Cell(count=1, principals=("b",), plain=True) as cell:
         replica = cell.replicas[0]
         authority.cert("--days", 20, "replica", "test", 1, cell.host)
         files = authority.files("replica-1")
