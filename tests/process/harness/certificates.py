@@ -57,6 +57,7 @@ class Authority:
     def context(self, name=None):
         """How Python's own TLS connects, with or without a certificate."""
         context = ssl.create_default_context(cafile=self.ca)
+        context.set_ecdh_curve("prime256v1")  # Some machines prefer P-384, at twice the cost.
         if name is not None:
             context.load_cert_chain(self.folder / f"{name}.pem", self.folder / f"{name}.key")
         return context
