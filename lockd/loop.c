@@ -17,6 +17,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* ----------------------------------------------------------------- callbacks */
@@ -95,7 +96,7 @@ static void on_peer_gone(void *context, uint64_t now_ms, paxos_id peer)
 static struct tls_context *peer_certificates(void *context)
 {
     const struct loop *l = context;
-    return l->peer_certificates == NULL ? NULL : tls_source_context(l->peer_certificates);
+    return l->files->peers == NULL ? NULL : tls_source_context(l->files->peers);
 }
 
 static void on_client_accepted(void *context, int fd, const struct address *from)
@@ -365,6 +366,7 @@ static bool open_port(struct loop *l, const struct config_listener *config,
     struct hello_client *own_address = &l->addresses[l->ports_count];
     port->loop = l;
     port->principal = config->principal;
+    port->certificates = l->files->ports[l->ports_count];
     port->listener = listener_open(l->ev, config->listen, on_client_accepted, port, ret_error);
     if (port->listener == NULL) {
         return false;
@@ -458,12 +460,13 @@ static bool open_peers(struct loop *l, const struct booted *booted,
     return l->peer_listener != NULL;
 }
 
-/* False: there must be a log of requests, and it can't be opened. */
-static bool open_audit(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
+static bool open_files(const struct config *config, struct loop_files *files,
+                       char ret_error[CONFIG_ERROR_MAX])
 {
-    const bool wanted = l->config->audit.file[0] != '\0';
-    l->audit = wanted ? audit_new(l->config, ret_error) : NULL;
-    return !wanted || l->audit != NULL;
+    const bool audits = config->audit.file[0] != '\0';
+    files->audit = audits ? audit_new(config, ret_error) : NULL;
+    return (!audits || files->audit != NULL) &&
+           loop_open_certificates(config, files, ret_error);
 }
 
 static bool open_loop(struct loop *l, const struct booted *booted,
@@ -476,8 +479,8 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     }
     start_watchers(l);
     loop_poll_init(l);
-    if (!open_audit(l, ret_error) || !loop_open_certificates(l, ret_error) ||
-        !open_clients(l, ret_error) || !loop_open_http(l, ret_error) ||
+    l->audit = l->files->audit;
+    if (!open_clients(l, ret_error) || !loop_open_http(l, ret_error) ||
         !open_peers(l, booted, ret_error)) {
         return false;
     }
@@ -500,12 +503,12 @@ static bool close_loop(struct loop *l)
     listener_close(l->peer_listener);
     http_close(l->http);
     clients_free(l->clients);
-    audit_free(l->audit);
+    audit_all_disconnected(l->audit);
     peers_free(l->peers);
     routes_free(l->routes);
     gateway_free(l->gateway);
     loop_close_limits(l);
-    loop_close_certificates(l);
+    free(l->warnings);
     if (l->ev != NULL) {
         /* Signals belong to the process.  When this replica starts again, libev would otherwise
          * still pass them to these watchers, whose loop is gone. */
@@ -533,9 +536,11 @@ static paxos_slot chosen_by(const struct service *s)
     return status.paxos.chosen;
 }
 
-enum loop_outcome loop_run(const struct config *config, struct booted *booted, bool restarted)
+enum loop_outcome loop_run(const struct config *config, struct booted *booted,
+                           struct loop_files *files, bool restarted)
 {
     struct loop l = {.config = config,
+                     .files = files,
                      .service = booted->service,
                      .single = booted->members.count == 1 && booted->members.number != 0,
                      .announced = restarted,
@@ -544,7 +549,8 @@ enum loop_outcome loop_run(const struct config *config, struct booted *booted, b
                      .started_ms = clock_boottime_ms(),
                      .report = {.free_bytes = UINT64_MAX}};
     char error[CONFIG_ERROR_MAX] = "";
-    const bool opened = open_loop(&l, booted, error);
+    const bool opened =
+        (restarted || open_files(config, files, error)) && open_loop(&l, booted, error);
     if (opened) {
         for (uint32_t i = 0; i < l.ports_count; i++) {
             listener_start(l.ports[i].listener);

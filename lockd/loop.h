@@ -29,11 +29,22 @@ enum loop_outcome {
     LOOP_ENDED, /* This replica can't take part again, for example because it was removed. */
 };
 
+/* What stays open after LOOP_RESTART.  A replica that runs outlasts files that can't be used,
+ * so it must not depend on opening them again.  A member is NULL if it isn't configured. */
+struct loop_files {
+    struct tls_source *ports[CONFIG_LISTENERS_MAX], *peers, *other_cells;
+    struct audit *audit;
+};
+
 /* Can the configured certificates be used?  False: `ret_error` has the reason. */
 bool loop_check_certificates(const struct config *config, char ret_error[CONFIG_ERROR_MAX]);
 
-/* Serves until a signal arrives, or until the replica has to stop.  Then closes everything,
- * including `booted`.  `restarted`: this process has already printed the line "ready". */
-enum loop_outcome loop_run(const struct config *config, struct booted *booted, bool restarted);
+/* Serves until a signal arrives, or until the replica has to stop.  Then closes everything but
+ * `files`, including `booted`.  `restarted`: an earlier call has opened `files`, which begin
+ * empty, and printed the line "ready". */
+enum loop_outcome loop_run(const struct config *config, struct booted *booted,
+                           struct loop_files *files, bool restarted);
+
+void loop_close_files(struct loop_files *files);
 
 #endif

@@ -72,7 +72,7 @@ static struct route_access access_of(void *context)
     const struct loop *l = context;
     const struct config_other_cells *config = &l->config->other_cells;
     struct route_access access = {.self = l->config->cell,
-                                  .certificates = l->cells_certificates,
+                                  .certificates = l->files->other_cells,
                                   .tls_name = config->tls_name,
                                   .credential = config->credential};
     if (!config->has_tls) {

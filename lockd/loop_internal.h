@@ -67,9 +67,8 @@ struct loop {
     struct hello_client addresses[CONFIG_LISTENERS_MAX]; /* As announced to the peers. */
     uint32_t addresses_count;
     struct listener *peer_listener;
-    struct tls_source *peer_certificates; /* NULL: replicas connect without TLS. */
-    struct routes *routes;                /* NULL: it has sent nothing to another cell. */
-    struct tls_source *cells_certificates;  /* Those of `other_cells`; NULL: it names none. */
+    struct loop_files *files;
+    struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
     struct list *warnings;                  /* Of loop_tls.c. */
     struct loop_limits *limits;             /* NULL: no principal has limits. */
 
@@ -152,9 +151,9 @@ void loop_check_memory(struct loop *l, uint64_t now_ms);
 void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *output);
 
 /* Loads the certificates of all ports, before these are opened. */
-bool loop_open_certificates(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);
+bool loop_open_certificates(const struct config *config, struct loop_files *files,
+                            char ret_error[CONFIG_ERROR_MAX]);
 void loop_watch_certificates(struct loop *l); /* When all ports are open. */
-void loop_close_certificates(struct loop *l);
 
 /* The warning `at`, from 0; NULL: there are no more.  See `warnings` in cell.status. */
 const char *loop_warning(const struct loop *l, uint32_t at);

@@ -279,7 +279,7 @@ static void put_certificates(struct view *v)
     for (uint32_t i = 0; i < v->l->ports_count; i++) {
         clients = earliest(clients, v->l->ports[i].certificates);
     }
-    const int64_t peers = earliest(0, v->l->peer_certificates);
+    const int64_t peers = earliest(0, v->l->files->peers);
     if (clients != 0 || peers != 0) {
         metrics_family(&v->text, METRICS_GAUGE, "lockd_certificate_expiry_timestamp_seconds",
                        "When the certificate for these connections expires.");

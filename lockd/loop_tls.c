@@ -73,8 +73,7 @@ static bool add_state(struct list *list, const struct listener *listener,
 static void add_peers(struct list *list, const struct loop *l, uint64_t wall_ms)
 {
     char address[ADDRESS_MAX], missing[CERTIFICATES_PROBLEM_MAX];
-    if (add_state(list, l->peer_listener, l->peer_certificates, "replicas", "peer_tls",
-                  wall_ms) &&
+    if (add_state(list, l->peer_listener, l->files->peers, "replicas", "peer_tls", wall_ms) &&
         peers_without_tls(l->peers, missing, sizeof missing)) {
         listener_address(l->peer_listener, address);
         add(list,
@@ -87,8 +86,8 @@ static void add_peers(struct list *list, const struct loop *l, uint64_t wall_ms)
 static void add_cells(struct list *list, const struct loop *l, uint64_t wall_ms)
 {
     char problem[CERTIFICATES_PROBLEM_MAX];
-    if (l->cells_certificates != NULL &&
-        certificates_problem(l->cells_certificates, wall_ms, problem)) {
+    if (l->files->other_cells != NULL &&
+        certificates_problem(l->files->other_cells, wall_ms, problem)) {
         add(list, "the connections to other cells: %s", problem);
     }
 }
@@ -187,8 +186,8 @@ static void update_all(struct loop *l, bool now)
             clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
         }
     }
-    update(l->peer_certificates, "replicas", now);
-    update(l->cells_certificates, "other cells", now);
+    update(l->files->peers, "replicas", now);
+    update(l->files->other_cells, "other cells", now);
     if (!l->stopping) {
         update_warnings(l);
     }
@@ -219,36 +218,36 @@ static struct tls_source *open_for_peers(const struct config *config,
     return certificates_open(&config->peer_tls, uri, ret_error);
 }
 
-static bool open_for_cells(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
+static bool open_for_cells(const struct config_other_cells *config, struct loop_files *files,
+                           char ret_error[CONFIG_ERROR_MAX])
 {
-    const struct config_other_cells *config = &l->config->other_cells;
     char credential[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX];
     if (config->credential[0] != '\0' &&
         !credential_read(config->credential, credential, error)) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "\"credential\" in \"other_cells\": %s", error);
         return false;
     }
-    l->cells_certificates =
+    files->other_cells =
         config->tls.on ? certificates_open(&config->tls, /* uri= */ NULL, ret_error) : NULL;
-    return !config->tls.on || l->cells_certificates != NULL;
+    return !config->tls.on || files->other_cells != NULL;
 }
 
-bool loop_open_certificates(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
+bool loop_open_certificates(const struct config *config, struct loop_files *files,
+                            char ret_error[CONFIG_ERROR_MAX])
 {
-    for (uint32_t i = 0; i < l->config->listeners_count; i++) {
-        const struct config_tls *tls = &l->config->listeners[i].tls;
-        l->ports[i].certificates =
-            tls->on ? certificates_open(tls, /* uri= */ NULL, ret_error) : NULL;
-        if (tls->on && l->ports[i].certificates == NULL) {
+    for (uint32_t i = 0; i < config->listeners_count; i++) {
+        const struct config_tls *tls = &config->listeners[i].tls;
+        files->ports[i] = tls->on ? certificates_open(tls, /* uri= */ NULL, ret_error) : NULL;
+        if (tls->on && files->ports[i] == NULL) {
             return false;
         }
     }
-    if (!open_for_cells(l, ret_error)) {
+    if (!open_for_cells(&config->other_cells, files, ret_error)) {
         return false;
     }
-    if (l->config->peer_tls.on) {
-        l->peer_certificates = open_for_peers(l->config, ret_error);
-        return l->peer_certificates != NULL;
+    if (config->peer_tls.on) {
+        files->peers = open_for_peers(config, ret_error);
+        return files->peers != NULL;
     }
     return true;
 }
@@ -263,20 +262,20 @@ void loop_watch_certificates(struct loop *l)
     update_warnings(l);
 }
 
-void loop_close_certificates(struct loop *l)
+void loop_close_files(struct loop_files *files)
 {
     for (uint32_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
-        tls_source_close(l->ports[i].certificates);
+        tls_source_close(files->ports[i]);
     }
-    tls_source_close(l->peer_certificates);
-    tls_source_close(l->cells_certificates);
-    free(l->warnings);
+    tls_source_close(files->peers);
+    tls_source_close(files->other_cells);
+    audit_free(files->audit);
 }
 
 bool loop_check_certificates(const struct config *config, char ret_error[CONFIG_ERROR_MAX])
 {
-    struct loop l = {.config = config};
-    const bool good = loop_open_certificates(&l, ret_error);
-    loop_close_certificates(&l);
+    struct loop_files files = {0};
+    const bool good = loop_open_certificates(config, &files, ret_error);
+    loop_close_files(&files);
     return good;
 }

@@ -226,7 +226,7 @@ static int exit_final(void)
     return notify_wanted() ? EXIT_FINAL : EXIT_TROUBLE;
 }
 
-static int run(const struct config *config, const char *file)
+static int run(const struct config *config, const char *file, struct loop_files *files)
 {
     struct booted booted = {0};
     char error[BOOT_ERROR_MAX];
@@ -235,7 +235,7 @@ static int run(const struct config *config, const char *file)
     (void)notify_send("STATUS=reads its store");
     while (file == NULL ? open_dev(config, &booted, &failure, error)
                         : boot_open(config, &booted, &failure, error)) {
-        outcome = loop_run(config, &booted, /* restarted= */ outcome == LOOP_RESTART);
+        outcome = loop_run(config, &booted, files, /* restarted= */ outcome == LOOP_RESTART);
         if (outcome != LOOP_RESTART) {
             return outcome == LOOP_ENDED ? exit_final() : (int)outcome;
         }
@@ -301,5 +301,8 @@ int main(int argc, char **argv)
     config_fit_descriptors(&config, raise_descriptor_limit());
     config_fit_memory(&config,
                       headroom_read("", (uint64_t)config.memory_limit_mib << 20).limit);
-    return run(&config, arguments.config);
+    struct loop_files files = {0};
+    const int status = run(&config, arguments.config, &files);
+    loop_close_files(&files);
+    return status;
 }

@@ -564,7 +564,7 @@ struct audit *audit_new(const struct config *config, char ret_error[CONFIG_ERROR
     return a;
 }
 
-void audit_free(struct audit *a)
+void audit_all_disconnected(struct audit *a)
 {
     if (a == NULL) {
         return;
@@ -574,6 +574,14 @@ void audit_free(struct audit *a)
         audit_disconnected(a, HASH_ELEMENT(link, struct client, link)->number);
     }
     audit_flush(a);
+}
+
+void audit_free(struct audit *a)
+{
+    if (a == NULL) {
+        return;
+    }
+    audit_all_disconnected(a);
     const uint64_t lost = audit_writer_free(a->writer) + a->dropped;
     if (lost > 0) {
         trace_event(TRACE_ERROR, "audit.lost", trace_number("lines", lost),

@@ -36,6 +36,9 @@ bool audit_check(const struct config *config, char ret_error[CONFIG_ERROR_MAX]);
 /* Opens the log.  Borrows the configuration, which must have one.  NULL: see `ret_error`. */
 struct audit *audit_new(const struct config *config, char ret_error[CONFIG_ERROR_MAX]);
 
+/* All connections have ended, and their numbers may be used again. */
+void audit_all_disconnected(struct audit *a);
+
 /* Writes what is left, which waits for the disk. */
 void audit_free(struct audit *a);
 

@@ -339,6 +339,36 @@ def _():
         assert replica.terminate() == 0, "SIGTERM is ignored after the repair"
 
 
+@case("a replica that fetches a state keeps its certificates and audit log if their files are bad")
+def _():
+    for broken in ("replica.pem", "logs"):
+        with Cell() as cell:
+            cell.start()
+            replica, *others = cell.replicas
+            replica.terminate()
+            (cell.folder / "logs").mkdir()
+            files = replica.config()["tls"]
+            files = {**files, "cert": str(shutil.copy(files["cert"], cell.folder / "replica.pem"))}
+            replica.write_config(tls=files, peer_tls=files,
+                                 audit={"file": str(cell.folder / "logs" / "audit")})
+            store = sqlite3.connect(replica.folder / "store.db")
+            store.execute("UPDATE state SET sum = sum + 1 WHERE key = (SELECT max(key) FROM state)")
+            store.commit()
+            store.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+            store.close()
+            for other in others:
+                other.pause()
+            replica.start(wait=False)
+            wait_for("its ports", replica.status, 20)
+            restarts = replica.log().count("replica.anew")
+            (cell.folder / broken).rename(cell.folder / "elsewhere")
+            for other in others:
+                other.resume()
+            wait_for("the restart", lambda: replica.log().count("replica.anew") > restarts, 40)
+            wait_for("equal states", lambda: replica.trouble() or cell.settled(), 40)
+            assert replica.terminate() == 0, replica.log()[-500:]
+
+
 @case("a majority serves although only the replica with a damaged state has the last writes")
 def _():
     with Cell() as cell:
