@@ -183,12 +183,13 @@ run_stage() {
     chaos)
         with_plain tools/dev/chaos.sh --control unfenced &&
             with_plain tools/dev/chaos.sh --control lying &&
-            with_plain tools/dev/chaos.sh --seed $seed --minutes 10
+            with_plain tools/dev/chaos.sh --seed $seed --minutes 10 &&
+            with_plain tools/dev/chaos.sh --seed $seed --minutes 3 --plain
         ;;
     group-chaos)
-        with_plain tools/dev/group-chaos.sh --restore --steps 120 --seed $seed &&
-            with_plain tools/dev/group-chaos.sh --transfers --steps 48 --seed $seed &&
-            with_plain tools/dev/group-chaos.sh --transfers --caches --steps 24 --seed $seed
+        with_plain tools/dev/chaos.sh --workload moves --tight --restore --steps 120 --seed $seed &&
+            with_plain tools/dev/chaos.sh --workload transfers --tight --steps 48 --seed $seed &&
+            with_plain tools/dev/chaos.sh --workload transfers --caches --steps 24 --seed $seed
         ;;
     released) with_plain tools/dev/released.sh --tests ;;
     threads) run tools/dev/analyse.sh threads ;;

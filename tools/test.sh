@@ -119,11 +119,11 @@ compute_little() {
     named_case "benchmarks: all that may grow can be made to" \
         env LOCKD_BUILD=build tools/dev/bench-growth.sh --quick
     named_case "chaos: 20 injections into a cell of real processes" \
-        env LOCKD_BUILD=build tools/dev/chaos.sh --injections 20
+        env LOCKD_BUILD=build tools/dev/chaos.sh --steps 20 --seed 28 --gentle
     named_case "chaos: directories move between three real cells while masters are killed" \
-        env LOCKD_BUILD=build tools/dev/group-chaos.sh
+        env LOCKD_BUILD=build tools/dev/chaos.sh --workload moves
     named_case "chaos: transfers between three real cells keep their sum" \
-        env LOCKD_BUILD=build tools/dev/group-chaos.sh --transfers --steps 6
+        env LOCKD_BUILD=build tools/dev/chaos.sh --workload transfers --steps 6
     named_case "packages: Debian's tools build them, and lintian finds nothing" \
         tools/package.sh --lint build-test/packages
     # These keep one processor busy.

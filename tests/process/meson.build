@@ -2,7 +2,7 @@
 # harness/ has what they share.
 subdir('chaos')
 subdir('fairness')
-subdir('group_chaos')
+subdir('group_bench')
 subdir('hostile')
 
 # lockd as it was one level ago: its own paxos_level comes before that of the library.

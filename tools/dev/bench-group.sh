@@ -15,5 +15,5 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=tools/dev/built.sh
 . "$root/tools/dev/built.sh"
-exec /usr/bin/python3 "$root/tests/process/group_chaos/measure.py" "$build/lockd/lockd" \
+exec /usr/bin/python3 "$root/tests/process/group_bench/main.py" "$build/lockd/lockd" \
     "$build/tools/lockctl" "$@"

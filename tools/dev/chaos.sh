@@ -4,7 +4,7 @@
 # chaos.sh -- injects faults of machines, disks and networks into cells of real processes,
 # and checks what their clients saw.  Each replica has a network namespace of its own.
 #
-#     tools/dev/chaos.sh [--minutes M | --injections N] [--seed S] [--control WHAT]
+#     tools/dev/chaos.sh [--workload cell|moves|transfers] [--steps N | --minutes M] [--seed S]
 #
 # --help lists all options; docs/testing.md describes the test.  Build first, without
 # sanitizers; LOCKD_BUILD is the build's folder (default: build).  Everything runs in
@@ -22,29 +22,17 @@ skip() {
     exit 77
 }
 
-for tool in unshare nsenter prlimit setpriv ip tc nft; do
+for tool in unshare nsenter prlimit setpriv mount ip tc nft; do
     command -v "$tool" >/dev/null || skip "there is no $tool; see tools/dev/need.sh"
 done
 apart=(unshare --net --mount --pid --fork --kill-child --mount-proc)
 [ "$(id -u)" -eq 0 ] || apart+=(--map-root-user)
-"${apart[@]}" sh -c 'mount -t tmpfs none /run && ip link add near type veth peer name far &&
-    nft add table ip t && nft add chain ip t c "{ type nat hook prerouting priority 0; }"' \
-    2>/dev/null || skip "no namespaces with a network of their own here, or no nftables in them"
+"${apart[@]}" sh -c 'mount -t tmpfs none /run && ip netns add far &&
+    ip link add near type veth peer name eth0 netns far &&
+    tc qdisc add dev near root tbf rate 1mbit burst 16k latency 1s &&
+    nft "add table ip t; add chain ip t c { type nat hook prerouting priority 0; };
+        add rule ip t c numgen random mod 2 0 dnat to 10.77.0.1"' \
+    2>/dev/null || skip "no namespaces with a network of their own here, or no nftables or tc in them"
 
-folder=$(mktemp -d "${TMPDIR:-/tmp}/lockd-chaos.XXXXXX")
-
-# Removes the folder if it is empty or the run was interrupted.  After a failure it contains
-# the evidence, and stays.
-clear_up() {
-    if [ "$1" -ge 128 ]; then
-        rm -rf "$folder"
-    else
-        rmdir "$folder" 2>/dev/null
-    fi
-}
-trap 'clear_up $?' EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
-
-setpriv --pdeathsig KILL "${apart[@]}" /usr/bin/python3 "$root/tests/process/chaos/main.py" \
-    --build "$build" --folder "$folder" "$@"
+exec setpriv --pdeathsig KILL "${apart[@]}" /usr/bin/python3 "$root/tests/process/chaos/main.py" \
+    "$build/lockd/lockd" "$build/tools/lockctl" "$@"

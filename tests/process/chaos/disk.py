@@ -58,8 +58,7 @@ class Disk:
         self.set_faults()
 
     def environment(self, shim):
-        return {"LD_PRELOAD": str(shim), "DISK_SHIM": str(self.folder),
-                "DISK_SHIM_DISK": str(self.mount)}
+        return (f"LD_PRELOAD={shim}", f"DISK_SHIM={self.folder}", f"DISK_SHIM_DISK={self.mount}")
 
     def set_faults(self, **faults):
         """Sets how many of a million calls fail, by fault.  `slow` is the time of a sync in

@@ -1,386 +1,454 @@
 # SPDX-License-Identifier: Apache-2.0
-"""nemesis.py -- the kinds of faults that are injected into a cell.
+"""nemesis.py -- the kinds of faults, for one cell and for the cells of a group.
 
-Each kind is a function that begins the fault.  It returns a text for the log and a function
-that ends the fault, or None if there is no possible target at the moment.
-
-Kind, time and duration of each injection are drawn from the seed before the run begins.  Its
-target is drawn from the same random stream when it begins.
+Each kind is a function that begins the fault.  It returns a text for the log and a function that
+ends the fault, or None if there is no possible target at the moment.
 """
 
-import collections
+from __future__ import annotations
+
+import os
+import random
+import shutil
+import signal
 import subprocess
-import time
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, NamedTuple, Optional
 
-from net import PEER_PORT
+from chaos.clients import Clients, Program
+from chaos.machines import Machine
+from harness import protection
+from harness.outcome import ok
+from harness.tap import PATIENCE
 
-Injection = collections.namedtuple("Injection", "at seconds kind")
+if TYPE_CHECKING:
+    from chaos.run import Run
 
-KINDS = {}  # {name: (weight, shortest, longest, function)}; both times in seconds.
+Fault = Optional[tuple[str, Callable[[], None]]]
+Begin = Callable[["Run"], Fault]
 
 
-def kind(weight, shortest, longest):
-    def register(function):
-        KINDS[function.__name__.strip("_")] = (weight, shortest, longest, function)
-        return function
+class Kind(NamedTuple):
+    weight: int
+    shortest_s: float
+    longest_s: float
+    begin: Begin
+
+
+KINDS: dict[str, Kind] = {}
+
+
+def kind(weight: int, shortest_s: float, longest_s: float) -> Callable[[Begin], Begin]:
+    def register(begin: Begin) -> Begin:
+        KINDS[begin.__name__] = Kind(weight, shortest_s, longest_s, begin)
+        return begin
 
     return register
 
 
-def draw(rng, count, gap, kinds=None):
-    """Draws the plan of a run: `count` injections, on average one every `gap` seconds."""
-    names = sorted(kinds or KINDS)
-    at, plan = 1.0, []
-    for _ in range(count):
-        name = rng.choices(names, [KINDS[name][0] for name in names])[0]
-        _, shortest, longest, _ = KINDS[name]
-        # Short durations are more frequent than long ones.
-        seconds = shortest + (longest - shortest) * rng.random() ** 3
-        plan.append(Injection(at, seconds, name))
-        at += gap * rng.uniform(0.3, 1.7)
-    return plan
+def draw(rng: random.Random, kinds: Sequence[str]) -> tuple[str, float]:
+    """A kind and its duration.  Short durations are more frequent than long ones."""
+    name = rng.choices(kinds, [KINDS[name].weight for name in kinds])[0]
+    _, shortest, longest, _ = KINDS[name]
+    return name, shortest + (longest - shortest) * rng.random() ** 3
+
+
+def _free(among: Iterable[Machine | None]) -> list[Machine]:
+    return [one for one in among if one is not None and one.alive() and not one.busy]
+
+
+def _one(run: Run) -> list[Machine]:
+    free = _free(run.replicas)
+    return free and [run.rng.choice(free)]
+
+
+def _one_master(run: Run) -> list[Machine]:
+    return _free([run.rng.choice(run.cells).find_master()])
+
+
+def _occupy(victims: list[Machine], text: str, undo: Callable[[Machine], None]) -> Fault:
+    """Keeps other faults and the supervisor away from the victims until the end."""
+
+    def end() -> None:
+        for replica in victims:
+            undo(replica)
+            replica.busy = False
+
+    for replica in victims:
+        replica.busy = True
+    return (" ".join(map(str, victims)) + text, end) if victims else None
 
 
 # ------------------------------------------------------------------ processes
 
 
-def _victim(run, among=None):
-    """Picks a replica without another fault, and marks it busy until this fault ends."""
-    free = [replica for replica in among or run.replicas if replica.alive() and not replica.busy]
-    if not free:
-        return None
-    replica = run.rng.choice(free)
-    replica.busy = True
-    return replica
-
-
-def _restart(run, victims):
-    def end():
-        for replica in victims:
-            replica.start()
-            replica.busy = False
-
-    names = ", ".join(str(replica) for replica in victims)
-    lost = sum(replica.lose_power() for replica in victims)
-    return f"{names}; {lost} unsynced changes lost", end
+def _kill(victims: list[Machine]) -> Fault:
+    for replica in victims:
+        replica.process.kill()  # All at the same moment.
+    for replica in victims:
+        replica.kill()
+    return _occupy(victims, f"; {sum(one.lost for one in victims)} unsynced changes lost",
+                   lambda replica: replica.start(wait=False))
 
 
 @kind(4, 0.0, 8.0)
-def kill(run):
-    victim = _victim(run)
-    return victim and _restart(run, [victim])
+def kill(run: Run) -> Fault:
+    return _kill(_one(run))
 
 
 @kind(4, 0.0, 8.0)
-def kill_master(run):
-    master = run.master()
-    victim = master and _victim(run, [master])
-    return victim and _restart(run, [victim])
+def kill_master(run: Run) -> Fault:
+    return _kill(_one_master(run))
+
+
+@kind(1, 0.0, 8.0)
+def kill_masters(run: Run) -> Fault:
+    return _kill(_free(cell.find_master() for cell in run.cells))
 
 
 @kind(1, 0.0, 3.0)
-def kill_all(run):
-    victims = [replica for replica in run.replicas if replica.alive() and not replica.busy]
+def kill_cell(run: Run) -> Fault:
+    return _kill(_free(run.rng.choice(run.cells).replicas))
+
+
+@kind(1, 0.0, 3.0)
+def kill_all(run: Run) -> Fault:
+    return _kill(_free(run.replicas))
+
+
+def _pause(victims: list[Machine]) -> Fault:
     for replica in victims:
-        replica.busy = True
-    return victims and _restart(run, victims)
-
-
-def _pause(victim):
-    victim.pause()
-
-    def end():
-        victim.resume()
-        victim.busy = False
-
-    return str(victim), end
+        replica.pause()
+    return _occupy(victims, "", Machine.resume)
 
 
 @kind(4, 1.0, 60.0)
-def pause(run):
-    victim = _victim(run)
-    return victim and _pause(victim)
+def pause(run: Run) -> Fault:
+    return _pause(_one(run))
 
 
 @kind(3, 1.0, 10.0)
-def pause_master(run):
-    master = run.master()
-    victim = master and _victim(run, [master])
-    return victim and _pause(victim)
+def pause_master(run: Run) -> Fault:
+    return _pause(_one_master(run))
+
+
+@kind(1, 0.3, 3.0)
+def pause_cell(run: Run) -> Fault:
+    return _pause(_free(run.rng.choice(run.cells).replicas))
 
 
 @kind(4, 1.0, 15.0)
-def pause_client(run):
-    client = run.rng.choice(run.clients)
-    client.pause()
-    return str(client), client.resume
+def pause_client(run: Run) -> Fault:
+    client = run.rng.choice(run.clients.all)
+    client.signal(signal.SIGSTOP)
+    return client.name, lambda: client.signal(signal.SIGCONT)
 
 
-@kind(2, 0.0, 3.0)
-def kill_client(run):
-    client = run.rng.choice(run.clients)
-    if not client.alive():
+def _restart(program: Program | None) -> Fault:
+    if program is None or program.process is None:
         return None
-    client.kill()
-    client.collect_pending()
-    return str(client), client.start
+    program.check()
+    program.kill()
+    return program.name, program.start
 
 
 @kind(2, 0.0, 3.0)
-def kill_server(run):
+def kill_client(run: Run) -> Fault:
+    return _restart(run.rng.choice(run.clients.all))
+
+
+@kind(2, 0.0, 3.0)
+def kill_server(run: Run) -> Fault:
     """The file server; its highest tokens must survive."""
-    if not run.server.alive():
-        return None
-    run.server.kill()
-    return "the file server", run.server.start
+    return _restart(run.server)
 
 
 # --------------------------------------------------------------- the network
 
 
-def _direction(run, port=None):
-    """Picks a link between two replicas or from the clients to one, and one of its directions."""
-    peers = port == PEER_PORT or (port is None and run.rng.random() < 0.7)
-    there = {replica.host for replica in run.replicas}
-    sources = there if peers else {"clients"}
-    names = [name for (source, target), links in run.network.links.items() for name in links
-             if source in sources and target in there]
-    return run.rng.choice(sorted(names)), run.rng.choice(("forth", "back"))
+def _link(run: Run, peers_only: bool = False) -> str:
+    """Picks a link within a cell, or else one from the clients or from another cell."""
+    peers = peers_only or run.rng.random() < 0.7
+    hosts = {"clients", *(replica.name for replica in run.replicas)}
+    return run.rng.choice([link.name for link in run.network.links
+                           if link.peers == peers and {link.source, link.target} <= hosts])
 
 
-def _rule(run, port=None, count=3, only=None, **rule):
-    """Applies a rule to 1 to `count` links, each in a random direction or `only` in this one."""
-    targets = {_direction(run, port) for _ in range(run.rng.randint(1, count))}
-    if only:
-        targets = {(name, only) for name, _ in targets}
-    for name, direction in targets:
-        run.network.rule(name, direction, **rule)
-
-    def end():
-        for name, direction in targets:
-            run.network.rule(name, direction)
-
+def _rule(run: Run, count: int = 3, damages: bool = False, **rule: int) -> Fault:
+    """Applies a rule to one direction each of 1 to `count` links.  Without TLS, only the frames
+    that a replica sends have a checksum that shows damage."""
+    frames = damages and not run.network.tls
+    directions = ("forth",) if frames else ("forth", "back")
+    targets = sorted({f"{_link(run, frames)} {run.rng.choice(directions)}"
+                      for _ in range(run.rng.randint(1, count))})
     words = " ".join(f"{key}={value}" for key, value in rule.items())
-    return f"{words} on {', '.join(' '.join(target) for target in sorted(targets))}", end
+
+    def apply(words: str) -> None:
+        for target in targets:
+            run.network.command(f"set {target} {words}")
+
+    apply(words)
+    return f"{words} on {', '.join(targets)}", lambda: apply("")
 
 
 @kind(3, 1.0, 10.0)
-def delay(run):
+def delay(run: Run) -> Fault:
     longest = run.rng.choice((5, 50, 400))
     return _rule(run, count=6, delay=run.rng.randint(1, longest), jitter=longest)
 
 
 @kind(3, 1.0, 12.0)
-def stall(run):
+def stall(run: Run) -> Fault:
     return _rule(run, stall=1)
 
 
 @kind(2, 1.0, 8.0)
-def throttle(run):
+def throttle(run: Run) -> Fault:
     return _rule(run, rate=run.rng.choice((2000, 20000, 200000)))
 
 
 @kind(2, 1.0, 8.0)
-def split(run):
+def split(run: Run) -> Fault:
     return _rule(run, split=run.rng.choice((1, 7, 100)))
 
 
 @kind(2, 1.0, 8.0)
-def flip(run):
-    return _rule(run, PEER_PORT, only="forth", flip=run.rng.choice((1000, 20000, 200000)))
+def flip(run: Run) -> Fault:
+    return _rule(run, damages=True, flip=run.rng.choice((1000, 20000, 200000)))
 
 
 @kind(2, 1.0, 8.0)
-def duplicate(run):
-    return _rule(run, PEER_PORT, count=6, only="forth",
-                 twice=run.rng.choice((10000, 500000)))
+def duplicate(run: Run) -> Fault:
+    return _rule(run, count=6, damages=True, twice=run.rng.choice((10000, 500000)))
 
 
 @kind(2, 1.0, 8.0)
-def lose_frames(run):
-    return _rule(run, PEER_PORT, count=6, only="forth", lose=run.rng.choice((10000, 200000)))
+def lose_frames(run: Run) -> Fault:
+    return _rule(run, count=6, damages=True, lose=run.rng.choice((10000, 200000)))
 
 
-def _break(run, command):
-    name, _ = _direction(run)
+def _break(run: Run, command: str) -> Fault:
+    name = _link(run)
     run.network.command(f"{command} {name}")
     return name, lambda: run.network.command(f"reset {name}")
 
 
 @kind(2, 0.0, 0.0)
-def reset(run):
+def reset(run: Run) -> Fault:
     return _break(run, "reset")
 
 
 @kind(2, 5.0, 20.0)
-def half_open(run):
+def half_open(run: Run) -> Fault:
     return _break(run, "orphan")
 
 
-def _packets(run, percent):
+def _packets(run: Run, percent: int) -> Fault:
     replica = run.rng.choice(run.replicas)
     directions = run.rng.choice((("from",), ("to",), ("from", "to")))
-    run.network.drop(replica.host, directions, percent)
+    run.network.drop(replica.name, directions, percent)
     text = f"{percent} % of the packets {' and '.join(directions)} {replica}"
     # This also ends other injections that drop packets of the same replica.
-    return text, lambda: run.network.pass_all(replica.host)
+    return text, lambda: run.network.pass_all(replica.name)
 
 
 @kind(4, 1.0, 12.0)
-def cut(run):
+def cut(run: Run) -> Fault:
     return _packets(run, 100)
 
 
 @kind(3, 1.0, 10.0)
-def packet_loss(run):
+def packet_loss(run: Run) -> Fault:
     return _packets(run, run.rng.choice((5, 20, 50)))
 
 
 @kind(2, 1.0, 8.0)
-def narrow(run):
-    free = [replica for replica in run.replicas if replica.host not in run.narrowed]
-    if not free:
+def narrow(run: Run) -> Fault:
+    name = run.rng.choice(run.replicas).name
+    if name in run.network.narrowed:
         return None
-    host = run.rng.choice(free).host
-    run.network.narrow(host)
-    run.narrowed.add(host)
-
-    def end():
-        run.narrowed.discard(host)
-        run.network.widen(host)
-
-    return host, end
+    run.network.narrow(name)
+    return name, lambda: run.network.widen(name)
 
 
 # ------------------------------------------------------------------ the disk
 
 
-def _faults(run, **faults):
-    victim = _victim(run)
-    if victim is None:
+def _disk(run: Run, left: int | None = None, **faults: int) -> Fault:
+    """`left` fills the disk up to this many bytes.  The supervisor restarts the victim whenever
+    it ends."""
+    free = [replica for replica in _free(run.replicas) if not replica.failing]
+    if not free:
         return None
+    victim = run.rng.choice(free)
+    victim.failing = victim.excused = True
     victim.disk.set_faults(**faults)
-    victim.allow_exit(3600.0)
-    victim.busy = False  # So the supervisor restarts it whenever it ends.
+    if left is not None:
+        victim.disk.fill(left)
 
-    def end():
+    def end() -> None:
         victim.disk.set_faults()
-        victim.may_end_until = time.monotonic() + 5.0
+        victim.disk.make_room()
+        victim.failing = False
 
-    return f"{victim}: {' '.join(f'{key}={value}' for key, value in faults.items())}", end
-
-
-@kind(2, 1.0, 5.0)
-def eio(run):
-    return _faults(run, eio=run.rng.choice((100, 5000, 1000000)))
+    return f"{victim}: {faults or f'{left} bytes free'}", end
 
 
 @kind(2, 1.0, 5.0)
-def enospc(run):
-    return _faults(run, enospc=run.rng.choice((100, 5000, 1000000)))
+def eio(run: Run) -> Fault:
+    return _disk(run, eio=run.rng.choice((100, 5000, 1000000)))
+
+
+@kind(2, 1.0, 5.0)
+def enospc(run: Run) -> Fault:
+    return _disk(run, enospc=run.rng.choice((100, 5000, 1000000)))
 
 
 @kind(2, 1.0, 8.0)
-def short_writes(run):
-    return _faults(run, short=run.rng.choice((10000, 500000)))
+def short_writes(run: Run) -> Fault:
+    return _disk(run, short=run.rng.choice((10000, 500000)))
 
 
 @kind(3, 1.0, 10.0)
-def slow_disk(run):
-    return _faults(run, slow=run.rng.choice((5000, 100000, 3000000)))
+def slow_disk(run: Run) -> Fault:
+    return _disk(run, slow=run.rng.choice((5000, 100000, 3000000)))
 
 
 @kind(2, 1.0, 8.0)
-def full_disk(run):
-    victim = _victim(run)
-    if victim is None:
-        return None
-    left = run.rng.choice((0, 200000, 4 << 20))
-    victim.disk.fill(left)
-    victim.allow_exit(3600.0)
-
-    def end():
-        victim.disk.make_room()
-        if not victim.alive():
-            victim.lose_power()
-            victim.start()
-        victim.may_end_until = time.monotonic() + 5.0
-        victim.busy = False
-
-    return f"{victim}: {left} bytes free", end
+def full_disk(run: Run) -> Fault:
+    return _disk(run, left=run.rng.choice((0, 200000, 4 << 20)))
 
 
 @kind(2, 1.0, 4.0)
-def read_only(run):
+def read_only(run: Run) -> Fault:
     """Starts a replica on a read-only disk; it must end with status 1."""
-    victim = _victim(run)
-    if victim is None:
-        return None
-    victim.lose_power()
-    victim.disk.remount("ro")
-    victim.start()
-
-    def end():
-        try:
-            status = victim.process.wait(30.0)
-            if status != 1:
-                run.report_violation(f"{victim} ended with {status} on a read-only disk")
-        except subprocess.TimeoutExpired:
-            run.report_violation(f"{victim} runs on a read-only disk")
+    victims = [replica for replica in _one(run) if not replica.failing]
+    for victim in victims:
         victim.kill()
-        victim.disk.remount("rw")
-        victim.start()
-        victim.busy = False
+        victim.disk.remount("ro")
+        victim.start(wait=False)
 
-    return str(victim), end
+    def undo(victim: Machine) -> None:
+        status = victim.process.wait(PATIENCE * 30)
+        assert status == 1, f"{victim} ended with {status} on a read-only disk"
+        victim.disk.remount("rw")
+        victim.kill()
+        victim.start(wait=False)
+
+    return _occupy(victims, "", undo)
 
 
 # -------------------------------------------------------------------- limits
 
 
-def _limited(run, option, limit):
-    victim = _victim(run)
-    if victim is None:
-        return None
-    victim.lose_power()
-    victim.limits = ("prlimit", f"--{option}={limit}")
-    victim.start()
+def _limited(run: Run, limit: str) -> Fault:
+    victims = _one(run)
+    for victim in victims:
+        victim.kill()
+        victim.start(wait=False, under=("prlimit", f"--{limit}"))
 
-    def end():
-        if not victim.alive() and victim.process.returncode < 0:
-            run.report_violation(f"{victim} died of signal {-victim.process.returncode}"
-                                 f" with a limit of {option}")
-        victim.limits = ()
-        victim.lose_power()
-        victim.start()
-        victim.busy = False
+    def undo(victim: Machine) -> None:
+        status = victim.process.poll() or 0
+        assert status >= 0, f"{victim} died of signal {-status} with the limit {limit}"
+        victim.kill()
+        victim.start(wait=False)
 
-    return f"{victim}: {option} {limit}", end
+    return _occupy(victims, f": {limit}", undo)
 
 
 @kind(1, 3.0, 8.0)
-def few_descriptors(run):
-    return _limited(run, "nofile", run.rng.choice((12, 24, 40, 64)))
+def few_descriptors(run: Run) -> Fault:
+    return _limited(run, f"nofile={run.rng.choice((12, 24, 40, 64, 100))}")
 
 
 @kind(1, 3.0, 8.0)
-def little_memory(run):
-    return _limited(run, "as", run.rng.choice((200, 480, 520, 560)) << 20)
+def little_memory(run: Run) -> Fault:
+    return _limited(run, f"as={run.rng.choice((200, 480, 520, 560)) << 20}")
 
 
 # ------------------------------------------------------------------- members
 
 
 @kind(2, 0.0, 0.0)
-def replace(run):
+def replace(run: Run) -> Fault:
     """A replica is lost for good with its disk; a new replica takes its place."""
-    if run.member_change is not None:
+    if run.replacing is not None or not (victims := _one(run)):
         return None
-    victim = _victim(run)
-    return victim and run.replace(victim)
+    victim, cell = victims[0], victims[0].cell
+    victim.kill()
+    newcomer = cell.new_replica(cell.replicas[-1].number + 1)
+    cell.replicas.remove(victim)
+    cell.replicas.append(newcomer)
+    newcomer.write_config()
+    ok(newcomer.lockd("init", "--join"))
+    newcomer.start(wait=False)
+    process: subprocess.Popen[bytes] | None = None
+
+    def repeat_command() -> bool:
+        nonlocal process
+        if process is not None and process.poll() in (None, 0):
+            return process.returncode == 0
+        master = cell.find_master()
+        process = master and run.lockctl("--timeout", "5s", "member", "replace", victim.number,
+                                         newcomer.number, newcomer.peer, master=master)
+        return False
+
+    run.replacing = repeat_command
+    return f"{victim} is lost, {newcomer} takes its place", lambda: None
 
 
 @kind(2, 0.0, 0.0)
-def transfer(run):
-    run.lockctl("transfer")
-    return "mastership", lambda: None
+def transfer(run: Run) -> Fault:
+    if (master := run.rng.choice(run.cells).find_master()) is None:
+        return None
+    run.lockctl("--timeout", "5s", "transfer", master=master)
+    return f"mastership from {master}", lambda: None
+
+
+# ------------------------------------------------- the files of a protected cell
+
+
+@kind(2, 0.0, 8.0)
+def renew(run: Run) -> Fault:
+    """A replica gets a new certificate, and only at the end the key that goes with it."""
+    victims = [] if run.options.plain else [one for one in _one(run) if one.ready()]
+    if not victims:
+        return None
+    new = protection.authority().replica(victims[0])
+
+    def install(victim: Machine, part: str = "key") -> None:
+        os.replace(new[part], victim.config()["tls"][part])
+        victim.hang_up()
+
+    install(victims[0], "cert")
+    return _occupy(victims, "", install)
+
+
+@kind(2, 0.0, 0.0)
+def revoke(run: Run) -> Fault:
+    """Some clients get a new certificate.  The old one is revoked, which disconnects them."""
+    starting = any(one.process and one.history.stat().st_size == 0 for one in run.clients.all)
+    if run.options.plain or starting:  # It might read the new certificate with the old key.
+        return None
+    authority, name = protection.authority(), run.rng.choice((Clients.PRINCIPAL, protection.HOST))
+    old = shutil.copy(authority.files(f"client-{name}")["cert"], run.folder / "revoked.pem")
+    run.revoked = authority.context(f"client-{name}")
+    authority.client(name)
+    authority.cert("revoke", old)
+    for replica in run.replicas:
+        replica.hang_up()
+    return f"the old certificate of {name}", lambda: None
+
+
+@kind(2, 0.0, 8.0)
+def rotate_audit(run: Run) -> Fault:
+    """Renames all audit logs, as logrotate does, and sends SIGHUP at the end."""
+    victims = [one for one in run.replicas if one.ready() and one.audit_path.exists()]
+    for replica in victims:
+        replica.audit_path.rename(f"{replica.audit_path}.{run.faults['rotate_audit']}")
+
+    def end() -> None:
+        for replica in victims:
+            replica.hang_up()
+
+    return (" ".join(map(str, victims)), end) if victims else None

@@ -4,13 +4,20 @@
 Each host has one interface, a veth pair to the hub: the namespace of this process.  The firewall
 of the hub redirects each connection between two hosts to proxy.c, which has a port for each
 source and target.  So both sides use their real addresses, and a new member needs no special
-configuration.  The firewall also drops packets.
+configuration.  The firewall also drops packets.  The hub's own connections bypass the proxy.
 """
 
-import subprocess
+from __future__ import annotations
 
+import subprocess
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from harness.programs import BUILD
+from harness.tap import PATIENCE
+
+PROXY = BUILD / "tests" / "process" / "chaos" / "proxy"
 HUB = "10.77.255.1"
-CLIENT_PORT, PEER_PORT = 7400, 7500
 
 _TABLE = """
 table ip chaos {
@@ -21,105 +28,114 @@ table ip chaos {
 """
 
 
-def run(*command, **options):
-    """Runs a command that must succeed."""
-    return subprocess.run([str(word) for word in command], check=True, **options)
+def must(*command: Any, lines: Sequence[str] = ()) -> None:
+    """Runs a command that must succeed, with these lines as its input."""
+    subprocess.run([str(word) for word in command], check=True, text=True,
+                   input="".join(f"{line}\n" for line in lines))
+
+
+class Host(NamedTuple):
+    name: str
+    cell: str | None  # None: it has only clients.
+    client: str  # HOST:PORT
+    peer: str
+
+
+class Link(NamedTuple):
+    name: str
+    source: str
+    target: str
+    peers: bool  # It leads to the port for replicas.
 
 
 class Network:
-    def __init__(self, proxy, seed):
-        run("ip", "link", "set", "lo", "up")
-        run("ip", "addr", "add", f"{HUB}/32", "dev", "lo")
-        run("nft", "-f", "-", input=_TABLE.encode())
-        self.hosts = {}  # {name: address}
-        self.links = {}  # {(source, target): names of the links}
-        self.listening = set()  # Hosts whose process runs.
-        self.ports = 20000
-        self.proxy = subprocess.Popen([proxy, str(seed)], stdin=subprocess.PIPE)
+    """It begins with the host "clients"."""
 
-    def close(self):
-        self.proxy.stdin.close()
-        self.proxy.wait(10)
-        for host in list(self.hosts):
-            self.remove(host)
-        run("nft", "delete", "table", "ip", "chaos")
-        run("ip", "addr", "del", f"{HUB}/32", "dev", "lo")
+    def __init__(self, seed: int, tls: bool) -> None:
+        must("ip", "-batch", "-", lines=["link set lo up", f"addr add {HUB}/32 dev lo"])
+        must("nft", "-f", "-", lines=[_TABLE])
+        self.tls = tls
+        self.hosts: list[Host] = []
+        self.links: list[Link] = []
+        self.listening: set[str] = set()  # Hosts whose process runs.
+        self.narrowed: set[str] = set()
+        self.proxy = subprocess.Popen([PROXY, str(seed)], stdin=subprocess.PIPE, bufsize=0)
+        self.add("clients", self.new_address())
 
-    def command(self, line):
+    def close(self) -> None:
+        self.proxy.communicate(timeout=PATIENCE * 10)
+        must("ip", "-batch", "-", lines=[f"addr del {HUB}/32 dev lo", *(
+            f"{what} del {host.name}" for host in self.hosts for what in ("link", "netns"))])
+        must("nft", "delete", "table", "ip", "chaos")
+
+    def command(self, line: str) -> None:
         """Sends a command to proxy.c."""
         self.proxy.stdin.write(line.encode() + b"\n")
-        self.proxy.stdin.flush()
 
     # ----------------------------------------------------------------- hosts
 
-    def add(self, host, address):
-        """Makes a host that is connected with all others."""
-        run("ip", "netns", "add", host)
-        run("ip", "link", "add", host, "type", "veth", "peer", "name", "eth0", "netns", host)
-        run("ip", "link", "set", host, "up")
-        run("ip", "route", "add", f"{address}/32", "dev", host, "src", HUB)
-        for words in (f"link set lo up|link set eth0 up|addr add {address}/32 dev eth0|"
-                      f"route add {HUB} dev eth0|route add default via {HUB} dev eth0").split("|"):
-            run("ip", "-n", host, *words.split())
-        run("nft", "-f", "-", input=f"""
-            add chain ip chaos from_{host}
-            add chain ip chaos to_{host}
-            add rule ip chaos inward iifname {host} jump from_{host}
-            add rule ip chaos outward oifname {host} jump to_{host}""".encode())
-        self.hosts[host] = address
+    def new_address(self) -> str:
+        return f"10.77.0.{len(self.hosts) + 1}"
 
-    def remove(self, host):
-        run("ip", "link", "del", host)
-        run("ip", "netns", "del", host)
-        del self.hosts[host]
+    @staticmethod
+    def enter(name: str) -> tuple[str, ...]:
+        """The words before a command that is to run on this host."""
+        return ("nsenter", f"--net=/run/netns/{name}")
 
-    def link(self, source, target, port):
-        """Redirects connections from `source` to this port of `target` through the proxy."""
-        name = f"{source}-{target}-{port}"
-        self.ports += 1
-        address = self.hosts[target]
-        kind = "frames" if port == PEER_PORT else "bytes"
-        self.command(f"link {name} {HUB}:{self.ports} {address}:{port} {kind}")
-        run("nft", "add", "rule", "ip", "chaos", "lead", "iifname", source, "ip", "daddr", address,
-            "tcp", "dport", port, "dnat", "to", f"{HUB}:{self.ports}")
-        self.links.setdefault((source, target), []).append(name)
-        if target in self.listening:
-            self.command(f"up {name}")
+    def add(self, name: str, address: str, cell: str | None = None, client: str = "",
+            peer: str = "") -> None:
+        """Makes a host.  Within a cell, links lead to `peer`, and from elsewhere to `client`."""
+        must("ip", "-batch", "-", lines=[
+            f"netns add {name}", f"link add {name} type veth peer name eth0 netns {name}",
+            f"link set {name} up", f"route add {address}/32 dev {name} src {HUB}"])
+        must("ip", "-n", name, "-batch", "-", lines=[
+            "link set lo up", "link set eth0 up", f"addr add {address}/32 dev eth0",
+            f"route add {HUB} dev eth0", f"route add default via {HUB} dev eth0"])
+        new = Host(name, cell, client, peer)
+        must("nft", "-f", "-", lines=[
+            f"add chain ip chaos from_{name}", f"add chain ip chaos to_{name}",
+            f"add rule ip chaos inward iifname {name} jump from_{name}",
+            f"add rule ip chaos outward oifname {name} jump to_{name}",
+            *(self._link(source, target) for old in self.hosts
+              for source, target in ((old, new), (new, old)) if target.cell is not None)])
+        self.hosts.append(new)
 
-    def links_to(self, target):
-        return [name for (_, end), names in self.links.items() if end == target
-                for name in names]
+    def _link(self, source: Host, target: Host) -> str:
+        """Gives the proxy a link; returns the rule that redirects connections to it."""
+        link = Link(f"{source.name}-{target.name}", source.name, target.name,
+                    source.cell == target.cell)
+        here = f"{HUB}:{20000 + len(self.links)}"
+        there = target.peer if link.peers else target.client
+        self.links.append(link)
+        self.command(f"link {link.name} {here} {there} "
+                     f"{'frames' if link.peers or self.tls else 'bytes'}")
+        if target.name in self.listening:
+            self.command(f"up {link.name}")
+        address, port = there.split(":")
+        return (f"add rule ip chaos lead iifname {source.name} ip daddr {address} tcp dport {port} "
+                f"dnat to {here}")
 
-    def up(self, host):
-        self.listening.add(host)
-        for name in self.links_to(host):
-            self.command(f"up {name}")
-
-    def down(self, host):
-        """Call when its process has ended: the proxy refuses connections, as its host would."""
-        self.listening.discard(host)
-        for name in self.links_to(host):
-            self.command(f"down {name}")
+    def listen(self, name: str, running: bool) -> None:
+        """While no process runs on a host, the proxy refuses connections, as the host would."""
+        (self.listening.add if running else self.listening.discard)(name)
+        for link in self.links:
+            if link.target == name:
+                self.command(f"{'up' if running else 'down'} {link.name}")
 
     # ---------------------------------------------------------------- faults
 
-    def rule(self, name, direction, **rule):
-        """Sets the faults of one direction of a link; without arguments it has none."""
-        words = " ".join(f"{key}={value}" for key, value in rule.items())
-        self.command(f"set {name} {direction} {words}")
+    def drop(self, name: str, directions: Sequence[str], percent: int) -> None:
+        sample = f"numgen random mod 100 < {percent}" if percent < 100 else ""
+        must("nft", "-f", "-", lines=[f"add rule ip chaos {direction}_{name} {sample} drop"
+                                      for direction in directions])
 
-    def drop(self, host, directions=("from", "to"), percent=100):
-        sample = ["numgen", "random", "mod", "100", "<", percent] if percent < 100 else []
-        for direction in directions:
-            run("nft", "add", "rule", "ip", "chaos", f"{direction}_{host}", *sample, "drop")
+    def pass_all(self, name: str) -> None:
+        must("nft", f"flush chain ip chaos from_{name}; flush chain ip chaos to_{name}")
 
-    def pass_all(self, host):
-        for direction in ("from", "to"):
-            run("nft", "flush", "chain", "ip", "chaos", f"{direction}_{host}")
+    def narrow(self, name: str) -> None:
+        self.narrowed.add(name)
+        must("tc", *f"qdisc add dev {name} root tbf rate 400kbit burst 16k latency 300ms".split())
 
-    def narrow(self, host, rate="400kbit"):
-        run("tc", "qdisc", "add", "dev", host, "root", "tbf", "rate", rate, "burst", "16k",
-            "latency", "300ms")
-
-    def widen(self, host):
-        run("tc", "qdisc", "del", "dev", host, "root")
+    def widen(self, name: str) -> None:
+        self.narrowed.remove(name)
+        must("tc", "qdisc", "del", "dev", name, "root")

@@ -15,8 +15,9 @@
  * `forth` is the direction from the side that connected to the side that accepted.  On a link
  * of `frames`, the bytes forth are frames of paxos/codec.h.  The proxy handles them one by one,
  * so it can lose, repeat or corrupt single frames; their checksums must detect a flipped bit.
- * Other bytes have no checksum.  They are delayed, split, stalled and cut off, but never
- * changed.
+ * If a connection of such a link has TLS, its records take the place of frames, in both
+ * directions.  Other bytes have no checksum.  They are delayed, split, stalled and cut off, but
+ * never changed.
  */
 #include <arpa/inet.h>
 #include <assert.h>
@@ -54,6 +55,7 @@ enum {
     NAME_SIZE = 32,
     HELD_MAX = 4 << 20, /* Buffered bytes of a flow before the proxy stops reading. */
     FRAME_MAX = 16 << 20,
+    TLS_HANDSHAKE = 22, /* The first byte of a connection with TLS. */
     READ_SIZE = 1 << 16
 };
 
@@ -85,6 +87,7 @@ struct pipe {
     struct pipe *next;
     struct link *link;
     int near, far; /* Sockets; -1: closed. */
+    bool used, tls;
     struct flow flows[2];
 };
 
@@ -261,6 +264,9 @@ static size_t frame_length(const struct flow *f)
     if (f->frame_size < 6) {
         return 0;
     }
+    if (f->pipe->tls) { /* u8 type, u16 version, u16 length. */
+        return 5 + (((size_t)at[3] << 8) | at[4]);
+    }
     if (!f->hello_done) { /* A hello: u32 magic, u16 length. */
         return 6 + (((size_t)at[4] << 8) | at[5]);
     }
@@ -322,10 +328,14 @@ static void on_readable(struct ev_loop *l, ev_io *w, int events)
         }
         return;
     }
+    if (count > 0 && !f->pipe->used) {
+        f->pipe->used = true;
+        f->pipe->tls = bytes[0] == TLS_HANDSHAKE;
+    }
     if (count == 0) {
         f->ended = true;
         ev_io_stop(l, w);
-    } else if (link->frames && f->way == FORTH) {
+    } else if (link->frames && (f->way == FORTH || f->pipe->tls)) {
         gather_frames(f, bytes, (size_t)count);
     } else {
         append(f, bytes, (size_t)count);

@@ -1,248 +1,208 @@
 # SPDX-License-Identifier: Apache-2.0
-"""run.py -- the run of one cell.
+"""run.py -- one run with new cells: what all workloads have in common.
 
-    inject_all()             heal()         judge()
-    |--x---x-xx--x----x--x-|-- no faults --|-- lockcheck(1)
+    start()   operate()               heal()         judge()
+    |--------|--x---x-xx--x----x--x-|-- no faults --|-- the histories
 
-While there are faults, only safety is required.  lockcheck(1) checks it afterwards, from the
-histories of the clients.  heal() checks liveness: within a minute after the last fault there must
-be a master, every client must make progress, and all replicas must have the same state.
+While there are faults, only safety is required, which judge() checks afterwards.  heal() checks
+liveness, with generous limits.
 """
 
-import heapq
-import itertools
+from __future__ import annotations
+
+import abc
+import argparse
+import collections
+import pathlib
 import random
 import shutil
+import ssl
 import subprocess
+import tempfile
 import time
+from collections.abc import Callable, Sequence
+from typing import Any
 
-import nemesis
-from host import Client, Replica, Server
-from net import CLIENT_PORT, PEER_PORT, Network
+from chaos import nemesis
+from chaos.clients import Clients, Program
+from chaos.machines import HostedGroup, Machine, Site
+from chaos.net import Network
+from harness import protection
+from harness.cell import STEADY, Cell
+from harness.programs import BUILD, LOCKCTL, environment
+from harness.tap import PATIENCE, wait_for
+from harness.user import give_away
 
-from harness.tap import wait_for
-
-CLIENTS = 3
-TIMEOUT_S = 60.0
+STEP_S = 3.0  # From one step to the next, on average.
+LIMIT_S = 30  # For whatever must happen; wait_for() multiplies it.
 
 
-class Failed(Exception):
-    """A violation by the cell, the library or a tool."""
+class Run(abc.ABC):
+    """A violation is an AssertionError.  Call close() in any state."""
 
+    CELLS: Sequence[str] = ("east", "west", "north")
+    REPLICAS: Sequence[int] = (3,)  # One of these numbers is drawn.
+    KINDS: Sequence[str] = tuple(nemesis.KINDS)  # The faults under which the rules hold.
+    STEPS: int
+    STEPS_PER_RUN = 120
+    clients: Clients
 
-class Run:
-    def __init__(self, build, folder, seed, fenced=True, lying=False):
-        self.build = build
-        self.folder = folder
+    def __init__(self, options: argparse.Namespace, seed: int) -> None:
+        self.options = options
         self.seed = seed
-        self.rng = random.Random(seed)
-        self.lease_reads = self.rng.random() < 0.3
-        self.slow = self.rng.choice((0, 300, 3000))  # Microseconds of a sync.
-        # Threads that serve the clients: none, always, or only when there is much to do.
-        self.io_threads, self.io_busy_percent = self.rng.choice(((0, 0), (2, 0), (2, 5)))
-        self.fenced = fenced
-        self.lying = lying
+        # The number of draws for targets depends on timing, so the plan has a stream of its own.
+        self.plan, self.rng = random.Random(seed), random.Random(f"targets {seed}")
         self.started_at = time.monotonic()
-        self.counts = {}
-        self.violations = []
-        self.narrowed = set()  # Hosts with a limited bandwidth.
-        self.member_change = None  # Until it is done: (words for lockctl, its process).
-        folder.mkdir(parents=True)
-        self.network = Network(self.tool("tests/process/chaos/proxy"), seed)
-        self.network.add("clients", "10.77.2.1")
-        count = self.rng.choice((3, 5))
-        self.replicas = [Replica(self, number) for number in range(1, count + 1)]
-        self.highest = count
+        self.faults: collections.Counter[str] = collections.Counter()
+        self.server: Program | None = None
+        self.revoked: ssl.SSLContext | None = None  # With the last certificate that was revoked.
+        self.replacing: Callable[[], bool] | None = None  # Continues a change of members.
+        self.folder = pathlib.Path(tempfile.mkdtemp())
+        give_away(BUILD, self.folder)
+        protection.replica_files.cache_clear()  # A run may have failed within a renewal.
+
+        # Threads serve the clients always, only when there is much to do, or never.
+        threads, busy = self.plan.choice([(2, 0), (2, 5)] + [(0, 0)] * options.plain)
+        settings = {"lease_reads": self.plan.random() < 0.3, "io_threads": threads,
+                    "io_busy_percent": busy}
+        if len(self.CELLS) > 1 and not options.tight:
+            settings.update(STEADY)
+        self.network = Network(seed, tls=not options.plain)
+        self.site = Site(self.network, random.Random(seed), self.plan.choice((0, 300, 3000)))
+        self.group = HostedGroup(
+            *self.CELLS, count=self.plan.choice(self.REPLICAS), site=self.site, plain=options.plain,
+            principals=() if options.plain else (Clients.PRINCIPAL,), disk_reserve_mib=8,
+            **settings)
+        self.cells: list[Cell] = list(self.group.cells.values())
+        self.log(f"seed {seed}: {len(self.replicas)} replicas, {self.site.sync_us} us a sync, "
+                 f"{settings}")
+
+    @abc.abstractmethod
+    def start(self) -> None:
+        """Starts cells and clients."""
+
+    @abc.abstractmethod
+    def operate(self, steps: int) -> None:
+        """Injects faults; all have ended when this returns."""
+
+    def inspect(self) -> None:
+        """Reads what the rules need from the cells, after the end of the clients."""
+
+    @abc.abstractmethod
+    def judge(self) -> int:
+        """Checks the histories; returns the number of calls."""
+
+    # ------------------------------------------------------------- tools
+
+    @property
+    def replicas(self) -> list[Machine]:
+        return [replica for cell in self.cells for replica in cell.replicas]
+
+    def log(self, text: str) -> None:
+        print(f"{time.monotonic() - self.started_at:7.1f} s  {text.strip()}", flush=True)
+        with open(self.folder / "operator.log", "a", encoding="utf-8") as file:
+            print(time.monotonic_ns(), text.strip(), file=file)  # The clock of the histories.
+
+    def start_clients(self, workload: str, cells: Sequence[Cell], **options: int) -> None:
+        """Each client knows only one of `cells`."""
+        self.clients = Clients(self.folder, workload, cells, self.seed,
+                               enter=self.network.enter("clients"), **options)
+
+    def lockctl(self, *words: Any, master: Machine | None = None) -> subprocess.Popen[bytes]:
+        """Starts a lockctl: as root at the local socket of `master`, or as the administrator."""
+        endpoints = self.group.endpoints if master is None else master.local
+        return subprocess.Popen(
+            [LOCKCTL, "--endpoints", endpoints, *map(str, words)], stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            env=environment(self.group.root.identity(protection.ADMIN)))
+
+    # ------------------------------------------------------------ faults
+
+    def begin(self, kind: str, remark: str = "") -> Callable[[], None]:
+        """Begins a fault; returns the function that ends it."""
+        fault = nemesis.KINDS[kind].begin(self)
+        if not fault:  # It has no target at the moment.  The number of faults stays as planned.
+            return self.begin("reset", remark)
+        self.faults[kind] += 1
+        self.log(f"{kind:<16} {remark}  {fault[0]}")
+        return fault[1]
+
+    def supervise(self) -> None:
         for replica in self.replicas:
-            self._connect(replica)
-        self.server = Server(self)
-        self.clients = [Client(self, number) for number in range(1, CLIENTS + 1)]
+            if (cause := replica.supervise()) is not None:
+                self.log(f"{replica} ended: {cause[:150]}")
+        for program in filter(None, (*self.clients.all, self.server)):
+            program.check()
+        if self.replacing is not None and self.replacing():
+            self.replacing = None
 
-    def tool(self, name):
-        return self.build / name
-
-    def print(self, text):
-        print(f"{time.monotonic() - self.started_at:7.1f} s  {text}", flush=True)
-
-    def report_violation(self, text):
-        self.print(f"VIOLATION: {text}")
-        self.violations.append(text)
-
-    def _connect(self, newcomer):
-        """Makes links from and to all other replicas, and from the clients."""
-        self.network.link("clients", newcomer.host, CLIENT_PORT)
-        for replica in self.replicas:
-            for ends in ((newcomer.host, replica.host), (replica.host, newcomer.host)):
-                if replica is not newcomer and ends not in self.network.links:
-                    self.network.link(*ends, PEER_PORT)
-
-    def start(self):
-        self.print(f"seed {self.seed}: {len(self.replicas)} replicas, "
-                  f"{'with' if self.lease_reads else 'no'} lease reads, {self.slow} us a sync, "
-                  f"{self.io_threads} threads from {self.io_busy_percent} % on")
-        for replica in self.replicas:
-            replica.init(self.replicas)
-        for replica in self.replicas:
-            replica.start()
-        wait_for("the cell to form", self.master, TIMEOUT_S)
-        for replica in self.replicas if self.lying else []:
-            replica.disk.set_faults(lies=1)
-        self.server.start()
-        for client in self.clients:
-            client.start()
-
-    def master(self):
-        for replica in self.replicas:
-            status = replica.status(0.3) if replica.alive() else None
-            if status is not None and status["role"] == "master" and status["serving"]:
-                return replica
-        return None
-
-    # --------------------------------------------------------------- members
-
-    def lockctl(self, *words, timeout="5s"):
-        """Starts a lockctl, which may fail; returns the process."""
-        endpoints = ",".join(f"{replica.address}:{CLIENT_PORT}" for replica in self.replicas)
-        with open(self.folder / "lockctl.log", "ab") as log:
-            return subprocess.Popen(
-                [str(word) for word in (self.tool("tools/lockctl"), "--endpoints", endpoints,
-                                        "--timeout", timeout, *words)],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def replace(self, victim):
-        victim.destroy()
-        self.replicas.remove(victim)
-        self.highest += 1
-        newcomer = Replica(self, self.highest)
-        self.replicas.append(newcomer)
-        self._connect(newcomer)
-        newcomer.init(self.replicas, "--join")
-        newcomer.start()
-        words = ("member", "replace", victim.number, newcomer.number, newcomer.peer)
-        self.member_change = (words, None)
-        return f"{victim} is lost, {newcomer} takes its place", lambda: None
-
-    def _change_members(self):
-        """Repeats the pending `lockctl member replace` until it succeeds."""
-        if self.member_change is None:
-            return
-        words, process = self.member_change
-        if process is None or process.poll() not in (None, 0):
-            self.member_change = (words, self.lockctl(*words))
-        elif process.poll() == 0:
-            self.member_change = None
-
-    # ---------------------------------------------------------------- faults
-
-    def supervise(self):
-        for replica in self.replicas:
-            violation = replica.supervise()
-            if violation:
-                self.report_violation(violation)
-        self._change_members()
-        if self.violations:
-            raise Failed(self.violations[0])
-
-    def begin(self, injection):
-        """Begins an injection; returns the function that ends it."""
-        _, _, _, function = nemesis.KINDS[injection.kind]
-        fault = function(self)
-        if not fault:
-            # No target for this kind at the moment.  Delay the network instead, so that the number
-            # of injections is as planned.
-            injection = injection._replace(kind="delay")
-            fault = nemesis.delay(self)
-        text, end = fault
-        self.counts[injection.kind] = self.counts.get(injection.kind, 0) + 1
-        self.print(f"{injection.kind:<16} {injection.seconds:4.1f} s  {text}")
-        return end
-
-    def inject_all(self, plan):
-        start, order, due = time.monotonic(), itertools.count(), []
-        for injection in plan:
-            heapq.heappush(due, (start + injection.at, next(order), injection))
-        while due:
-            now = time.monotonic()
-            while due and due[0][0] <= now:
-                _, _, what = heapq.heappop(due)
-                if isinstance(what, nemesis.Injection):
-                    end = self.begin(what)
-                    heapq.heappush(due, (time.monotonic() + what.seconds, next(order), end))
-                else:
-                    what()
+    def sleep(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while (left := end - time.monotonic()) > 0:
             self.supervise()
-            time.sleep(0.05)
+            time.sleep(min(left, 0.05))
 
-    # ---------------------------------------------------------------- checks
-
-    def _until(self, what, condition):
-        def look():
+    def until(self, what: str, condition: Callable[[], object], every: float = 0.1) -> None:
+        def look() -> object:
             self.supervise()
             return condition()
 
         start = time.monotonic()
-        try:
-            wait_for(what, look, TIMEOUT_S, every=0.2)
-        except AssertionError as error:
-            raise Failed(f"after the last fault: {error}") from error
+        wait_for(what, look, LIMIT_S, every)
         if time.monotonic() > start + 5.0:
-            self.print(f"    it took {time.monotonic() - start:.1f} s for {what}")
+            self.log(f"it took {time.monotonic() - start:.1f} s for {what}")
 
-    def _settled(self):
-        statuses = [replica.status() for replica in self.replicas]
-        if any(status is None for status in statuses):
-            return False
-        return len({(status["slot_applied"], status["digest"]) for status in statuses}) == 1
+    def wait_whole(self) -> None:
+        """Waits until all replicas run and are members, and each cell has a master."""
+        self.until("all replicas to run", lambda: all(one.ready() for one in self.replicas))
+        self.until("a master", lambda: all(cell.find_master() for cell in self.cells))
+        self.until("the change of members", lambda: self.replacing is None)
 
-    def heal(self):
-        self.print("no more faults")
-        self._until("a master", self.master)
-        self._until("the change of members", lambda: self.member_change is None)
-        sizes = [client.history.stat().st_size for client in self.clients]
-        self._until("progress of every client", lambda: all(
-            client.history.stat().st_size > size + 5000
-            for client, size in zip(self.clients, sizes)))
-        for client in self.clients:
-            client.signal(15)
-        start = time.monotonic()
-        for client in self.clients:
-            violation = client.end()
-            if violation:
-                raise Failed(violation)
-        if time.monotonic() > start + 5.0:
-            self.print(f"    it took {time.monotonic() - start:.1f} s for the clients to end")
-        self._until("all replicas to have the same state", self._settled)
+    def wait_for_progress(self) -> None:
+        sizes = {client: client.history.stat().st_size for client in self.clients.all}
+        self.until("progress of every client", lambda: all(
+            client.history.stat().st_size > size + 5000 for client, size in sizes.items()))
+
+    # --------------------------------------------------------------- end
+
+    def heal(self) -> None:
+        self.log("no more faults")
+        self.wait_whole()
+        self.wait_for_progress()
+        self.clients.finish()
+        self.inspect()
+        self.wait_whole()
+        self.until("equal states", lambda: all(cell.settled() for cell in self.cells))
+        for replica in [] if self.options.plain else self.replicas:
+            self.until(f"{replica} to use its new certificate, CRL and audit log",
+                       lambda: replica.uses_current_files(self.revoked))
         for replica in self.replicas:
-            replica.supervised = False
-            replica.signal(15)
+            replica.process.terminate()
         for replica in self.replicas:
-            status = replica.process.wait(TIMEOUT_S)
-            if status != 0:
-                raise Failed(f"{replica} ended with {status} after SIGTERM")
-            violation = replica.violation()
-            if violation:
-                raise Failed(violation)
+            status = replica.process.wait(PATIENCE * LIMIT_S)
+            assert status == 0, f"{replica} ended with {status} after SIGTERM"
+        for replica in self.site.machines:
+            replica.check_log()
 
-    def judge(self):
-        """Checks all histories with lockcheck(1); returns the number of calls."""
-        path = self.folder / "history.jsonl"
-        with open(path, "wb") as out:
-            for client in self.clients:
-                client.collect_pending()
-                with open(client.history, "rb") as file:
-                    shutil.copyfileobj(file, out)
-        done = subprocess.run([self.tool("tools/lockcheck"), path], capture_output=True,
-                              text=True, check=False)
-        output = done.stdout.strip().splitlines() or [done.stderr.strip()]
-        self.print(output[-1])
-        if done.returncode != 0:
-            raise Failed("\n".join(output))
-        return int(output[-1].split()[0])
+    def keep_evidence(self, target: pathlib.Path) -> None:
+        self.end_processes()
+        folders = {"": self.folder, **{cell.name: cell.folder for cell in self.cells}}
+        for name, folder in folders.items():
+            shutil.copytree(folder, target / name, dirs_exist_ok=True,
+                            ignore=shutil.ignore_patterns("*.sock", "ballast", "filler"))
 
-    def end(self):
-        """Ends all processes and removes all mounts; call in any state."""
-        for host in (*self.clients, self.server, *self.replicas):
-            host.kill()
-        for replica in self.replicas:
-            replica.disk.destroy()
+    def end_processes(self) -> None:
+        if hasattr(self, "clients"):  # start() may have failed.
+            self.clients.kill()
+        if self.server is not None:
+            self.server.kill()
+        self.group.kill()
+
+    def close(self) -> None:
+        self.end_processes()
+        for machine in self.site.machines:
+            machine.disk.destroy()
+        for cell in reversed(self.cells):
+            cell.end()
         self.network.close()
+        shutil.rmtree(self.folder)

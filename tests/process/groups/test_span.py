@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Transactions between real cells: their results, and what clients and operators see while one
-waits for a cell.  The simulator and tools/dev/group-chaos.sh --transfers test them in volume."""
+waits for a cell.  The simulator and the chaos workload `transfers` test them in volume."""
 
 from __future__ import annotations
 

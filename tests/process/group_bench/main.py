@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""measure.py -- what changes of a group, and transactions between its cells, cost;
+"""main.py -- what changes of a group, and transactions between its cells, cost;
 tools/dev/bench-group.sh starts it."""
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from typing import Any
 sys.dont_write_bytecode = True
 sys.path[0] = str(pathlib.Path(__file__).resolve().parents[1])
 
-from group_chaos.clients import Clients
-from group_chaos.history import longest_probe_ms
-from group_chaos.measure_commits import measure_commits
+from chaos.clients import Clients
+from chaos.history import longest_probe_ms
+from group_bench.commits import measure_commits
 from harness.cell import Cell, elapsed
 from harness.group import Group, look
 from harness.measuring import show
@@ -49,14 +49,15 @@ def pauses(files: int, size: int, moves: int) -> list[float]:
                              "content": "x" * size} for number in range(files)])
         group.form()
         times = []
-        with Clients([group.endpoints], group.root.folder, 1, seed=1, mode="probe") as clients:
-            for _ in range(moves):
-                time.sleep(0.5)  # The stores finish with the last move.
-                target, start = group.other("d0"), time.monotonic_ns()
-                group.ctl("group", "move", "d0", target.name, "--max-pause", "10s", timeout=120)
-                clients.wait_for_probes(0, time.monotonic_ns())
-                times.append((start, time.monotonic_ns()))
-            calls = clients.finish()
+        clients = Clients(group.root.folder, "probe", [group.root], seed=1)
+        for _ in range(moves):
+            time.sleep(0.5)  # The stores finish with the last move.
+            target, start = group.other("d0"), time.monotonic_ns()
+            group.ctl("group", "move", "d0", target.name, "--max-pause", "10s", timeout=120)
+            clients.wait_for("probe")
+            times.append((start, time.monotonic_ns()))
+        clients.finish()
+        calls = clients.calls()
         return [longest_probe_ms(calls, 0, *when) for when in times]
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""history.py -- what the chaos clients of a group recorded, and the rules that it must obey.
+"""history.py -- what the clients of a group recorded, and the rules for the workload `moves`.
 
 Each line of a history has the members of a Call, but for the process:
 

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * locks.c -- the chaos client's locks and ephemeral nodes.
+ * group_locks.c -- the chaos client's locks and ephemeral nodes.
  *
  * A holding is recorded with the time for which the library called it certain, not with what
  * the cell did.  So two holdings overlap exactly if two programs could have acted at once.
  */
-#include "tests/process/group_chaos/client.h"
+#include "tests/process/chaos/client/client.h"
 
 #include <stdio.h>
 
 enum {
-    KEPT_LEASE_MS = 4000, /* A move waits for the next KeepAlive, a third of this. */
     ABANDONED_LEASE_MS = 1000,
     ABANDONED_DELAY_MS = 300,
+    SHORT_LEASE_MS = 4000,
 };
 
 struct holding {
@@ -72,7 +72,7 @@ static void release(struct holding *h)
 /* Queues for a lock, or tries one that another thread keeps. */
 void contend(struct worker *w)
 {
-    if (!has_session(w, (struct lockd_session_options){.lease_ms = KEPT_LEASE_MS})) {
+    if (!has_session(w, w->lease_ms, /* cache= */ false)) {
         return;
     }
     const bool kept = draw(w, 4) == 0;
@@ -90,7 +90,7 @@ void abandon(struct worker *w)
     for (int i = 0; i < 50 && !is_stopping(); i++) {
         rest(w, 100);
     }
-    if (!has_session(w, (struct lockd_session_options){.lease_ms = ABANDONED_LEASE_MS})) {
+    if (!has_session(w, ABANDONED_LEASE_MS, /* cache= */ false)) {
         return;
     }
     struct holding h = {.directory = draw_directory(w), .node = "kept"};
@@ -129,7 +129,9 @@ static void use(struct worker *w, const struct holding *h, struct lockd_handle *
 void keep(struct worker *w)
 {
     rest(w, 100);
-    if (!has_session(w, (struct lockd_session_options){.lease_ms = KEPT_LEASE_MS})) {
+    /* A move waits for the next KeepAlive.  With a cache there is one a second, however long
+     * the lease is. */
+    if (!has_session(w, w->lease_ms, /* cache= */ w->lease_ms > SHORT_LEASE_MS)) {
         return;
     }
     const bool for_ever = w->number % 3 == 0;

@@ -6,7 +6,10 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterator
 
-from group_chaos.history import Call, History, violations
+from chaos.history import Call, History, violations
+
+# faults() needs a successful call of each kind, in a directory that has lost nothing.
+NEEDED = ("hold", "append", "increment", "event", "own", "read")
 
 
 def with_calls(history: History, *calls: Call) -> History:
@@ -36,8 +39,9 @@ def faults(history: History) -> Iterator[tuple[str, History]]:
     read = increment._replace(kind="read", **later)
     yield "stale read", with_calls(history, read._replace(number=read.number - 1))
     yield "value from nowhere", with_calls(history, read._replace(number=read.number + 1000))
-    yield "event missed", with_calls(history, event._replace(number=event.number + 1000))
-    yield "event repeated", with_calls(history, event._replace(kind="gap"), event)
+    event = event._replace(process=-1)  # A real watch may have ended with a gap.
+    yield "event missed", with_calls(history, event, event._replace(number=event.number + 1000))
+    yield "event repeated", with_calls(history, event, event._replace(kind="gap"), event)
 
     log = history.logs[append.directory]
     yield "done twice", with_log(history, append.directory, [*log, append.word])

@@ -6,7 +6,7 @@
  * numbered receipt in the `log` of each of its accounts.  So the receipts show afterwards
  * whether it was executed everywhere, and only once, even if its client was killed.
  */
-#include "tests/process/group_chaos/client.h"
+#include "tests/process/chaos/client/client.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,7 +15,6 @@
 
 enum {
     LEGS_MAX = 3, /* Accounts of a transfer. */
-    LEASE_MS = 4000,
     ACQUIRE_MS = 100,
 };
 
@@ -37,7 +36,7 @@ struct transfer {
 static void draw_legs(struct worker *w, struct transfer *t)
 {
     int directory = draw(w, w->directories), sum = 0;
-    snprintf(t->id, sizeof(t->id), "%d.%d.%" PRIu64, w->process, w->number, ++w->appended);
+    snprintf(t->id, sizeof(t->id), "%d.%d.%" PRIu64, w->process, w->number, ++w->written);
     t->count = 2 + (size_t)draw(w, LEGS_MAX - 1);
     for (size_t i = 0; i < t->count; i++) {
         t->legs[i].directory = directory;
@@ -133,8 +132,7 @@ static void transfer_under(struct worker *w, const struct lockd_lock *lock)
 
 void transfer(struct worker *w)
 {
-    const struct lockd_session_options options = {.lease_ms = LEASE_MS, .cache = w->caches};
-    if (has_session(w, options)) {
+    if (has_session(w, w->lease_ms, w->caches)) {
         transfer_under(w, /* lock= */ NULL);
         rest(w, 40);
     }
@@ -146,12 +144,13 @@ void transfer_cached(struct worker *w)
     transfer(w);
 }
 
+/* The lock may be in any cell. */
 void transfer_guarded(struct worker *w)
 {
     char name[NAME_SIZE];
     const struct lockd_lock_options options = {.size = sizeof(options), .create = true};
     struct lockd_lock *lock = NULL;
-    if (!has_session(w, (struct lockd_session_options){.lease_ms = LEASE_MS})) {
+    if (!has_session(w, w->lease_ms, /* cache= */ false)) {
         return;
     }
     if (lockd_acquire(w->session, name_in(name, draw(w, w->directories), "guard"), &options,

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * transactions.c -- a thread that changes several files at once.
+ * cell_transactions.c -- a thread that changes several files at once.
  *
  * It moves values between accounts and reads all of them at one moment.  While it holds a lock,
  * it writes a file that depends on the lock, and after the release it tries that once more.  It
  * also holds one of two places of a lock.
  */
-#include "tests/process/chaos/client.h"
+#include "tests/process/chaos/client/cell.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-enum { ACCOUNTS = 4, PLACES = 2, MEMBERS_SIZE = LINE_SIZE - 100 };
+enum { ACCOUNTS = 4, PLACES = 2 };
 
 static const char *const accounts[ACCOUNTS] = {"/ls/local/a0", "/ls/local/a1", "/ls/local/a2",
                                                "/ls/local/a3"};
@@ -22,13 +22,6 @@ static const char *outcome_of(enum lockd_rc rc, const struct lockd_answer *answe
     return rc == LOCKD_OK          ? answer->succeeded ? "ok" : "mismatch"
            : rc == LOCKD_E_UNKNOWN ? "unknown"
                                    : "failed";
-}
-
-static void check_usage(enum lockd_rc rc, const char *what)
-{
-    if (rc == LOCKD_E_INVALID || rc == LOCKD_E_PROTOCOL || rc == LOCKD_E_DENIED) {
-        give_up(what, lockd_strerror(rc));
-    }
 }
 
 /* Adds `"key":{"name":value,...}` for the first `count` of these accounts. */
@@ -58,7 +51,7 @@ static bool read_accounts(struct worker *w, bool in_session, struct file ret_fil
     struct lockd_answer *answer = NULL;
     const uint64_t start = now();
     const enum lockd_rc rc =
-        lockd_commit(client, in_session ? w->session : NULL, &txn, TIMEOUT_MS, &answer);
+        lockd_commit(w->client, in_session ? w->session : NULL, &txn, CALL_MS, &answer);
     const uint64_t end = now();
     check_usage(rc, "read accounts");
     for (int i = 0; i < ACCOUNTS && rc == LOCKD_OK; i++) {
@@ -72,8 +65,8 @@ static bool read_accounts(struct worker *w, bool in_session, struct file ret_fil
     if (rc == LOCKD_OK) {
         char members[MEMBERS_SIZE];
         add_object(members, 0, "read", all, ret_files, ACCOUNTS);
-        record("{\"op\":\"txn\",%s,\"start\":%" PRIu64 ",\"end\":%" PRIu64 "}\n", members,
-               start, end);
+        record_line("{\"op\":\"txn\",%s,\"start\":%" PRIu64 ",\"end\":%" PRIu64 "}\n", members,
+                    start, end);
     }
     lockd_answer_free(answer);
     return rc == LOCKD_OK;
@@ -120,7 +113,7 @@ static void change_accounts(struct worker *w, bool in_session, const struct file
     struct lockd_answer *answer = NULL;
     const uint64_t start = record_start(w, members);
     const enum lockd_rc rc =
-        lockd_commit(client, in_session ? w->session : NULL, &txn, TIMEOUT_MS, &answer);
+        lockd_commit(w->client, in_session ? w->session : NULL, &txn, CALL_MS, &answer);
     check_usage(rc, "change accounts");
     record_outcome(w, start, members, outcome_of(rc, answer));
     lockd_answer_free(answer);
@@ -146,7 +139,7 @@ static void write_guarded(struct worker *w, const struct lockd_lock *lock,
              "\"token\":%" PRIu64,
              put.name, next.value, token);
     const uint64_t start = record_start(w, members);
-    const enum lockd_rc rc = lockd_write(client, NULL, &put, TIMEOUT_MS, NULL);
+    const enum lockd_rc rc = lockd_write(w->client, NULL, &put, CALL_MS, NULL);
     check_usage(rc, put.name);
     record_outcome(w, start, members,
                    rc == LOCKD_OK          ? "ok"
@@ -172,8 +165,7 @@ static void hold(struct worker *w, const char *name, uint64_t places)
     }
     snprintf(members, sizeof members,
              "\"name\":\"%s\",\"token\":%" PRIu64 ",\"places\":%" PRIu64, name, token, places);
-    record("{\"op\":\"acquire\",%s,\"start\":%" PRIu64 ",\"end\":%" PRIu64 "}\n", members,
-           start, granted);
+    record_lock("acquire", members, start, granted);
     snprintf(sequencer, sizeof sequencer, "%s", lockd_lock_sequencer(lock));
     if (places == 0) {
         write_guarded(w, draw(w, 2) == 0 ? lock : NULL, sequencer, token);
@@ -182,13 +174,11 @@ static void hold(struct worker *w, const char *name, uint64_t places)
     }
     const uint64_t end = now();
     if (lockd_lock_valid_for_ms(lock) > 0 && lockd_lock_token(lock) == token) {
-        record("{\"op\":\"hold\",%s,\"start\":%" PRIu64 ",\"end\":%" PRIu64 "}\n", members,
-               granted, end);
+        record_lock("hold", members, granted, end);
     }
-    const bool released = lockd_release(lock, TIMEOUT_MS) == LOCKD_OK;
+    const bool released = lockd_release(lock, CALL_MS) == LOCKD_OK;
     if (released) {
-        record("{\"op\":\"release\",%s,\"start\":%" PRIu64 ",\"end\":%" PRIu64 "}\n", members,
-               end, now());
+        record_lock("release", members, end, now());
     }
     lockd_lock_free(lock);
     if (places == 0 && sequencer[0] != '\0') {
@@ -196,31 +186,18 @@ static void hold(struct worker *w, const char *name, uint64_t places)
     }
 }
 
-void *use_transactions(void *worker)
+void use_transactions(struct worker *w)
 {
-    struct worker *w = worker;
-    while (!stopping) {
-        struct file files[ACCOUNTS];
-        const bool in_session =
-            has_session(w, 1000 + (uint32_t)draw(w, 5000), /* cache= */ false) &&
-            draw(w, 3) > 0;
-        switch (draw(w, 8)) {
-        case 0:
-            if (w->session != NULL) {
-                hold(w, "/ls/local/guard", 0);
-            }
-            break;
-        case 1:
-            if (w->session != NULL) {
-                hold(w, "/ls/local/places", PLACES);
-            }
-            break;
-        default:
-            if (read_accounts(w, in_session, files) && draw(w, 3) > 0) {
-                change_accounts(w, in_session, files);
-            }
-        }
-        rest(w, 8);
+    struct file files[ACCOUNTS];
+    const bool in_session =
+        has_session(w, 1000 + (uint32_t)draw(w, 5000), /* cache= */ false) && draw(w, 3) > 0;
+    const int choice = draw(w, 8);
+    if (choice == 0 && w->session != NULL) {
+        hold(w, "/ls/local/guard", 0);
+    } else if (choice == 1 && w->session != NULL) {
+        hold(w, "/ls/local/places", PLACES);
+    } else if (read_accounts(w, in_session, files) && draw(w, 3) > 0) {
+        change_accounts(w, in_session, files);
     }
-    return NULL;
+    rest(w, 2 * w->rest_ms);
 }

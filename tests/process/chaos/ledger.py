@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """ledger.py -- checks transfers between accounts by what the clients saw and the cells kept.
 
-bank.c records these calls:
+client/bank.c records these calls:
 
     transfer, guarded   `word` is its id, `number` 1 if its conditions held
     booked              one account of a transfer that was executed, with its new generation
@@ -17,7 +17,7 @@ import itertools
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from group_chaos.history import Call
+from chaos.history import Call
 
 OPENING = 100000  # The first balance of each account.
 TRANSFERS = ("transfer", "guarded")
@@ -79,6 +79,12 @@ def check_reads(ledger: Ledger) -> Iterator[str]:
 def violations(ledger: Ledger) -> list[str]:
     return [*check_sums(ledger), *check_receipts(ledger), *check_reads(ledger),
             *(f"failed: {call}" for call in ledger.calls if call.outcome not in EXCUSED)]
+
+
+def can_plant(calls: list[Call]) -> bool:
+    """Whether there is a call of each kind that check_planted() changes."""
+    kinds = {call.kind for call in calls if call.outcome == "ok" and call.number > 0}
+    return kinds >= {"booked", "audit", *TRANSFERS}
 
 
 def check_planted(ledger: Ledger) -> int:

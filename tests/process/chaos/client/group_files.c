@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * files.c -- the chaos client's writes, reads and watches.
+ * group_files.c -- the chaos client's writes, reads and watches.
  *
  * A write that is executed twice must leave a trace.  An append creates a numbered node, so it
  * would create two.  An increment is conditional, so it would fail although it was executed.
  */
-#include "tests/process/group_chaos/client.h"
+#include "tests/process/chaos/client/client.h"
 
 #include <inttypes.h>
 #include <stdatomic.h>
@@ -23,7 +23,7 @@ static struct watched counters[DIRECTORIES_MAX];
 static void append(struct worker *w, int directory)
 {
     char word[48], node[64], name[NAME_SIZE];
-    snprintf(word, sizeof(word), "%d.%d.%" PRIu64, w->process, w->number, ++w->appended);
+    snprintf(word, sizeof(word), "%d.%d.%" PRIu64, w->process, w->number, ++w->written);
     snprintf(node, sizeof(node), "log/%s-", word);
     const struct lockd_op op = {.size = sizeof(op),
                                 .type = LOCKD_CREATE,
@@ -58,7 +58,7 @@ static void increment(struct worker *w, int directory, bool cached)
 void write_files(struct worker *w)
 {
     const bool cache = w->number % 2 == 0;
-    if (!has_session(w, (struct lockd_session_options){.cache = cache})) {
+    if (!has_session(w, w->lease_ms, cache)) {
         return;
     }
     if (draw(w, 2) == 0) {
@@ -72,7 +72,7 @@ void write_files(struct worker *w)
 /* No other thread uses its file, so a call waits only for the cells. */
 void probe(struct worker *w)
 {
-    if (!has_session(w, (struct lockd_session_options){0})) {
+    if (!has_session(w, w->lease_ms, /* cache= */ false)) {
         return;
     }
     const int directory = focus();
@@ -132,6 +132,7 @@ void watch_counters(struct worker *w)
     }
 }
 
+/* Writes each counter until its watch reports that. */
 void check_watches(struct worker *w)
 {
     const uint64_t deadline = now() + (uint64_t)TIMEOUT_MS * MS;
@@ -139,7 +140,7 @@ void check_watches(struct worker *w)
         const uint64_t start = now();
         const uint64_t before = counters[directory].value;
         while (counters[directory].value == before && now() < deadline) {
-            if (has_session(w, (struct lockd_session_options){0})) {
+            if (has_session(w, w->lease_ms, /* cache= */ false)) {
                 increment(w, directory, /* cached= */ false);
             }
             rest(w, 10);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""measure_commits.py -- what a transaction between cells costs, beside one within a cell.
+"""commits.py -- what a transaction between cells costs, beside one within a cell.
 
 Each transaction writes three files in three top-level directories.  Only their cells differ.
 The placements take turns, so other load on the machine affects all of them.
@@ -16,7 +16,7 @@ from harness.group import Group
 from harness.measuring import show
 from harness.outcome import ok
 
-COMMITS = LOCKD.parents[1] / "tests" / "process" / "group_chaos" / "commits"
+COMMITS = LOCKD.parents[1] / "tests" / "process" / "group_bench" / "commits"
 CELLS = ("east", "west", "north")
 # Each directory is in the cell after which it is named.
 PLACEMENTS = (("east-1", "east-2", "east-3"), ("east-1", "east-2", "west-1"),
