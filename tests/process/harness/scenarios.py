@@ -32,11 +32,12 @@ PAGE = ROOT / "docs" / "scenarios.md"
 KILLS = 2
 
 # Runs a program again and again until there is a file `stop`, as N=1, N=2, ...  If it fails, it
-# runs once more under the same number, as the page demands.
+# runs once more under the same number, as the page demands.  No run begins while there is a file
+# `pause`.
 AGAIN = """N=0
 until [ -e stop ]; do
     N=$((N + 1))
-    until %s; do
+    until while [ -e pause ]; do sleep 0.2; done; %s; do
         echo "$HOST: $?" >>failures
         [ ! -e stop ] || exit 0
     done
@@ -158,11 +159,14 @@ class Stage:
     def play(self, steps=6, until=lambda: True):
         """Kills a master after each so many steps.  Lets the programs end when the condition holds,
         too."""
+        master = self.cell.master()
         for _ in range(KILLS):
             goal = self.done() + steps
             wait_for(f"{steps} more steps", lambda: self.done() >= goal, 30)
-            self.cell.master().kill()
-            self.cell.restart_killed()
+            master.kill()
+            (self.folder / "pause").touch()  # Only the runs that are under way meet the fail-over.
+            master = self.cell.restart_killed()
+            (self.folder / "pause").unlink()
         wait_for("the programs to have done enough", until, 30)
         self.finish()
 

@@ -113,8 +113,7 @@ def _():
                 job.process.send_signal(signal.SIGSTOP)
             for job in lockctls:
                 job.check_next()
-                job.process.send_signal(signal.SIGCONT)
-                assert job.process.wait(LIMIT) == LOST, job.name
+                assert job.process.wait(LIMIT) == LOST, job.name  # The guard has continued it.
             # A lease has ended, but a lockctl that runs has renewed its own.
             for job in others:
                 assert job.next.poll() is None, f"{job.name}: a live holder lost the lock"

@@ -162,6 +162,16 @@ def _():
 # --------------------------------------------------------- the master is killed
 
 
+class Contender(Session):
+    """On a busy machine, many handshakes at the same time would all exceed their timeout."""
+
+    connecting = threading.Lock()
+
+    def _connect(self):
+        with self.connecting:
+            super()._connect()
+
+
 class Contenders:
     """Clients that acquire and release a few locks in a closed loop.  They check that no other
     client holds a granted lock, and that its tokens increase."""
@@ -189,7 +199,8 @@ class Contenders:
 
     def run(self, number):
         chance = random.Random(number)
-        session = Session(self.cell.addresses, LEASE_MS, label=f"client-{number}")
+        self.go.wait()
+        session = Contender(self.cell.addresses, LEASE_MS, label=f"client-{number}")
         while self.go.wait() and not self.stop.is_set():
             name = f"/ls/local/lock-{chance.randrange(NAMES)}"
             token = session.acquire(name)
@@ -278,42 +289,42 @@ def _():
 @case("a lock-delay starts over after a fail-over; lockctl shows its holder and what is left",
       seconds=90)
 def _():
-    delay = 8.0  # Enough for one lockctl before the master's death, and for one after it.
+    lease, brief = 6.0, 3.0
     with shared_cell(**STEADY) as cell, contextlib.ExitStack() as stack:
-        holder = stack.enter_context(
-            lockctl(cell, "lock", "--lease", "6s", "--lock-delay", f"{delay}s", "slow"))
-        token = int(holder.stdout.readline().split()[2])
-        waiter = stack.enter_context(
-            lockctl(cell, "lock", "slow", "--", sys.executable, "-c", NOW))
-        wait_claims(cell, "slow", 1, 1)
+        def hold(name, delay):
+            holder = stack.enter_context(
+                lockctl(cell, "lock", "--lease", f"{lease}s", "--lock-delay", f"{delay}s", name))
+            return holder, int(holder.stdout.readline().split()[2])
+
+        holder, token = hold("slow", 60)
         holder.kill()
+        started = time.monotonic()
+        hold("brief", brief)[0].kill()
+        waiter = stack.enter_context(
+            lockctl(cell, "lock", "brief", "--", sys.executable, "-c", NOW))
         expired = wait_delayed(cell, "slow")
-        begun = time.monotonic()
-        assert (expired["token"], expired["lock_delay_ms"]) == (token, delay * 1000), expired
-        assert 0 < expired["left_ms"] <= delay * 1010 + 1, expired
+        assert (expired["token"], expired["lock_delay_ms"]) == (token, 60000), expired
+        assert 0 < expired["left_ms"] <= 60601, expired
         assert str(holder.pid) in expired["label"], (holder.pid, expired)
         output = cell.lockctl("locks", "slow").stdout.decode()
-        assert "closed for" in output and "lock-delay of 8.0 s" in output, output
-        # If the next master didn't start the delay over, this second would be missing.
-        time.sleep(max(0.0, begun + 1.0 - time.monotonic()))
+        assert "closed for" in output and "lock-delay of 60.0 s" in output, output
+        time.sleep(2)  # If the next master didn't start the delay over, these would be missing.
         master = cell.master()
         killed = time.monotonic()
         master.kill()
-        wait_delayed(cell, "slow")
+        left = wait_delayed(cell, "slow")["left_ms"] / 1000
+        assert time.monotonic() + left >= killed + 60, "the new master cut the lock-delay short"
         fails(TRY_AGAIN, cell.lockctl("lock", "--try", "slow", "--", "true"), "lock-delay",
               str(holder.pid))
-        granted = float(ended(waiter, 0)[0])
-        note(f"granted {granted - begun:.1f} s after the expiry and {granted - killed:.1f} s"
-             f" after the kill, with a lock-delay of {delay:g} s")
-        assert granted - killed >= delay, "the new master cut the lock-delay short"
-        assert claims(cell, "slow") == []
+        assert float(ended(waiter, 0)[0]) >= started + lease + brief, "granted during the delay"
+        assert claims(cell, "brief") == []
 
         # A release leaves no lock-delay, nor does the end of a session that was closed.
-        with lockctl(cell, "lock", "--lock-delay", "60s", "slow") as holder:
+        with lockctl(cell, "lock", "--lock-delay", "60s", "brief") as holder:
             holder.stdout.readline()
             holder.terminate()
             ended(holder, 0)
-        assert cell.lockctl("lock", "--try", "slow", "--", "true").returncode == 0
+        assert cell.lockctl("lock", "--try", "brief", "--", "true").returncode == 0
 
 
 @case("with -v a waiting lockctl names the holder")
