@@ -9,6 +9,7 @@ as on a machine of its own, so a file that a procedure doesn't copy is missing t
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import pathlib
 import re
@@ -17,6 +18,7 @@ import ssl
 import subprocess
 from typing import Any, Callable, Iterator
 
+from harness import tap
 from harness.cell import FIRM, Cell, Replica
 from harness.outcome import ok
 from harness.programs import ENVIRONMENT, LOCKCTL, environment
@@ -25,6 +27,7 @@ from harness.tap import PATIENCE, wait_for
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
 Done = subprocess.CompletedProcess[bytes]
+case = functools.partial(tap.case, seconds=300)  # A drill starts up to 150 programs.
 
 
 def section(page: str, heading: str) -> str:

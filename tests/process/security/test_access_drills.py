@@ -5,12 +5,12 @@ import re
 import shlex
 
 from harness.cell import FIRM
-from harness.drill import Holder, blocks, protected, section
+from harness.drill import Holder, blocks, case, protected, section
 from harness.group import Group
 from harness.holding import wait_claims
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
-from harness.tap import PATIENCE, case, main, wait_for
+from harness.tap import PATIENCE, main, wait_for
 
 UNAVAILABLE, UNKNOWN, DENIED, LOST = 69, 73, 77, 79
 STATUS, WAY_BACK = re.findall(r"^\$ (.*)", section("access.md", "The way back in"), re.MULTILINE)

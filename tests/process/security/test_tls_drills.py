@@ -4,9 +4,9 @@
 import re
 import shutil
 
-from harness.drill import blocks, fields, new_drill, protected, section
+from harness.drill import blocks, case, fields, new_drill, protected, section
 from harness.outcome import fails, ok
-from harness.tap import case, main, wait_for
+from harness.tap import PATIENCE, main, wait_for
 
 UNAVAILABLE = 69
 FIRST = section("tls.md", "In one minute")
@@ -77,7 +77,7 @@ def _():
         drill.distribute("crl.pem")
         check_refused(drill, web, "it was revoked")
         heir.granted()
-        lost.process.wait(60)
+        lost.process.wait(20 * PATIENCE)
         status, errors = lost.end()
         assert status == 79 and "revoked" in errors, (status, errors)
         drill.restart_all()
@@ -107,8 +107,7 @@ def _():
         drill.release(holder)
 
 
-@case("change the CA: the cell survives restarts in each step, and revoked clients stay refused",
-      seconds=120)
+@case("change the CA: the cell survives restarts in each step, and revoked clients stay refused")
 def _():
     with protected() as drill:
         web, host = drill.enrol("web"), drill.with_credential()
@@ -191,7 +190,7 @@ def _():
         drill.release(holder)
 
 
-@case("a plain cell moves to TLS: its replicas, back and forth, and then its clients", seconds=120)
+@case("a plain cell moves to TLS: its replicas, back and forth, and then its clients")
 def _():
     with new_drill(plain=True) as drill:
         replicas = drill.cell.replicas
