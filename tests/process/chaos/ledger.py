@@ -36,6 +36,7 @@ class Ledger(NamedTuple):
     calls: list[Call]
     receipts: list[Receipt]
     balances: list[int]
+    shortages: list[tuple[int, int]]  # From when until when a replica lacked space or memory.
 
 
 def check_sums(ledger: Ledger) -> Iterator[str]:
@@ -76,9 +77,16 @@ def check_reads(ledger: Ledger) -> Iterator[str]:
                 yield f"stale: generation {known} was known before {call}"
 
 
+def check_outcomes(ledger: Ledger) -> Iterator[str]:
+    for call in ledger.calls:
+        if call.outcome not in EXCUSED and not (call.outcome == "overloaded" and any(
+                call.end > start and call.start < end for start, end in ledger.shortages)):
+            yield f"failed: {call}"
+
+
 def violations(ledger: Ledger) -> list[str]:
     return [*check_sums(ledger), *check_receipts(ledger), *check_reads(ledger),
-            *(f"failed: {call}" for call in ledger.calls if call.outcome not in EXCUSED)]
+            *check_outcomes(ledger)]
 
 
 def can_plant(calls: list[Call]) -> bool:
@@ -108,6 +116,7 @@ def check_planted(ledger: Ledger) -> int:
         ("stale", with_call(booked._replace(kind="balance", start=booked.end + 1,
                                             end=booked.end + 2, number=booked.number - 1))),
         ("failed", with_call(booked._replace(outcome="unavailable"))),
+        ("failed", with_call(booked._replace(outcome="overloaded", start=0, end=1))),
     )
     for rule, faulty in faults:
         assert any(text.startswith(rule) for text in violations(faulty)), f"{rule}: not found"

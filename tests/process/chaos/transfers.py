@@ -27,6 +27,7 @@ DOWN_S = (0.3, 3.0)  # The range includes the 2 s after which a home gives up.
 OF_MASTERS = ("kill_master", "kill_masters", "pause_master")
 USUAL = (*OF_MASTERS, "kill_cell", "kill_all", "pause_cell")
 OTHERS_PER_ROUND = 4
+SHORTAGES = ("full_disk", "little_memory")  # The cell may refuse writes that need space.
 
 
 class Recovery(NamedTuple):
@@ -43,6 +44,7 @@ class Transfers(Run):
 
     def start(self) -> None:
         self.recoveries: list[Recovery] = []
+        self.shortages: list[tuple[int, int]] = []
         self.oldest_ms = 0  # Of a reservation that began while all cells had a majority.
         self.group.options = ["--timeout", "60s"]
         self.group.form()
@@ -55,7 +57,11 @@ class Transfers(Run):
 
     def operate(self, steps: int) -> None:
         for kind, moves in itertools.islice(self.steps(), steps):
+            start = time.monotonic_ns()
             self.step(kind, moves)
+            if kind in SHORTAGES:
+                self.until("each cell to accept new nodes", self.can_grow)
+                self.shortages.append((start, time.monotonic_ns()))
             self.kill_clients()
         self.until("calls in which faults can be planted",
                    lambda: ledger.can_plant(self.clients.calls()), every=1.0)
@@ -91,6 +97,10 @@ class Transfers(Run):
                 cell.wait_caught_up(replica)
             if kind == "replace":
                 self.group.ctl("group", "add", cell.endpoints, timeout=120)
+
+    def can_grow(self) -> bool:
+        return all(self.group.lockctl("mkdir", f"d{account}/{time.monotonic_ns()}").returncode == 0
+                   for account in range(len(self.cells)))
 
     def kill_clients(self) -> None:
         """All clients must work again.  Then they die at random moments."""
@@ -153,8 +163,9 @@ class Transfers(Run):
             for entry in entries(self.group, account, "/log"):
                 transfer, legs, amount, _ = entry["name"].split("_")
                 receipts.append(ledger.Receipt(account, transfer, int(legs), int(amount)))
-        self.books = ledger.Ledger(self.clients.calls(), receipts, [
-            int(self.group.ctl("get", f"d{account}/counter")) for account in range(ACCOUNTS)])
+        balances = [int(self.group.ctl("get", f"d{account}/counter"))
+                    for account in range(ACCOUNTS)]
+        self.books = ledger.Ledger(self.clients.calls(), receipts, balances, self.shortages)
 
     def judge(self) -> int:
         books, by_fault = self.books, collections.defaultdict(list)
