@@ -9,6 +9,7 @@
 #include "lockd/loop_internal.h"
 
 #include "lockd/base/clock.h"
+#include "lockd/base/signals.h"
 #include "lockd/base/tls_only.h"
 #include "lockd/base/trace.h"
 #include "paxos/describe.h"
@@ -19,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 /* ----------------------------------------------------------------- callbacks */
 
@@ -319,18 +321,14 @@ static void close_ports(struct loop *l)
     }
 }
 
-static void on_signal(struct ev_loop *ev, ev_signal *signal, int events)
+static void stop(struct loop *l, int signal_number)
 {
-    (void)ev;
-    (void)events;
-    struct loop *l = signal->data;
     const uint64_t now_ms = clock_boottime_ms();
     if (l->stopping) {
         l->stop_at_ms = now_ms; /* The second signal: stop at once. */
         return;
     }
-    trace_event(TRACE_INFO, "replica.stopping",
-                trace_number("signal", (uint64_t)signal->signum));
+    trace_event(TRACE_INFO, "replica.stopping", trace_number("signal", (uint64_t)signal_number));
     l->stopping = true;
     l->stop_at_ms = now_ms + LOOP_STOP_MS;
     close_ports(l);
@@ -339,23 +337,32 @@ static void on_signal(struct ev_loop *ev, ev_signal *signal, int events)
     loop_notify(l);
 }
 
+static void on_signal(struct ev_loop *ev, ev_io *io, int events)
+{
+    (void)ev;
+    (void)events;
+    const int number = signals_next(io->fd);
+    if (number == SIGHUP) {
+        loop_reopen_files(io->data);
+    } else if (number != 0) {
+        stop(io->data, number);
+    }
+}
+
 static void start_watchers(struct loop *l)
 {
     ev_prepare_init(&l->prepare, on_prepare);
     ev_check_init(&l->check, on_check);
     ev_async_init(&l->report_ready, on_report_ready);
     ev_timer_init(&l->wake, on_wake, 0.0, 0.0);
-    ev_signal_init(&l->sigterm, on_signal, SIGTERM);
-    ev_signal_init(&l->sigint, on_signal, SIGINT);
     l->prepare.data = l->check.data = l->report_ready.data = l->wake.data = l;
-    l->sigterm.data = l->sigint.data = l;
+    l->signals.data = l;
     /* on_check() must record the time before any other callback of the turn. */
     ev_set_priority(&l->check, EV_MAXPRI);
     ev_prepare_start(l->ev, &l->prepare);
     ev_check_start(l->ev, &l->check);
     ev_async_start(l->ev, &l->report_ready);
-    ev_signal_start(l->ev, &l->sigterm);
-    ev_signal_start(l->ev, &l->sigint);
+    ev_io_start(l->ev, &l->signals);
     l->polled_ms = clock_boottime_ms();
 }
 
@@ -472,6 +479,12 @@ static bool open_files(const struct config *config, struct loop_files *files,
 static bool open_loop(struct loop *l, const struct booted *booted,
                       char ret_error[CONFIG_ERROR_MAX])
 {
+    const int signals = signals_open();
+    ev_io_init(&l->signals, on_signal, signals, EV_READ);
+    if (signals < 0) {
+        snprintf(ret_error, CONFIG_ERROR_MAX, "can't receive signals: %s", strerror(errno));
+        return false;
+    }
     l->ev = ev_default_loop(EVFLAG_AUTO);
     if (l->ev == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "libev finds no way to wait for events here");
@@ -510,12 +523,10 @@ static bool close_loop(struct loop *l)
     loop_close_limits(l);
     free(l->warnings);
     if (l->ev != NULL) {
-        /* Signals belong to the process.  When this replica starts again, libev would otherwise
-         * still pass them to these watchers, whose loop is gone. */
-        ev_signal_stop(l->ev, &l->sigterm);
-        ev_signal_stop(l->ev, &l->sigint);
-        ev_signal_stop(l->ev, &l->sighup);
         ev_loop_destroy(l->ev);
+    }
+    if (l->signals.fd >= 0) {
+        close(l->signals.fd);
     }
     return written;
 }
@@ -564,6 +575,9 @@ enum loop_outcome loop_run(const struct config *config, struct booted *booted,
         clients_flush(l.clients);
     } else {
         trace_event(TRACE_ERROR, "replica.failed", trace_text("reason", error));
+    }
+    if (l.stopping || signals_stop_pending()) {
+        l.restart = NULL;
     }
     loop_notify_end(&l);
     const bool written = close_loop(&l);

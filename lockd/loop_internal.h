@@ -77,7 +77,7 @@ struct loop {
     ev_async report_ready; /* The writer has something to report. */
     ev_timer wake;         /* Set to service_output.wake_at_ms. */
     ev_timer certificates_timer; /* Looks for changed certificates. */
-    ev_signal sigterm, sigint, sighup;
+    ev_io signals;               /* Reads the descriptor of signals_open(). */
 
     struct meter meter;
     paxos_slot first_chosen; /* When this replica started. */
@@ -154,6 +154,9 @@ void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *outp
 bool loop_open_certificates(const struct config *config, struct loop_files *files,
                             char ret_error[CONFIG_ERROR_MAX]);
 void loop_watch_certificates(struct loop *l); /* When all ports are open. */
+
+/* For SIGHUP: loads the certificates, and opens the audit log again. */
+void loop_reopen_files(struct loop *l);
 
 /* The warning `at`, from 0; NULL: there are no more.  See `warnings` in cell.status. */
 const char *loop_warning(const struct loop *l, uint32_t at);

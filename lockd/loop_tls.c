@@ -13,7 +13,6 @@
 #include "lockd/base/trace.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -201,13 +200,10 @@ static void on_update(struct ev_loop *ev, ev_timer *timer, int events)
     loop_check_builds(timer->data);
 }
 
-static void on_sighup(struct ev_loop *ev, ev_signal *signal, int events)
+void loop_reopen_files(struct loop *l)
 {
-    (void)ev;
-    (void)events;
-    const struct loop *l = signal->data;
     audit_reopen(l->audit);
-    update_all(signal->data, /* now= */ true);
+    update_all(l, /* now= */ true);
 }
 
 static struct tls_source *open_for_peers(const struct config *config,
@@ -255,10 +251,8 @@ bool loop_open_certificates(const struct config *config, struct loop_files *file
 void loop_watch_certificates(struct loop *l)
 {
     ev_timer_init(&l->certificates_timer, on_update, UPDATE_S, UPDATE_S);
-    ev_signal_init(&l->sighup, on_sighup, SIGHUP);
-    l->certificates_timer.data = l->sighup.data = l;
+    l->certificates_timer.data = l;
     ev_timer_start(l->ev, &l->certificates_timer);
-    ev_signal_start(l->ev, &l->sighup);
     update_warnings(l);
 }
 

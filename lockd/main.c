@@ -6,13 +6,13 @@
 #include "lockd/base/config.h"
 #include "lockd/base/headroom.h"
 #include "lockd/base/notify.h"
+#include "lockd/base/signals.h"
 #include "lockd/base/trace.h"
 #include "lockd/boot.h"
 #include "lockd/commands.h"
 #include "lockd/loop.h"
 
 #include <argp.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -239,6 +239,7 @@ static int run(const struct config *config, const char *file, struct loop_files 
         if (outcome != LOOP_RESTART) {
             return outcome == LOOP_ENDED ? exit_final() : (int)outcome;
         }
+        signals_without_loop();
     }
     if (failure == BOOT_MISSING) {
         fprintf(
@@ -272,6 +273,9 @@ int main(int argc, char **argv)
     if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0) {
         return EXIT_USAGE;
     }
+    if (arguments.command == COMMAND_RUN && !arguments.check) {
+        signals_without_loop();
+    }
     struct config config;
     char error[CONFIG_ERROR_MAX];
     const bool read = arguments.dev ? config_dev(arguments.listen, arguments.data_dir,
@@ -294,10 +298,6 @@ int main(int argc, char **argv)
         command_give_files(&config);
         return done ? EXIT_OK : EXIT_TROUBLE;
     }
-    /* Writing to a closed socket must be an error of write(), not the end of the process.  A
-     * closed terminal must not stop the replica; while it serves, SIGHUP opens files again. */
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN);
     config_fit_descriptors(&config, raise_descriptor_limit());
     config_fit_memory(&config,
                       headroom_read("", (uint64_t)config.memory_limit_mib << 20).limit);
