@@ -45,8 +45,8 @@ bool cursor_peek(struct service *s, struct cursor *cursor, struct change *ret_ch
     ret_change->after = (struct cursor){.position = {.revision = revision, .index = index},
                                         .place = place,
                                         .place_revision = revision};
-    ret_change->sent = 0;
-    ret_change->old_fetched = false;
+    ret_change->sent = ret_change->bare = 0;
+    ret_change->old_fetched = ret_change->has_acl_now = false;
     change_match(s, ret_change);
     return true;
 }

@@ -204,24 +204,58 @@ static struct service_event *coalescible(const struct service *s, const struct w
     return fits ? last : NULL;
 }
 
+/* May the watch have the contents in the change?  That needs the right to read the name now, or
+ * history would show what is in a file after it was closed.  `work`: the budget before the search
+ * of the change's own list, which must not keep this one from ever starting. */
+static enum access_answer access_contents(struct service *s, const struct watch *w,
+                                          struct change *change, int64_t work)
+{
+    if (!(w->content || w->old) || lease_has_no_acls(s->state)) {
+        return ACCESS_LISTED;
+    }
+    if (!change->has_acl_now) {
+        change->has_acl_now = true;
+        change->acl_now = lease_acl_at(s->state, change->event.path, LEASE_READ);
+    }
+    int64_t left = work;
+    const enum access_answer answer = access_try(s, w->principal, change->acl_now, &left);
+    s->watches->acl_work -= work - left;
+    return answer;
+}
+
+/* The index of a copy of the change in this turn's table. */
+static uint32_t change_copy(struct service *s, struct change *change, bool with_contents)
+{
+    if (with_contents) {
+        change->sent = change->sent != 0 ? change->sent : change_add(s, &change->event);
+        return change->sent;
+    }
+    if (change->bare == 0) {
+        struct lease_event event = change->event;
+        event.has_content = event.has_old = false;
+        event.content = event.old = bytes_of(NULL, 0);
+        event.old_revision = 0;
+        change->bare = change_add(s, &event);
+    }
+    return change->bare;
+}
+
 static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
-                         struct change *change)
+                         struct change *change, bool with_contents)
 {
     struct watches *all = s->watches;
     const uint64_t revision = change->event.revision;
-    if (change->sent == 0) {
-        change->sent = change_add(s, &change->event);
-    }
+    const uint32_t sent = change_copy(s, change, with_contents);
     c->sent_revision = revision;
     struct service_event *last = c->coalesces ? coalescible(s, w, &change->event) : NULL;
     if (last != NULL) {
         last->revision = revision;
         last->count++;
-        all->ranges[w->last].newest = change->sent;
+        all->ranges[w->last].newest = sent;
         return;
     }
-    struct lease_event *event = &all->changes[change->sent - 1].event;
-    if (w->old && !change->old_fetched) {
+    struct lease_event *event = &all->changes[sent - 1].event;
+    if (w->old && with_contents && !change->old_fetched) {
         change->old_fetched = true;
         all->steps += event->old_revision != 0 ? STEPS_SEEK : 0;
         lease_history_fetch_old(s->state, event);
@@ -239,8 +273,7 @@ static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
                                .content = w->content,
                                .old = w->old,
                            });
-    all->ranges[w->last] =
-        (struct change_range){.newest = change->sent, .oldest = change->sent};
+    all->ranges[w->last] = (struct change_range){.newest = sent, .oldest = sent};
 }
 
 struct watch *notify_watches(struct service *s, struct watch *first, struct change *change,
@@ -259,15 +292,18 @@ struct watch *notify_watches(struct service *s, struct watch *first, struct chan
             continue;
         }
         if ((match->kinds & w->watched) != 0 && !is_of_another(w, event, match->is_child)) {
+            const int64_t work = all->acl_work;
             const enum access_answer answer =
                 event->acl_read.size == 0
                     ? ACCESS_LISTED
                     : access_try(s, w->principal, event->acl_read, &all->acl_work);
-            if (answer == ACCESS_UNKNOWN || (answer == ACCESS_LISTED && c->slow)) {
+            const enum access_answer contents =
+                answer == ACCESS_LISTED ? access_contents(s, w, change, work) : answer;
+            if (contents == ACCESS_UNKNOWN || (answer == ACCESS_LISTED && c->slow)) {
                 return w;
             }
             if (answer == ACCESS_LISTED) {
-                notify_watch(s, c, w, change);
+                notify_watch(s, c, w, change, /* with_contents= */ contents != ACCESS_UNLISTED);
             }
         }
         w->seen_revision = position.revision;

@@ -200,7 +200,10 @@ struct change {
     struct lease_event event;
     struct cursor after;
     uint32_t sent;    /* Its index in watches.changes; 0: not reported to any watch yet. */
-    bool old_fetched; /* Into that copy. */
+    uint32_t bare;    /* The same for a copy without contents. */
+    bool old_fetched; /* Into the first copy. */
+    bool has_acl_now;
+    struct bytes acl_now; /* The read ACL that decides for its name in the present state. */
     uint32_t matches_count;
     struct match matches[MATCHES_MAX];
 };

@@ -106,8 +106,37 @@ static bool bytes_differ(bool asked, bool available, struct bytes expected, bool
     return asked ? has != available || (available && !bytes_equal(expected, bytes)) : has;
 }
 
-static const char *difference(const struct lease_event *expected, const struct lease_event *old,
-                              const struct received_event *t)
+/* Contents are omitted if the name has got another read ACL, which may not list the client. */
+static bool may_be_closed(const struct world *w, const struct lease_event *event)
+{
+    bool has_acls = false, replaced = false;
+    for (uint32_t i = 0; i < events_count(w); i++) {
+        const struct lease_event *other = event_at(w, i);
+        has_acls |= other->change == LEASE_ACL_CHANGED;
+        replaced |= other->revision >= event->revision && bytes_equal(other->path, event->path) &&
+                    (other->change == LEASE_ACL_CHANGED || other->change == LEASE_DELETED);
+    }
+    return has_acls && replaced;
+}
+
+static const char *contents_difference(const struct world *w, const struct lease_event *expected,
+                                       const struct lease_event *old,
+                                       const struct received_event *t)
+{
+    const struct lease_event *e = &t->event;
+    const char *what =
+        bytes_differ(t->content, expected->has_content, expected->content, e->has_content,
+                     e->content)
+            ? "content"
+        : bytes_differ(t->old && !t->old_gone, old->has_old, old->old, e->has_old, e->old)
+            ? "old content"
+            : NULL;
+    return what != NULL && !e->has_content && !e->has_old && may_be_closed(w, expected) ? NULL
+                                                                                        : what;
+}
+
+static const char *difference(const struct world *w, const struct lease_event *expected,
+                              const struct lease_event *old, const struct received_event *t)
 {
     const struct lease_event *e = &t->event;
     return e->revision != expected->revision                 ? "revision"
@@ -123,12 +152,7 @@ static const char *difference(const struct lease_event *expected, const struct l
            : e->failed != expected->failed                   ? "`failed`"
            : e->delay_ms != expected->delay_ms               ? "lock-delay"
            : e->content_size != expected->content_size       ? "size"
-           : bytes_differ(t->content, expected->has_content, expected->content, e->has_content,
-                          e->content)
-               ? "content"
-           : bytes_differ(t->old && !t->old_gone, old->has_old, old->old, e->has_old, e->old)
-               ? "old content"
-               : NULL;
+                                       : contents_difference(w, expected, old, t);
 }
 
 static bool was_told(const struct world *w, const struct stream *s,
@@ -250,7 +274,7 @@ static bool take_hidden(struct world *w, struct stream *s, const struct received
         const uint32_t i = s->hidden_from + k;
         if ((s->hidden >> k & 1) != 0 && delivery_of(w, s, i) == ALLOWED &&
             is_end(event_at(w, i), t, t->first_revision, /* newest= */ true) &&
-            difference(event_at(w, i), event_at(w, i), t) == NULL) {
+            difference(w, event_at(w, i), event_at(w, i), t) == NULL) {
             s->hidden &= ~(UINT64_C(1) << k);
             return true;
         }
@@ -276,7 +300,7 @@ void stream_take(struct world *w, struct stream *s, const struct received_event 
     const char *what = first == NULL                         ? "node or first revision"
                        : last == NULL                        ? "revision"
                        : t->count < least || t->count > most ? "count"
-                                                             : difference(last, first, t);
+                                                             : difference(w, last, first, t);
     if (what != NULL) {
         fail_told(w, s, t, due, what, receiver);
     }
