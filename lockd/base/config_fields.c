@@ -169,6 +169,9 @@ static bool is_any(const struct field *field, const json_t *value, struct config
 
 /* ------------------------------------------------------------------- table */
 
+/* SQLite's paths have at most 512 bytes, with "/store.db.new-journal". */
+enum { DATA_DIR_MAX = 491 };
+
 #define INTO(member) offsetof(struct config, member)
 
 static const struct field fields[] = {
@@ -176,8 +179,8 @@ static const struct field fields[] = {
      "the cell's name: 1 to 63 of a-z 0-9 - _ .", true},
     {"replica", read_id, INTO(replica), 1, UINT16_MAX,
      "this replica's id: a whole number from 1 to 65535", true},
-    {"data_dir", read_text, INTO(data_dir), 1, CONFIG_PATH_MAX - 1,
-     "the folder of this replica's store: a path of up to 1023 bytes", true},
+    {"data_dir", read_text, INTO(data_dir), 1, DATA_DIR_MAX,
+     "the folder of this replica's store: a path of up to 491 bytes", true},
     {"peers", is_object, 0, 0, 0,
      "an object of 1 to 7 members, replica id to peer address: {\"1\": \"host:port\", ...}",
      true},
