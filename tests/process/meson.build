@@ -25,10 +25,11 @@ python = find_program('/usr/bin/python3', 'python3')
 process_runner = files('run.py')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
 process_tests = [
+  'daemon',
   'job', 'trees', 'lockbench', 'operations', 'group', 'packages', 'lock', 'conformance', 'builds',
   'group_lost',
   'identity', 'hold', 'released', 'operator', 'upgrade', 'recovery', 'scenarios', 'looking',
-  'any_request', 'tls', 'span_links', 'founding', 'protocol', 'cache', 'hostile', 'lockctl_acl',
+  'tls', 'span_links', 'founding', 'protocol', 'cache', 'hostile', 'lockctl_acl',
   'hostile_watch', 'sessions', 'lockctl', 'span', 'audit', 'fencing', 'disk', 'archives',
   'install', 'read_levels', 'elect', 'limits', 'handover', 'slips', 'txn', 'group_reach',
   'overload', 'pause', 'notify', 'failover_features', 'top', 'watch', 'old_copy', 'listings',

@@ -29,7 +29,7 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "node.set_acl": "name | numbered read write change if_generation if_instance guard",
     "node.open": "name numbered creation | handle if_instance",
     "node.close": "name numbered if_instance | handle",
-    "node.txn": "then | numbered if else home",
+    "node.txn": "then | numbered if else home sessions",
     "session.open": "| lease_ms label cache",
     "session.keepalive": "session |",
     "session.close": "numbered |",
@@ -37,7 +37,7 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "lock.acquire": "name numbered create | mode wait_ms places lock_delay_ms handle if_instance",
     "lock.release": "name numbered token | handle",
     "lock.cancel": "numbered cancel |",
-    "lock.list": "| name skip limit if_instance",
+    "lock.list": "| name skip limit if_instance page",
     "lock.check": "sequencer |",
     "watch.add": "watches |",
     "watch.remove": "removed |",
@@ -48,7 +48,7 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "cell.transfer": "| to",
     "cell.backup": "snapshot | max_level",
     "cell.status": "|",
-    "cell.overview": "| limit",
+    "cell.overview": "| limit quotas_after",
     "cell.configure": "setting |",
     "client.identify": "| credential",
     "group.take": "ticket |",
@@ -69,11 +69,15 @@ def sized(data):
 
 
 class Requests:
-    """The requests of one connection.  `cells`: the ids of the cells, its own first."""
+    """The requests of one client.  `cells`: the ids of the cells, its own first.  `address` is
+    one of the test's own on which nothing listens; members and maps name no other host."""
 
-    def __init__(self, seed, cells):
+    def __init__(self, seed, cells, address):
         self.random = random.Random(seed)
         self.cells = cells
+        self.address = address
+        self.replicas = (0, 50, 51, 65_535, 65_536)  # To add and to remove.
+        self.lists = ("", "", "admins", "x", "\"" * 64)
         self.sessions = ["0" * 15 + "1-" + "0" * 32]
         self.sequencers = ["/ls/local/a/f:exclusive:1"]
         self.revision = 1
@@ -90,10 +94,10 @@ class Requests:
             self.snapshot = result
         self.revision = result.get("revision", self.revision)
 
-    def next(self):
-        """Returns a method and its parameters."""
+    def next(self, method=None):
+        """Returns a method, by default a random one, and its parameters."""
         weights = [1 if m in RARE else 20 if m in FREQUENT else 5 for m in PARAMETERS]
-        method = self.random.choices(list(PARAMETERS), weights)[0]
+        method = method or self.random.choices(list(PARAMETERS), weights)[0]
         params = self.parameters(method)
         if params and self.chance(20):
             params[self.pick(*params)] = self.pick(*WRONG_TYPES)
@@ -125,6 +129,9 @@ class Requests:
                              "/ls/" + "c" * 300 + "/a", "\x02" * 3000)
         return "/ls/local/" + self.pick(*(PATHS if self.chance(3) else PATHS[:9]))
 
+    def session(self):
+        return self.pick(*self.sessions)
+
     def content(self):
         size = self.pick(4096, 100_000, 262_144, 262_145) if self.chance(60) else self.pick(0, 1, 9)
         if self.chance(4):
@@ -140,7 +147,7 @@ class Requests:
         """Numbers are often used again, for another request."""
         self.request += 1
         request = max(1, self.request - self.pick(0, 0, 0, 0, 1, 2, 5))
-        members = {"session": self.pick(*self.sessions),
+        members = {"session": self.session(),
                    "request": self.number() if self.chance(30) else request}
         if self.chance(8):
             floor = max(0, request - self.pick(0, 3, 20, 100))
@@ -171,7 +178,8 @@ class Requests:
     def watch(self):
         options = {"scope": self.pick("node", "children", "subtree"), "from": self.number(),
                    "kinds": [self.pick("content", "child", "acl", "lock", "delete", "conflict")],
-                   "if_instance": self.number(), "content": True, "old_content": True}
+                   "if_instance": self.number(), "content": True, "old_content": True,
+                   "each": True}
         return {"watch": self.number(), "name": self.name(),
                 **{name: value for name, value in options.items() if self.chance(3)}}
 
@@ -196,7 +204,7 @@ class Requests:
         """As group_order_encode() writes it."""
         step, other = self.random.randrange(21), self.cells[-1]
         group = (f"group prod\nepoch {self.number()}\ncell east {self.cells[0]:016x} 1 "
-                 f"{self.pick('127.0.0.1:1', 'unix:/x', ':', '[::1', ',')}\n")
+                 f"{self.pick(self.address, self.address + ',', '[::1', ',')}\n")
         data = self.pick(b"", group.encode(), struct.pack(">QB", other, 1) + b"a", bytes(99))
         return struct.pack(">BB6QB", 1, step, self.cell(self.cells[0]), self.cell(other),
                            *(self.number() for _ in range(4)), self.pick(0, 0, 1, 3)) + sized(
@@ -217,14 +225,15 @@ class Requests:
         several = {
             "content": self.content, "numbered": self.numbered, "level": self.level,
             "setting": self.setting, "snapshot": self.piece,
-            "cached": lambda: {"cache": True, "session": self.pick(*self.sessions)},
+            "cached": lambda: {"cache": True, "session": self.session()},
             "guard": lambda: self.pick({"if_held": self.sequencer()}, {"if_lock": self.name()}),
             "creation": lambda: self.pick({}, {"create": "directory", "ephemeral": True},
                                           {"create": "file", "ephemeral": self.chance(2)}),
             "binding": lambda: {"cell": f"{self.pick(*self.cells):016x}",
                                 "partner": f"{self.number():016x}"},
+            "page": lambda: {"after": self.number()},
             "removed": lambda: {"watches": [self.number()]},
-            "member": lambda: {"replica": self.pick(0, 50, 51, 65_535, 65_536)},
+            "member": lambda: {"replica": self.pick(*self.replicas)},
             "order": lambda: {"content_base64": encoded(self.order())},
             "message": lambda: {"content_base64": encoded(self.message())},
         }
@@ -237,14 +246,15 @@ class Requests:
             "ttl_ms": (0, 999, 1000, 2**38), "lease_ms": (999, 1000, 2000, 60_000),
             "lock_delay_ms": (0, 10, 60_000), "after": ("", "a", "x" * 255, "x" * 256, "\0"),
             "label": ("", "\"" * 128, "€" * 42, "<\x7f"), "max_level": (1, 3, 8, 9, 2**32),
-            "address": ("127.0.0.1:1", "[::1]:1", "127.0.0.1:0"),
+            "address": (self.address, self.address, self.address.rpartition(":")[0] + ":0"),
             "credential": ("x", f"lockd_{'0' * 16}_{'0' * 64}"), "ticket": ("0" * 15 + "1" * 17,),
-            **dict.fromkeys(("read", "write", "change"), ("", "", "admins", "x", "\"" * 64)),
+            **dict.fromkeys(("read", "write", "change"), self.lists),
         }
         makers = {
             "name": self.name, "home": self.name, "sequencer": self.sequencer,
             "then": self.operations, "else": self.operations,
-            "session": lambda: self.pick(*self.sessions),
+            "session": self.session,
+            "sessions": lambda: [{"cell": f"{self.cells[-1]:016x}", "session": self.session()}],
             "if": lambda: [self.condition() for _ in range(self.pick(1, 2))],
             "watches": lambda: [self.watch() for _ in range(self.pick(1, 1, 3))],
             "token": lambda: int(self.pick(*self.sequencers).rpartition(":")[2]),
