@@ -10,7 +10,8 @@ check fails.
 
 A mutant is a file of tests/mutants/.  It begins with what the broken program does.  A line `run:`
 may have options for locksim, and a line `test:` another test that finds the bug: a program of the
-build folder, with its arguments.  Each block after that replaces lines:
+build folder, with its arguments, or `lockd/lockd` with a process test and the text of a case.  Each
+block after that replaces lines:
 
     --- paxos/acceptor.c
         send_when_durable(p, ticket, &vote);
@@ -41,6 +42,7 @@ from dataclasses import dataclass, field
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "tests" / "mutants"
 SIMULATOR = "tests/sim/locksim"
+DAEMON = "lockd/lockd"
 FAILURE = re.compile(r"^first failure: seed \d+, by (\S+), after (\d+) seeds$", re.MULTILINE)
 FAILED_SCENARIO = re.compile(r" FAILED.*?  ([\w-]+): ")
 
@@ -224,6 +226,12 @@ class Build:
         overlay, names = self.prepare(mutant)
         built = {name: str(self.compile(name, overlay)) for name in names}
         program = overlay / pathlib.Path(self.program).name
+        if self.program == DAEMON:  # Process tests need a folder that looks like a build.
+            program = overlay / "build" / DAEMON
+            program.parent.mkdir(parents=True, exist_ok=True)
+            self._ninja("tools/lockctl")
+            if not (overlay / "build" / "tools").exists():
+                (overlay / "build" / "tools").symlink_to(self.folder.resolve() / "tools")
         command = [built.get(word, word) for word in self.link]
         at = command.index("-o")
         command[at + 1] = str(program)
@@ -278,7 +286,9 @@ def check_all(builds: Builds, mutants: list[Mutant], jobs: int) -> bool:
 def kill(program: pathlib.Path, mutant: Mutant, seeds: int, jobs: int) -> tuple[str, int] | None:
     """Runs the broken program.  Returns the check that failed and after how many seeds, or None."""
     if mutant.test:
-        done = subprocess.run([str(program), *mutant.test[1:]], cwd=ROOT, capture_output=True,
+        command = ([sys.executable, "tests/process/run.py", str(program.parents[1])]
+                   if mutant.test[0] == DAEMON else [str(program)])
+        done = subprocess.run([*command, *mutant.test[1:]], cwd=ROOT, capture_output=True,
                               check=False)
         return (program.name, 1) if done.returncode != 0 else None
     exhaustive = "--sweep" in mutant.options
