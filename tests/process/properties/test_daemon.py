@@ -155,7 +155,7 @@ def try_cell(seed, cell):
     pry(crowd)
     for client in crowd.of(USER, PRIVILEGED):
         crowd.call_every_method(client, chooser.choice(("master", "follower")[:cell.row["peers"]]))
-    for name in choose_events(seed, chooser):
+    for name in choose_events(seed, random.Random(f"{seed} events")):
         with remark(f"while {name}"):
             EVENTS[name][0](crowd, cell)
             crowd.bursts(4)
