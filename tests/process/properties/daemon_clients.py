@@ -6,6 +6,7 @@ import contextlib
 import json
 import select
 import ssl
+import time
 import typing
 
 from daemon_cell import USERS, credential_of, context_of
@@ -207,9 +208,10 @@ class Client:
 
     def wait(self, condition):
         """Returns when the condition holds or the connection has ended."""
+        deadline = time.monotonic() + 15 * PATIENCE
         while self.connection is not None and not condition():
-            link = [self.connection.socket]
-            assert any(select.select(link, link if self.output else [], [], 15 * PATIENCE)), (
+            link, left = [self.connection.socket], deadline - time.monotonic()
+            assert left > 0 and any(select.select(link, link if self.output else [], [], left)), (
                 f"{self.identity} waits in vain at {self.replica}", str(self.outstanding)[:2000])
             self.transfer()
 

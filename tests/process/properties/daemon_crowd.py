@@ -185,6 +185,17 @@ class Crowd:
         wait_for(f"{client.identity} to call every method", look, 30)
         self.counts[f"{client.identity.kind} calls every method at a {role} replica"] += 1
 
+    def read_history(self, client):
+        """The shelf's events begin before one of its files was closed."""
+
+        def look():
+            client.connect(client.cell.master())
+            client.ask("watch.add", watches=[{"watch": 1, "name": "/ls/local/shelf", "from": 0,
+                                              "scope": "children", "content": True}])
+            return client.status() and "/shelf/closed" in str(client.notices)
+
+        wait_for("the shelf's history", look, 30)
+
     def compare_twins(self, identity, count):
         """A client that may not read a directory can't find out which names exist in it."""
         client = self.new_client(identity, self.vault.cell)

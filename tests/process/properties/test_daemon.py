@@ -64,10 +64,13 @@ def pry(crowd):
         for client in [client for client in crowd.of(standing) if client.cell is crowd.vault.cell
                        and "limit" not in client.identity.kind][:1]:
             crowd.compare_twins(client.identity, 12)
+            if standing == USER and not client.cell.in_group:
+                crowd.read_history(client)
 
 
-def choose_events(seed, chooser):
+def choose_events(seed):
     """The rarer an event's settings, the likelier it is chosen.  At most one member joins."""
+    chooser = random.Random(f"{seed} events")
     possible = [name for name, (_, allows) in EVENTS.items() if allows(row_of(seed))]
     rows = {name: sum(bool(EVENTS[name][1](row_of(other))) for other in USUAL) for name in possible}
     possible.sort(key=lambda name: chooser.random() * rows[name])
@@ -143,7 +146,6 @@ def check_logs(cell):
 # ------------------------------------------------------------------- trials
 
 def try_cell(seed, cell):
-    chooser = random.Random(seed)
     cell.start()
     wait_for_level(cell)
     cell.restrict()
@@ -154,8 +156,9 @@ def try_cell(seed, cell):
     besiege(crowd)
     pry(crowd)
     for client in crowd.of(USER, PRIVILEGED):
-        crowd.call_every_method(client, chooser.choice(("master", "follower")[:cell.row["peers"]]))
-    for name in choose_events(seed, random.Random(f"{seed} events")):
+        for role in ("master", "follower")[:cell.row["peers"]]:
+            crowd.call_every_method(client, role)
+    for name in choose_events(seed):
         with remark(f"while {name}"):
             EVENTS[name][0](crowd, cell)
             crowd.bursts(4)
