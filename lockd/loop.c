@@ -552,6 +552,7 @@ enum loop_outcome loop_run(const struct config *config, struct booted *booted,
 {
     struct loop l = {.config = config,
                      .files = files,
+                     .signals = {.fd = -1},
                      .service = booted->service,
                      .single = booted->members.count == 1 && booted->members.number != 0,
                      .announced = restarted,
