@@ -329,6 +329,7 @@ void service_disconnected(struct service *s, uint64_t client)
 
 void service_status(const struct service *s, uint64_t now_ms, struct service_status *ret_status)
 {
+    now_ms = now_ms > s->now_ms ? now_ms : s->now_ms;
     *ret_status = (struct service_status){
         .position = lease_position(s->state),
         .counts = lease_counts(s->state),

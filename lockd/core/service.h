@@ -709,7 +709,8 @@ struct service_output {
 const struct service_output *service_turn(struct service *s, uint64_t now_ms, uint64_t wall_ms);
 void service_advance(struct service *s);
 
-/* For `cell.status`, traces and the simulator's checkers. */
+/* For `cell.status`, traces and the simulator's checkers.  `now_ms` may be earlier than the last
+ * event, whose time counts then. */
 void service_status(const struct service *s, uint64_t now_ms,
                     struct service_status *ret_status);
 

@@ -112,6 +112,21 @@ static void a_lease_answers_without_a_round(void **state)
     cell_free(cell);
 }
 
+/* The event loop requests the status with the time at which its turn began. */
+static void a_status_may_be_requested_with_an_earlier_time(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_start(1);
+    const uint32_t m = await_master(cell);
+    const uint64_t before_ms = cell->now_ms;
+    pass(cell, 200);
+    put(cell, m, 1, "a");
+    struct service_status status;
+    service_status(cell->replica[m].s, before_ms, &status);
+    assert_true(status.has_age && status.age_ms <= 200);
+    cell_free(cell);
+}
+
 /* The machine may have been paused for so long that the lease is over, without the clock. */
 static void a_pause_ends_the_lease(void **state)
 {
@@ -709,6 +724,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reads_are_linearizable_by_default),
         cmocka_unit_test(a_lease_answers_without_a_round),
+        cmocka_unit_test(a_status_may_be_requested_with_an_earlier_time),
         cmocka_unit_test(a_pause_ends_the_lease),
         cmocka_unit_test(without_firm_leases_it_is_linearizable),
         cmocka_unit_test(a_lease_that_ran_out_answers_nothing),
