@@ -140,7 +140,8 @@ def check_logs(cell):
                 assert "result" in json.loads(line)
             except ValueError:
                 cut += 1
-        assert cut <= replica.log().count("replica.started") - replica.log().count("replica.stopped")
+        log = replica.log()
+        assert cut <= log.count("replica.started") - log.count("replica.stopped")
 
 
 # ------------------------------------------------------------------- trials
@@ -241,7 +242,8 @@ def _():
 @case("the usual seeds have every valid pair of values")
 def _():
     rows = [row_of(seed) for seed in USUAL]
-    assert {pair for row in rows for pair in itertools.combinations(row.items(), 2)} == valid_pairs()
+    pairs = {pair for row in rows for pair in itertools.combinations(row.items(), 2)}
+    assert pairs == valid_pairs()
 
 
 @case("the usual seeds use every setting that the daemon accepts")
