@@ -35,7 +35,8 @@ void salvage_close_directories(struct lease_salvage *s)
     uint64_t number = 1;
     do {
         s->closed = salvage_name("salvaged", number++, s->closed_text);
-    } while (lists != NULL && node_child(lists, s->closed) != NULL);
+    } while (lists != NULL && lists->kind == LEASE_DIRECTORY &&
+             node_child(lists, s->closed) != NULL);
     for (const struct clue *clue = clue_of(tree_first(&s->clues)); clue != NULL;
          clue = clue_of(tree_next(&clue->by_key))) {
         if (clue->stands_in) {
