@@ -15,7 +15,7 @@
 
 static const char blanks[] = " \t\r";
 
-enum { PRINCIPAL_MAX = 64, ACL_NAME_MAX = 64 };
+enum { PRINCIPAL_MAX = 64, ACL_NAME_MAX = 64, NUL_MARK = 1 };
 
 /* --------------------------------------------------------------------- lines */
 
@@ -70,12 +70,22 @@ static size_t count_lines(const char *text)
     return count;
 }
 
+/* The cell reads the lines after a NUL, too.  So NUL_MARK takes its place.  malloc'ed. */
+static char *copy_as_text(const char *content, size_t size)
+{
+    char *text = calloc(size + 1, 1);
+    for (size_t i = 0; i < size && text != NULL; i++) {
+        text[i] = (char)(content[i] != 0 ? content[i] : NUL_MARK);
+    }
+    return text;
+}
+
 /* Sets the entries from the file's content, and warns of those that give no right.  The
  * warnings don't quote the file, which may have any bytes.  False: out of memory. */
 static bool parse(const struct lockctl *ctl, struct acl_list *list, const char *content,
                   size_t size)
 {
-    list->content = strndup(size > 0 ? content : "", size);
+    list->content = copy_as_text(content, size);
     list->entries = list->content != NULL
                         ? calloc(count_lines(list->content), sizeof *list->entries)
                         : NULL;
@@ -96,7 +106,7 @@ static bool parse(const struct lockctl *ctl, struct acl_list *list, const char *
                         "which has no blanks",
                         line);
         }
-        if (text[0] != 0) {
+        if (text[0] != 0 && (is_text || strchr(text, NUL_MARK) == NULL)) {
             list->entries[list->count++] = (struct acl_entry){
                 .text = included != NULL ? included : text,
                 .includes = included != NULL,
