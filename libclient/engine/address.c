@@ -150,6 +150,10 @@ const char *address_read(struct wire_text t, char ret_address[ENGINE_ADDRESS_MAX
     if (t.size == 0) {
         return "it is empty";
     }
+    /* With the default port, it would be taken for a socket. */
+    if (t.size == sizeof ENGINE_LOCAL - 2 && memcmp(t.data, ENGINE_LOCAL, t.size) == 0) {
+        return read_local(t, ret_address);
+    }
     if (t.size + sizeof DEFAULT_PORT > ENGINE_ADDRESS_MAX) {
         return "it is too long";
     }

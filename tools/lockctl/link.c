@@ -116,7 +116,7 @@ bool link_address(struct wire_text text, char ret_address[LINK_ADDRESS_MAX])
         return false;
     }
     snprintf(ret_address, LINK_ADDRESS_MAX, "%.*s:%u", (int)host, text.data, port);
-    return true;
+    return !is_local(ret_address, strlen(ret_address)); /* The host "unix" with its port. */
 }
 
 /* Splits an address that link_address() has written. */
