@@ -73,7 +73,7 @@ static bool parse_ms(const char *text, double max_ms, uint64_t *ret_ms)
     for (size_t i = 0; end == text + digits && i < sizeof units / sizeof units[0]; i++) {
         const double ms = number * units[i].ms;
         if (strcmp(end, units[i].unit) == 0 && ms <= max_ms) {
-            *ret_ms = (uint64_t)ms;
+            *ret_ms = (uint64_t)(ms + 0.001); /* 1.001 * 1000 is just below 1001. */
             return true;
         }
     }

@@ -359,7 +359,8 @@ static bool take_since(struct history *h, const char *text)
         struct tm time = {.tm_mday = 1};
         const char *rest = strptime(text, forms[i], &time);
         if (rest != NULL && (*rest == 0 || strcmp(rest, "Z") == 0)) {
-            h->since_ms = (uint64_t)timegm(&time) * 1000;
+            const time_t seconds = timegm(&time);
+            h->since_ms = seconds > 0 ? (uint64_t)seconds * 1000 : 0;
             return true;
         }
     }
