@@ -116,7 +116,7 @@ PARAMETERS: dict[str, tuple[Check, str]] = {
     "handle": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
     "if_instance": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
     "token": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
-    "sequencer": (_matches(r"/.+:(exclusive|shared):\d+"),
+    "sequencer": (_matches(r"/.+:(exclusive|shared):[0-9]{1,20}"),
                   "what lock.acquire gave: NAME:MODE:TOKEN"),
 }
 
@@ -163,7 +163,9 @@ def _no_constant(word: str) -> NoReturn:
 
 def read_json(line: bytes) -> object:
     """Raises ValueError for what a replica doesn't accept either."""
-    return json.loads(line.decode("utf-8"), object_pairs_hook=_once, parse_constant=_no_constant)
+    value = json.loads(line.decode("utf-8"), object_pairs_hook=_once, parse_constant=_no_constant)
+    json.dumps(value, ensure_ascii=False, allow_nan=False).encode()  # Lone surrogates, 1e999.
+    return value
 
 
 def request_id(line: bytes) -> object:

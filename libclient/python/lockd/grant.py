@@ -12,7 +12,7 @@ from typing import Any, ContextManager, Dict, Generic, Iterator, Optional, Proto
 
 from lockd import core
 from lockd.errors import Invalid, LockLost
-from lockd.names import full_name, path_in_cell
+from lockd.names import encode, full_name, path_in_cell
 
 
 class Flag(Protocol):
@@ -141,7 +141,8 @@ def _own_lock(session: core.Session, path: bytes, guard: Union[Grant, str, None]
     held: Optional[Grant] = guard if isinstance(guard, Grant) else None
     if isinstance(guard, str):
         name, _, token = guard.rpartition(":")
-        if token.isdecimal() and path_in_cell(name.rpartition(":")[0].encode()) == path:
+        is_token = token.isdecimal() and len(token) <= 20  # int() raises for a very long one.
+        if is_token and path_in_cell(encode(name.rpartition(":")[0])) == path:
             held = session.by_token.get((path, int(token)))
     if held is not None and held._path == path and (held is guard or not held._shares_token):
         return held

@@ -45,7 +45,7 @@ def is_done(mark: File, every: float, at: datetime.datetime) -> bool:
         last = json.loads(mark.content)
         started = datetime.datetime.fromisoformat(last["started"])
         done = abs((at - started).total_seconds()) < every / 2
-    except (ValueError, TypeError, KeyError):
+    except (ValueError, TypeError, KeyError, RecursionError):
         raise Invalid(f"{mark.name}: this file has other content than the time of a job; "
                       "give the job a name of its own") from None
     if done:
