@@ -46,6 +46,34 @@ static inline struct bytes pick_bytes(struct reader *r, size_t max)
     return bytes_of(read_raw(r, size), size);
 }
 
+/* Takes the bytes up to the next 0, or all.  malloc'ed with their exact size and a NUL. */
+static inline char *pick_string(struct reader *r)
+{
+    const size_t left = read_left(r);
+    char *text = strndup(left > 0 ? (const char *)r->data + r->at : "", left);
+    assert(text != NULL);
+    (void)read_raw(r, strlen(text) + (strlen(text) < left));
+    return text;
+}
+
+/* Takes all that is left.  It is borrowed from the input. */
+static inline struct bytes pick_rest(struct reader *r)
+{
+    const size_t size = read_left(r);
+    return bytes_of(size > 0 ? read_raw(r, size) : (const uint8_t *)"", size);
+}
+
+static inline struct bytes word(const char *text)
+{
+    return bytes_of(text, strlen(text));
+}
+
+/* Is it a message: not empty, and ended within its buffer? */
+static inline bool is_message(const char *text, size_t room)
+{
+    return text[0] != 0 && memchr(text, 0, room) != NULL;
+}
+
 /* An allocator for lease/ and the service.  `context` counts the bytes in use, so that a target
  * can assert that all were freed. */
 static inline void *fuzz_allocate(void *context, size_t size)

@@ -2,12 +2,15 @@
  *
  * The client's parser for the server's lines.  It accepts a line as a reply, as a notification,
  * or not at all.  What it accepts can be printed, and parsing that gives the same again.
+ * A status or overview that it accepts can be judged, and makes a well-formed page.
  *
  * Input: one byte for the request's method, then the line.
  */
 #include "tests/fuzz/fuzz.h"
 
-#include "libclient/wire/wire.h"
+#include "libclient/health/health.h"
+#include "lockd/http/page.h"
+#include "tests/unit/lockd/http/well_formed.h"
 
 static struct wire_text line_of(const struct wire_buffer *b)
 {
@@ -22,6 +25,21 @@ static void assert_same(struct wire_buffer *a, struct wire_buffer *b)
     wire_buffer_free(b);
 }
 
+static void show(const struct wire_status *status, const struct wire_overview *overview)
+{
+    struct health health = {.count = 0};
+    const struct health_answer answer = {.endpoint = "h:1", .status = status};
+    health_judge_cell(&health, status->serving ? status : NULL, &answer, 1);
+    assert(is_message(health.summary, sizeof health.summary));
+    health_free(&health);
+
+    struct wire_buffer page = {.data = NULL};
+    page_print(&page, &(struct page){.status = status, .overview = overview, .now_ms = 1});
+    wire_append(&page, "", 1);
+    assert(find_malformed(page.data) == NULL);
+    wire_buffer_free(&page);
+}
+
 static void read_reply(struct wire_memory *memory, enum operation method, struct wire_text line)
 {
     struct wire_reply reply;
@@ -29,6 +47,11 @@ static void read_reply(struct wire_memory *memory, enum operation method, struct
     if (!wire_parse_reply(memory, method, line, &reply, detail)) {
         assert(detail[0] != 0 && memchr(detail, 0, sizeof detail) != NULL);
         return;
+    }
+    if (reply.error == WIRE_OK && method == OP_CELL_STATUS) {
+        show(reply.status, /* overview= */ NULL);
+    } else if (reply.error == WIRE_OK && method == OP_CELL_OVERVIEW) {
+        show(&(struct wire_status){.serving = true}, reply.overview);
     }
     struct wire_buffer first = {.data = NULL};
     struct wire_buffer second = {.data = NULL};

@@ -48,7 +48,7 @@ ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
     (void)fd;
     (void)flags;
     size_t size = 0;
-    for (size_t i = 0; i < message->msg_iovlen; i++) {
+    for (size_t i = 0; i < (size_t)message->msg_iovlen; i++) {
         wire_append(&sent, message->msg_iov[i].iov_base, message->msg_iov[i].iov_len);
         size += message->msg_iov[i].iov_len;
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The decoders for messages between replicas and for records of their stores: frames, hellos,
- * hard states, founding entries and values.  Whatever a decoder accepts can be encoded.
- * Decoding and encoding that again gives the same bytes.
+ * hard states, founding entries, values and known peers.  Whatever a decoder accepts can be
+ * encoded.  Decoding and encoding that again gives the same bytes.
  *
  * Input: one byte for the decoder, then the bytes to decode.  Every checksum is 0.
  */
@@ -127,10 +127,26 @@ static void value(struct bytes input)
     round_trip_end(&t);
 }
 
+static void peers(struct bytes input)
+{
+    struct paxos_peers decoded;
+    if (!paxos_peers_decode(input, &decoded)) {
+        return;
+    }
+    struct round_trip t = round_trip_begin(input.size + PAXOS_HARD_MAX);
+    paxos_peers_encode(&decoded, &t.w[0]);
+    const bool decoded_again = paxos_peers_decode(round_trip_first(&t), &decoded);
+    assert(decoded_again);
+    paxos_peers_encode(&decoded, &t.w[1]);
+    round_trip_end(&t);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static void (*const pieces[])(struct bytes input) = {frame, hello, hard, founding, value};
-    if (size > 0) {
+    if (size > 0 && data[0] == UINT8_MAX) {
+        peers(bytes_of(data + 1, size - 1));
+    } else if (size > 0) {
         pieces[data[0] % (sizeof pieces / sizeof *pieces)](bytes_of(data + 1, size - 1));
     }
     return 0;

@@ -3,6 +3,7 @@
  * Loading a state from any rows, as from a bad disk or peer.  A state that is accepted keeps
  * every invariant and writes the same rows again.  It can be used: all its sessions,
  * lock-delays, timers, reservations and decisions can be ended.  lockdump can describe any row.
+ * From the rows of such a state, of which some are damaged, a valid new cell is salvaged.
  *
  * Input, for each row: one byte each for kind, id and sub of its key, two for the size of its
  * value, then the value.  With WIDE_KEY in the kind, id and sub have eight bytes each, as a
@@ -11,6 +12,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/no_sums.h"
 
+#include "lease/salvage.h"
 #include "lease/span/span.h"
 
 enum { KEY_SIZE = 17, SLOT = 9, DELAYS_MAX = 64, WIDE_KEY = 0x80 };
@@ -168,11 +170,53 @@ static void end_all(struct lease_state *l)
     assert(counts.sessions == 0 && counts.held == 0 && counts.waiting == 0);
 }
 
+/* ------------------------------------------------------------------- salvaging */
+
+static void check_loss(void *context, enum lease_loss loss, struct bytes path)
+{
+    (void)context;
+    assert(loss <= LEASE_LOST_MAP && path.size <= LEASE_PATH_MAX + 1 + UINT8_MAX);
+}
+
+/* Visits the rows whose number, modulo 64, is in the set. */
+static void visit_some(struct lease_salvage *s, struct bytes input, uint64_t set,
+                       void (*visit)(struct lease_salvage *s, const struct lease_row *row))
+{
+    struct reader r = reader_over(input);
+    struct row row;
+    for (unsigned i = 0; next_row(&r, &row); i++) {
+        if ((set >> i % 64 & 1) != 0) {
+            visit(s, &(struct lease_row){bytes_of(row.key, KEY_SIZE), row.value});
+        }
+    }
+}
+
+static void salvage(struct bytes input, uint64_t intact)
+{
+    size_t used = 0;
+    struct lease_state *l = lease_new(&FUZZ_ALLOCATOR(&used), &LEASE_LIMITS_DEFAULT);
+    struct lease_salvage *s = lease_salvage_new(l, check_loss, /* context= */ NULL);
+    visit_some(s, input, intact, lease_salvage_scan);
+    visit_some(s, input, ~intact, lease_salvage_fragment);
+    visit_some(s, input, intact, lease_salvage_load);
+    (void)lease_salvage_loaded(s, SLOT, /* position= */ 1, /* missing= */ UINT64_MAX);
+    lease_salvage_end(s);
+    lease_convert_to_new_cell(l, /* floor= */ UINT64_C(1) << 50, /* epoch= */ 0,
+                              /* closed_ms= */ 1000);
+    lease_check(l);
+    lease_free(l);
+    assert(used == 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     size_t used = 0;
     struct lease_state *l = lease_new(&FUZZ_ALLOCATOR(&used), &LEASE_LIMITS_DEFAULT);
-    if (load_all(l, bytes_of(data, size))) {
+    const uint64_t some = group_hash(bytes_of(data, size)); /* Unlike hash64(), it isn't 0. */
+    if (!load_all(l, bytes_of(data, size))) {
+        salvage(bytes_of(data, size), /* intact= */ 0);
+    } else {
+        salvage(bytes_of(data, size), /* intact= */ some | some >> 32);
         struct reader r = reader_over(bytes_of(data, size));
         lease_check(l);
         lease_rows_all(l, check_row, &r);

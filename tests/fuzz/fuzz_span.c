@@ -28,11 +28,6 @@ struct scene {
     uint8_t operations[OTHERS][2];  /* In both lists of the last share that it was sent. */
 };
 
-static struct bytes word(const char *text)
-{
-    return bytes_of(text, strlen(text));
-}
-
 #define PICK(s, array) (array)[pick((s)->input, sizeof(array) / sizeof *(array))]
 
 /* The first ones are picked most often: those of this cell, then two of others. */

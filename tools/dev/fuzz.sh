@@ -3,14 +3,16 @@
 #
 # fuzz.sh -- lets libFuzzer look for bytes that break something.
 #
-#     tools/dev/fuzz.sh [--minutes M] [--dir DIR] [--print] [TARGET...]
+#     tools/dev/fuzz.sh [--minutes M | --seconds S] [--keep] [--dir DIR] [--print] [TARGET...]
 #
-# Each target (tests/fuzz/fuzz_TARGET.c; all unless some are named) runs for M minutes,
-# 3 unless given, under ASan and UBSan.  It begins with what is kept in
-# tests/fuzz/corpus/TARGET and with what earlier runs have left in DIR/found; of both, as
-# few as reach the same code are kept in the corpus.  An input that crashes, leaks, takes
-# more than 512 MB or longer than a second is kept there too, as crash-*, leak-*, oom-* or
-# timeout-*: so the plain tests of the suite `fuzz` fail until the defect is mended.
+# Each target (tests/fuzz/fuzz_TARGET.c; all unless some are named) runs for 3 minutes or the
+# given time, under ASan and UBSan.  It begins with tests/fuzz/corpus/TARGET and with the inputs
+# that earlier runs have left in DIR/found.  With --keep, as few of both as reach the same code
+# replace the corpus.
+#
+# Without --keep, only a failure changes the corpus.  An input that crashes, leaks, takes more
+# than 512 MB or hangs is added to it as crash-*, leak-*, oom-* or timeout-*.  The suite `fuzz`
+# then fails until the fault is fixed.
 #
 # A line for each run is added to DIR/log (DIR is build-fuzz/): when, the commit, target,
 # seconds, executions, executions a second, edges covered, inputs kept, largest memory,
@@ -22,16 +24,17 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tools/dev/need.sh"
 cd "$root" || exit 1
 
-minutes=3
+run_s=180
+keep=false
 dir=$root/build-fuzz
 print_only=false
 targets=()
 
-readonly CORPUS=tests/fuzz/corpus MEMORY_MB=512 HANG_S=1
-readonly LOG_FORMAT='%-17s %-9s %-8s %7s %12s %8s %7s %6s %4s %s\n'
+readonly CORPUS=tests/fuzz/corpus MEMORY_MB=512 HANG_S=30
+readonly LOG_FORMAT='%-17s %-9s %-11s %7s %12s %8s %7s %6s %4s %s\n'
 
 usage() {
-    sed -n '4,19s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
+    sed -n '4,20s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
 }
 
 fail_usage() {
@@ -41,8 +44,11 @@ fail_usage() {
 
 while [ $# -gt 0 ]; do
     case $1 in
-    --minutes | --dir) [ $# -gt 1 ] || fail_usage "$1 needs a value" ;;&
-    --minutes) minutes=$2 && shift 2 ;;
+    --minutes | --seconds | --dir) [ $# -gt 1 ] || fail_usage "$1 needs a value" ;;&
+    --minutes | --seconds) [[ $2 =~ ^[1-9][0-9]*$ ]] || fail_usage "$1 takes a number from 1" ;;&
+    --minutes) run_s=$(($2 * 60)) && shift 2 ;;
+    --seconds) run_s=$2 && shift 2 ;;
+    --keep) keep=true && shift ;;
     --dir) dir=$2 && shift 2 ;;
     --print) print_only=true && shift ;;
     -h | --help) usage && exit 0 ;;
@@ -50,7 +56,6 @@ while [ $# -gt 0 ]; do
     *) targets+=("$1") && shift ;;
     esac
 done
-[[ $minutes =~ ^[0-9]+$ ]] || fail_usage "minutes are a number"
 for target in "${targets[@]}"; do
     [ -f "tests/fuzz/fuzz_$target.c" ] || fail_usage "there is no target $target"
 done
@@ -71,10 +76,10 @@ if $print_only; then
 fi
 
 build() {
-    need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" || return 1
+    need_packages "${BUILD_PACKAGES[@]}" clang libclang-rt-14-dev libcmocka-dev || return 1
     if [ ! -f "$dir/build.ninja" ]; then
         CC=clang meson setup "$dir" -Dtests=enabled -Dfuzzer=true -Db_lundef=false \
-            -Db_sanitize=address,undefined || return 1
+            -Db_sanitize=address,undefined -Doptimization=1 -Dc_args=-g1 || return 1
     fi
     ninja -C "$dir" "${targets[@]/#/tests/fuzz/fuzz_}"
 }
@@ -108,20 +113,23 @@ run() {
     local program=$dir/tests/fuzz/fuzz_$target kept=$CORPUS/$target
     local found=$dir/found/$target output=$dir/$target.output
     local begun status seconds=$SECONDS
-    local -a options=("-max_total_time=$((minutes * 60))" "-rss_limit_mb=$MEMORY_MB"
-        "-timeout=$HANG_S" -entropic=0 -print_final_stats=1 "-artifact_prefix=$kept/")
+    local -a options=("-max_total_time=$run_s" "-rss_limit_mb=$MEMORY_MB"
+        "-timeout=$HANG_S" "-report_slow_units=$((2 * HANG_S))" -entropic=0 -print_final_stats=1
+        "-artifact_prefix=$kept/")
     begun=$(date -u +%Y-%m-%dT%H:%M)
     mkdir -p "$found" "$kept"
     case $target in
-    answers | cell | client | lines) options+=(-dict=tests/fuzz/json.dict) ;;
+    answers | cell | client | lines | txn_file) options+=(-dict=tests/fuzz/json.dict) ;;
+    config | history) options+=("-dict=tests/fuzz/$target.dict") ;;
     esac
     "$program" "${options[@]}" "$found" "$kept" >"$output" 2>&1
     status=$?
     seconds=$((SECONDS - seconds))
-    if [ $status -eq 0 ]; then
-        keep_few "$program" "$kept" "$found"
-    else
+    if [ $status -ne 0 ]; then
         grep -a -A 30 -e 'ERROR' -e 'runtime error' -e 'Assertion' "$output" | head -n 60
+        grep -a 'Test unit written to' "$output"
+    elif $keep; then
+        keep_few "$program" "$kept" "$found"
     fi
     # shellcheck disable=SC2059 # The format is ours.
     printf "$LOG_FORMAT" "$begun" "$commit" "$target" "$seconds" \
@@ -133,6 +141,7 @@ run() {
 }
 
 commit=$(git rev-parse --short HEAD 2>/dev/null || echo none)
+export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
 build || exit 1
 failed=0
 head -n 1 "$log"

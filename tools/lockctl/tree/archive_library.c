@@ -51,7 +51,9 @@ bool archive_library_load(char why[ARCHIVE_WHY_MAX])
     }
     /* libarchive converts names to the locale's encoding.  Names in a cell are UTF-8. */
     static locale_t utf8;
-    utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
+    if (utf8 == (locale_t)0) {
+        utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
+    }
     if (utf8 != (locale_t)0) {
         uselocale(utf8);
     }
