@@ -15,6 +15,11 @@ if get_option('fuzzer')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
+# musl gives a thread 128 KiB of stack, unless the program or a library of it requests more.
+if not cc.has_header_symbol('stdio.h', '__GLIBC__')
+  add_project_link_arguments('-Wl,-z,stack-size=8388608', language: 'c')
+endif
+
 root = include_directories('.')
 
 jansson = dependency('jansson', version: '>=2.13')
@@ -31,6 +36,7 @@ sqlite = dependency('sqlite3', version: '>=3.37')
 xxhash = dependency('libxxhash', version: '>=0.8') # Older ones compute other checksums.
 uring = dependency('liburing', version: '>=2.3', required: get_option('io_uring'))
 cc.has_header('uthash.h', required: true)
+argp = cc.has_function('argp_parse') ? [] : cc.find_library('argp', has_headers: 'argp.h') # musl
 microhttpd = dependency('libmicrohttpd', version: '>=0.9.75')
 # lockctl loads these libraries only when it needs them.
 archive_headers = []

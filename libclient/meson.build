@@ -140,6 +140,7 @@ foreach name, loop : {
   endif
 endforeach
 
-if python_dep.found()
+# musl lacks sem_clockwait().
+if python_dep.found() and cc.has_function('sem_clockwait')
   subdir('python/lockd')
 endif

@@ -8,8 +8,6 @@
 #include "lockd/base/heap.h"
 #include "lockd/base/trace.h"
 
-#include <malloc.h>
-
 enum {
     CHECK_MS = 1000,
     GROWN_PART = 8, /* Checks earlier when the state has grown by this part of the reserve. */
@@ -40,7 +38,7 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
     struct headroom h = headroom_read("", configured);
     const uint64_t reserve = headroom_reserve(h.limit);
     if (loop_is_short(l, PAXOS_MEMORY_LOW, h.free, reserve) && has_shrunk(l, state, reserve)) {
-        (void)malloc_trim(0);
+        heap_trim();
         h = headroom_read("", configured);
     }
     l->headroom = h;

@@ -24,7 +24,7 @@ store_sources = files(
   'store/snapshot.c', 'store/sqlite.c', 'store/state.c', 'store/vfs.c', 'store/wal.c',
   'store/writer.c', 'store/writer_copy.c',
   'store/checkpoint.c', 'store/pages.c', 'store/survey.c', 'store/watch.c', 'store/witness.c',
-  'store/old_builds.c',
+  'store/old_builds.c', 'store/statx.c',
 )
 store_lib = static_library('store', store_sources,
   include_directories: root, dependencies: [sqlite, threads], link_with: [lease_lib, paxos_lib])
@@ -61,7 +61,7 @@ shell_lib = static_library('shell',
   'clients/gateway_watch.c', 'clients/identities.c', 'clients/parcel.c', 'clients/siphash.c',
   'clients/tags.c', 'http/host.c', 'http/server.c', 'metrics/meter.c', 'metrics/text.c',
   'peers/hello.c', 'peers/inbound.c', 'peers/peer.c', 'peers/peer_link.c',
-  include_directories: root, dependencies: [ev, jansson, microhttpd, threads, uring],
+  include_directories: root, dependencies: [argp, ev, jansson, microhttpd, threads, uring],
   link_with: [page_lib, service_lib, store_lib, lease_lib, paxos_lib, wire_lib, clock_lib,
               resolve_lib, tls_lib, client_driver_lib, client_engine_lib])
 lockd_exe = executable('lockd', 'main.c', include_directories: root, link_with: shell_lib,

@@ -44,10 +44,10 @@ lockbench_exe = executable('lockbench',
   'lockbench/mix.c', 'lockbench/option_types.c', 'lockbench/options.c', 'lockbench/pace.c',
   'lockbench/reconnect.c', 'lockbench/report.c', 'lockbench/restart.c', 'lockbench/scale.c',
   'lockbench/solo.c', 'lockbench/threads.c', 'lockbench/work.c',
-  include_directories: root, dependencies: [lockd_dep, jansson], install: true)
+  include_directories: root, dependencies: [lockd_dep, jansson, argp], install: true)
 
 lockdump_exe = executable('lockdump', 'lockdump.c', include_directories: root,
-  link_with: [store_lib, paxos_lib, lease_lib], dependencies: [sqlite, xxhash], install: true)
+  link_with: [store_lib, paxos_lib, lease_lib], dependencies: [sqlite, xxhash, argp], install: true)
 
 install_data('completion/lockctl.bash', rename: 'lockctl',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions')
@@ -62,5 +62,5 @@ install_subdir('conformance', install_dir: get_option('datadir') / 'lockd',
 
 subdir('check')
 lockcheck_exe = executable('lockcheck', 'check/lockcheck.c', 'check/lockcheck_read.c',
-  include_directories: root, link_with: [check_lib, paxos_lib], dependencies: [jansson, xxhash],
+  include_directories: root, link_with: [check_lib, paxos_lib], dependencies: [jansson, xxhash, argp],
   install: true)

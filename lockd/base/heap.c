@@ -22,9 +22,20 @@ enum {
 
 static bool grow_in_large_steps(void)
 {
+#ifdef __GLIBC__
     return getenv("GLIBC_TUNABLES") == NULL && mallopt(M_TOP_PAD, STEP_BYTES) == 1 &&
            mallopt(M_TRIM_THRESHOLD, 2 * STEP_BYTES) == 1 &&
            mallopt(M_MMAP_THRESHOLD, MMAP_BYTES) == 1;
+#else
+    return false;
+#endif
+}
+
+void heap_trim(void)
+{
+#ifdef __GLIBC__ /* musl returns free memory at once. */
+    (void)malloc_trim(0);
+#endif
 }
 
 void heap_use_large_pages(void)

@@ -15,4 +15,7 @@
  * GLIBC_TUNABLES. */
 void heap_use_large_pages(void);
 
+/* Returns free memory to the kernel, which takes long if there is much. */
+void heap_trim(void);
+
 #endif

@@ -63,8 +63,10 @@ void sockets_send(struct sockets *s, struct socket_call *calls, uint32_t count)
     const int flags = MSG_NOSIGNAL | MSG_DONTWAIT;
     assert(count <= SOCKETS_MAX);
     for (uint32_t i = 0; i < count; i++) {
-        s->messages[i] =
-            (struct msghdr){.msg_iov = calls[i].vectors, .msg_iovlen = calls[i].vectors_count};
+        /* msg_iovlen is a size_t in glibc, and an int in musl. */
+        assert(calls[i].vectors_count <= UINT16_MAX);
+        s->messages[i] = (struct msghdr){.msg_iov = calls[i].vectors,
+                                         .msg_iovlen = (uint16_t)calls[i].vectors_count};
     }
     if (s->ring != NULL && count >= BATCH_MIN) {
         ring_send(s->ring, calls, count, s->messages, flags);

@@ -15,6 +15,7 @@
  * because it includes all of them.  Nor is a rollback or a clone of a ZFS file system.
  */
 #include "lockd/store/internal.h"
+#include "lockd/store/libc.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -47,7 +48,7 @@ static bool read_file_id(const struct store *store, const char *name, uint8_t id
 static struct bytes read_volume(const struct store *store,
                                 struct btrfs_ioctl_get_subvol_info_args *info)
 {
-    const bool is_btrfs = ioctl(store->dir, BTRFS_IOC_GET_SUBVOL_INFO, info) >= 0;
+    const bool is_btrfs = ioctl(store->dir, (ioctl_request)BTRFS_IOC_GET_SUBVOL_INFO, info) >= 0;
     return bytes_of(info->uuid, is_btrfs ? sizeof(info->uuid) : 0);
 }
 

@@ -10,6 +10,7 @@
  * A deleted file can be read until the process ends.  So its content is saved before that.
  */
 #include "lockd/store/internal.h"
+#include "lockd/store/libc.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -18,7 +18,11 @@
 #include "tests/sim/world/pool.h"
 
 /* Replaces the C library's.  A failed assertion in the core fails the seed, as any check. */
+#ifdef __GLIBC__
 void __assert_fail(const char *assertion, const char *file, unsigned line, const char *function)
+#else
+void __assert_fail(const char *assertion, const char *file, int line, const char *function)
+#endif
 {
     if (world_current != NULL) {
         world_fail(world_current, "assertion", "%s:%u: %s: %s", file, line, function,

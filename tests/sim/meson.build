@@ -33,7 +33,7 @@ simulator_sources = files(
   'group/scaling.c', 'group/tcp.c', 'group/txns.c', 'group/users.c', 'group/watchers.c',
 )
 locksim_exe = executable('locksim', simulator_sources, gateway_sources,
-  include_directories: root, dependencies: [jansson, sqlite],
+  include_directories: root, dependencies: [jansson, sqlite, argp],
   link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc'],
   link_with: [check_lib, mover_lib, client_engine_lib, fence_lib, wire_lib, service_lib, store_lib,
               drive_lib, lease_lib, paxos_lib],

@@ -14,6 +14,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "lockd/store/libc.h"
 #include "lockd/store/writer.h"
 #include "paxos/codec.h"
 #include "tests/sim/cell/replica.h"

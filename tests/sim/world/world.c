@@ -189,7 +189,7 @@ static void describe_ballot(struct paxos_ballot ballot, char text[16])
     snprintf(text, 16, "%" PRIu64 ".%u", ballot.round % 100000000, ballot.id);
 }
 
-enum { STATUS_MAX = 48 };
+enum { STATUS_MAX = 64 };
 
 /* A replica's status after its last turn; blank columns for all other actors. */
 static void describe_status(const struct world *w, unsigned who, char text[STATUS_MAX])

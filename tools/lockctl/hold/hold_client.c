@@ -31,7 +31,7 @@ void hold_connect_again(struct hold *h)
     struct lockctl *ctl = h->ctl;
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host - 1);
-    snprintf(label, sizeof label, "lockctl@%s:%d for at least %g s", host, (int)getpid(),
+    snprintf(label, sizeof label, "lockctl@%.64s:%d for at least %g s", host, (int)getpid(),
              (double)h->min_ms / 1000);
     make_absolute(&ctl->ca);
     make_absolute(&ctl->cert);

@@ -76,11 +76,11 @@ static bool fail_library(const struct archive_target *t, struct archive *archive
 static bool write_all(struct archive_target *t, const uint8_t *data, size_t size)
 {
     for (size_t at = 0; at < size;) {
-        const ssize_t written = TEMP_FAILURE_RETRY(write(t->fd, data + at, size - at));
-        if (written < 0) {
+        const ssize_t written = write(t->fd, data + at, size - at);
+        if (written < 0 && errno != EINTR) {
             return fail_system(t);
         }
-        at += (size_t)written;
+        at += written > 0 ? (size_t)written : 0;
     }
     t->written += size;
     return true;

@@ -12,9 +12,9 @@
 #include "tools/lockctl/tree/folder.h"
 #include "tools/lockctl/tree/walk.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -152,63 +152,63 @@ static struct import_entry *add_entry(struct import_list *list, const char *path
 
 /* ---------------------------------------------------------------------- folder */
 
-static void add_local_file(struct import_list *list, const FTSENT *file, const char *path)
+static void add_local_file(struct import_list *list, const char *path, const char *local,
+                           uint64_t size)
 {
-    if (strcmp(file->fts_name, FOLDER_UNFINISHED) == 0) {
+    if (strcmp(strrchr(local, '/') + 1, FOLDER_UNFINISHED) == 0) {
         refuse(list, path,
                "an export to this folder was interrupted; repeat it, or delete this");
-    } else if (access(file->fts_accpath, R_OK) != 0) {
+    } else if (access(local, R_OK) != 0) {
         refuse(list, path, strerror(errno));
     } else {
-        add_entry(list, path, LOCKD_FILE, (uint64_t)file->fts_statp->st_size);
+        add_entry(list, path, LOCKD_FILE, size);
     }
 }
 
-static void add_local(struct import_list *list, const FTSENT *file)
+/* True: it is a folder. */
+static bool add_local(struct import_list *list, const char *path)
 {
-    const char *path = file->fts_path + strlen(list->source);
-    path += strspn(path, "/");
-    switch (file->fts_info) {
-    case FTS_D:
-        if (file->fts_level > 0) {
-            add_entry(list, path, LOCKD_DIRECTORY, 0);
-        }
-        break;
-    case FTS_DP:
-        break;
-    case FTS_F:
-        add_local_file(list, file, path);
-        break;
-    case FTS_SL:
-    case FTS_SLNONE:
+    char *local = batch_join(list->source, path);
+    struct stat found = {.st_mode = 0};
+    if (lstat(local, &found) != 0) {
+        refuse(list, path, strerror(errno));
+    } else if (S_ISDIR(found.st_mode)) {
+        add_entry(list, path, LOCKD_DIRECTORY, 0);
+    } else if (S_ISREG(found.st_mode)) {
+        add_local_file(list, path, local, (uint64_t)found.st_size);
+    } else if (S_ISLNK(found.st_mode)) {
         refuse(list, path, "a symbolic link; replace it by what it names, as cp -rL does");
-        break;
-    case FTS_DNR:
-    case FTS_ERR:
-    case FTS_NS:
-        refuse(list, path, strerror(file->fts_errno));
-        break;
-    default:
+    } else {
         refuse(list, path, "a device, pipe or socket; leave it out");
     }
+    free(local);
+    return S_ISDIR(found.st_mode);
 }
 
-static void list_folder(struct import_list *list)
+static int is_child(const struct dirent *entry)
 {
-    char *const roots[] = {(char *)list->source, NULL};
-    FTS *files = fts_open(roots, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
-    if (files == NULL) {
-        stop(list, EXIT_OTHER, strerror(errno));
-        return;
+    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
+}
+
+/* PATH_MAX limits the depth of the recursion.  fts(3) would do, but musl lacks it. */
+static void list_folder(struct import_list *list, const char *path)
+{
+    struct dirent **children = NULL;
+    char *local = batch_join(list->source, path);
+    const int count = scandir(local, &children, is_child, /* compare= */ NULL);
+    if (count < 0) {
+        refuse(list, path, strerror(errno));
     }
-    const FTSENT *file;
-    while (!list->batch->stopped && (file = fts_read(files)) != NULL) {
-        add_local(list, file);
+    free(local);
+    for (int i = 0; i < count; i++) {
+        char *child = batch_join(path, children[i]->d_name);
+        if (!list->batch->stopped && add_local(list, child)) {
+            list_folder(list, child);
+        }
+        free(child);
+        free(children[i]);
     }
-    if (!list->batch->stopped && errno != 0) {
-        stop(list, EXIT_OTHER, strerror(errno));
-    }
-    fts_close(files);
+    free((void *)children);
 }
 
 /* --------------------------------------------------------------------- archive */
@@ -405,7 +405,7 @@ void import_list_take(struct import_list *list, struct batch *batch, const char 
                  ? "No such file or directory; the local name comes first, then NAME"
                  : strerror(errno));
     } else if (!is_stdin && S_ISDIR(found.st_mode)) {
-        list_folder(list);
+        list_folder(list, /* path= */ "");
     } else {
         list_archive(list, fd);
         sort(list); /* Fewer directories are then added more than once. */

@@ -53,7 +53,10 @@ static ssize_t fail_damaged(const struct unpack *u, const char *how)
 
 static ssize_t read_descriptor(struct unpack *u, uint8_t *to, size_t size)
 {
-    const ssize_t got = TEMP_FAILURE_RETRY(read(u->fd, to, size));
+    ssize_t got;
+    do {
+        got = read(u->fd, to, size);
+    } while (got < 0 && errno == EINTR);
     if (got < 0) {
         archive_fail(u->why, "%s", strerror(errno));
     }

@@ -50,7 +50,7 @@ ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
 {
     static char bytes[GOT_MAX];
     size_t size = 0;
-    for (size_t i = 0; i < message->msg_iovlen; i++) {
+    for (size_t i = 0; i < (size_t)message->msg_iovlen; i++) {
         const struct iovec *vector = &message->msg_iov[i];
         const size_t left =
             take_max - size < sizeof bytes - size ? take_max - size : sizeof bytes - size;

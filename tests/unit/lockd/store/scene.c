@@ -23,6 +23,7 @@
 #include <cmocka.h>
 #include <sqlite3.h>
 
+#include "lockd/store/libc.h"
 #include "paxos/base/hash.h"
 #include "paxos/codec.h"
 
@@ -37,13 +38,13 @@ static bool is_folder(int fd)
 }
 
 /* Like btrfs, returns 1 for success in a subvolume. */
-int ioctl(int fd, unsigned long request, ...)
+int ioctl(int fd, ioctl_request request, ...)
 {
     va_list arguments;
     va_start(arguments, request);
     void *argument = va_arg(arguments, void *);
     va_end(arguments);
-    if (request != BTRFS_IOC_GET_SUBVOL_INFO || scene_volume == 0) {
+    if (request != (ioctl_request)BTRFS_IOC_GET_SUBVOL_INFO || scene_volume == 0) {
         return (int)syscall(SYS_ioctl, fd, request, argument);
     }
     struct btrfs_ioctl_get_subvol_info_args *info = argument;

@@ -24,7 +24,8 @@ static char output[64 * 1024];
 static int lockdump(const char *arguments)
 {
     char command[4 * SCENE_PATH];
-    snprintf(command, sizeof(command), "%s %s 2>&1", getenv("LOCKDUMP"), arguments);
+    snprintf(command, sizeof(command), "$MESON_EXE_WRAPPER %s %s 2>&1", getenv("LOCKDUMP"),
+             arguments);
     FILE *pipe = popen(command, "r");
     assert_non_null(pipe);
     output[fread(output, 1, sizeof(output) - 1, pipe)] = '\0';
