@@ -356,13 +356,12 @@ static void acquire_again(struct call *c)
 static void on_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                        const struct wire_reply *reply)
 {
-    if (rc == LOCKD_E_NO_NODE && c->lock != NULL && c->lock->evicted && c->request.create &&
-        session_usable(c->lock->session)) {
-        if (!c->cancelling) {
+    if (rc == LOCKD_E_NO_NODE && c->lock != NULL && c->lock->evicted && c->request.create) {
+        rc = c->cancelling ? LOCKD_E_CANCELLED : session_check_usable(c->lock->session);
+        if (rc == LOCKD_OK) {
             acquire_again(c);
             return;
         }
-        rc = LOCKD_E_CANCELLED;
     }
     if (rc == LOCKD_E_CANCELLED || (rc == LOCKD_E_LOCKED && c->waits)) {
         rc = c->cancelled_by_program ? LOCKD_E_CANCELLED : LOCKD_E_TIMEOUT;

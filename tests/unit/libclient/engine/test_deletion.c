@@ -151,19 +151,26 @@ static void test_next_task_of_the_thread_keeps_its_lock(void **state)
     assert_true(engine_lock_held(next));
 }
 
+/* Returns the request of another thread, which has `create`.  `id` stores its id. */
+static struct wire_request wait_behind(struct scene *x, struct outcome *o, char id[24])
+{
+    const struct lockd_lock_options create = {.size = sizeof create, .create = true};
+    engine_set_caller(x->w->engine, OTHER);
+    assert_int_equal(engine_acquire(x->s, x->w->now_ms, "/ls/local/l", &create, LOCKD_FOR_EVER,
+                                    done, o, NULL),
+                     LOCKD_OK);
+    struct wire_request waiting = expect(x->w, OP_LOCK_ACQUIRE);
+    memcpy(id, waiting.id.data, waiting.id.size);
+    waiting.id.data = id;
+    return waiting;
+}
+
 static void test_waiter_creates_the_node_again(void **state)
 {
     struct scene *x = *state;
     struct outcome o = {.times = 0};
-    const struct lockd_lock_options create = {.size = sizeof create, .create = true};
-    engine_set_caller(x->w->engine, OTHER);
-    assert_int_equal(engine_acquire(x->s, x->w->now_ms, "/ls/local/l", &create, LOCKD_FOR_EVER,
-                                    done, &o, NULL),
-                     LOCKD_OK);
-    struct wire_request waiting = expect(x->w, OP_LOCK_ACQUIRE);
     char id[24];
-    memcpy(id, waiting.id.data, waiting.id.size);
-    waiting.id.data = id;
+    struct wire_request waiting = wait_behind(x, &o, id);
     struct wire_request r = submit(x, ONE, delete_request());
     assert_int_equal(r.if_instance, WIRE_ANY);
     reply_error(x->w, &waiting, WIRE_NO_NODE);
@@ -173,6 +180,19 @@ static void test_waiter_creates_the_node_again(void **state)
     reply_ok(x->w, &r);
     assert_int_equal(o.times, 1);
     assert_true(engine_lock_held(o.lock));
+}
+
+static void test_waiter_of_a_closing_session_ends_as_closed(void **state)
+{
+    struct scene *x = *state;
+    struct outcome o = {.times = 0};
+    char id[24];
+    struct wire_request waiting = wait_behind(x, &o, id);
+    (void)submit(x, ONE, delete_request());
+    assert_int_equal(engine_session_close(x->s, x->w->now_ms, 500, NULL, NULL), LOCKD_OK);
+    (void)expect(x->w, OP_SESSION_CLOSE);
+    reply_error(x->w, &waiting, WIRE_NO_NODE);
+    assert_int_equal(o.rc, LOCKD_E_CLOSED);
 }
 
 /* Either would let a repeated delete end the next holding. */
@@ -235,6 +255,7 @@ int main(void)
         TEST(test_transaction_counts_by_its_list),
         TEST(test_next_task_of_the_thread_keeps_its_lock),
         TEST(test_waiter_creates_the_node_again),
+        TEST(test_waiter_of_a_closing_session_ends_as_closed),
         TEST(test_release_and_acquire_wait_for_the_delete),
         TEST(test_unknown_delete_is_cancelled),
         TEST(test_deferred_acquire_ends_with_the_session),
