@@ -81,6 +81,27 @@ def test_release_that_cannot_be_confirmed_is_no_loss(cell: Cell, replica: Replic
         client.lock("loss/unconfirmed").acquire().release()
 
 
+@pytest.mark.parametrize("package", [lockd, lockd.aio], ids=["threads", "asyncio"])
+def test_release_without_a_master_is_sent_later(cell: Cell, package: Any) -> None:
+    """Also while the program keeps an exception whose traceback refers to the lock."""
+    async def result_of(value: Any) -> Any:
+        return await value if package is lockd.aio else value
+
+    async def work() -> None:
+        client = package.connect(cell.endpoints, lease=LONG, timeout=0.5)
+        term = await result_of(client.elect("loss/later").acquire())
+        cell.master().kill()
+        with pytest.raises((lockd.Unavailable, lockd.OutcomeUnknown)) as kept:
+            await result_of(term.proclaim("x"))
+        await result_of(term.release())
+        cell.restart_killed()
+        await asyncio.to_thread(wait_claims, cell, "loss/later", 0, 0, 10)
+        assert kept.traceback
+        await result_of(client.close())
+
+    asyncio.run(work())
+
+
 def test_closed_cell_has_no_locks(endpoints: str) -> None:
     told: List[object] = []
     client = lockd.connect(endpoints)
@@ -445,6 +466,16 @@ def test_thread_of_an_asyncio_program_can_check(endpoints: str, outage: Any) -> 
                 await thread
             outage.end()
 
+    asyncio.run(work())
+
+
+def test_session_may_take_longer_to_open_than_the_timeout(endpoints: str) -> None:
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints, timeout=0) as client:
+            await client.lock("loss/hasty", shared=True).acquire()
+
+    with lockd.connect(endpoints, timeout=0) as client:
+        client.lock("loss/hasty", shared=True).acquire()
     asyncio.run(work())
 
 

@@ -106,7 +106,16 @@ class Pause:
     seconds: float
 
 
-Step = Union[Begin, List[Begin], NeedSession, Pause]  # A list: all at once.
+@dataclass
+class Within:
+    """Begin a call, and wait at most this long.  Then the call continues, and the result of this
+    step is LOCKD_E_UNKNOWN."""
+
+    begin: Begin
+    seconds: float
+
+
+Step = Union[Begin, List[Begin], Within, NeedSession, Pause]  # A list: all at once.
 Steps = Generator[Step, Any, T]
 
 ANSWERED = ffi.addressof(lib, "note_answer")
@@ -389,8 +398,9 @@ def request(options: LockOptions, path: bytes, session: Session, deadline: Deadl
 def release(lock: Lock, timeout: float) -> Steps[Optional[Exception]]:
     """Gives a lock back.  Returns why it may have been lost before; None: it was held till now."""
     was_valid = lock.valid_for > 0
-    answer = yield lambda note: lib.lockd_release_async(
-        lock.owned.pointer, milliseconds(timeout), ANSWERED, note)
+    # With a deadline, the library would keep the lock if it found no master in time.
+    answer = yield Within(lambda note: lib.lockd_release_async(
+        lock.owned.pointer, lib.LOCKD_FOR_EVER, ANSWERED, note), timeout)
     if was_valid or answer.rc == lib.LOCKD_OK:
         return None
     return lost(lock.name)

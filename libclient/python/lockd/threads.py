@@ -13,7 +13,7 @@ from typing import Any, Callable, Deque, List, Optional, Sequence, Tuple, TypeVa
 
 from lockd._native import ffi, lib
 from lockd.core import ANSWERED, TRY, Begin, Deadline, Holder, NeedSession, Owned, Pause
-from lockd.core import Session, Steps, log, open_session
+from lockd.core import Session, Steps, Within, log, open_session
 from lockd.errors import Unavailable, error_of, text_of
 from lockd.options import Options, milliseconds, new_client
 
@@ -26,7 +26,7 @@ _LEVELS = {lib.LOCKD_DEBUG: logging.DEBUG, lib.LOCKD_INFO: logging.INFO,
 
 
 class Refusal:
-    """In place of an answer: the call could not begin."""
+    """In place of an answer: the call could not begin, or the wait for it has ended."""
 
     detail = refused_part = ffi.new("char[]", b"")
     left_ms = refused_place = 0
@@ -60,20 +60,20 @@ class Inbox:
         return news if lib.inbox_take(self.pointer, milliseconds(timeout), news) else None
 
 
-def wait(begins: Sequence[Begin]) -> List[Any]:
+def wait(begins: Sequence[Begin], timeout: Optional[float] = None) -> List[Any]:
     """Begins calls, and returns their answers.  Signals are handled meanwhile."""
-    inbox, answers, waiting = Inbox(), [], 0
+    inbox, answers, waiting, deadline = Inbox(), [], 0, Deadline(timeout)
     for tag, begin in enumerate(begins):
         note = inbox.note(tag)
         rc = begin(note)
-        answers.append(Refusal(rc))
+        answers.append(Refusal(lib.LOCKD_E_UNKNOWN if rc == lib.LOCKD_OK else rc))
         if rc == lib.LOCKD_OK:
             waiting += 1
         else:
             lib.note_free(note)
-    while waiting > 0:
+    while waiting > 0 and deadline.left != 0:
         # After a signal, Python runs its handler here.  That may raise, as Ctrl-C does.
-        news = inbox.take(None)
+        news = inbox.take(deadline.left)
         if news is not None:
             answers[news.tag] = ffi.gc(news.answer, lib.lockd_answer_free)
             waiting -= 1
@@ -118,6 +118,8 @@ class Link:
                     result = self._need(step.deadline)
                 elif isinstance(step, Pause):
                     time.sleep(step.seconds)
+                elif isinstance(step, Within):
+                    result = wait([step.begin], step.seconds)[0]
                 else:
                     result = wait(step) if isinstance(step, list) else wait([step])[0]
         except StopIteration as done:

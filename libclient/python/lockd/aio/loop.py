@@ -9,8 +9,8 @@ import weakref
 from typing import Any, Callable, Dict, List, Optional, Sequence, Tuple, TypeVar
 
 from lockd._native import ffi, lib
-from lockd.core import ANSWERED, Begin, Deadline, Holder, NeedSession, Owned, Pause, Session
-from lockd.core import Steps, open_session
+from lockd.core import ANSWERED, TRY, Begin, Deadline, Holder, NeedSession, Owned, Pause
+from lockd.core import Session, Steps, Within, open_session
 from lockd.errors import Invalid, Unavailable, error_of
 from lockd.options import Options, milliseconds, new_client
 from lockd.threads import CLOSING, Inbox, Refusal, log_line
@@ -66,6 +66,8 @@ class Link:
                     result = await self._need(step.deadline)
                 elif isinstance(step, Pause):
                     await asyncio.sleep(step.seconds)
+                elif isinstance(step, Within):
+                    result = await self._wait_within(step)
                 elif isinstance(step, list):
                     result = await self._wait(step)
                 else:
@@ -138,6 +140,18 @@ class Link:
         return [await answer if isinstance(answer, asyncio.Future) else answer
                 for answer in answers]
 
+    async def _wait_within(self, step: Within) -> Any:
+        def stop_waiting(tag: int) -> None:
+            answer = self._answers.get(tag)
+            if answer is not None and not answer.done():
+                answer.set_result(Refusal(lib.LOCKD_E_UNKNOWN))
+
+        timer = self.loop.call_later(step.seconds, stop_waiting, self._last_tag + 1)
+        try:
+            return (await self._wait((step.begin,)))[0]
+        finally:
+            timer.cancel()
+
     async def _need(self, deadline: Deadline) -> Session:
         """The session.  All who need it wait for the same one to open."""
         while True:
@@ -161,7 +175,7 @@ class Link:
         old, note = self._session, self.inbox.note()
         try:
             self._session = await self.run(open_session(
-                self.client, self.options.lease, note, Deadline(self.options.timeout)))
+                self.client, self.options.lease, note, Deadline(max(TRY, self.options.timeout))))
             self._sessions[:] = [self._session.owned]
             if old is not None:
                 old.end_if_due()
