@@ -4,6 +4,7 @@ subdir('chaos')
 subdir('fairness')
 subdir('group_bench')
 subdir('hostile')
+subdir('properties')
 
 # lockd as it was one level ago: its own paxos_level comes before that of the library.
 lockd_previous_exe = executable('lockd-previous', '../../lockd/main.c', 'shims/previous_level.c',
@@ -28,6 +29,7 @@ process_tests = [
   'daemon',
   'job', 'trees', 'lockbench', 'operations', 'group', 'packages', 'lock', 'conformance', 'builds',
   'group_lost',
+  'liblockd',
   'identity', 'hold', 'released', 'operator', 'upgrade', 'recovery', 'scenarios', 'looking',
   'tls', 'span_links', 'founding', 'protocol', 'cache', 'hostile', 'lockctl_acl',
   'hostile_watch', 'sessions', 'lockctl', 'span', 'audit', 'fencing', 'disk', 'archives',
@@ -40,6 +42,7 @@ process_tests = [
   'lockdump', 'log', 'loops', 'monitoring', 'overview', 'page', 'released_spans',
 ]
 process_needs = [
+  callers_exe,
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,

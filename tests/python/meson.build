@@ -1,7 +1,7 @@
 # The Python package.  conftest.py gives the tests cells, and prints TAP.
 python_tests = [
   'chaos', 'conformance', 'delete', 'files', 'fork', 'group', 'locks', 'loss', 'native', 'once',
-  'parsers',
+  'parsers', 'properties',
   'watch', 'writes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
