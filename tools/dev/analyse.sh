@@ -12,8 +12,8 @@
 #
 #     scripts    Python files with flake8 and shell files with shellcheck, but for those that
 #                tools/dev/analyse_older lists; the Python package and tools/conformance with mypy
-#     threads    what has threads, under ThreadSanitizer: the store's writer, those for clients,
-#                liblockd, and lockctl with a cell; built in build-threads/, some eight minutes
+#     threads    the property tests, and the unit and process tests of all that starts a thread,
+#                under ThreadSanitizer; built in build-threads/, some eight minutes
 #     valgrind   all unit tests and those of the store and the protocols, once, with the build
 #                that is named; some ten minutes
 #
@@ -53,23 +53,58 @@ scripts() {
     echo "scripts: ${#python[@]} in Python and ${#shell[@]} in shell, 0 findings"
 }
 
+# Each source that starts a thread, and the process tests that keep that thread busy.
+declare -A THREAD_TESTS=(
+    [libclient/driver/client.c]='span job lockbench'
+    [libclient/driver/resolve.c]='endpoints'
+    [lockd/audit/writer.c]='audit'
+    [lockd/base/shaker.c]='tls'
+    [lockd/clients/clients_thread.c]='identity limits hostile_watch http span_links'
+    [lockd/store/writer.c]='backup_levels'
+    [tools/lockctl/top_feed.c]='top'
+)
+
 threads() {
-    local folder=$root/build-threads
-    local -a units=(lockd/store/test_store_writer test_libclient_driver_driver test_libclient_driver_cached
-        test_libclient_driver_callbacks test_libclient_fence_file test_lockd_base_channel
-        test_lockd_clients_clients test_lockd_base_shaker test_lockd_clients_conn_tls)
-    [ -f "$folder/build.ninja" ] ||
-        meson setup "$folder" "$root" -Db_sanitize=thread -Dtests=enabled >/dev/null || return 1
-    ninja -C "$folder" lockd/lockd tools/lockctl libclient/elect "${units[@]/#/tests/unit/}" || return 1
-    export TSAN_OPTIONS=halt_on_error=1
-    local failed=0 test
+    local folder=$root/build-threads failed=0 source reports test
+    local -a named units targets tests=(python-properties)
+    cd "$root" || return 1
+    for source in $(git grep -l pthread_create -- lease libclient lockd paxos tools ':!tools/dev'); do
+        if [ -z "${THREAD_TESTS[$source]:-}" ]; then
+            echo "analyse.sh: $source starts a thread; name its tests in THREAD_TESTS" >&2
+            return 1
+        fi
+    done
+    read -ra named <<<"${THREAD_TESTS[*]}"
+    for test in "${named[@]}" tests/process/properties/test_*.py; do
+        test=${test#*/test_}
+        tests+=("process-${test%.py}")
+    done
+    # ThreadSanitizer doesn't support threads in the child of a program with threads.
+    mapfile -t units < <(git grep -lE 'pthread_create|io_threads|/(server|writer|shaker)\.h' -- \
+        'tests/unit/*/test_*.c' ':!*/test_fork.c' |
+        sed -E 's|\.c$||; s|store/test_|store/test_store_|; /\/store\//b
+                s|^tests/unit/||; s|test_||; s|/|_|g; s|^|tests/unit/test_|')
+
+    [ -f "$folder/build.ninja" ] || meson setup "$folder" -Db_sanitize=thread -Dtests=enabled \
+        -Doptimization=1 -Dc_args=-g1 >/dev/null || return 1
+    mapfile -t targets < <(ninja -C "$folder" -t targets all |
+        sed -nE 's|^(libclient/python/lockd/[^:]*\.(py\|so)):.*|\1|p')
+    ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check} libclient/watch \
+        tests/process/{lockd-previous,lockd-next,fairness/noisy,properties/callers} \
+        "${units[@]}" "${targets[@]}" || return 1
+
+    # A test may discard the output and the exit status of a process, so reports go to files.
+    reports=$(mktemp -d) && chmod 1777 "$reports" || return 1
+    export TSAN_OPTIONS=log_path=$reports/report
     for test in "${units[@]}"; do
-        "$folder/tests/unit/$test" || failed=1
+        "$folder/$test" || failed=1
     done
-    for test in lock cache watch elect hostile tls; do
-        LOCKD_TEST_IO_THREADS=2 python3 "$root/tests/process/test_$test.py" "$folder/lockd/lockd" \
-            "$folder/tools/lockctl" || failed=1
-    done
+    meson test -C "$folder" --no-rebuild --num-processes 4 --print-errorlogs "${tests[@]}" || failed=1
+    if ! rmdir "$reports" 2>/dev/null; then
+        cat "$reports"/*
+        rm -r "$reports"
+        failed=1
+    fi
     return "$failed"
 }
 
@@ -85,7 +120,7 @@ failed=0
 for tool in "${tools[@]}"; do
     case $tool in
     scripts) (scripts) || failed=1 ;;
-    threads) threads || failed=1 ;;
+    threads) (threads) || failed=1 ;;
     valgrind) under_valgrind || failed=1 ;;
     *) python3 "$root/tools/dev/analyse.py" "$tool" "$build" || failed=1 ;;
     esac
