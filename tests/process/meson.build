@@ -29,7 +29,7 @@ process_tests = [
   'daemon',
   'job', 'trees', 'lockbench', 'operations', 'group', 'packages', 'lock', 'conformance', 'builds',
   'group_lost',
-  'liblockd',
+  'liblockd', 'host_names',
   'identity', 'hold', 'released', 'operator', 'upgrade', 'recovery', 'scenarios', 'looking',
   'tls', 'span_links', 'founding', 'protocol', 'cache', 'hostile', 'lockctl_acl',
   'hostile_watch', 'sessions', 'lockctl', 'span', 'audit', 'fencing', 'disk', 'archives',

@@ -119,7 +119,7 @@ class Worker:
         self.sessions, self.label = sessions, label
         self.former = None  # The acquire, name and sequencer of its latest lock.
         self.steps = 0
-        self.keeps = number == 0
+        self.keeps = number in (0, 7)
 
     def draw_timeout(self):
         return self.chance.choice([0, 0.001, 0.002]) if self.chance.random() < 0.25 else ENDLESS
@@ -307,7 +307,7 @@ def run_without_a_loop(coroutine):
 
 async def main():
     sessions = {label: Session(label) for label in ("shared", "rival")}
-    workers = [Worker(number, sessions, "shared" if number < 5 else "rival") for number in range(7)]
+    workers = [Worker(number, sessions, "shared" if number < 5 else "rival") for number in range(8)]
     if TASKS:
         running = asyncio.gather(*(worker.run() for worker in workers))
         running.add_done_callback(lambda done: done.exception() and fail(done.exception()))

@@ -56,7 +56,7 @@ scripts() {
 # Each source that starts a thread, and the process tests that keep that thread busy.
 declare -A THREAD_TESTS=(
     [libclient/driver/client.c]='span job lockbench'
-    [libclient/driver/resolve.c]='endpoints'
+    [libclient/driver/resolve.c]='host_names'
     [lockd/audit/writer.c]='audit'
     [lockd/base/shaker.c]='tls'
     [lockd/clients/clients_thread.c]='identity limits hostile_watch http span_links'
