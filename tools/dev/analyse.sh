@@ -68,7 +68,7 @@ threads() {
     local folder=$root/build-threads failed=0 source reports test
     local -a named units targets tests=(python-properties)
     cd "$root" || return 1
-    for source in $(git grep -l pthread_create -- lease libclient lockd paxos tools ':!tools/dev'); do
+    for source in $(git grep -l pthread_create -- '*.c' ':!tests' ':!docs'); do
         if [ -z "${THREAD_TESTS[$source]:-}" ]; then
             echo "analyse.sh: $source starts a thread; name its tests in THREAD_TESTS" >&2
             return 1

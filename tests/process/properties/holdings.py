@@ -167,7 +167,8 @@ class History:
         freed = any(use.begin <= call.end for use in call.used("free", "free_handle"))
         if outcome in SESSION_OVER:
             return (outcome != "expired" and freed) or self.may_be_over(call.session, call.end)
-        if outcome == "granted_too_late":
+        # In Python, the session may end between the grant and the beginning of the block.
+        if call.kind == "acquire" and outcome in ("not_held", "granted_too_late"):
             return self.may_be_over(call.session, call.end)
         if call.kind == "acquire":
             return {"locked": call.timeout == 0, "cancelled": bool(call.used("cancel")),
