@@ -89,7 +89,7 @@ threads() {
         -Doptimization=1 -Dc_args=-g1 >/dev/null || return 1
     mapfile -t targets < <(ninja -C "$folder" -t targets all |
         sed -nE 's|^(libclient/python/lockd/[^:]*\.(py\|so)):.*|\1|p')
-    ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check} libclient/watch \
+    ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check,dump} libclient/watch \
         tests/process/{lockd-previous,lockd-next,fairness/noisy,properties/callers} \
         "${units[@]}" "${targets[@]}" || return 1
 

@@ -5,7 +5,7 @@
  * The threads share as little as they can, because each lock or atomic variable of the test
  * would hide races of the library from ThreadSanitizer.
  */
-#include "callers.h"
+#include "tests/process/properties/callers.h"
 
 #include <assert.h>
 #include <ctype.h>

@@ -2,7 +2,7 @@
  *
  * callers_steps.c -- the random calls of a worker; see callers.h.
  */
-#include "callers.h"
+#include "tests/process/properties/callers.h"
 
 #include <assert.h>
 #include <netinet/in.h>
