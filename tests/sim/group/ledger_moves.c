@@ -168,6 +168,8 @@ void ledger_applied(const struct applied *a)
     struct group *g = c->group;
     const struct bytes named =
         a->command->type == LEASE_CMD_SPAN ? bytes_of("", 0) : group_top(a->command->path);
+    /* A seal ends the reservations of a lost home, which may have kept an expired file. */
+    const bool may_delete = a->order == NULL || a->order->step == GROUP_SEAL;
     count_order(a);
     shares_applied(a);
     for (struct top *t = g->ledger->tops; t < g->ledger->tops + TOPS; t++) {
@@ -187,7 +189,7 @@ void ledger_applied(const struct applied *a)
                        t->name);
         } else if (is_given_to_lost(a, t)) {
             t->in_doubt = t->must_return = t->may_return = true;
-        } else if (t->cell == c->index && !t->in_doubt && a->order == NULL &&
+        } else if (t->cell == c->index && !t->in_doubt && may_delete &&
                    node_now(t->nodes[0])->exists && t->paused_us == 0 && !has(c, t)) {
             ledger_compare(a, t, /* restored= */ false); /* It was deleted in a sealed cell. */
         }
