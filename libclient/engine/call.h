@@ -112,6 +112,7 @@ struct call {
     uint64_t sent_ms;     /* Of the last attempt. */
     uint64_t deadline_ms; /* When the call times out; TIMER_NEVER. */
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
+    uint64_t refused_at;  /* In the background: the slot of its last refusal; 0: none. */
     uint32_t retries;
     uint32_t refusals; /* Pauses after `moved` or `paused`. */
     uint32_t hops;     /* `moved` since it was last paused by a cell. */

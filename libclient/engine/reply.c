@@ -194,6 +194,19 @@ static bool is_settled(const struct call *c, const struct wire_reply *reply)
     return reply->error == WIRE_OVERLOADED && reply->has_position && c->session != NULL;
 }
 
+/* Whether the cell has returned the same refusal from its log twice.  It is then the stored
+ * outcome, which no retry changes.  A late cancellation has that of the other request. */
+static bool is_stored_refusal(struct call *c, const struct wire_reply *reply)
+{
+    if (!in_background(c) || !reply->has_position || reply->error == WIRE_PAUSED ||
+        reply->error == WIRE_OLD_EPOCH) {
+        return false;
+    }
+    const bool is_same = c->refused_at != 0 && c->refused_at == reply->slot;
+    c->refused_at = reply->slot;
+    return is_same;
+}
+
 static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                     const struct wire_reply *reply)
 {
@@ -202,6 +215,8 @@ static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
     }
     if (reply->error == WIRE_SESSION_EXPIRED && c->session != NULL) {
         on_session_expired(c, now_ms, reply);
+    } else if (is_stored_refusal(c, reply)) {
+        call_fail(c, now_ms, rc, reply);
     } else if ((c->maybe_executed && !is_settled(c, reply)) ||
                can_retry_in_time(c, now_ms, reply) ||
                (in_background(c) && rc == LOCKD_E_OVERLOADED)) {

@@ -209,6 +209,37 @@ static void test_cancel_comes_too_late(void **state)
     world_free(w);
 }
 
+static void refuse_cancel(struct world *w, uint64_t slot)
+{
+    const struct wire_request r = expect(w, OP_LOCK_CANCEL);
+    reply(w, &r,
+          (struct wire_reply){.error = WIRE_OVERLOADED, .has_position = true, .slot = slot});
+    advance(w, 200);
+}
+
+/* A late cancellation gets the acquire's outcome, here that a quota is reached. */
+static void test_cancel_of_refused_acquire(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct lockd_session *s = open_session(w);
+    struct outcome o = {.times = 0};
+    struct lockd_lock *lock = acquire(w, s, LOCKD_FOR_EVER, &o);
+    expect(w, OP_LOCK_ACQUIRE);
+    assert_int_equal(engine_acquire_cancel(lock, w->now_ms), LOCKD_OK);
+    lose_link(w);
+    reconnect_to_master(w);
+    refuse_cancel(w, 50); /* There was no room for its outcome, so it wasn't executed. */
+    refuse_cancel(w, 51);
+    refuse_cancel(w, 51);
+    const struct wire_request r = expect(w, OP_LOCK_ACQUIRE);
+    reply(w, &r,
+          (struct wire_reply){.error = WIRE_OVERLOADED, .has_position = true, .slot = 40});
+    assert_int_equal(o.times, 1);
+    assert_int_equal(o.rc, LOCKD_E_OVERLOADED);
+    world_free(w);
+}
+
 static void test_cancel_unsent_acquire(void **state)
 {
     (void)state;
@@ -577,6 +608,7 @@ int main(void)
         cmocka_unit_test(test_wait_ended_by_the_cell),
         cmocka_unit_test(test_cancel),
         cmocka_unit_test(test_cancel_comes_too_late),
+        cmocka_unit_test(test_cancel_of_refused_acquire),
         cmocka_unit_test(test_cancel_unsent_acquire),
         cmocka_unit_test(test_timeout_unconfirmed),
         cmocka_unit_test(test_free_in_each_state),
