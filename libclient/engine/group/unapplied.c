@@ -9,6 +9,9 @@
  *   - a later command of the session to another name of the directory, so that watches would
  *     see the session's writes out of order.  It waits.
  *
+ * The first also applies to names that the transaction has only read or tested.  Otherwise the
+ * client could read an older state than the transaction has shown it.
+ *
  * Both last until a *check* is answered: a linearizable read of a written name, or of a
  * directory above it.  The cell holds that read until it has applied the transaction, and the
  * reply raises the revision that sequential reads request.
@@ -33,7 +36,7 @@ struct record {
     struct list at; /* In `unchecked`, unless it has a check. */
     struct group *group;
     uint64_t top_hash;
-    struct lockd_session *whole; /* NULL: writes without a session, or of a destroyed one. */
+    struct lockd_session *whole; /* NULL: reads, or writes of no or a destroyed session. */
     struct call *check;          /* NULL: none is under way. */
     bool has_newer;              /* A write has been added since the check began. */
     size_t size;
@@ -59,10 +62,14 @@ static bool has_key(const struct hash_link *link, const void *key)
     return r->top_hash == wanted->top_hash && r->whole == wanted->whole;
 }
 
-static struct key key_of(const struct call *c, struct wire_text name)
+static struct lockd_session *whole_of(const struct call *c)
 {
-    return (struct key){.top_hash = group_hash(group_top_of(name)),
-                        .whole = c->session == NULL ? NULL : session_whole(c->session)};
+    return c->session == NULL ? NULL : session_whole(c->session);
+}
+
+static struct key key_of(const struct lockd_session *whole, struct wire_text name)
+{
+    return (struct key){.top_hash = group_hash(group_top_of(name)), .whole = whole};
 }
 
 static struct record *find(const struct group *g, struct key key)
@@ -71,9 +78,8 @@ static struct record *find(const struct group *g, struct key key)
 }
 
 /* False: too many, or out of memory. */
-static bool add(const struct call *c, struct wire_text name)
+static bool add(struct group *g, struct lockd_session *whole, struct wire_text name)
 {
-    struct group *g = c->engine->group;
     struct hash_table *records = &g->unapplied.records;
     if (records->buckets == 0) {
         records->first = calloc(BUCKETS, sizeof *records->first);
@@ -86,8 +92,8 @@ static bool add(const struct call *c, struct wire_text name)
         return false;
     }
     r->group = g;
-    r->top_hash = key_of(c, name).top_hash;
-    r->whole = c->session == NULL ? NULL : session_whole(c->session);
+    r->top_hash = key_of(whole, name).top_hash;
+    r->whole = whole;
     r->size = name.size;
     memcpy(r->name, name.data, name.size);
     list_push_back(&g->unapplied.unchecked, &r->at);
@@ -179,27 +185,36 @@ static struct wire_text written_name(const struct wire_request *operation)
     return name;
 }
 
+/* `whole` is the session whose later commands must wait; NULL: none. */
+static void note(const struct call *c, uint64_t now_ms, struct lockd_session *whole,
+                 struct wire_text name)
+{
+    struct group *g = c->engine->group;
+    const struct bytes top = group_top_of(name);
+    if (top.size == 0 || bytes_equal(top, group_top_of(route_name(c)))) {
+        return;
+    }
+    struct record *r = find(g, key_of(whole, name));
+    if (r != NULL) {
+        widen(r, name);
+    } else if (!add(g, whole, name)) {
+        g->unapplied.is_incomplete = true;
+    }
+    const struct list *unchecked = &g->unapplied.unchecked;
+    if (g->unapplied.records.count > UNCHECKED_MAX && !list_empty(unchecked)) {
+        begin_check(LIST_ELEMENT(unchecked->next, struct record, at), now_ms);
+    }
+}
+
 void unapplied_note(const struct call *c, uint64_t now_ms,
                     const struct wire_request *operations, uint32_t count)
 {
-    struct group *g = c->engine->group;
-    const struct bytes at_home = group_top_of(route_name(c));
     for (uint32_t i = 0; i < count; i++) {
-        if (operations[i].method == OP_NODE_GET ||
-            bytes_equal(group_top_of(operations[i].name), at_home)) {
-            continue;
-        }
-        const struct wire_text name = written_name(&operations[i]);
-        struct record *r = find(g, key_of(c, name));
-        if (r != NULL) {
-            widen(r, name);
-        } else if (!add(c, name)) {
-            g->unapplied.is_incomplete = true;
-        }
-        const struct list *unchecked = &g->unapplied.unchecked;
-        if (g->unapplied.records.count > UNCHECKED_MAX && !list_empty(unchecked)) {
-            begin_check(LIST_ELEMENT(unchecked->next, struct record, at), now_ms);
-        }
+        note(c, now_ms, operations[i].method == OP_NODE_GET ? NULL : whole_of(c),
+             written_name(&operations[i]));
+    }
+    for (uint32_t i = 0; i < c->request.conditions_count; i++) {
+        note(c, now_ms, /* whole= */ NULL, c->request.conditions[i].name);
     }
 }
 
@@ -240,7 +255,7 @@ bool unapplied_delays(struct call *c, uint64_t now_ms)
 {
     const struct group *g = c->engine->group;
     struct record *r = g->unapplied.records.count > 0 && lane_is_plain(c) && !c->maybe_executed
-                           ? find(g, key_of(c, route_name(c)))
+                           ? find(g, key_of(whole_of(c), route_name(c)))
                            : NULL;
     if (r == NULL) {
         return false;

@@ -395,6 +395,24 @@ static void test_sequential_reads_see_own_writes(void **state)
     assert_int_equal(r->min_revision, 30);
 }
 
+static void test_sequential_reads_see_what_a_transaction_has_read(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    const struct wire_request gets[] = {named(OP_NODE_GET, E), named(OP_NODE_GET, W)};
+    submit(g, s, txn_of(gets, 2), NULL);
+    commit(g, EAST, got(g, EAST, OP_NODE_TXN));
+    reply_ok_at(&g->of[WEST].w, assert_read_is_upgraded(g, W), 20);
+
+    const struct wire_condition exists = {.test = WIRE_IF_EXISTS, .name = text_of(W)};
+    struct wire_request txn = txn_of(gets, 1);
+    txn.conditions = &exists;
+    txn.conditions_count = 1;
+    submit(g, s, txn, NULL);
+    commit(g, EAST, got(g, EAST, OP_NODE_TXN));
+    assert_read_is_upgraded(g, W);
+}
+
 static void test_list_of_the_root_sees_own_writes(void **state)
 {
     struct cells *g = *state;
@@ -409,6 +427,7 @@ static void test_list_of_the_root_sees_own_writes(void **state)
     submit(g, NULL, list, NULL);
     assert_int_equal(got(g, EAST, OP_NODE_LIST)->level, WIRE_LINEARIZABLE);
     assert_text(got(g, WEST, OP_NODE_STAT)->name, "/ls/local/w/q");
+    assert_text(got(g, NORTH, OP_NODE_STAT)->name, N);
     assert_quiet(g);
 }
 
@@ -524,6 +543,7 @@ int main(void)
         GROUP_TEST(test_pauses_are_the_masters_with_jitter),
         GROUP_TEST(test_deadline_reports_what_is_known),
         GROUP_TEST(test_sequential_reads_see_own_writes),
+        GROUP_TEST(test_sequential_reads_see_what_a_transaction_has_read),
         GROUP_TEST(test_list_of_the_root_sees_own_writes),
         GROUP_TEST(test_later_write_waits_until_it_is_applied),
         GROUP_TEST(test_old_writes_are_checked_without_a_need),
