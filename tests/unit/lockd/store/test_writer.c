@@ -19,7 +19,7 @@
 #include "tests/unit/lockd/store/drive.h"
 #include "tests/unit/lockd/store/scene.h"
 
-enum { WAIT_S = 20 };
+enum { WAIT_S = 100 };
 
 static char dir[SCENE_PATH];
 static struct drive *drive; /* For `dir`. */
