@@ -75,6 +75,7 @@ bool top_feed_end(struct top_feed *feed)
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
     if (pthread_timedjoin_np(feed->thread, /* ret_value= */ NULL, &until) != 0) {
+        pthread_detach(feed->thread);
         return false;
     }
     for (struct top_data *data; (data = top_feed_next(feed)) != NULL;) {
