@@ -215,11 +215,10 @@ static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
     }
     if (reply->error == WIRE_SESSION_EXPIRED && c->session != NULL) {
         on_session_expired(c, now_ms, reply);
-    } else if (is_stored_refusal(c, reply)) {
-        call_fail(c, now_ms, rc, reply);
-    } else if ((c->maybe_executed && !is_settled(c, reply)) ||
-               can_retry_in_time(c, now_ms, reply) ||
-               (in_background(c) && rc == LOCKD_E_OVERLOADED)) {
+    } else if (!is_stored_refusal(c, reply) &&
+               ((c->maybe_executed && !is_settled(c, reply)) ||
+                can_retry_in_time(c, now_ms, reply) ||
+                (in_background(c) && rc == LOCKD_E_OVERLOADED))) {
         call_retry_after(c, now_ms, reply->retry_ms);
     } else if (c->deletion == NULL || !deletion_answered(c, now_ms, reply)) {
         call_fail(c, now_ms, rc, reply);
