@@ -83,7 +83,7 @@ foreach unit : [['libclient/tls', 'tls', tls_lib], ['lockd/base', 'shaker', shel
 endforeach
 
 # The installed header and library, from C++ where there is a compiler for it.
-if add_languages('cpp', native: false, required: false)
+if not meson.is_cross_build() and add_languages('cpp', native: false, required: false)
   test('libclient/lockd_header',
        executable('test_lockd_header', 'libclient/lockd_header.cc', dependencies: lockd_dep),
        suite: 'unit')
