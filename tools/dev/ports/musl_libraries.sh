@@ -64,7 +64,7 @@ build_sqlite3() {
 }
 
 build_openssl() {
-    ./Configure --prefix="$sysroot" no-{asm,tests,legacy,engine,async,cmp,cms,ct,dtls,srp,ts}
+    ./Configure --prefix="$sysroot" no-{tests,legacy,engine,async,cmp,cms,ct,dtls,srp,ts}
     make build_generated
     make libcrypto.so libssl.so
     cp -P lib{crypto,ssl}.so* "$sysroot/lib"
