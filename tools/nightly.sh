@@ -6,7 +6,7 @@
 #     tools/nightly.sh [--minutes M] [--jobs N] [--dir DIR] [STAGE]...
 #     tools/nightly.sh --print
 #
-# A round consists of the slices that --print lists, and takes about four hours on two processors.
+# A round consists of the slices that --print lists, and takes about five hours on two processors.
 # The script continues the round where the last run ended, and begins no slice after M minutes.
 # With stages, it runs the next slice of each.  No seed is run twice.
 #
@@ -166,7 +166,10 @@ run_stage() {
     local seed=$((number + 1))
     case $1 in
     daemon) with_asan "LOCKD_TEST_SEEDS=$(seeds 40)" tests/process/run.py "$asan" daemon ;;
-    libraries) with_asan "LOCKD_TEST_SEEDS=$(seeds 40)" tests/process/run.py "$asan" libraries ;;
+    libraries)
+        with_asan "LOCKD_TEST_SEEDS=$(seeds 20)" meson test -C "$asan" --print-errorlogs \
+            process-liblockd python-properties python-parsers
+        ;;
     lite) simulate plain 500 ;;
     full) simulate plain 200 --full ;;
     asan) simulate asan 60 ;;

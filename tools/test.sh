@@ -78,7 +78,7 @@ meson_tests() {
 compute() {
     local tool locksim=build/tests/sim/locksim locksim_asan=build-test/tests/sim/locksim
     # The exhaustive tests take minutes under ASan.
-    meson_tests build plain "$jobs" --suite exhaustive
+    meson_tests build plain "$jobs" --suite exhaustive --suite unsanitized
     for tool in clang-tidy cppcheck scripts; do
         named_case "static analysis: $tool finds nothing" \
             tools/dev/analyse.sh --build build "$tool"
@@ -113,9 +113,9 @@ compute() {
 
 # What waits, or takes one processor.
 compute_little() {
-    local model mutant
+    local model
     # More than there are processors, because these tests mostly wait.
-    meson_tests build-test process $((jobs + 2)) --suite process --suite python
+    meson_tests build-test process $((jobs + 4)) --suite process --suite python
     named_case "benchmarks: all that may grow can be made to" \
         env LOCKD_BUILD=build tools/dev/bench-growth.sh --quick
     named_case "chaos: 20 injections into a cell of real processes" \
@@ -138,10 +138,8 @@ compute_little() {
         build/tests/sim/locksim --fail-overs --count 20
     named_case "mutants: each applies and compiles" \
         tools/dev/mutants.py --build build --check
-    while read -r mutant _; do
-        named_case "mutant $mutant is killed" \
-            tools/dev/mutants.py --build build "$mutant"
-    done < <(tools/dev/mutants.py --sample --list)
+    named_case "mutants: each of a fixed sample is killed" \
+        tools/dev/mutants.py --build build --sample
 }
 
 finish() {
@@ -171,7 +169,8 @@ if [ "$part" = quick ]; then
     named_case "lockd and its tests build" bash -c 'build build' || finish
     title "Tests"
     # More than there are processors, because the tests of real processes mostly wait.
-    meson_tests build quick $((2 * jobs + 2)) --no-suite slow --no-suite exhaustive
+    meson_tests build quick $((2 * jobs + 2)) --no-suite slow --no-suite exhaustive \
+        --no-suite unsanitized
     finish
 fi
 

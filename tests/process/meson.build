@@ -25,21 +25,20 @@ paused_clock_lib = shared_module('paused_clock', 'shims/paused_clock.c', name_pr
 python = find_program('/usr/bin/python3', 'python3')
 process_runner = files('run.py')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
-process_tests = [
-  'daemon',
-  'job', 'trees', 'lockbench', 'operations', 'group', 'packages', 'lock', 'conformance', 'builds',
-  'group_lost',
-  'liblockd', 'host_names',
-  'identity', 'hold', 'released', 'operator', 'upgrade', 'recovery', 'scenarios', 'looking',
-  'tls', 'span_links', 'founding', 'protocol', 'cache', 'hostile', 'lockctl_acl',
-  'hostile_watch', 'sessions', 'lockctl', 'span', 'audit', 'fencing', 'disk', 'archives',
-  'install', 'read_levels', 'elect', 'limits', 'handover', 'slips', 'txn', 'group_reach',
-  'overload', 'pause', 'notify', 'failover_features', 'top', 'watch', 'old_copy', 'listings',
-  'client_page', 'backup_levels', 'access', 'superuser', 'tls_drills', 'access_drills',
-  'descriptors',
-  'lockctl_users',
-  'cert', 'config', 'crash', 'endpoints', 'fencing_sql', 'foreign_clients', 'http', 'lockcheck',
-  'lockdump', 'log', 'loops', 'monitoring', 'overview', 'page', 'released_spans',
+# The suite `slow` is left to `tools/test.sh --all`.
+slow_process_tests = [
+  'daemon', 'upgrade', 'operations', 'group', 'group_lost', 'job', 'released', 'trees', 'packages',
+  'lockbench', 'conformance', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
+  'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'span_links', 'hostile',
+  'lockctl_acl', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
+  'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
+  'lockctl_users', 'lockcheck', 'monitoring', 'released_spans',
+]
+process_tests = slow_process_tests + [
+  'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'span', 'audit', 'access',
+  'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
+  'config', 'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http',
+  'lockdump', 'log', 'loops', 'overview', 'page', 'superuser',
 ]
 process_needs = [
   callers_exe,
@@ -51,7 +50,8 @@ process_needs = [
 rank = process_tests.length()
 foreach name : process_tests
   test('process-' + name, python, args: [process_runner, meson.project_build_root(), name],
-       depends: process_needs, suite: 'process', protocol: 'tap', timeout: 0, priority: rank)
+       suite: name in slow_process_tests ? ['process', 'slow'] : 'process',
+       depends: process_needs, protocol: 'tap', timeout: 0, priority: rank)
   rank += -1
 endforeach
 

@@ -7,6 +7,8 @@ python_tests = [
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
 python_fork_tests = ['fork']
+# Left to `tools/test.sh --all`.
+python_slow_tests = ['chaos', 'conformance', 'group', 'loss', 'native', 'properties']
 
 python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytest'],
   required: false)
@@ -25,6 +27,7 @@ endif
 if python_with_pytest.found() and is_variable('python_native')
   foreach name : python_tests
     forks = name in python_fork_tests
+    suites = ['python'] + (forks ? ['unsanitized'] : name in python_slow_tests ? ['slow'] : [])
     if not (forks and python_sanitized)
       test('python-' + name, python_with_pytest,
            args: [files('../process/harness/user.py'), meson.project_build_root(),
@@ -32,7 +35,7 @@ if python_with_pytest.found() and is_variable('python_native')
                   '-m', 'pytest', '-p', 'no:terminalreporter', '-p', 'no:cacheprovider',
                   '--capture=no', files('test_' + name + '.py')],
            depends: [lockd_exe, lockctl_exe, python_native], env: python_env,
-           suite: forks ? ['python', 'unsanitized'] : 'python', protocol: 'tap', timeout: 0)
+           suite: suites, protocol: 'tap', timeout: 0)
     endif
   endforeach
 endif

@@ -15,7 +15,7 @@ QUICK_TEST_PACKAGES=(openssl binutils libcmocka-dev netcat-openbsd python3-aiorp
     libuv1-dev libsystemd-dev python3-pytest zstd)
 TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db mandoc
     bash-completion spin iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck
-    mypy python3-typeshed python3-mesonpy python3-pip)
+    mypy python3-typeshed python3-mesonpy python3-pip sqlite3)
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 
 # Prints those of the given packages that are not installed, one a line.

@@ -13,11 +13,7 @@ A case fails when it raises an exception, usually an AssertionError, or when it 
 than PATIENCE times `seconds`.  A case that the machine can't run raises Skip with the reason.
 
 Wait for states, never for a time in which something "must have" happened: the machine may be
-busy.  Where time itself is what a case tests, say so:
-
-    @case("a new master serves within a second", timed="the time without a master")
-
-tools/test.sh runs such a case once more alone if it fails, and reports that.
+busy.  A time that matters is measured in the simulator or in a benchmark.
 """
 
 import signal
@@ -37,11 +33,11 @@ class Skip(Exception):
 _cases = []
 
 
-def case(name, seconds=60, timed=None):
-    """Registers the function below as a case.  `timed` names the time that it depends on."""
+def case(name, seconds=60):
+    """Registers the function below as a case."""
 
     def register(function):
-        _cases.append((name, seconds, timed, function))
+        _cases.append((name, seconds, function))
         return function
 
     return register
@@ -85,7 +81,7 @@ def main():
         sys.exit(f"no case has {wanted!r} in its name")
     failed = 0
     print(f"1..{len(chosen)}", flush=True)
-    for number, (name, seconds, timed, function) in enumerate(chosen, 1):
+    for number, (name, seconds, function) in enumerate(chosen, 1):
         start = time.monotonic()
         try:
             trouble = _run(name, seconds, function)
@@ -95,8 +91,6 @@ def main():
         if trouble is not None:
             failed += 1
             complain(f"{name}:\n{trouble}")
-            if timed:
-                note(f"timed: {timed}")
         note(f"{time.monotonic() - start:.1f} s")
         print(f"{'ok' if trouble is None else 'not ok'} {number} - {name}", flush=True)
     sys.exit(1 if failed else 0)
