@@ -162,13 +162,12 @@ static const struct option_row {
      "Local process ids of that cell's replicas, to measure their CPU time and memory"},
 
     {"ca", 0, "FILE", 5, &text_type, FIELD(ca), 0, 0, SECONDS,
-     "Use TLS with that cell; see lockctl(1) (default $LOCKD_CA)"},
+     "Use TLS with that cell; see lockctl(1)"},
     {"cert", 0, "FILE", 5, &text_type, FIELD(cert), 0, 0, SECONDS,
-     "The clients' certificate for TLS (default $LOCKD_CERT)"},
-    {"key", 0, "FILE", 5, &text_type, FIELD(key), 0, 0, SECONDS,
-     "Its key (default $LOCKD_KEY)"},
+     "The clients' certificate for TLS"},
+    {"key", 0, "FILE", 5, &text_type, FIELD(key), 0, 0, SECONDS, "Its key"},
     {"credential", 0, "FILE", 5, &text_type, FIELD(credential), 0, 0, SECONDS,
-     "The clients' credential (default $LOCKD_CREDENTIAL_FILE)"},
+     "The clients' credential"},
 
     {"output", 'o', "simple|json", 6, &output_type, FIELD(output), 0, 0, ALL,
      "json: print one object for each run"},
@@ -334,23 +333,10 @@ static void set_default_contents(struct parsing *p)
     }
 }
 
-/* The option if it is given, or else the variable.  NULL: that is unset or empty, too. */
-static const char *given_or_variable(const char *given, const char *name)
-{
-    const char *value = given != NULL ? given : getenv(name);
-    return value != NULL && *value != 0 ? value : NULL;
-}
-
 /* Sets the defaults that depend on other options or on the environment. */
 static void set_dependent_defaults(struct settings *s)
 {
     const char *temporary = getenv("TMPDIR");
-    if (s->endpoints != NULL) {
-        s->ca = given_or_variable(s->ca, "LOCKD_CA");
-        s->cert = given_or_variable(s->cert, "LOCKD_CERT");
-        s->key = given_or_variable(s->key, "LOCKD_KEY");
-        s->credential = given_or_variable(s->credential, "LOCKD_CREDENTIAL_FILE");
-    }
     if (s->clients == 0) {
         s->clients = s->workload == WORKLOAD_IDLE || s->workload == WORKLOAD_RECONNECT
                          ? IDLE_CLIENTS

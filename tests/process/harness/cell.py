@@ -374,6 +374,10 @@ class Cell:
             return protection.credential()
         return protection.certificate(principal or USER)
 
+    def identity_options(self):
+        """The user's identity as options of lockbench, which reads no variables."""
+        return [f"--{name.split('_')[1].lower()}={file}" for name, file in self.identity().items()]
+
     def context(self, principal):
         """For a Connection of the principal."""
         return None if self.plain or principal in (None, "root") else protection.context(principal)

@@ -19,7 +19,7 @@ def flood(cell):
     return subprocess.Popen(
         ["setpriv", "--pdeathsig", "KILL",
          LOCKBENCH, "put", "--clients", "100", "--value-bytes", "262144", "--warmup", "0",
-         "--seconds", "3600", "--endpoints", cell.endpoints],
+         "--seconds", "3600", "--endpoints", cell.endpoints, *cell.identity_options()],
         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=ENVIRONMENT)
 
 

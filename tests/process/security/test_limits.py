@@ -88,7 +88,7 @@ def _():
                 refusals.append(obey(slow, "node.stat", name="/ls/local")[1])
             assert max(refusals) == 1, refusals
         done = run(LOCKBENCH, "get", "--clients", clients, "--seconds", seconds, "--json",
-                   "--endpoints", cell.endpoints, timeout=60)
+                   "--endpoints", cell.endpoints, *cell.identity_options(), timeout=60)
         assert done.returncode == 0, done.stderr.decode()
         result = json.loads(done.stdout)
         note(f"{result['ops_per_s']} operations a second of {rate}, p99 {result['p99_us']} us")

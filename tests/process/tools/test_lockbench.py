@@ -76,7 +76,7 @@ def options_of(settings):
 
 def target(cell):
     pids = ",".join(str(replica.process.pid) for replica in cell.replicas)
-    return "--endpoints", cell.endpoints, "--pids", pids
+    return "--endpoints", cell.endpoints, "--pids", pids, *cell.identity_options()
 
 
 @case("every workload runs against an existing cell", seconds=120)
@@ -151,17 +151,14 @@ def _():
                     "put", "--clients", "24", "--value-bytes", "262144", *target(cell))
 
 
-@case("options for TLS override the variables, and an unusable file is named")
+@case("lockctl's variables for TLS have no effect, and an unusable file is named")
 def _():
     with shared_cell(**LEASES) as cell:
-        files = cell.identity()
-        options = options_of({"ca": files["LOCKD_CA"], "cert": files["LOCKD_CERT"],
-                              "key": files["LOCKD_KEY"],
-                              "credential": files["LOCKD_CREDENTIAL_FILE"]})
-        idle = (LOCKBENCH, "idle", "--clients", "1", *SHORT, *target(cell))
-        missing = dict.fromkeys(files, "/none/file")
-        ok(run(*idle, *options, identity=missing))
-        fails(1, run(*idle, identity=missing), "No such file")
+        idle = (LOCKBENCH, "idle", "--clients", "1", *SHORT)
+        fails(1, run(*idle, *target(cell), "--ca=/none/file"), "No such file")
+    with Cell(1, plain=True) as cell:  # A script may measure it while the variables are set.
+        cell.start()
+        ok(run(*idle, *target(cell), identity={"LOCKD_CA": "/none/file"}))
 
 
 @case("failover measures a gap after each kind of loss: kill, stop, term", seconds=120)
