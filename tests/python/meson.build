@@ -27,7 +27,8 @@ endif
 if python_with_pytest.found() and is_variable('python_native')
   foreach name : python_tests
     forks = name in python_fork_tests
-    suites = ['python'] + (forks ? ['unsanitized'] : name in python_slow_tests ? ['slow'] : [])
+    suites = ['python'] + (forks ? ['unsanitized'] : [])
+    suites += name in python_slow_tests ? ['slow'] : []
     if not (forks and python_sanitized)
       test('python-' + name, python_with_pytest,
            args: [files('../process/harness/user.py'), meson.project_build_root(),
