@@ -50,7 +50,7 @@ static const struct wire_member from_two[] = {
 static const struct wire_member cut_off[] = {
     MEMBER(1, .heard = true, .heard_ms_ago = 95 * SECOND),
     MEMBER(2, .heard = true, .durable_slot = 900, .disk_ms = 3),
-    MEMBER(3),
+    MEMBER(3, .heard = false),
 };
 
 #define CELL                                                                                   \
@@ -370,15 +370,15 @@ const struct sample *samples(void)
 {
     static struct sample all[SAMPLES] = {
         {"healthy", PAGE(healthy, &calm, SPACE)},
-        {"quiet", PAGE(quiet, &empty)},
+        {"quiet", PAGE(quiet, &empty, .master_url = NULL)},
         {"weak", PAGE(weak, &busy, SPACE)},
         {"no-master", PAGE(no_master, &followed, SPACE)},
         {"follower", PAGE(follower, &followed, SPACE, .master_url = "http://10.0.0.1:7600/")},
-        {"forming", PAGE(forming, NULL)},
+        {"forming", PAGE(forming, NULL, .master_url = NULL)},
         {"stateless", PAGE(stateless, NULL, .master_url = NULL)},
         {"denied", PAGE(guarded, &denied, SPACE)},
         {"unknown", PAGE(guarded, NULL, .still = true)},
-        {"crowded", PAGE(crowded, NULL)},
+        {"crowded", PAGE(crowded, NULL, .master_url = NULL)},
     };
     all[SAMPLES - 1].page.overview = crowd();
     return all;
