@@ -13,6 +13,7 @@ bare protocol only, which follows no map.
 
 from __future__ import annotations
 
+import functools
 import json
 import pathlib
 import sys
@@ -26,7 +27,7 @@ from harness.cell import Cell
 from harness.group import COMMITTED, Group, look
 from harness.holding import claims, lockctl
 from harness.phases import stop_at
-from harness.rpc import RpcError
+from harness.rpc import CellClient, RpcError
 from harness.sessions import Session
 from harness.tap import wait_for
 
@@ -36,14 +37,19 @@ DIRECTORIES = ("stays", "pinned", "arrived", "flying")
 NODES = ("file", "closed", "alive", "expires", "missing")
 
 
+@functools.cache
+def client_of(cell: Cell) -> CellClient:
+    """One for all questions: on a busy machine, handshakes could outlast the holders' leases."""
+    return cell.client()
+
+
 def ask(cell: Cell, method: str, name: str) -> dict[str, Any]:
     """The result about a node, or the error with the cell and ticket that it names."""
-    with cell.client() as client:
-        try:
-            result = client.read(method, name=f"/ls/prod/{name}")
-        except RpcError as error:
-            return {member: error.data[member] for member in ("code", "cell", "ticket")
-                    if member in error.data}
+    try:
+        result = client_of(cell).read(method, name=f"/ls/prod/{name}")
+    except RpcError as error:
+        return {member: error.data[member] for member in ("code", "cell", "ticket")
+                if member in error.data}
     return {member: value for member, value in result.items() if member not in sample.PASSING}
 
 

@@ -84,10 +84,11 @@ _lockctl_offer_names() {
     fi
 }
 
-# Offers the names of all ACLs.  $@ is lockctl with its options.
+# Offers the names of all ACLs, which are files.  $@ is lockctl with its options.
 _lockctl_offer_acls() {
     local -a acls
-    mapfile -t acls < <("$@" -o simple --timeout 500ms ls acl 2>/dev/null)
+    mapfile -t acls < <("$@" -o simple --timeout 500ms ls -l acl 2>/dev/null |
+        sed -nE 's/^file( +[^ ]+){6}  //p')
     _lockctl_offer "${acls[@]}"
 }
 

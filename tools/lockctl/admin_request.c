@@ -176,7 +176,11 @@ static enum attempt try_once(struct admin_request *a, struct wire_request *reque
     if (endpoint == CELL_ENDPOINTS_MAX) {
         return RETRY;
     }
-    switch (cell_call(a->cell, endpoint, request, deadline_ms, ret_reply)) {
+    /* A request that is sent just before the deadline needs time for its reply, too.  Otherwise
+     * a series of refusals would end with an unknown outcome. */
+    const uint64_t least_ms = clock_now_ms() + cell_endpoint_timeout_ms(a->cell);
+    switch (cell_call(a->cell, endpoint, request,
+                      deadline_ms > least_ms ? deadline_ms : least_ms, ret_reply)) {
     case CELL_NOT_SENT:
         return RETRY;
     case CELL_LOST:

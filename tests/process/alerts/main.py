@@ -118,7 +118,8 @@ def _() -> None:
 
 @case("lost replicas fire alerts, and all alerts end when they are back", seconds=180)
 def _() -> None:
-    with Cell(**STEADY) as cell, Prometheus(cell, direct(cell, faster(RULES.read_text()))) as server:
+    rules = faster(RULES.read_text())
+    with Cell(**STEADY) as cell, Prometheus(cell, direct(cell, rules)) as server:
         first = cell.start()
         wait_for("all replicas to be scraped", lambda: server.query("sum(up) == 3"))
         first.kill()

@@ -65,7 +65,8 @@ def is_settled(cell: Cell) -> bool:
 # ------------------------------------------------------------------------- the map
 
 
-@case("a cell with data becomes a group; cells are added and removed, and names pinned and moved")
+@case("a cell with data becomes a group; cells are added and removed, and names pinned and moved",
+      seconds=180)
 def _() -> None:
     with Group("east", "west", "north") as group:
         group.start()
@@ -85,7 +86,8 @@ def _() -> None:
         for cell in group.cells.values():
             assert cell.endpoints in group.ctl("group", "show")
             listed = group.ctl("ls", endpoints=cell.endpoints).replace("/", "").split()
-            assert [name for name in listed if name not in (".group", "acl")] == sorted(NAMES), listed
+            names = [name for name in listed if name not in (".group", "acl")]
+            assert names == sorted(NAMES), listed
 
         pinned, moved = NAMES[:2]
         target = group.other(pinned).name

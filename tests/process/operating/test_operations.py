@@ -240,9 +240,9 @@ def play(steps):
 def _():
     """Root runs the commands, and the test does what the unit does."""
     page = PAGE.with_name("deployment.md").read_text()
-    blocks = re.findall(r"^```\w*\n(.*?)^```$", page[page.index("## Under systemd"):
-                                                    page.index("### Upgrade")], re.M | re.S)
-    text, start, health, _, replace, join = blocks
+    part = page[page.index("## Under systemd"):page.index("### Upgrade")]
+    text, start, health, _, replace, join = re.findall(r"^```\w*\n(.*?)^```$", part,
+                                                       re.MULTILINE | re.DOTALL)
     text = text.replace("lockd/lockd", "lockd/a1").replace("audit.log", "a1.audit")
 
     def run_on(name, block):

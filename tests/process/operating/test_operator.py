@@ -302,6 +302,8 @@ def _():
         ok(cell.lockctl("put", "f", "word"))
         cell.wait_settled()
         last, *others = cell.replicas
+        slot = last.status()["slot_applied"]
+        wait_for("the tables", lambda: last.status()["slot_tables"] >= slot)
         for replica in others:
             replica.kill()
         wait_for("the master to step down", lambda: not last.status()["serving"])

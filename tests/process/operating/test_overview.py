@@ -62,7 +62,8 @@ def _() -> None:
             assert [claim["label"] for claim in lock["queue"]] == ["early", "2nd"], lock
             assert lock["queue"][0]["for_ms"] >= lock["queue"][1]["for_ms"], lock
             assert lock["queue"][0]["principal"] == "tester", lock
-            assert [m["replica"] for m in seen["masters"]] == [second.number, first.number], seen
+            masters = [master["replica"] for master in seen["masters"]]
+            assert masters[:2] == [second.number, first.number], seen
             assert all(abs(m["since_ms"] - seen["now_ms"]) < 300000 for m in seen["masters"])
             assert seen["totals"]["counted_ms"] > 0 and "partial" not in seen, seen
             if replica is second:

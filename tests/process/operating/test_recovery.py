@@ -387,8 +387,8 @@ def _():
         behind.start()
         wait_for("a serving master", lambda: (behind.status() or {}).get("serving"), 20)
         assert "store.mended" in ahead.log()
-        with behind.connect() as connection:
-            assert connection.call("node.get", name=NAME)["content"] == "49"
+        with cell.client() as client:
+            assert client.read("node.get", name=NAME)["content"] == "49"
 
 
 @case("init --join: a joining replica waits to be added, and founds no cell")

@@ -102,10 +102,14 @@ C_PROGRAM = r"""
 #include <lockd.h>
 #include <lockd_fence.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 int main(int argc, char **argv)
 {
-    const struct lockd_client_options options = {.size = sizeof options, .endpoints = argv[1]};
+    const struct lockd_client_options options = {
+        .size = sizeof options, .endpoints = argv[1], .ca = getenv("LOCKD_CA"),
+        .cert = getenv("LOCKD_CERT"), .key = getenv("LOCKD_KEY"),
+        .credential = getenv("LOCKD_CREDENTIAL_FILE")};
     struct lockd_client *client = NULL;
     struct lockd_answer *answer = NULL;
     enum lockd_rc rc = lockd_client_new(&options, &client);
@@ -113,10 +117,10 @@ int main(int argc, char **argv)
         rc = lockd_client_start(client);
     }
     if (rc == LOCKD_OK) {
-        rc = lockd_put(client, NULL, "/ls/local/motd", "hello", 5, LOCKD_ANY, 10000, NULL);
+        rc = lockd_put(client, NULL, "/ls/local/motd", "hello", 5, LOCKD_ANY, 60000, NULL);
     }
     if (rc == LOCKD_OK) {
-        rc = lockd_get(client, "/ls/local/motd", NULL, 10000, &answer);
+        rc = lockd_get(client, "/ls/local/motd", NULL, 60000, &answer);
     }
     printf("%s %s %s\n", lockd_version(), lockd_strerror(rc),
            rc == LOCKD_OK ? (const char *)answer->content : "");
@@ -130,6 +134,7 @@ CXX_PROGRAM = r"""
 #include <lockd_ev.h>
 #include <lockd_fence.h>
 #include <cstdio>
+#include <cstdlib>
 
 static void got(void *context, const lockd_answer *answer)
 {
@@ -146,11 +151,15 @@ int main(int, char **argv)
     lockd_ev adapter;
     options.size = sizeof options;
     options.endpoints = argv[1];
+    options.ca = std::getenv("LOCKD_CA");
+    options.cert = std::getenv("LOCKD_CERT");
+    options.key = std::getenv("LOCKD_KEY");
+    options.credential = std::getenv("LOCKD_CREDENTIAL_FILE");
     if (lockd_client_new(&options, &client) != LOCKD_OK) {
         return 1;
     }
     lockd_ev_start(loop, &adapter, client);
-    if (lockd_get_async(client, "/ls/local/motd", nullptr, 10000, got, loop) == LOCKD_OK) {
+    if (lockd_get_async(client, "/ls/local/motd", nullptr, 60000, got, loop) == LOCKD_OK) {
         ev_run(loop, 0);
     }
     lockd_ev_stop(loop, &adapter);

@@ -191,10 +191,11 @@ def client_programs(old):
 def _():
     old, today = released() / "libclient", LOCKCTL.parents[1] / "libclient"
     with tempfile.TemporaryDirectory(prefix="lockd-test-") as folder:
-        # It uses only functions that the release has, too, and no sanitizer, which today's library
-        # may need.
+        # The release's example uses only functions that the release has, too.  It gets no
+        # sanitizer, which today's library may need.
+        source = old.parents[1] / "source" / "docs" / "examples" / "elect.c"
         elect = pathlib.Path(folder) / "elect"
-        done = run(*compiler(old / "liblockd.so"), ROOT / "docs" / "examples" / "elect.c",
+        done = run(*compiler(old / "liblockd.so"), source,
                    "-I", ROOT / "libclient", "-L", today, "-llockd",
                    "-Wl,--allow-shlib-undefined", "-o", elect)
         assert done.returncode == 0, done
