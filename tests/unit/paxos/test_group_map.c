@@ -81,7 +81,7 @@ static void test_a_fourth_cell_takes_a_quarter(void **state)
         before[old]++;
         after[now]++;
     }
-    print_message("three cells: %u %u %u; four: %u %u %u %u\n", before[0], before[1], before[2],
+    print_message("# three cells: %u %u %u; four: %u %u %u %u\n", before[0], before[1], before[2],
                   after[0], after[1], after[2], after[3]);
     for (size_t i = 0; i < 3; i++) {
         assert_share(before[i], 1, 3);
@@ -105,7 +105,7 @@ static void test_a_cell_that_leaves_moves_only_its_own(void **state)
         assert_true(bytes_equal(place(&drained, i)->name, now->name));
         taken[now - three.cells] += !bytes_equal(old->name, now->name);
     }
-    print_message("the others take %u %u %u\n", taken[0], taken[1], taken[2]);
+    print_message("# the others take %u %u %u\n", taken[0], taken[1], taken[2]);
 }
 
 static void test_weights(void **state)
@@ -120,7 +120,7 @@ static void test_weights(void **state)
         assert_true(now == place(&equal, i) - equal.cells || now == 2);
         counts[place(&map, i) - map.cells]++;
     }
-    print_message("weights 1, 2, 3: %u %u %u\n", counts[0], counts[1], counts[2]);
+    print_message("# weights 1, 2, 3: %u %u %u\n", counts[0], counts[1], counts[2]);
     for (unsigned i = 0; i < 3; i++) {
         assert_share(counts[i], i + 1, 6);
     }

@@ -336,7 +336,7 @@ static void test_orders_are_linear_in_the_names(void **state)
     struct world w;
     form(&w, 1, names);
     succeed(&w, adding(&w, B));
-    print_message("%u names: %u moved with %u orders\n", names, (unsigned)w.totals.moved,
+    print_message("# %u names: %u moved with %u orders\n", names, (unsigned)w.totals.moved,
                   (unsigned)w.orders);
     assert_true(w.orders < ORDERS_OF_A_MOVE * w.totals.moved + names / 100 + 50);
     assert_balanced(&w, A, 2);
