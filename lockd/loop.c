@@ -476,6 +476,14 @@ static bool open_files(const struct config *config, struct loop_files *files,
            loop_open_certificates(config, files, ret_error);
 }
 
+/* libev can't return an error, such as the lack of a descriptor, and would abort. */
+static void on_libev_failed(const char *what)
+{
+    trace_event(TRACE_ERROR, "replica.failed", trace_text("reason", strerror(errno)),
+                trace_text("call", what));
+    _exit(LOOP_FAILED);
+}
+
 static bool open_loop(struct loop *l, const struct booted *booted,
                       char ret_error[CONFIG_ERROR_MAX])
 {
@@ -485,6 +493,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
         snprintf(ret_error, CONFIG_ERROR_MAX, "can't receive signals: %s", strerror(errno));
         return false;
     }
+    ev_set_syserr_cb(on_libev_failed);
     l->ev = ev_default_loop(EVFLAG_AUTO);
     if (l->ev == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "libev finds no way to wait for events here");
