@@ -277,10 +277,10 @@ static enum step write_differences(struct copier *k, uint64_t now_ms)
     if (!errand_has_map(&k->errand, now_ms, k->target, k->epoch)) {
         return WRITE;
     }
-    /* Clients write to the next root cell by now, so the copies may be newer. */
-    if (cell_of_member(k->task->origin) == NULL) {
+    /* Other clients write to the root cell, and movers copy its ACLs to the other cells. */
+    if (cell_of_member(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
         errand_fail(&k->errand, LOCKD_E_CONFLICT, 0,
-                    "the cell that was written has left the group; write it again");
+                    "the cell that was written is no longer the root cell; write it again");
         return DONE;
     }
     if (!check_originals(k)) {

@@ -17,7 +17,8 @@ static_assert(ENGINE_SIBLINGS_MAX < 64, "a set of cells has a bit for each engin
 /* A cell has said where a top-level name is. */
 struct hint {
     uint64_t name_hash;
-    uint64_t cell; /* 0: the entry is free. */
+    uint64_t cell;  /* 0: the entry is free. */
+    uint64_t epoch; /* Of the client's map when it got the hint. */
 };
 
 /* The map, and the text at which it points. */

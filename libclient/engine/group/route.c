@@ -66,6 +66,15 @@ void route_changed(struct group *g)
     }
 }
 
+/* Every cell serves its copy of acl/ and of the root directory, so none would correct an outdated
+ * hint for these names.  A newer map replaces it. */
+static bool applies(const struct hint *hint, const struct group_map *map, struct bytes top,
+                    uint64_t hash)
+{
+    return hint->cell != 0 && hint->name_hash == hash &&
+           (map == NULL || map->epoch == hint->epoch || group_is_placed(top));
+}
+
 /* `to` is the engine of `cell`, or any other if the map doesn't have that cell yet. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
 {
@@ -73,14 +82,14 @@ void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
     const uint64_t hash = group_hash(top);
     const struct group_map *map = group_map_of(to);
     struct hint *hint = &to->group->hints[hash % GROUP_HINTS];
-    const bool is_known = hint->cell != 0 && hint->name_hash == hash;
+    const bool is_known = applies(hint, map, top, hash);
     if (is_known ? hint->cell == cell : map != NULL && group_place(map, top)->id == cell) {
         return;
     }
     if (hint->cell != 0 && !is_known) {
         route_changed(to->group);
     }
-    *hint = (struct hint){.name_hash = hash, .cell = cell};
+    *hint = (struct hint){.name_hash = hash, .cell = cell, .epoch = map != NULL ? map->epoch : 0};
     require_confirmation(to);
 }
 
@@ -104,7 +113,7 @@ const struct group_cell *route_cell_of_name(struct group *g, struct wire_text na
     struct hint *hint = &g->hints[hash % GROUP_HINTS];
     const struct group_cell *placed = group_place(map, top);
     const struct group_cell *hinted =
-        hint->name_hash == hash ? group_cell_by_id(map, hint->cell) : NULL;
+        applies(hint, map, top, hash) ? group_cell_by_id(map, hint->cell) : NULL;
     if (hinted != NULL && is_dead_end(g, hinted, placed)) {
         hint->cell = 0;
         route_changed(g);

@@ -336,6 +336,20 @@ static void a_cell_that_is_down_delays_no_other_copy(void **state)
     assert_non_null(strstr(page.outcome.detail, "lockctl group move"));
 }
 
+/* A mover could overwrite it with the root cell's copy, and all copies would then be equal. */
+static void a_write_to_a_former_root_cell_has_an_unknown_outcome(void **state)
+{
+    (void)state;
+    assert_int_equal(put_letter("x"), LOCKD_OK);
+    g.map = "group prod\nepoch 3\n"
+            "cell west 2 0 west:1\ncell north 3 0 north:1\ncell east 1 1 east:1\n";
+    g.epoch = 3;
+    assert_int_equal(put_letter("y"), LOCKD_E_UNKNOWN);
+    assert_non_null(strstr(page.outcome.detail, "no longer the root cell"));
+    assert_int_equal(put_letter("z"), LOCKD_OK);
+    assert_memory_equal(story.letter, "zzz", CELLS);
+}
+
 static void closing_ends_what_waits_for_a_cell(void **state)
 {
     (void)state;
@@ -374,6 +388,7 @@ int main(void)
         TEST(an_older_state_never_replaces_a_newer_copy),
         TEST(a_writer_that_may_not_read_notices_another),
         TEST(a_cell_that_is_down_delays_no_other_copy),
+        TEST(a_write_to_a_former_root_cell_has_an_unknown_outcome),
         TEST(closing_ends_what_waits_for_a_cell),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
