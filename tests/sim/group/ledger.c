@@ -192,7 +192,10 @@ static void compare_rest(const struct applied *a, struct node *n, const struct v
         if (quota_nodes != n->quota_nodes) {
             fail_node(a, "moved", n, "gets another quota");
         }
-        if (now->stat.lock_generation != n->lock_generation) {
+        /* check_grant() judges the grants of a seal. */
+        const bool is_granted =
+            a->order->step == GROUP_SEAL && now->stat.lock_generation > n->lock_generation;
+        if (now->stat.lock_generation != n->lock_generation && !is_granted) {
             fail_node(a, "moved", n, "gets another lock generation");
         }
     }

@@ -71,7 +71,8 @@ static void check_grant(const struct applied *a, const struct node *n,
         delayed += h->closed_until_us > w->now_us;
         exclusive |= lasts(h) && h->mode == LEASE_EXCLUSIVE;
     }
-    if (a->order != NULL) {
+    /* A seal ends the reservations of a lost home, which may have kept a waiter waiting. */
+    if (a->order != NULL && a->order->step != GROUP_SEAL) {
         world_fail(w, "moved", "`%s' has another holder after an order to %s", n->path,
                    a->cell->name);
     }

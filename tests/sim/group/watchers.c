@@ -38,6 +38,21 @@ static bool describes(const struct lockd_event *event, const struct node *n, uin
            v->stat.content_generation == event->generation;
 }
 
+/* A restore can bring back a deleted instance.  Its next deletion then has the same event. */
+static bool is_repeated_after_gap(const struct watcher *w, const struct lockd_event *event,
+                                  const struct node *n, uint32_t at)
+{
+    if (event->change != LOCKD_DELETED || n->versions[at].at_us > w->complete_us) {
+        return false;
+    }
+    for (uint32_t later = at + 1; later < n->versions_count; later++) {
+        if (describes(event, n, later)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_told(void *context, struct lockd_watch *watch, const struct lockd_event *event)
 {
     struct watcher *w = context;
@@ -54,7 +69,8 @@ static void on_told(void *context, struct lockd_watch *watch, const struct lockd
     struct node *n = user_node(w->user, event->name);
     uint32_t at = n->told[w->index] + 1;
     while (at < n->versions_count &&
-           (n->versions[at].at_us < w->since_us || !describes(event, n, at))) {
+           (n->versions[at].at_us < w->since_us || !describes(event, n, at) ||
+            is_repeated_after_gap(w, event, n, at))) {
         at++;
     }
     if (event->change == LOCKD_DELETED && event->failed && n->top->lost_us > w->since_us) {
