@@ -130,12 +130,12 @@ def _():
     check_bad_lines(LINES // 3, count=1, plain=True)
 
 
-def send_noise(rng, address, context):
+def send_noise(rng, address, context, may_wait=True):
     """Sends random bytes: through TLS if there is a context, and sometimes after half a hello."""
     address = parse_address(address)
     with contextlib.ExitStack() as stack, contextlib.suppress(*BROKEN):
         noise = rng.choice((b"", b"\x16\x03\x01")) + rng.randbytes(rng.randrange(1, 4096))
-        waits = rng.random() < 0.5
+        waits = rng.random() < 0.5 and may_wait
         port = stack.enter_context(socket.create_connection(address, 5 * PATIENCE))
         if context is not None:
             port = stack.enter_context(context.wrap_socket(port, server_hostname=address[0]))
@@ -158,8 +158,10 @@ def _():
                 member = ssl.create_default_context(cafile=files["ca"])
                 member.load_cert_chain(files["cert"], files["key"])
                 for _ in range(12):
-                    for address in (replica.peer, replica.client, replica.http):
+                    for address in (replica.peer, replica.client):
                         send_noise(rng, address, None)
+                    # This port may keep a half-closed connection until it has been idle for 20 s.
+                    send_noise(rng, replica.http, None, may_wait=False)
                     send_noise(rng, replica.peer, member)
         assert cell.master() is master, "mastership changed"
 
