@@ -6,7 +6,7 @@
 #     tools/nightly.sh [--minutes M] [--jobs N] [--dir DIR] [STAGE]...
 #     tools/nightly.sh --print
 #
-# A round consists of the slices that --print lists, and takes about five hours on two processors.
+# A round consists of the slices that --print lists, and takes several hours on two processors.
 # The script continues the round where the last run ended, and begins no slice after M minutes.
 # With stages, it runs the next slice of each.  No seed is run twice.
 #
