@@ -195,7 +195,7 @@ static bool is_settled(const struct call *c, const struct wire_reply *reply)
 }
 
 /* Whether the cell has returned the same refusal from its log twice.  It is then the stored
- * outcome, which no retry changes.  A late cancellation has that of the other request. */
+ * outcome, which no retry changes.  A late cancellation gets its target's outcome. */
 static bool is_stored_refusal(struct call *c, const struct wire_reply *reply)
 {
     if (!in_background(c) || !reply->has_position || reply->error == WIRE_PAUSED ||

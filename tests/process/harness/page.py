@@ -11,7 +11,7 @@ A scenario is a section of the page with blocks like this one:
     [...] info peer.connected replica=1 [...]
     ```
 
-The prompt names the machine, and `master$` that of the master.  Commands there have no certificate,
+The prompt names the machine, and `master$` is the master's.  Commands there have no certificate,
 and $SOCKET is the replica's local socket.  `$` alone is an administrator on any machine.  The
 expected output follows the command.  In it, `[...]` stands for any text within a line or, on a line
 of its own, for any number of lines.  Whitespace may differ in width.  A read-only command

@@ -49,7 +49,7 @@ struct call {
 /* What a worker has of one name. */
 struct slot {
     enum name name;
-    struct call *acquire; /* NULL: none.  `lock` may still be that of the previous one. */
+    struct call *acquire; /* NULL: none.  `lock` may still be from the previous acquire. */
     struct lockd_lock *lock;
     const char *mode;
     const void *owner;

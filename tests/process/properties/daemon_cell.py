@@ -64,7 +64,7 @@ def context_of(certificate):
 
 @functools.cache
 def revocation_lists():
-    """The first list has the certificate of "stolen", the second also that of "leaver"."""
+    """The first list revokes the client "stolen", and the second also "leaver"."""
     authority, lists = protection.authority(), []
     for name in ("stolen", "leaver"):
         authority.cert("revoke", protection.certificate(name)["LOCKD_CERT"])

@@ -159,7 +159,7 @@ class Crowd:
     # ---------------------------------------------------------- exhaustive
 
     def call_every_method(self, client, role):
-        """`role` is that of cell.status.  A client without rights waits for all replies."""
+        """`role` is as in cell.status.  A client without rights waits for all replies."""
         methods = self.random.sample(list(PARAMETERS), len(PARAMETERS))
 
         def look():
