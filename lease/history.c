@@ -7,6 +7,7 @@
  */
 #include "lease/history.h"
 
+#include "lease/acl_history.h"
 #include "lease/group/internal.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
@@ -302,6 +303,9 @@ void history_append(struct lease_state *l, const struct lease_at *at, const stru
     chunk->last = event.revision;
     l->counts.history_bytes += size;
     l->event_appended = true;
+    if (event.change == LEASE_ACL_CHANGED) {
+        acl_history_add(l, chunk, chunk->size - (uint32_t)size);
+    }
 }
 
 void history_append_relocated(struct lease_state *l, const struct lease_at *at,
@@ -342,6 +346,7 @@ static void delete_oldest(struct lease_state *l)
         l->newest_events.chunk = NULL;
     }
     l->counts.history_bytes -= chunk->size;
+    acl_history_drop(l, chunk);
     record_removed(l, &chunk->record);
 }
 

@@ -29,6 +29,7 @@ struct chunk {
     uint64_t last;     /* Revision of the last event. */
     uint32_t size;     /* Bytes of events. */
     uint32_t capacity;
+    bool changes_acls; /* One of the events is a LEASE_ACL_CHANGED. */
     uint8_t events[];
 };
 

@@ -6,6 +6,7 @@
  */
 #include "lease/invariants.h"
 
+#include "lease/acl_history.h"
 #include "lease/longest.h"
 #include "lease/span/internal.h"
 #include "paxos/base/pure.h"
@@ -361,6 +362,7 @@ void lease_check(const struct lease_state *l)
     check_owners(l, &sums);
     sums.memory_bytes += longest_check(l, sums.held_locks, sums.awaited_locks);
     check_history(l);
+    sums.memory_bytes += acl_history_check(l);
     check_dirty(l, &sums);
     assert(l->digest == sums.digest);
 

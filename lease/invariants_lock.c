@@ -298,6 +298,7 @@ void check_chunk(const struct lease_state *l, const struct chunk *chunk, struct 
         const bool valid = event_decode(chunk_events(chunk), &at, &event);
         assert(valid);
         assert(from > 0 || event.revision == chunk->record.key.id);
+        assert(event.change != LEASE_ACL_CHANGED || chunk->changes_acls);
         checksum = chunk_checksum(checksum, chunk->events + from, at - from);
     }
     assert(chunk->size > 0 && chunk->size <= chunk->capacity);

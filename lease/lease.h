@@ -543,6 +543,10 @@ bool lease_history_next(const struct lease_state *l, struct lease_history_place 
  * lease_history_seek(). */
 void lease_history_fetch_old(const struct lease_state *l, struct lease_event *event);
 
+/* The read ACL that the newest LEASE_ACL_CHANGED in history gave this instance of a node, which
+ * may be deleted.  Empty if there is no such event.  Borrowed until the next change. */
+struct bytes lease_history_last_acl(const struct lease_state *l, uint64_t instance);
+
 /* ----------------------------------------------------------------- records */
 
 /* A record as a row of the store. If `value.data` is NULL, the row is to be deleted. */

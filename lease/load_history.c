@@ -2,7 +2,7 @@
  *
  * load_history.c -- loads the chunks of events from rows; see load.c.
  */
-#include "lease/history.h"
+#include "lease/acl_history.h"
 #include "paxos/base/pure.h"
 
 /* Does the chunk follow the one before it without a gap? */
@@ -45,6 +45,7 @@ static bool events_valid(const struct lease_state *l, struct chunk *chunk, uint6
         }
         checksum = chunk_checksum(checksum, chunk->events + from, at - from);
         chunk->last = event.revision;
+        chunk->changes_acls |= event.change == LEASE_ACL_CHANGED;
         if (at > CHUNK_CAPACITY && !first) {
             return false;
         }
@@ -69,6 +70,7 @@ bool load_history(struct lease_state *l, struct record_key key, struct reader *r
         return false;
     }
     chunk_add(l, chunk, key);
+    acl_history_load(l, chunk);
     record_loaded(l, &chunk->record);
     return true;
 }

@@ -10,6 +10,7 @@
  */
 #include "lease/machine.h"
 
+#include "lease/acl_history.h"
 #include "lease/acl_index.h"
 #include "lease/history.h"
 #include "lease/longest.h"
@@ -55,6 +56,7 @@ void lease_free(struct lease_state *l)
         return;
     }
     const struct lease_allocator allocator = l->allocator;
+    acl_history_release(l);
     acl_indexes_release(l);
     record_release_all(l);
     sessions_release(l);

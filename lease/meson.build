@@ -1,6 +1,6 @@
 # The replicated state machine.
 lease_sources = files(
-  'acl.c', 'acl_index.c',
+  'acl.c', 'acl_history.c', 'acl_index.c',
   'command.c', 'effects.c', 'history.c', 'invariants.c', 'invariants_lock.c', 'keeper.c', 'load.c',
   'load_history.c', 'load_session.c', 'lock.c', 'longest.c', 'machine.c', 'machine_acl.c', 'machine_lock.c',
   'machine_node.c', 'machine_open.c', 'machine_session.c', 'machine_txn.c', 'memory.c', 'new_cell.c', 'node.c', 'opener.c', 'plan.c', 'quota.c',

@@ -78,6 +78,7 @@ struct lease_state {
     struct tree acls;                          /* All structs acls in use, by names. */
     uint64_t acls_named;                       /* Those of them that name an ACL. */
     struct tree acl_indexes;                   /* By the key of their file. */
+    struct tree acl_changes;                   /* See acl_history.h. */
     struct tree owners;                        /* By name. */
     uint64_t limited_directories;              /* How many have a quota. */
     struct tree caching;                       /* Sessions with a cache, by id. */

@@ -204,23 +204,35 @@ static struct service_event *coalescible(const struct service *s, const struct w
     return fits ? last : NULL;
 }
 
-/* May the watch have the contents in the change?  That needs the right to read the name now, or
- * history would show what is in a file after it was closed.  `work`: the budget before the search
- * of the change's own list, which must not keep this one from ever starting. */
+/* Searches a further list for one change.  `work`: the budget before the first search, which must
+ * not keep this one from ever starting. */
+static enum access_answer access_also(struct service *s, const struct watch *w, struct bytes acl,
+                                      int64_t work)
+{
+    int64_t left = work;
+    const enum access_answer answer = access_try(s, w->principal, acl, &left);
+    s->watches->acl_work -= work - left;
+    return answer;
+}
+
+/* May the watch have the contents in the change?  That needs the right to read the name now, and to
+ * be on the last list that the node was given.  Otherwise history would show what was in a file
+ * after it was closed, or closed and deleted. */
 static enum access_answer access_contents(struct service *s, const struct watch *w,
                                           struct change *change, int64_t work)
 {
-    if (!(w->content || w->old) || lease_has_no_acls(s->state)) {
+    if (!(w->content || w->old)) {
         return ACCESS_LISTED;
     }
     if (!change->has_acl_now) {
         change->has_acl_now = true;
-        change->acl_now = lease_acl_at(s->state, change->event.path, LEASE_READ);
+        change->acl_now = lease_has_no_acls(s->state)
+                              ? bytes_of(NULL, 0)
+                              : lease_acl_at(s->state, change->event.path, LEASE_READ);
+        change->acl_last = lease_history_last_acl(s->state, change->event.instance);
     }
-    int64_t left = work;
-    const enum access_answer answer = access_try(s, w->principal, change->acl_now, &left);
-    s->watches->acl_work -= work - left;
-    return answer;
+    const enum access_answer answer = access_also(s, w, change->acl_now, work);
+    return answer == ACCESS_LISTED ? access_also(s, w, change->acl_last, work) : answer;
 }
 
 /* The index of a copy of the change in this turn's table. */

@@ -203,7 +203,8 @@ struct change {
     uint32_t bare;    /* The same for a copy without contents. */
     bool old_fetched; /* Into the first copy. */
     bool has_acl_now;
-    struct bytes acl_now; /* The read ACL that decides for its name in the present state. */
+    struct bytes acl_now;  /* The read ACL that decides for its name in the present state. */
+    struct bytes acl_last; /* The last one that its node was given. */
     uint32_t matches_count;
     struct match matches[MATCHES_MAX];
 };

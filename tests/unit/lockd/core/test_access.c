@@ -422,6 +422,40 @@ static void events_need_the_right_to_read(void **state)
     watching_free(w);
 }
 
+static void watch_contents(struct watching *w, enum who who, uint64_t tag, uint64_t watch)
+{
+    struct service_watch file = watch_of(watch, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    file.from = w->base;
+    file.content = file.old = true;
+    struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
+    request.watches = &file;
+    request.watches_count = 1;
+    assert_int_equal(done_by(w->cell, &request)->outcome, SERVICE_DONE);
+}
+
+/* After the delete, no node of the cell names an ACL. */
+static void a_closed_file_stays_closed_when_it_is_deleted(void **state)
+{
+    (void)state;
+    uint32_t index;
+    struct watching *w = start(&index);
+    make_directory(w->cell, 1, W("acl"));
+    put_by_root(w->cell, 2, W("acl/readers"), "reader\n");
+    w->base = revision_of(w, index);
+    put_by_root(w->cell, 3, W("f"), "secret");
+    set_acl(w->cell, 4, W("f"), "readers", "", "");
+    const struct service_request delete = request_by(ROOT, OP_NODE_DELETE, 5, 0, W("f"));
+    assert_int_equal(done_by(w->cell, &delete)->outcome, SERVICE_DONE);
+    put_by_root(w->cell, 6, W("f"), "public");
+
+    watch_contents(w, NOBODY, 7, 1);
+    expect(w, "1+1 created f = <, 1+4 created f =public <");
+    watch_contents(w, READER, 8, 2);
+    expect(w, "2+1 created f =secret <, 2+2 acl f = <, 2+3 deleted f = <secret, "
+              "2+4 created f =public <");
+    watching_free(w);
+}
+
 /* A watch remains after its client has lost the right to read, but reports nothing. */
 static void a_watch_survives_a_lost_right(void **state)
 {
@@ -637,6 +671,7 @@ int main(void)
         cmocka_unit_test(lists_skip_many_locks),
         cmocka_unit_test(readers_see_the_failed_holder),
         cmocka_unit_test(events_need_the_right_to_read),
+        cmocka_unit_test(a_closed_file_stays_closed_when_it_is_deleted),
         cmocka_unit_test(a_watch_survives_a_lost_right),
         cmocka_unit_test(principals_come_and_go),
         cmocka_unit_test(a_page_is_set_whole_or_not_at_all),
