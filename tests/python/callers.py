@@ -342,6 +342,8 @@ if __name__ == "__main__":
     before = resources()
     asyncio.run(main()) if TASKS else run_without_a_loop(main())
     kept.clear()
-    while resources() != before:  # The test's limit ends this if the package leaks.
+    deadline = time.monotonic() + 60
+    while (after := resources()) != before:
+        assert time.monotonic() < deadline, f"descriptors and threads: {before}, then {after}"
         time.sleep(0.1)
     os.write(1, b"done\n")

@@ -136,11 +136,12 @@ class Outage:
         self.session: Any = None
         self.margin = 0.0
 
-    def begin(self, held: Any) -> None:
+    def begin(self, held: Any, margin: float = 0.05) -> None:
+        """After `margin` seconds, the package gives the lost lock back."""
         self.replica.pause()
         self.session, link = held._lock.session, held._link
         self.margin, self.session.margin = self.session.margin, self.session.valid_for - 0.05
-        held._margin = 0.05
+        held._margin = margin
         (link._look if hasattr(link, "loop") else link._wake)()  # Sets the timer again.
 
     def end(self) -> None:

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import threading
 import time
-from typing import List
+from typing import Any, List
 
 import pytest
 from harness.cell import Cell
@@ -158,6 +158,20 @@ def test_forgotten_and_closed_cells_keep_no_descriptors(endpoints: str) -> None:
         cell.mkdir("locks")
         cell.close()
     wait_for("the descriptors to be closed", lambda: descriptors() < before + 10, every=0.2)
+
+
+def test_close_during_the_first_call_ends_that_call(endpoints: str, monkeypatch: Any) -> None:
+    cell, links = lockd.connect(endpoints), []
+
+    def close_and_connect(options: Any) -> Any:
+        cell.close()
+        links.append(lockd.threads.Link(options))
+        return links[0]
+
+    monkeypatch.setattr(lockd.cell, "Link", close_and_connect)
+    with pytest.raises(lockd.Invalid, match="was closed"):
+        cell.lock("locks/closed").acquire()
+    assert links[0].closed
 
 
 def test_interrupted_wait_leaves_no_waiter(cell: Cell) -> None:

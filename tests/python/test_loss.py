@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import gc
 import os
 import signal
 import subprocess
 import sys
 import threading
 import time
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, List
 
@@ -44,6 +46,17 @@ def test_lost_lock_is_loud(endpoints: str, outage: Any) -> None:
                     held.check()
         wait_for("on_lost to be called", lambda: told == [held], 10)
         outage.end()
+
+
+def test_cell_that_closes_soon_after_a_loss_is_freed(endpoints: str, outage: Any) -> None:
+    with lockd.connect(endpoints, lease=LONG) as client:
+        held = client.lock("loss/freed").acquire()
+        outage.begin(held, margin=LONG)
+        wait_for("the loss to be reported", lambda: client._link._later)
+        outage.end()
+    freed = weakref.ref(client)
+    del client, held
+    wait_for("the cell to be freed", lambda: gc.collect() >= 0 and freed() is None)
 
 
 def test_lock_is_lost_a_quarter_of_the_lease_early(endpoints: str, replica: Replica) -> None:

@@ -166,7 +166,7 @@ class Cell:
     def close(self) -> None:
         """Gives back all locks and ends the session."""
         self._closed = True
-        link = self._link
+        link = self._link  # If another thread is just making it, that thread closes it.
         if link is not None:
             link.close()
 
@@ -185,9 +185,7 @@ class Cell:
 
     def _connected(self) -> Link:
         """The client of this process."""
-        if self._closed:
-            raise Invalid("the cell was closed with close(); connect again")
-        if self._link is None:
+        if self._link is None and not self._closed:
             late = Invalid("the interpreter is ending; use the cell earlier")
             if sys.is_finalizing():  # A thread can't start any more, and doesn't say so.
                 raise late
@@ -198,6 +196,9 @@ class Cell:
                     except RuntimeError as error:
                         raise late from error
                     weakref.finalize(self, self._link.close)  # Also when the program ends.
+        if self._closed or self._link is None:
+            self.close()
+            raise Invalid("the cell was closed with close(); connect again")
         return self._link
 
     def _forked(self) -> None:

@@ -150,6 +150,7 @@ class Link:
         if session is not None:
             self._end(session)
         self._client = self._session = None  # Frees them, when all that belongs to them is gone.
+        self._later = collections.deque(maxlen=0)  # A function there would keep the cell alive.
         self._wake()
 
     def forked(self) -> None:
@@ -179,15 +180,16 @@ class Link:
         try:
             old = self._session
             if old is None or not old.alive:
-                self._session = self._open(deadline)
+                self._session = session = self._open(deadline)
                 if self.closed:
-                    self._end(self._session)
+                    self._session = None
+                    self._end(session)
                     raise error_of(lib.LOCKD_E_CLOSED, "session")
                 if old is not None:
                     old.end_if_due()
                 self._wake()
-            assert self._session is not None
-            return self._session
+                return session
+            return old
         finally:
             self._opening.release()
 
@@ -213,8 +215,9 @@ class Link:
                 log_line(news)
             session = self._session
             left = session.end_if_due() if session is not None else None
-            while self._later and self._later[0][0] <= time.monotonic():
-                self._later.popleft()[1]()
-            if self._later:
-                wait_for = max(0.001, self._later[0][0] - time.monotonic())
+            later = self._later
+            while later and later[0][0] <= time.monotonic():
+                later.popleft()[1]()
+            if later:
+                wait_for = max(0.001, later[0][0] - time.monotonic())
                 left = wait_for if left is None else min(left, wait_for)
