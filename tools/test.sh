@@ -55,6 +55,7 @@ named_case() {
     *)
         line="not ok - $name"
         details=$(tail -n 60 "$log")
+        { echo "-- $name" && tail -n 12 "$log"; } >"$log.why"
         ;;
     esac
     echo "$line" >>"$cases"
@@ -69,7 +70,8 @@ meson_tests() {
     rm -f "$folder/meson-logs/$logbase".*
     time meson test -C "$folder" --no-rebuild --print-errorlogs --num-processes "$parallel" \
         --timeout-multiplier 10 --logbase "$logbase" "$@" </dev/null
-    python3 tools/dev/meson_cases.py "$folder/meson-logs/$logbase.json" >"$results/$logbase.tap" ||
+    python3 tools/dev/meson_cases.py "$folder/meson-logs/$logbase.json" \
+        >"$results/$logbase.tap" 2>"$results/$logbase.why" ||
         echo "not ok - meson test of $folder ($*) left no log" >"$results/$logbase.tap"
     cat "$results/$logbase.tap" >>"$cases"
 }
@@ -148,6 +150,7 @@ finish() {
     skipped=$(grep '^ok ' "$cases" | grep -c ' # SKIP ')
     passed=$(grep '^ok ' "$cases" | grep -vc ' # SKIP ')
     title "Result"
+    cat "$results"/*.why 2>/dev/null
     grep '^not ok ' "$cases"
     grep '^ok .* # SKIP ' "$cases"
     if [ "$skipped" -gt 0 ]; then

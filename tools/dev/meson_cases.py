@@ -8,6 +8,8 @@ The cases are those that the test programs printed as TAP.  A program may fail a
 cases that it printed passed: it crashed, printed fewer cases than planned, or timed out.  Then
 the program itself counts as a failed case.  A program that printed no case counts as one case,
 with the result of the program.
+
+For each program that failed, the end of its standard error is repeated on standard error.
 """
 
 import json
@@ -44,7 +46,11 @@ def cases(entry):
 def main():
     with open(sys.argv[1], encoding="utf-8") as log:
         for text in log:
-            print("\n".join(cases(json.loads(text))))
+            entry = json.loads(text)
+            print("\n".join(cases(entry)))
+            if entry["result"] not in GOOD:
+                print(f"-- {entry['name']}", *(entry.get("stderr") or "").splitlines()[-12:],
+                      sep="\n", file=sys.stderr)
 
 
 if __name__ == "__main__":
