@@ -15,8 +15,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LOOK_MS = 1000 }; /* How often the state is compared with what was reported. */
-
 static void describe_role(const struct loop *l, char *text, size_t size)
 {
     struct service_status status;
@@ -85,9 +83,7 @@ static void on_look(struct ev_loop *ev, ev_timer *timer, int events)
 
 void loop_notify_start(struct loop *l)
 {
-    const uint64_t watchdog_ms = notify_watchdog_ms();
-    const uint64_t look_ms =
-        watchdog_ms > 0 && watchdog_ms / 2 < LOOK_MS ? watchdog_ms / 2 : LOOK_MS;
+    const uint64_t look_ms = notify_interval_ms(notify_watchdog_ms());
     if (notify_wanted()) {
         ev_timer_init(&l->notify_timer, on_look, 0.0, (double)look_ms / 1000.0);
         l->notify_timer.data = l;

@@ -92,3 +92,10 @@ uint64_t notify_watchdog_ms(void)
     }
     return strtoull(period, NULL, 10) / 1000;
 }
+
+uint64_t notify_interval_ms(uint64_t watchdog_ms)
+{
+    enum { INTERVAL_MS_MAX = 1000 };
+    const uint64_t half_ms = (watchdog_ms + 1) / 2;
+    return half_ms > 0 && half_ms < INTERVAL_MS_MAX ? half_ms : INTERVAL_MS_MAX;
+}

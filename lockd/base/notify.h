@@ -21,4 +21,7 @@ bool notify_send(const char *message);
 /* The manager ends this process if it receives no WATCHDOG=1 for this time.  0: it doesn't. */
 uint64_t notify_watchdog_ms(void);
 
+/* How often to look for something to report, with this period of the watchdog. */
+uint64_t notify_interval_ms(uint64_t watchdog_ms);
+
 #endif

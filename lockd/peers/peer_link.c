@@ -80,6 +80,8 @@ static void close_socket(struct peer *p)
 static void dial_after_backoff(struct peer *p)
 {
     const uint64_t wait_ms = rng_between(&p->all->rng, p->backoff_ms / 2, p->backoff_ms);
+    trace_event(TRACE_DEBUG, "peer.backoff", trace_number("replica", p->id),
+                trace_number("wait_ms", wait_ms));
     p->backoff_ms *= 2;
     if (p->backoff_ms > PEER_BACKOFF_MS_MAX) {
         p->backoff_ms = PEER_BACKOFF_MS_MAX;

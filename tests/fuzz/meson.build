@@ -25,6 +25,7 @@ fuzz_targets = {
   'history': {'link_with': [check_lib, paxos_lib], 'dependencies': jansson,
               'objects': lockcheck_exe.extract_objects('check/lockcheck_read.c')},
   'lines': {'link_with': shell_lib},
+  'notify': {'link_with': shell_lib},
   'orders': {'link_with': [mover_lib, lease_lib]},
   'peer': {'link_with': paxos_lib},
   'pieces': {'link_with': shell_lib},

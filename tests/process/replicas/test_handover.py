@@ -74,26 +74,6 @@ def _():
             assert client.read("node.get", name="/ls/local/kept")["content"] == "kept"
 
 
-def dial_time(replica, peer, hello):
-    """Plays a peer that comes back and hangs up; returns the time until the replica dials."""
-    replica.log_path.unlink(missing_ok=True)
-    replica.start()
-    time.sleep(1.5)  # Until the backoff is at least half a second.
-    with socket.create_server(parse_address(peer.peer)) as port:
-        port.settimeout(10 * PATIENCE)
-        with socket.create_connection(parse_address(replica.peer)) as inbound:
-            inbound.sendall(hello)
-            wait_for("the hello", lambda: "peer.accepted" in replica.log())
-            outbound = port.accept()[0]
-        wait_for("the end of the connection", lambda: "peer.ended" in replica.log())
-        closed = time.monotonic()
-        outbound.close()
-        port.accept()[0].close()
-        took = elapsed(closed)
-    replica.kill()
-    return took
-
-
 @case("a replica dials without a backoff when a peer that was back for a moment hangs up")
 def _():
     with Cell(plain=True) as cell:  # The test replays the bytes of a hello.
@@ -105,8 +85,19 @@ def _():
                 hello = connection.recv(6, socket.MSG_WAITALL)
                 hello += connection.recv(int.from_bytes(hello[4:], "big"), socket.MSG_WAITALL)
             peer.kill()
-        # A busy machine can delay a dial, but nothing can shorten a backoff.
-        wait_for("a dial without a backoff", lambda: dial_time(replica, peer, hello) < 0.4, 30)
+        backoff = f"peer.backoff replica={peer.number}"
+        replica.start(under=("sh", "-c", 'exec "$@" --log-level debug', "sh"))
+        wait_for("a backoff", lambda: backoff in replica.log())
+        with socket.create_server(parse_address(peer.peer)) as port:
+            port.settimeout(10 * PATIENCE)
+            with socket.create_connection(parse_address(replica.peer)) as inbound:
+                inbound.sendall(hello)
+                wait_for("the hello", lambda: "peer.accepted" in replica.log())
+                outbound = port.accept()[0]
+            wait_for("the end of the connection", lambda: "peer.ended" in replica.log())
+            outbound.close()
+            with port.accept()[0]:
+                assert backoff not in replica.log().partition("peer.ended")[2]
 
 
 main()

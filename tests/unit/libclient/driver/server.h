@@ -24,6 +24,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "libclient/driver/client.h"
 #include "libclient/lockd.h"
 #include "libclient/wire/wire.h"
 
@@ -246,6 +247,16 @@ static inline void server_stop(struct server *s)
     pthread_join(s->thread, NULL);
     pthread_mutex_destroy(&s->serving);
     close(s->listener);
+}
+
+/* Returns when another thread waits inside a call of the client. */
+static inline void await_blocking_call(struct lockd_client *client)
+{
+    for (bool waits = false; !waits; usleep(1000)) {
+        pthread_mutex_lock(&client->mutex);
+        waits = client->blocking_calls > 0;
+        pthread_mutex_unlock(&client->mutex);
+    }
 }
 
 static inline struct lockd_client *client_of(const struct server *s, const char *host)

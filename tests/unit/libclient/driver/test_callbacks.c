@@ -7,7 +7,7 @@
 
 static void *put_soon(void *context)
 {
-    usleep(50 * 1000);
+    await_blocking_call(context);
     assert_int_equal(lockd_put(context, NULL, "/ls/local/f", "x", 1, LOCKD_ANY, 5000, NULL),
                      LOCKD_OK);
     return NULL;
@@ -176,7 +176,7 @@ static void test_handles_and_elections(void **state)
 
     /* Freeing the client ends the wait. */
     assert_int_equal(pthread_create(&thread, NULL, wait_for_leader, &n), 0);
-    usleep(50 * 1000);
+    await_blocking_call(client);
     lockd_client_free(client);
     pthread_join(thread, NULL);
     assert_int_equal(n.rc, LOCKD_E_CLOSED);

@@ -122,7 +122,7 @@ static void test_free_ends_blocking_call(void **state)
     assert_int_equal(lockd_client_start(client), LOCKD_OK);
     assert_int_equal(lockd_session_open(client, NULL, 5000, &session), LOCKD_OK);
     assert_int_equal(pthread_create(&thread, NULL, wait_for_lock, session), 0);
-    usleep(100 * 1000);
+    await_blocking_call(client);
     lockd_client_free(client);
     pthread_join(thread, NULL);
     server_stop(&s);
@@ -167,10 +167,9 @@ static void open_with_callbacks(struct callbacks *t)
 
 static void await(atomic_int *count, int least)
 {
-    for (int i = 0; i < 500 && *count < least; i++) {
-        usleep(10 * 1000);
+    while (*count < least) {
+        usleep(1000);
     }
-    assert_true(*count >= least);
 }
 
 static void test_free_inside_a_callback(void **state)

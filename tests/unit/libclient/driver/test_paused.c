@@ -6,6 +6,9 @@
 #include "libclient/clock/steady.h"
 #include "tests/unit/libclient/driver/server.h"
 
+#include <sys/syscall.h>
+#include <sys/timerfd.h>
+
 #define F "/ls/local/f"
 
 static atomic_uint paused_ms; /* Not noticed yet. */
@@ -15,6 +18,17 @@ uint64_t pauses_look_ms(struct pauses *p)
 {
     p->last.ns = steady_ns();
     return atomic_exchange(&paused_ms, 0);
+}
+
+static atomic_bool timers_off;
+
+/* Replaces the C library's function.  With `timers_off`, only a timer that is due expires. */
+int timerfd_settime(int fd, int flags, const struct itimerspec *when, struct itimerspec *ret_old)
+{
+    const struct itimerspec never = {.it_value = {.tv_sec = 0}};
+    const bool is_due = when->it_value.tv_sec == 0 && when->it_value.tv_nsec <= 1000000;
+    return (int)syscall(SYS_timerfd_settime, fd, flags, timers_off && !is_due ? &never : when,
+                        ret_old);
 }
 
 struct result {
@@ -94,12 +108,13 @@ static void each_call_notices_the_pause(void **state)
     server_stop(&s);
 }
 
-/* The KeepAlive is sent at once, by the client's thread. */
+/* The KeepAlive is sent at once, by the client's thread, which no timer wakes. */
 static void the_thread_renews_the_lease(void **state)
 {
     (void)state;
     struct server s;
     server_start(&s);
+    timers_off = true;
     struct lockd_client *client = client_of(&s, "127.0.0.1");
     struct lockd_session *session = NULL;
     assert_int_equal(lockd_client_start(client), LOCKD_OK);
@@ -107,11 +122,10 @@ static void the_thread_renews_the_lease(void **state)
     usleep(100 * 1000); /* Until the thread waits. */
     paused_ms = 20000;
     assert_int_equal(lockd_session_valid_for_ms(session), 0);
-    int tries = 50; /* The thread would wake by itself some time later. */
-    for (; lockd_session_valid_for_ms(session) == 0 && tries > 0; tries--) {
+    while (lockd_session_state(session) != LOCKD_SAFE) {
         usleep(1000);
     }
-    assert_true(tries > 0);
+    assert_true(lockd_session_valid_for_ms(session) > 0);
     lockd_client_free(client);
     server_stop(&s);
 }

@@ -3,6 +3,7 @@
  * test_shell.c -- hellos, local sockets, tags and log lines.
  */
 #include "lockd/base/listener.h"
+#include "lockd/base/notify.h"
 #include "lockd/clients/tags.h"
 #include "lockd/peers/hello.h"
 #include "lockd/base/trace.h"
@@ -434,6 +435,14 @@ static void levels_have_names(void **state)
     assert_int_equal(level, TRACE_DEBUG);
 }
 
+static void the_watchdog_is_fed_twice_in_its_period(void **state)
+{
+    (void)state;
+    assert_int_equal(notify_interval_ms(1000), 500);
+    assert_int_equal(notify_interval_ms(30000), 1000);
+    assert_int_equal(notify_interval_ms(0), 1000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -448,6 +457,7 @@ int main(void)
         cmocka_unit_test(lines_cannot_be_forged),
         cmocka_unit_test(lines_are_bounded),
         cmocka_unit_test(levels_have_names),
+        cmocka_unit_test(the_watchdog_is_fed_twice_in_its_period),
     };
     return cmocka_run_group_tests_name("shell", tests, NULL, NULL);
 }
