@@ -105,79 +105,57 @@ struct job *job_new_set(const struct store_set *set)
 
 /* --------------------------------------------------------------------- reads */
 
-/* A read of the log in progress.  `data` moves when it grows, so the entries' pointers to it
- * are set at the end. */
+/* A read of the log in progress.  Its block begins with the struct writer_read. */
 struct log_read {
-    uint64_t next_slot;
-    uint32_t count;
-    struct paxos_entry entries[PAXOS_MESSAGE_ENTRIES];
-    uint8_t *data;
-    size_t size, capacity;
-    bool out_of_memory;
+    struct writer_read *read;
+    struct paxos_entry *entries;
+    uint8_t *data; /* Of all entries, one after the other. */
+    size_t size;
 };
 
 static bool add_entry(void *context, const struct paxos_entry *entry)
 {
     struct log_read *r = context;
+    struct paxos_log_read *answer = &r->read->answer;
     const struct bytes data = entry->value.data;
-    const size_t first_size = r->count == 0 ? 0 : r->entries[0].value.data.size;
-    if (entry->slot != r->next_slot ||
-        (r->count > 0 && r->size - first_size + data.size > PAXOS_MESSAGE_BYTES)) {
+    if (entry->slot != answer->slot + answer->entries_count ||
+        data.size > PAXOS_MESSAGE_BYTES - r->size) {
         return false;
     }
-    if (r->capacity - r->size < data.size) {
-        const size_t capacity = 2 * r->capacity + data.size;
-        uint8_t *grown = realloc(r->data, capacity);
-        if (grown == NULL) {
-            r->out_of_memory = true;
-            return false;
-        }
-        r->data = grown;
-        r->capacity = capacity;
-    }
+    struct paxos_entry *copy = &r->entries[answer->entries_count++];
+    *copy = *entry;
+    copy->value.data.data = r->data + r->size;
     if (data.size > 0) {
         memcpy(r->data + r->size, data.data, data.size);
     }
     r->size += data.size;
-    r->entries[r->count++] = *entry;
-    r->next_slot++;
-    return true;
-}
-
-static struct writer_read *finish_log_read(const struct paxos_wanted *wanted,
-                                           const struct log_read *r)
-{
-    const size_t entries_size = r->count * sizeof(r->entries[0]);
-    struct block block;
-    if (!block_new(&block, aligned(sizeof(struct writer_read)) + aligned(entries_size) +
-                               aligned(r->size))) {
-        return NULL;
-    }
-    struct writer_read *read = block_add(&block, &(struct writer_read){0}, sizeof(*read));
-    struct paxos_entry *entries = block_add(&block, r->entries, entries_size);
-    const uint8_t *data = block_add(&block, r->data, r->size);
-    for (uint32_t i = 0; i < r->count; i++) {
-        entries[i].value.data.data = data;
-        data += r->entries[i].value.data.size;
-    }
-    read->answer = (struct paxos_log_read){.peer = wanted->peer,
-                                           .slot = wanted->slot,
-                                           .entries = entries,
-                                           .entries_count = r->count};
-    return read;
+    /* Writes wait meanwhile, so don't read an entry that is unlikely to fit. */
+    return data.size <= PAXOS_MESSAGE_BYTES - r->size;
 }
 
 struct writer_read *read_new_log(struct store *store, const struct paxos_wanted *wanted,
                                  const char **ret_error)
 {
-    struct log_read r = {.next_slot = wanted->slot};
-    const enum store_rc rc = store_visit_log(store, wanted->slot, wanted->last,
-                                             PAXOS_MESSAGE_ENTRIES, add_entry, &r);
-    struct writer_read *read =
-        rc == STORE_OK && !r.out_of_memory ? finish_log_read(wanted, &r) : NULL;
-    free(r.data);
-    *ret_error = rc == STORE_OK ? "out of memory" : store_error(store);
-    return read;
+    static_assert((size_t)PAXOS_VALUE_MAX <= PAXOS_MESSAGE_BYTES, "the first entry always fits");
+    const size_t entries_size = aligned(PAXOS_MESSAGE_ENTRIES * sizeof(struct paxos_entry));
+    struct block block;
+    if (!block_new(&block,
+                   aligned(sizeof(struct writer_read)) + entries_size + PAXOS_MESSAGE_BYTES)) {
+        *ret_error = "out of memory";
+        return NULL;
+    }
+    struct log_read r = {.read = block_add(&block, &(struct writer_read){0}, sizeof *r.read)};
+    r.entries = (void *)block.at;
+    r.data = block.at + entries_size;
+    r.read->answer =
+        (struct paxos_log_read){.peer = wanted->peer, .slot = wanted->slot, .entries = r.entries};
+    if (store_visit_log(store, wanted->slot, wanted->last, PAXOS_MESSAGE_ENTRIES, add_entry, &r) !=
+        STORE_OK) {
+        *ret_error = store_error(store);
+        free(r.read);
+        return NULL;
+    }
+    return r.read;
 }
 
 struct writer_read *read_new_part(const struct paxos_part_wanted *wanted, uint64_t tag,

@@ -282,15 +282,18 @@ static void reads_see_earlier_batches(void **state)
     read_one(2, 101, 110, 0, 300);
 }
 
-/* The limit is PAXOS_MESSAGE_BYTES, without the first entry. */
+/* A read ends where another entry like its last would exceed PAXOS_MESSAGE_BYTES. */
 static void reads_are_bounded_in_bytes(void **state)
 {
     (void)state;
     for (uint64_t slot = 1; slot <= 6; slot++) {
         put_entries(slot, slot, 1, 400000);
     }
-    read_one(2, 1, 100, 3, 400000);
+    put_entries(7, 7, 1, PAXOS_VALUE_MAX);
+    put_entries(8, 8, 1, 300);
+    read_one(2, 1, 100, 2, 400000);
     read_one(2, 6, 100, 1, 400000);
+    read_one(2, 7, 100, 1, PAXOS_VALUE_MAX);
 }
 
 static void a_full_queue_is_reported(void **state)
