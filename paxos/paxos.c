@@ -159,10 +159,11 @@ static enum paxos_drop check_envelope(struct paxos *p, const struct paxos_messag
         return PAXOS_DROP_FORMING;
     }
     const enum paxos_drop old = check_sender_store(p, m);
+    struct peer *peer = &p->peer[from];
     if (old != PAXOS_DROP_NONE) {
+        peer->received_ms = 0; /* It was told to stop, so no removal may rely on it. */
         return old;
     }
-    struct peer *peer = &p->peer[from];
     if (m->incarnation > peer->incarnation) {
         lease_cut_short(p, m->from, m->incarnation);
         peer->incarnation = m->incarnation;
