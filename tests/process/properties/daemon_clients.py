@@ -139,6 +139,7 @@ class Client:
         self.outstanding = {}  # Method and parameters, by id.
         self.replies = {}      # On the latest connection, by id.
         self.notices = []
+        self.removed = {}      # The id of the latest `watch.remove`, by watch.
         self.last_id = 0
         self.numbers = collections.Counter()  # How often it has used each request number.
 
@@ -181,6 +182,8 @@ class Client:
                            "params": params}, ensure_ascii=False)
         if is_parsed(line):
             self.outstanding[self.last_id] = method, params
+        if method == "watch.remove" and isinstance(params.get("watches"), list):
+            self.removed |= {str(watch): self.last_id for watch in params["watches"]}
         self.numbers[number_of(params)] += 1
         self.output += line.encode() + b"\n"
         return self.last_id
@@ -246,7 +249,8 @@ class Client:
             assert ("result" in message) != ("error" in message)
             assert method is not None or message["id"] is None, "no such request is outstanding"
             if "result" in message:
-                self.check_result(method, params, message["result"])
+                if not self.is_removed(message["id"], method, params):
+                    self.check_result(method, params, message["result"])
                 self.requests.learn(message["result"])
             elif method is not None:
                 self.check_error(params, message["error"]["data"]["code"])
@@ -268,6 +272,11 @@ class Client:
     def is_repeated(self, params):
         """Then the reply may have the outcome of another command."""
         return "request" in params and self.numbers[number_of(params)] > 1
+
+    def is_removed(self, number, method, params):
+        """Whether later requests remove all watches of this one.  Then these need no right."""
+        return method == "watch.add" and self.standing >= RIGHTLESS and all(
+            self.removed.get(str(watch["watch"]), 0) > number for watch in params["watches"])
 
     def check_error(self, params, code):
         if self.standing < PRIVILEGED and not self.may_gain_rights and not self.is_repeated(params):
