@@ -15,9 +15,10 @@ python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytes
 python_env = {'LOCKD_BUILD': meson.project_build_root()}
 # Python has no sanitizer, so that of the module must be loaded before all else.  Python itself
 # leaks at its end.
-python_sanitized = get_option('b_sanitize').contains('address')
+sanitizer = get_option('b_sanitize').contains('address') ? 'asan' : 'tsan'
+python_sanitized = sanitizer == 'asan' or get_option('b_sanitize') == 'thread'
 if python_sanitized
-  runtime = cc.get_id() == 'clang' ? 'clang_rt.asan-' + host_machine.cpu_family() : 'asan'
+  runtime = cc.get_id() == 'clang' ? f'clang_rt.@sanitizer@-' + host_machine.cpu_family() : sanitizer
   python_env += {
     'LD_PRELOAD': run_command(cc, '-print-file-name=lib@0@.so'.format(runtime),
                               check: true).stdout().strip(),
