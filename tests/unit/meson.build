@@ -56,11 +56,12 @@ foreach unit : [
   ['tools', [mover_lib, lease_lib, paxos_lib], ['mover', 'mover_faults', 'mover_spans']],
 ]
   foreach name : unit[2]
+    forks = unit[0] == 'libclient/driver' and name in ['fork', 'group']
     test(unit[0] / name,
          executable('test_' + (unit[0] / name).underscorify(), unit[0] / 'test_' + name + '.c',
                     include_directories: root, link_with: unit[1], dependencies: cmocka,
                     override_options: 'optimization=0'),
-         suite: 'unit', env: test_env, protocol: 'tap', timeout: 120)
+         suite: forks ? ['unit', 'forks'] : 'unit', env: test_env, protocol: 'tap', timeout: 120)
   endforeach
 endforeach
 

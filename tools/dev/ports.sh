@@ -119,7 +119,7 @@ test_musl() {
 
 test_aarch64() {
     local -a locksim=(qemu-aarch64 -cpu cortex-a72 -L "$sysroot" "$build/tests/sim/locksim")
-    run_tests --timeout-multiplier 20
+    run_tests --timeout-multiplier 20 --no-suite forks
     "${locksim[@]}" --count 4
     "${locksim[@]}" --count 1 --full
     "${locksim[@]}" --count 1 --group

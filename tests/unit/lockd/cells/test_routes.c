@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -134,6 +135,18 @@ static void serve(void)
 
 /* ---------------------------------------------------------------- this master */
 
+/* Each turn takes a millisecond, so a slow machine doesn't make messages expire. */
+static uint64_t clock_ms = 1000000;
+
+/* Replaces the function of the C library. */
+int clock_gettime(clockid_t clock, struct timespec *ret_time)
+{
+    (void)clock;
+    ret_time->tv_sec = (time_t)(clock_ms / 1000);
+    ret_time->tv_nsec = (long)(clock_ms % 1000 * 1000000);
+    return 0;
+}
+
 static void turn(void)
 {
     struct pollfd fd = {.fd = w.socket >= 0 ? w.socket : w.listener, .events = POLLIN};
@@ -141,6 +154,7 @@ static void turn(void)
     if (poll(&fd, 1, /* timeout= */ 1) > 0) {
         serve();
     }
+    clock_ms++;
 }
 
 #define RUN_UNTIL(condition)                                                                   \
@@ -241,8 +255,8 @@ static void the_queue_is_bounded(void **state)
         send_sized(1, SIZE);
     }
     send_small(2);
-    RUN_UNTIL(w.failures > 0 || (w.taken_count > 0 && w.taken[w.taken_count - 1] == 2));
-    assert_in_range(w.taken_count, 0, FITTING + 1);
+    RUN_UNTIL(w.taken_count > 0 && w.taken[w.taken_count - 1] == 2);
+    assert_int_equal(w.taken_count, FITTING + 1);
 }
 
 static void refusals_name_their_cause_until_they_end(void **state)
@@ -278,8 +292,11 @@ static void a_master_that_hangs_is_reported_as_silent(void **state)
 {
     (void)state;
     send_small(1);
-    while (w.failures == 0) {
-        ev_run(w.ev, EVRUN_ONCE);
+    for (int turns = 0; w.failures == 0; turns++) {
+        assert_true(turns < TURNS_MAX);
+        ev_run(w.ev, EVRUN_NOWAIT);
+        usleep(1000); /* The route's timerfd runs in real time, and must not be late. */
+        clock_ms++;
     }
     assert_false(w.refused);
     assert_non_null(strstr(w.why, w.endpoint));
