@@ -172,6 +172,7 @@ struct lockd_observer {
     struct list at;            /* In engine->observers. */
     struct lockd_watch *watch; /* Begins after the first read. */
     struct call *call;         /* The read under way; NULL: none. */
+    bool lacks_read;           /* A read is needed, but memory ran out. */
     bool watching;             /* `watch` has begun. */
     uint64_t read_revision;    /* Of the last read, which includes all events up to it. */
     uint64_t event_revision;   /* Of the newest event. */
@@ -363,7 +364,8 @@ void handles_end(struct lockd_session *s, uint64_t now_ms, enum lockd_rc rc);
 void handle_destroy(struct lockd_handle *handle);
 
 /* observer.c */
-void observer_event(struct lockd_observer *o, const struct wire_event *event);
+/* False: out of memory.  The cell must send the event again. */
+bool observer_event(struct lockd_observer *o, const struct wire_event *event);
 /* Takes the newest leader.  NULL: the program has it already. */
 struct lockd_leader *observer_take(struct lockd_observer *o);
 void observer_destroy(struct lockd_observer *o, uint64_t now_ms);

@@ -133,9 +133,7 @@ static bool begin_read(struct lockd_observer *o)
 /* If a read is already under way, on_read() repeats it if its answer is too old. */
 static void read_again(struct lockd_observer *o)
 {
-    if (o->call == NULL) {
-        (void)begin_read(o); /* Out of memory: the next event tries again. */
-    }
+    o->lacks_read = o->call == NULL && !begin_read(o);
 }
 
 static struct lockd_watch *watch_from(struct lockd_observer *o, uint64_t revision)
@@ -347,7 +345,7 @@ static void on_change(struct lockd_observer *o, const struct wire_event *event)
     }
 }
 
-void observer_event(struct lockd_observer *o, const struct wire_event *event)
+bool observer_event(struct lockd_observer *o, const struct wire_event *event)
 {
     if (event->change == WIRE_GRANTED) {
         o->granted = event->token;
@@ -358,19 +356,16 @@ void observer_event(struct lockd_observer *o, const struct wire_event *event)
         o->event_revision = event->revision; /* May be lower than before. */
         o->read_revision = 0;
         o->granted = o->written = 0;
-        read_again(o);
-        return;
+    } else if (event->revision > o->event_revision) {
+        o->event_revision = event->revision;
     }
-    o->event_revision =
-        event->revision > o->event_revision ? event->revision : o->event_revision;
-    if (o->call != NULL || event->revision <= o->read_revision) {
-        return;
-    }
-    if (event->count > 1) {
+    const bool is_new = o->call == NULL && event->revision > o->read_revision;
+    if (event->change == WIRE_GAP || o->lacks_read || (is_new && event->count > 1)) {
         read_again(o);
-    } else {
+    } else if (is_new) {
         on_change(o, event);
     }
+    return !o->lacks_read;
 }
 
 /* ---------------------------------------------------------------- open, free */

@@ -351,7 +351,8 @@ static void note_received(struct lockd_watch *w, const struct wire_event *event)
 /* Passes an event on.  False: there is no room for it, so the cell must send it again later. */
 static bool receive(struct lockd_watch *w, const struct wire_event *event)
 {
-    if (!reserve_hash(w) || (w->observer == NULL && !enqueue(w, event))) {
+    if (!reserve_hash(w) ||
+        !(w->observer != NULL ? observer_event(w->observer, event) : enqueue(w, event))) {
         w->missed = true;
         if (w->state == WATCH_SET) {
             watch_enter(w, WATCH_REMOVING);
@@ -360,9 +361,6 @@ static bool receive(struct lockd_watch *w, const struct wire_event *event)
     }
     note_received(w, event);
     engine_note_revision(w->engine, event->revision);
-    if (w->observer != NULL) {
-        observer_event(w->observer, event);
-    }
     return true;
 }
 

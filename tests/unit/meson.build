@@ -41,7 +41,7 @@ foreach unit : [
     'wire']],
   ['libclient/health', health_lib, ['health']],
   ['libclient/engine', engine_libs,
-   ['cache', 'cache_model', 'election', 'engine', 'group_route', 'group_span', 'group_session',
+   ['cache', 'cache_model', 'engine', 'group_route', 'group_span', 'group_session',
     'handle', 'level', 'link', 'lock', 'model',
     'pause', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/engine', engine_libs, ['deletion', 'group_spread', 'group_watch']],
@@ -70,6 +70,14 @@ test('tools/backup_file',
                 '../../tools/lockctl/backup_file.c', '../../tools/lockctl/new_file.c',
                 include_directories: root, link_with: [lease_lib, paxos_lib],
                 dependencies: [cmocka, sqlite], override_options: 'optimization=0'),
+     suite: 'unit', env: test_env, protocol: 'tap', timeout: 120)
+
+# It lets allocations of the engine fail.
+test('libclient/engine/election',
+     executable('test_libclient_engine_election', 'libclient/engine/test_election.c',
+                '../sim/faults/fail_alloc.c', include_directories: root, link_with: engine_libs,
+                link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc', dependencies: cmocka,
+                override_options: 'optimization=0'),
      suite: 'unit', env: test_env, protocol: 'tap', timeout: 120)
 
 # They make certificates as `lockctl cert` does.

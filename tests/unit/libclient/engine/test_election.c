@@ -4,6 +4,9 @@
  */
 #include "tests/unit/libclient/engine/support.h"
 
+#include "libclient/engine/internal.h"
+#include "tests/sim/faults/fail_alloc.h"
+
 /* ----------------------------------------------------------------- campaigns */
 
 static struct lockd_lock *campaign(struct world *w, struct lockd_session *s, int timeout_ms,
@@ -470,6 +473,36 @@ static void test_observe_reads_again(void **state)
     world_free(w);
 }
 
+/* The gap hides a grant.  Without a read, the next write would count as the former leader's. */
+static void test_observe_without_memory_for_a_read(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct reports reports = {.text = ""};
+    const uint64_t id = observe_no_leader(w, &reports);
+    event_of(w, id, WIRE_GRANTED, 11, 11, NULL);
+    event_of(w, id, WIRE_WRITTEN, 12, 0, "old");
+    const struct wire_notification gap = {
+        .notice = WIRE_WATCH_EVENT, .watch = id, .event = {.change = WIRE_GAP, .revision = 40}};
+    starve_begin(1);
+    watches_notified(w->engine, w->now_ms, &gap);
+    assert_true(starve_end());
+    event_of(w, id, WIRE_WRITTEN, 41, 0, "new");
+    assert_string_equal(reports.text, "11=old;");
+
+    struct wire_request r = expect(w, OP_WATCH_REMOVE);
+    reply_ok(w, &r);
+    r = expect(w, OP_WATCH_ADD);
+    assert_true(r.watches[0].from <= 12);
+    const uint64_t again = r.watches[0].watch;
+    reply_ok(w, &r);
+    notify_event(w, again, (struct wire_event){.change = WIRE_GAP, .revision = 41});
+    r = expect(w, OP_NODE_GET);
+    reply_file(w, &r, 41, 40, 41, "new");
+    assert_string_equal(reports.text, "11=old;40=new;");
+    world_free(w);
+}
+
 /* After a fail-over the observer resumes where it was.  It is then freed within its callback,
  * and another one during its first read. */
 static void test_observe_over_fail_over(void **state)
@@ -561,6 +594,7 @@ int main(void)
         cmocka_unit_test(test_observe_before_write),
         cmocka_unit_test(test_observe_changed_acl),
         cmocka_unit_test(test_observe_reads_again),
+        cmocka_unit_test(test_observe_without_memory_for_a_read),
         cmocka_unit_test(test_observe_over_fail_over),
         cmocka_unit_test(test_observe_refused),
         cmocka_unit_test(test_observe_by_polling),
