@@ -250,7 +250,7 @@ enum paxos_drop on_accept(struct paxos *p, const struct paxos_message *m)
     if (!log_in_reach(p, entry->slot)) {
         return PAXOS_DROP_OUT_OF_WINDOW;
     }
-    if (entry->slot == 1 && !founding_agrees(p, &entry->value)) {
+    if (!entry_agrees(p, entry)) {
         return PAXOS_DROP_OTHER_MEMBERS;
     }
     const struct log_slot *at = log_get(p, entry->slot);

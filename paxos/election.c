@@ -266,6 +266,9 @@ enum paxos_drop on_promise(struct paxos *p, const struct paxos_message *m)
         if (!log_in_reach(p, entry->slot)) {
             return PAXOS_DROP_OUT_OF_WINDOW;
         }
+        if (!entry_agrees(p, entry)) {
+            return PAXOS_DROP_OTHER_MEMBERS;
+        }
         if (!log_carry(p, entry)) {
             return PAXOS_DROP_NO_ROOM;
         }

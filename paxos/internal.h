@@ -428,6 +428,9 @@ struct paxos_members change_draft(const struct paxos *p);
 /* Master: begins changes that are due, and proposes a pending one once no slot is open. */
 void members_tick(struct paxos *p);
 
+/* False for a peer's entry that this replica could not adopt if it were chosen. */
+bool entry_agrees(const struct paxos *p, const struct paxos_entry *entry);
+
 /* Called when a PAXOS_MEMBERS entry is chosen.  Its list is in force from the next slot on. */
 void members_adopt(struct paxos *p, const struct log_slot *at);
 bool carries_own_removal(const struct paxos *p);

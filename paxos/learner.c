@@ -155,7 +155,7 @@ enum paxos_drop on_chosen(struct paxos *p, const struct paxos_message *m)
         if (entry->slot != p->chosen + 1 || !log_in_reach(p, entry->slot)) {
             break;
         }
-        if (entry->slot == 1 && !founding_agrees(p, &entry->value)) {
+        if (!entry_agrees(p, entry)) {
             return PAXOS_DROP_OTHER_MEMBERS;
         }
         if (!store_chosen(p, entry)) {

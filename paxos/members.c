@@ -222,12 +222,25 @@ static void remove_next(struct paxos *p, paxos_id id)
     change_begin(p, &next);
 }
 
+bool entry_agrees(const struct paxos *p, const struct paxos_entry *entry)
+{
+    if (entry->slot == 1) {
+        return founding_agrees(p, &entry->value);
+    }
+    if (entry->value.kind != PAXOS_MEMBERS) {
+        return true;
+    }
+    struct paxos_members members;
+    struct reader r = reader_over(entry->value.data);
+    return paxos_members_decode(&r, &members);
+}
+
 void members_adopt(struct paxos *p, const struct log_slot *at)
 {
     struct paxos_members members;
     struct reader r = reader_over(at->vote.value.data);
     const bool decoded = paxos_members_decode(&r, &members);
-    assert(decoded); /* Its checksum was verified, and only levels supported here are used. */
+    assert(decoded); /* entry_agrees() was true before this replica stored the value. */
     if (members.number <= p->hard.members.number) {
         return; /* A joining replica gets the list before this entry. */
     }
