@@ -31,7 +31,7 @@ bool address_is_local(struct wire_text t)
 static const char *read_local(struct wire_text t, char ret_address[ENGINE_ADDRESS_MAX])
 {
     const size_t prefix = sizeof ENGINE_LOCAL - 1;
-    if (t.size <= prefix || t.data[prefix] != '/') {
+    if (t.size <= prefix + 1 || t.data[prefix] != '/') {
         return "after unix: comes the whole path of the socket, as in unix:/PATH";
     }
     if (t.size - prefix > ENGINE_LOCAL_PATH_MAX) {

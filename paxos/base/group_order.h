@@ -240,7 +240,8 @@ static inline bool group_move_decode(struct reader *r, struct group_move *ret_mo
     ret_move->ticket.secret = read_u64(r);
     ret_move->pieces = read_u32(r);
     ret_move->name = read_bytes(r);
-    return phase <= GROUP_COMMITTED && ret_move->name.size <= GROUP_TOP_MAX;
+    return phase <= GROUP_COMMITTED && ret_move->name.size <= GROUP_TOP_MAX &&
+           (phase != GROUP_COMMITTED || ret_move->name.size > 0);
 }
 
 static inline void group_report_encode(const struct group_report *report, struct writer *w)

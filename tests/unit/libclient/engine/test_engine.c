@@ -440,6 +440,7 @@ static void test_endpoints(void **state)
         {"\"a\"", 1, "quotes", NULL},
         {"a/b", 1, "path", NULL},
         {"unix:", 1, "whole path", NULL},
+        {"unix:/", 1, "whole path", NULL},
         {"unix:lockd.sock", 1, "whole path", NULL},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
