@@ -97,7 +97,7 @@ static const struct row rows[] = {
       "replace 3 NEW HOST:PORT"}},
     {"one of three never came",
      {MASTER},
-     {FINE(1), FINE(2), MEMBER(3)},
+     {FINE(1), FINE(2), MEMBER(3, .heard = false)},
      {0},
      HEALTH_WEAK,
      "3 voters",
@@ -181,7 +181,7 @@ static const struct row rows[] = {
     /* The others know themselves, and never call the cell down while it may serve elsewhere. */
     {"a follower",
      {FOLLOWER, .has_age = true, .age_ms = 200},
-     {MEMBER(1), FINE(2), MEMBER(3)},
+     {MEMBER(1, .heard = false), FINE(2), MEMBER(3, .heard = false)},
      TEXT("expires"),
      HEALTH_FOLLOWER,
      "this replica follows replica 1, which knows more",
@@ -210,7 +210,7 @@ static const struct row rows[] = {
      {"2: fetches the snapshot of slot 70"}},
     {"a replica without a master",
      {CANDIDATE},
-     {MEMBER(1, .heard = true, .heard_ms_ago = 61000), FINE(2), MEMBER(3)},
+     {MEMBER(1, .heard = true, .heard_ms_ago = 61000), FINE(2), MEMBER(3, .heard = false)},
      {0},
      HEALTH_NO_MASTER,
      "this replica knows none",
@@ -226,7 +226,7 @@ static const struct row rows[] = {
      {NULL}},
     {"a new cell",
      {FORMING},
-     {FINE(1), FINE(2), MEMBER(3)},
+     {FINE(1), FINE(2), MEMBER(3, .heard = false)},
      {0},
      HEALTH_FORMING,
      "the cell is new, and serves once all its replicas run",
@@ -282,7 +282,7 @@ static void words_of_one_replica(void **state)
         .endpoint = "e" #n, __VA_ARGS__                                                        \
     }
 
-static const struct wire_member without_2[] = {FINE(1), MEMBER(2), FINE(3)};
+static const struct wire_member without_2[] = {FINE(1), MEMBER(2, .heard = false), FINE(3)};
 static const struct wire_status master = {MASTER}, follower = {FOLLOWER, .stateless = true},
                                 candidate = {CANDIDATE}, forming = {FORMING},
                                 cut_off = {CANDIDATE, .cell_id = TEXT("a")},
