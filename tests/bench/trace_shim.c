@@ -70,7 +70,8 @@ static void add_record(enum call call, int fd, uint64_t begin_ns, long result)
     thread = thread != 0 ? thread : gettid();
     const unsigned at = atomic_fetch_add(&records_count, 1);
     if (at < RECORDS_MAX) {
-        records[at] = (struct record){begin_ns, now_ns(), thread, call, fd, (int32_t)result};
+        records[at] =
+            (struct record){begin_ns, now_ns(), thread, (int32_t)call, fd, (int32_t)result};
     }
 }
 

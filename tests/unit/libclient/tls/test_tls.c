@@ -71,7 +71,9 @@ static bool move(struct end *from, struct end *to, size_t most)
 
 static void shake(struct end *a, struct end *b, size_t most)
 {
-    while (move(a, b, most) | move(b, a, most)) {
+    for (bool moved = true; moved;) {
+        moved = move(a, b, most);
+        moved |= move(b, a, most);
     }
 }
 
