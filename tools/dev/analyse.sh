@@ -14,8 +14,8 @@
 #                tools/dev/analyse_older lists; the Python package and tools/conformance with mypy
 #     threads    the property tests, and the unit and process tests of all that starts a thread,
 #                under ThreadSanitizer; built in build-threads/, some eight minutes
-#     valgrind   all unit tests and those of the store and the protocols, once, with the build
-#                that is named; some ten minutes
+#     valgrind   the unit tests and those of the store and the protocols, once, with the build
+#                that is named; about half an hour
 #
 # The exit status is 0 if nothing was found.
 set -uo pipefail
@@ -108,10 +108,14 @@ threads() {
     return "$failed"
 }
 
+# valgrind would take the large stack frames of some tests for a change of stacks, and in a forked
+# child the memory of the parent's other threads for leaks.
 under_valgrind() {
+    local valgrind='valgrind --quiet --error-exitcode=9 --max-stackframe=8388608'
     ninja -C "$build" && meson test -C "$build" --no-rebuild --timeout-multiplier 60 \
-        --suite unit --suite store --suite transcripts --suite fuzz --logbase valgrind \
-        --wrapper "valgrind --quiet --error-exitcode=9 --leak-check=full --errors-for-leak-kinds=definite"
+        --suite unit --suite store --suite transcripts --suite fuzz --no-suite forks \
+        --logbase valgrind \
+        --wrapper "$valgrind --leak-check=full --errors-for-leak-kinds=definite"
 }
 
 need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" || exit 1

@@ -37,6 +37,7 @@ struct server {
     int listener;
     uint16_t port;
     pthread_t thread;
+    char *input; /* Here, so that a forked child doesn't see a leak. */
     atomic_bool stop;
     atomic_int puts;
     atomic_int reads;   /* Gets and stats. */
@@ -203,19 +204,19 @@ static inline void serve(struct server *s, int fd, char *buffer)
 static inline void *server_run(void *context)
 {
     struct server *s = context;
-    char *buffer = malloc(SERVER_INPUT);
-    assert_non_null(buffer);
+    s->input = malloc(SERVER_INPUT);
+    assert_non_null(s->input);
     while (!s->stop) {
         struct pollfd ready = {.fd = s->listener, .events = POLLIN};
         if (poll(&ready, 1, 20) > 0) {
             const int fd = accept(s->listener, NULL, NULL);
             s->connections++;
-            serve(s, fd, buffer);
+            serve(s, fd, s->input);
             shutdown(fd, SHUT_RDWR); /* A child that a test forked may have a copy. */
             close(fd);
         }
     }
-    free(buffer);
+    free(s->input);
     return NULL;
 }
 

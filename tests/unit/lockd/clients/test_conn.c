@@ -145,9 +145,12 @@ static int open_world(void **state)
     return open_as(state, /* io_uring= */ false);
 }
 
+/* valgrind doesn't see what io_uring writes, and would take it for uninitialised. */
 static int open_together(void **state)
 {
-    return open_as(state, /* io_uring= */ true);
+    const char *preloaded = getenv("LD_PRELOAD");
+    const bool under_valgrind = preloaded != NULL && strstr(preloaded, "vgpreload") != NULL;
+    return open_as(state, /* io_uring= */ !under_valgrind);
 }
 
 static int close_world(void **state)
