@@ -22,7 +22,7 @@ simulator_sources = files(
   'faults/nemesis_net.c', 'faults/nemesis_session.c', 'faults/points.c',
   'checks/audit.c', 'checks/audit_acceptor.c', 'checks/audit_events.c', 'checks/audit_files.c',
   'checks/audit_session.c', 'checks/blind_check.c', 'checks/call_table.c', 'checks/damage.c',
-  'checks/epilogue.c', 'checks/stream.c',
+  'checks/backup.c', 'checks/epilogue.c', 'checks/stream.c',
   'experiments/digraphs.c', 'experiments/fail_overs.c', 'experiments/latencies.c',
   'experiments/latency_cell.c', 'experiments/one_loss.c', 'experiments/probes.c',
   'experiments/script.c', 'experiments/sweep.c', 'experiments/sweep_scenarios.c',

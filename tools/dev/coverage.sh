@@ -41,6 +41,10 @@ wait $!
 "$locksim" --hash --seeds 1-5 --profile calm --seconds 30 >/dev/null
 "$locksim" --hash --seeds 1-20 --profile lose --seconds 20 >/dev/null
 "$locksim" --hash --seeds "1-$((seeds / 5))" --full >/dev/null
+"$locksim" --hash --group --seeds "1-$((seeds / 5))" >/dev/null &
+"$locksim" --hash --group --seeds "$((seeds / 5 + 1))-$((2 * seeds / 5))" >/dev/null
+wait $!
 
-echo "$seeds seeds with faults, 5 calm ones, 20 that lose an answer, $((seeds / 5)) full ones:"
+echo "$seeds seeds with faults, 5 calm ones, 20 that lose an answer, $((seeds / 5)) full ones," \
+    "$((2 * seeds / 5)) groups:"
 exec "$root/tools/dev/coverage_report.py" "$folder" "$root" --lines 95 --branches 85 "${report[@]}"

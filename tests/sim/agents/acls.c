@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lease/acl_index.h"
 #include "tests/sim/agents/agents_internal.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/world/sometimes.h"
@@ -37,8 +38,9 @@ static void write_acl(struct world *w, uint32_t agent, uint32_t seat)
 {
     struct agent *a = &w->agents->all[agent];
     struct rng *rng = &w->agents->rng;
+    enum { ONE_IN = 8, LONG_LIST_SEEDS = 4 };
     char name[AGENT_NAME_MAX];
-    char content[96];
+    char content[96 + ACL_INDEXED_MIN];
     const bool creates = model_find(audit_model(w), text("acl")) == NULL;
     const bool deletes = !creates && chance_percent(rng, 5);
     void *context =
@@ -55,6 +57,10 @@ static void write_acl(struct world *w, uint32_t agent, uint32_t seat)
     if (w->agents->calls_count % 3 == 0) {
         size += snprintf(content + size, sizeof content - (size_t)size, "\nList \t%s",
                          lists[w->agents->calls_count % LISTS]);
+    }
+    if (w->seed % ONE_IN == LONG_LIST_SEEDS && w->agents->calls_count % 2 == 0) {
+        memset(content + size, ' ', ACL_INDEXED_MIN); /* So that the list gets an index. */
+        size += ACL_INDEXED_MIN;
     }
     snprintf(name, sizeof name, "/ls/local/acl/%s", lists[rng_below(rng, LISTS)]);
     const struct wire_request request = {

@@ -5,6 +5,7 @@
 
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/checks/audit.h"
+#include "tests/sim/checks/backup.h"
 #include "tests/sim/clients/operator.h"
 #include "tests/sim/disk/disk_internal.h"
 #include "tests/sim/world/run.h"
@@ -12,9 +13,12 @@
 
 enum {
     ONE_IN = 8, /* Each test runs in the seeds with its own remainder modulo this. */
+    BACKUP_SEEDS = 1,
+    OLD_BACKUP_SEEDS = 2,
     ROT_SEEDS = 3,
     AHEAD_SEEDS = 5,
     RESTORE_SEEDS = 6,
+    OLD_LEVEL = 3, /* The highest that the first release can load. */
     BACKUP_WITHIN_S = 40,
     STOPS_WITHIN_S = 20,
     BACK_WITHIN_S = 60,
@@ -311,7 +315,11 @@ void epilogue_start(struct world *w)
 
 void epilogue_play(struct world *w)
 {
-    if (w->seed % ONE_IN == ROT_SEEDS) {
+    if (w->seed % ONE_IN == BACKUP_SEEDS) {
+        backup_play(w, (uint8_t)paxos_level);
+    } else if (w->seed % ONE_IN == OLD_BACKUP_SEEDS) {
+        backup_play(w, OLD_LEVEL);
+    } else if (w->seed % ONE_IN == ROT_SEEDS) {
         play_rot(w);
     } else if (w->seed % ONE_IN == AHEAD_SEEDS) {
         play_ahead(w);

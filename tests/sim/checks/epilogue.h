@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * epilogue.h -- three more tests, each at the end of one seed in eight.
+ * epilogue.h -- more tests, each at the end of one seed in eight.
+ *
+ * Backup: a client of today, or one of the first release, fetches a backup; see backup.h.
  *
  * Bit rot: the tables of a follower are changed while it is down, and their checksum is made to
  * match.  The follower can detect this only by comparing its state with the others, and must.

@@ -6,6 +6,7 @@
 
 #include "paxos/describe.h"
 #include "tests/sim/checks/audit.h"
+#include "tests/sim/checks/backup.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include "tests/sim/world/sometimes.h"
 
@@ -129,7 +130,9 @@ void operator_reply(struct world *w, const struct service_reply *reply)
             reply->outcome == SERVICE_NOT_POSSIBLE ? ": " : "",
             reply->outcome == SERVICE_NOT_POSSIBLE ? paxos_describe_rc(reply->members_rc) : "");
     }
-    if (reply->outcome == SERVICE_DONE) {
+    if (reply->op == OP_CELL_BACKUP) {
+        backup_reply(w, reply);
+    } else if (reply->outcome == SERVICE_DONE) {
         sometimes_if(reply->op == OP_MEMBER_ADD, member_added);
         sometimes_if(reply->op == OP_MEMBER_REMOVE, member_removed);
         sometimes_if(reply->op == OP_CELL_TRANSFER, mastership_transferred);

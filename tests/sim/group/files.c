@@ -248,6 +248,34 @@ static void list_root(struct user *u)
                                      .if_instance = WIRE_ANY});
 }
 
+static void on_locks_listed(struct op *op, const struct lockd_answer *answer)
+{
+    if (answer->rc != LOCKD_OK) {
+        return;
+    }
+    for (size_t i = 0; i < answer->locks_count; i++) {
+        if (answer->locks[i].count == 0) {
+            op_fail(op, "list", "has a lock without claims");
+        }
+    }
+    if (answer->more && answer->next <= op->cursor) {
+        op_fail(op, "list", "has a cursor that doesn't grow");
+    }
+    op->user->next_lock = answer->more ? answer->next : 0;
+}
+
+/* Each call takes the next page. */
+static void list_locks(struct user *u)
+{
+    struct op *op = op_new(u, /* seat= */ NULL, "list all locks", /* n= */ NULL);
+    op->cursor = u->next_lock;
+    op->ended = on_locks_listed;
+    begin(op, &(struct wire_request){.method = OP_LOCK_LIST,
+                                     .after_instance = u->next_lock,
+                                     .if_generation = WIRE_ANY,
+                                     .if_instance = WIRE_ANY});
+}
+
 void files_act(struct user *u, struct seat *seat, enum work workload)
 {
     struct group *g = u->group;
@@ -274,7 +302,7 @@ void files_act(struct user *u, struct seat *seat, enum work workload)
     } else if (workload == WORK_QUOTAS && draw_percent(g, 20)) {
         set_quota(u);
     } else if (workload == WORK_LISTS) {
-        list_root(u);
+        (g->world.seed % 4 == 3 && draw_percent(g, 50) ? list_locks : list_root)(u);
     } else if (workload != WORK_QUOTAS) {
         files_get(u, seat, workload, any_node(g));
     }

@@ -115,6 +115,7 @@ struct user {
     struct node *observed;
     uint64_t observing_us;            /* Since when. */
     uint64_t leader_token, last_term; /* As last reported; the second is never 0 again. */
+    uint64_t next_lock; /* The cursor in the list of all locks. */
 };
 
 /* A call of the library. */
@@ -145,6 +146,7 @@ struct op {
     struct node *guard;
     uint64_t token; /* Of the guard, or of a sequencer. */
     uint32_t known; /* A sequential read: the version that the process had received. */
+    uint64_t cursor; /* A list of all locks: where its page begins. */
     bool sequential;
     char content[CONTENT_SIZE];
 };

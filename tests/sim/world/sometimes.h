@@ -101,6 +101,8 @@
     X(old_copy_restarted, "... although all others have restarted since")                      \
     X(rot_noticed, "a replica with a differing state is detected and fetches a new one")       \
     X(stateless_ahead, "a master is elected although a voter without state was ahead")         \
+    X(backup_fetched, "a client fetches a backup")                                             \
+    X(backup_wrapped, "... which is wrapped for an old client")                                \
     X(cell_restored, "a backup becomes a new cell")
 
 enum sometimes {
