@@ -175,6 +175,32 @@ static void test_restore_of_either_or_both_cells_during_a_move(void **state)
     }
 }
 
+/* One command readmits both, also if the newest map of the survivor lacks the leaving cell. */
+static void test_restore_of_two_cells_during_a_removal(void **state)
+{
+    (void)state;
+    bool is_member = true;
+    for (uint64_t orders = 8; is_member; orders++) {
+        struct world w;
+        form(&w, 3, NAMES);
+        (void)run_for(&w, removing(&w, C), orders);
+        for (unsigned cell = A; cell <= C; cell++) {
+            const struct group_map *map = lease_group_map(w.cells[cell].l);
+            is_member = is_member && map != NULL && map->cells_count == 3;
+        }
+        for (unsigned cell = B; is_member && cell <= C; cell++) {
+            restore(&w, cell, back_up(&w, cell));
+            open_locks(&w.cells[cell]);
+        }
+        if (is_member) {
+            succeed(&w, adding(&w, B));
+            succeed(&w, removing(&w, C));
+            assert_balanced(&w, A, 2);
+        }
+        world_end(&w);
+    }
+}
+
 /* The name survives whenever the other cell has it whole. */
 static void test_loss_of_either_cell_during_a_move(void **state)
 {
@@ -326,6 +352,7 @@ int main(void)
         cmocka_unit_test(test_two_movers_that_lose_messages),
         cmocka_unit_test(test_restore_of_either_or_both_cells_during_a_move),
         cmocka_unit_test(test_loss_of_either_cell_during_a_move),
+        cmocka_unit_test(test_restore_of_two_cells_during_a_removal),
         cmocka_unit_test(test_one_cell_restored_and_another_lost),
         cmocka_unit_test(test_numbers_that_have_overtaken_the_clock),
         cmocka_unit_test(test_backup_from_before_the_cell_joined),

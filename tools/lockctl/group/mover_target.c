@@ -387,6 +387,30 @@ static bool find_restored(struct mover *m, const struct group_map *map)
     return true;
 }
 
+static bool is_readmitted_too(const struct mover *m, const struct group_cell *cell)
+{
+    for (uint32_t i = 0; i < m->goal.others_count; i++) {
+        const struct group_cell *other = &m->goal.others[i];
+        if (other->id != 0 && other->id != cell->id && bytes_equal(other->name, cell->name)) {
+            return true;
+        }
+    }
+    return is_restored(mover_cell(m, cell->id), MOVER_REPLACED);
+}
+
+/* A cell that an unfinished change was to remove is only in the map in force.  If it was restored
+ * since, it returns to the map, so that it is readmitted with the others. */
+static void keep_restored_leavers(struct mover *m, struct group_map *map)
+{
+    const struct group_map *old = &m->in_force.map;
+    for (const struct group_cell *c = old->cells; c < old->cells + old->cells_count; c++) {
+        if (group_cell_by_name(map, c->name) == NULL && !mover_peer(m, c->id)->lost &&
+            is_readmitted_too(m, c) && map->cells_count < GROUP_CELLS_MAX) {
+            map->cells[map->cells_count++] = *c;
+        }
+    }
+}
+
 /* No change is possible while a cell is missing, so all that have failed go into one. */
 static bool apply_failures(struct mover *m, struct group_map *map)
 {
@@ -395,6 +419,7 @@ static bool apply_failures(struct mover *m, struct group_map *map)
             return false;
         }
     }
+    keep_restored_leavers(m, map);
     if (!find_restored(m, map)) {
         return false;
     }
