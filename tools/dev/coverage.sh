@@ -41,10 +41,14 @@ wait $!
 "$locksim" --hash --seeds 1-5 --profile calm --seconds 30 >/dev/null
 "$locksim" --hash --seeds 1-20 --profile lose --seconds 20 >/dev/null
 "$locksim" --hash --seeds "1-$((seeds / 5))" --full >/dev/null
-"$locksim" --hash --group --seeds "1-$((seeds / 5))" >/dev/null &
-"$locksim" --hash --group --seeds "$((seeds / 5 + 1))-$((2 * seeds / 5))" >/dev/null
+groups=$((3 * seeds / 5))
+"$locksim" --hash --group --seeds "1-$((groups / 2))" >/dev/null &
+"$locksim" --hash --group --seeds "$((groups / 2 + 1))-$groups" >/dev/null
 wait $!
+"$locksim" --rounds >/dev/null
+"$locksim" --latencies >/dev/null
+"$locksim" --fail-overs --count 1 >/dev/null
 
 echo "$seeds seeds with faults, 5 calm ones, 20 that lose an answer, $((seeds / 5)) full ones," \
-    "$((2 * seeds / 5)) groups:"
+    "$groups groups, and three experiments:"
 exec "$root/tools/dev/coverage_report.py" "$folder" "$root" --lines 95 --branches 85 "${report[@]}"
