@@ -18,7 +18,8 @@ python_env = {'LOCKD_BUILD': meson.project_build_root()}
 sanitizer = get_option('b_sanitize').contains('address') ? 'asan' : 'tsan'
 python_sanitized = sanitizer == 'asan' or get_option('b_sanitize') == 'thread'
 if python_sanitized
-  runtime = cc.get_id() == 'clang' ? f'clang_rt.@sanitizer@-' + host_machine.cpu_family() : sanitizer
+  cpu = host_machine.cpu_family()
+  runtime = cc.get_id() == 'clang' ? f'clang_rt.@sanitizer@-@cpu@' : sanitizer
   python_env += {
     'LD_PRELOAD': run_command(cc, '-print-file-name=lib@0@.so'.format(runtime),
                               check: true).stdout().strip(),

@@ -52,7 +52,8 @@ def test_cell_that_closes_soon_after_a_loss_is_freed(endpoints: str, outage: Any
     with lockd.connect(endpoints, lease=LONG) as client:
         held = client.lock("loss/freed").acquire()
         outage.begin(held, margin=LONG)
-        wait_for("the loss to be reported", lambda: client._link._later)
+        link = client._connected()
+        wait_for("the loss to be reported", lambda: link._later)
         outage.end()
     freed = weakref.ref(client)
     del client, held
