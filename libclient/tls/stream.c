@@ -330,7 +330,7 @@ void tls_stream_end(struct tls_stream *stream)
 const void *tls_stream_output(const struct tls_stream *stream, size_t *ret_size)
 {
     *ret_size = stream->out_size - stream->out_sent;
-    return stream->out + stream->out_sent;
+    return stream->out == NULL ? NULL : stream->out + stream->out_sent;
 }
 
 void tls_stream_sent(struct tls_stream *stream, size_t size)
