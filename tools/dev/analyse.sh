@@ -14,7 +14,7 @@
 #                tools/dev/analyse_older lists; the Python package and tools/conformance with mypy
 #     threads    the property tests, and the unit and process tests of all that starts a thread,
 #                under ThreadSanitizer; built in build-threads/, some eight minutes
-#     valgrind   the unit tests and those of the store and the protocols, once, with the build
+#     valgrind   the unit and store tests, the transcripts and the fuzz corpus, with the build
 #                that is named; about half an hour
 #
 # The exit status is 0 if nothing was found.

@@ -382,16 +382,22 @@ static void readers_see_the_failed_holder(void **state)
 
 /* --------------------------------------------------------------------- watches */
 
+static void watch_by(struct watching *w, enum who who, uint64_t tag,
+                     const struct service_watch *watch)
+{
+    struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
+    request.watches = watch;
+    request.watches_count = 1;
+    assert_int_equal(done_by(w->cell, &request)->outcome, SERVICE_DONE);
+}
+
 static void watch_all(struct watching *w, enum who who, uint64_t tag, uint64_t watch,
                       uint64_t from)
 {
     struct service_watch all =
         watch_of(watch, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
     all.from = from;
-    struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
-    request.watches = &all;
-    request.watches_count = 1;
-    assert_int_equal(done_by(w->cell, &request)->outcome, SERVICE_DONE);
+    watch_by(w, who, tag, &all);
 }
 
 static void events_need_the_right_to_read(void **state)
@@ -427,10 +433,7 @@ static void watch_contents(struct watching *w, enum who who, uint64_t tag, uint6
     struct service_watch file = watch_of(watch, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
     file.from = w->base;
     file.content = file.old = true;
-    struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
-    request.watches = &file;
-    request.watches_count = 1;
-    assert_int_equal(done_by(w->cell, &request)->outcome, SERVICE_DONE);
+    watch_by(w, who, tag, &file);
 }
 
 /* After the delete, no node of the cell names an ACL. */
