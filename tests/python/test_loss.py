@@ -324,6 +324,26 @@ def test_paused_program_sees_its_loss_at_once(cell: Cell) -> None:
     assert run_with_a_pause(cell, "print(held.lost.is_set())") == b"True\n"
 
 
+def test_loss_shows_while_another_thread_is_ending_the_lock(endpoints: str, outage: Any) -> None:
+    """After a pause both threads wake at once, and either may be interrupted anywhere."""
+    interrupted, resumed = threading.Event(), threading.Event()
+
+    def end_late() -> None:
+        interrupted.set()
+        resumed.wait()
+        end()
+
+    with lockd.connect(endpoints, lease=LONG) as client:
+        held = client.lock("loss/race").acquire()
+        end, held._end = held._end, end_late
+        outage.begin(held)
+        interrupted.wait()
+        seen = held.lost.wait(timeout=0)
+        resumed.set()
+        outage.end()
+    assert seen
+
+
 def test_lost_checks_the_clock() -> None:
     """Even if the thread that sets `lost` hasn't run yet."""
     class Due:

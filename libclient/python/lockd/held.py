@@ -31,8 +31,9 @@ class Lost(threading.Event):
         self._session = session
 
     def is_set(self) -> bool:
-        if not super().is_set():
-            self._session.end_if_due()
+        session = self._session
+        if not super().is_set() and session.left <= 0 and session.end_if_due() is None:
+            self.set()  # Another thread may be ending the lock, and not have set this yet.
         return super().is_set()
 
     def wait(self, timeout: Optional[float] = None) -> bool:
