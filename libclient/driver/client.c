@@ -227,7 +227,7 @@ void lockd_client_abandon(struct lockd_client *client)
     if (client == NULL) {
         return;
     }
-    *client->made_here = false; /* For kernels that don't clear it. */
+    fork_mark_clear(client->made_here); /* In case the fork went undetected. */
     driver_abandon(&client->driver);
     if (client->calling && pthread_equal(pthread_self(), client->thread) != 0) {
         client->freeing = true; /* end_in_child() frees it when the callback returns. */
@@ -253,9 +253,12 @@ bool client_adopt(struct lockd_client *client)
     if (client->used || pthread_mutex_trylock(&client->mutex) != 0) {
         return false;
     }
-    *client->made_here = driver_renew(&client->driver) == LOCKD_OK;
+    const bool renewed = driver_renew(&client->driver) == LOCKD_OK;
+    if (renewed) {
+        fork_mark_set(client->made_here);
+    }
     pthread_mutex_unlock(&client->mutex);
-    return *client->made_here;
+    return renewed;
 }
 
 bool client_is_inside(const struct lockd_client *client)
@@ -505,7 +508,7 @@ void lockd_client_trouble(const struct lockd_client *client, char *text, size_t 
 
 int lockd_fd(const struct lockd_client *client)
 {
-    if (!*client->made_here) {
+    if (!fork_mark_is_set(client->made_here)) {
         (void)client_adopt((struct lockd_client *)client); /* Before a loop registers it. */
     }
     return client->driver.epoll;

@@ -22,8 +22,8 @@
 #include <pthread.h>
 
 struct lockd_client {
-    bool *made_here; /* A fork mark: false in a forked child. */
-    bool used;       /* client_lock() has succeeded before. */
+    struct fork_mark *made_here; /* Clear in a forked child. */
+    bool used;                   /* client_lock() has succeeded before. */
     pthread_mutex_t mutex;
     pthread_cond_t
         changed;           /* Signalled after each callback, and when `blocking_calls` falls. */
@@ -42,7 +42,7 @@ struct lockd_client {
 
 static inline bool client_is_forked(const struct lockd_client *client)
 {
-    return !*client->made_here && client->used;
+    return !fork_mark_is_set(client->made_here) && client->used;
 }
 
 /* In a forked child: takes over the copy of an unused client.  False: it was used. */
@@ -56,7 +56,7 @@ uint64_t client_caller(const struct lockd_client *client);
  * also applies what the engine requests.  False in a forked child: nothing is locked. */
 __attribute__((warn_unused_result)) static inline bool client_lock(struct lockd_client *client)
 {
-    if (!*client->made_here && !client_adopt(client)) {
+    if (!fork_mark_is_set(client->made_here) && !client_adopt(client)) {
         return false;
     }
     pthread_mutex_lock(&client->mutex);

@@ -4,30 +4,72 @@
  */
 #include "libclient/driver/fork_mark.h"
 
+#include <pthread.h>
 #include <stddef.h>
 #include <sys/mman.h>
 #include <unistd.h>
+
+/* The low half is the pid.  The high half counts forks, because a process may get the pid of an
+ * ancestor that has ended. */
+_Atomic uint64_t fork_mark_process;
+
+/* Changes the identity once in each process, however many threads call it.  A program's own fork
+ * handler may set a mark before ours runs, and that mark must stay set. */
+static void identify_process(void)
+{
+    const uint64_t known = fork_mark_process;
+    const uint32_t pid = (uint32_t)getpid();
+    if ((uint32_t)known != pid) {
+        fork_mark_process = ((known >> 32) + 1) << 32 | pid;
+    }
+}
+
+/* Threads that race here register the handler twice, which is harmless. */
+static bool register_handler(void)
+{
+    static atomic_bool registered;
+    if (!registered && pthread_atfork(/* prepare= */ NULL, /* parent= */ NULL,
+                                      identify_process) != 0) {
+        return false;
+    }
+    registered = true;
+    return true;
+}
 
 static size_t page_size(void)
 {
     return (size_t)sysconf(_SC_PAGESIZE);
 }
 
-bool *fork_mark_new(void)
+struct fork_mark *fork_mark_new(void)
 {
-    bool *mark = mmap(NULL, page_size(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS,
-                      /* fd= */ -1, 0);
+    if (!register_handler()) {
+        return NULL;
+    }
+    struct fork_mark *mark = mmap(NULL, page_size(), PROT_READ | PROT_WRITE,
+                                  MAP_PRIVATE | MAP_ANONYMOUS, /* fd= */ -1, 0);
     if (mark == MAP_FAILED) {
         return NULL;
     }
     (void)madvise(mark, page_size(), MADV_WIPEONFORK);
-    *mark = true;
+    fork_mark_set(mark);
     return mark;
 }
 
-void fork_mark_free(bool *mark)
+void fork_mark_free(struct fork_mark *mark)
 {
     if (mark != NULL) {
         (void)munmap(mark, page_size());
     }
+}
+
+void fork_mark_set(struct fork_mark *mark)
+{
+    identify_process();
+    mark->process = fork_mark_process;
+}
+
+void fork_mark_clear(struct fork_mark *mark)
+{
+    mark->process = 0;
 }

@@ -1,20 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fork_mark.h -- distinguishes a forked child from the process that made the mark.
+ * fork_mark.h -- distinguishes a forked child from the process that set the mark.
  *
- * The mark is true in that process.  In its children it is false, because the kernel clears the
- * page that contains the mark (MADV_WIPEONFORK).  So a check is one load from memory.  A kernel
- * before Linux 4.14 copies the page, and the mark is true in children too.
+ * A mark holds the identity of that process, so a check takes no system call.  Two mechanisms make
+ * it differ in a child, because each misses some children:
+ *
+ *   - The kernel clears the mark's page (MADV_WIPEONFORK), but not before Linux 4.14 or under qemu.
+ *   - A pthread_atfork() handler changes the identity, but not after clone() or _Fork().
  */
 #ifndef LIBCLIENT_DRIVER_FORK_MARK_H
 #define LIBCLIENT_DRIVER_FORK_MARK_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
+#include <stdint.h>
 
-/* NULL: out of memory. */
-bool *fork_mark_new(void);
+struct fork_mark {
+    uint64_t process; /* 0: not set. */
+};
+
+extern _Atomic uint64_t fork_mark_process; /* Only for fork_mark_is_set(). */
+
+/* The mark is set.  NULL: out of memory. */
+struct fork_mark *fork_mark_new(void);
 
 /* Takes NULL. */
-void fork_mark_free(bool *mark);
+void fork_mark_free(struct fork_mark *mark);
+
+void fork_mark_set(struct fork_mark *mark);
+void fork_mark_clear(struct fork_mark *mark);
+
+/* Whether this process has set the mark. */
+static inline bool fork_mark_is_set(const struct fork_mark *mark)
+{
+    return mark->process == atomic_load_explicit(&fork_mark_process, memory_order_relaxed);
+}
 
 #endif

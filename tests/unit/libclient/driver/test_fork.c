@@ -11,6 +11,7 @@
 #include <netdb.h>
 #include <semaphore.h>
 #include <signal.h>
+#include <sys/syscall.h>
 
 #define F "/ls/local/f"
 
@@ -476,6 +477,19 @@ static void test_fork_with_a_thread_inside(void **state)
     use_in_a_child(/* threaded= */ false, /* inside= */ true);
 }
 
+/* The system call runs no pthread_atfork() handlers. */
+static void test_child_of_clone(void **state)
+{
+    (void)state;
+    struct fork_mark *mark = fork_mark_new();
+    const pid_t child = (pid_t)syscall(SYS_clone, (long)SIGCHLD, 0L, 0L, 0L, 0L);
+    if (child == 0) {
+        syscall(SYS_exit_group, fork_mark_is_set(mark) ? 1L : 0L);
+    }
+    assert_child_succeeds(child);
+    fork_mark_free(mark);
+}
+
 /* This is what the text of LOCKD_E_FORKED advises. */
 static void test_child_makes_a_new_client(void **state)
 {
@@ -667,6 +681,7 @@ int main(void)
         cmocka_unit_test(test_child_of_a_threaded_client),
         cmocka_unit_test(test_child_of_a_client_by_hand),
         cmocka_unit_test(test_fork_with_a_thread_inside),
+        cmocka_unit_test(test_child_of_clone),
         cmocka_unit_test(test_child_makes_a_new_client),
         cmocka_unit_test(test_unused_client_is_inherited),
         cmocka_unit_test(test_children_of_a_busy_client),
