@@ -8,6 +8,7 @@ Clients write alternately without and with each trouble.  The trouble begins whi
 """
 
 import concurrent.futures
+import contextlib
 import dataclasses
 import pathlib
 import sys
@@ -35,6 +36,8 @@ class Trouble:
     name: str
     scene: typing.Callable
     copies: bool = False
+    # The run without the trouble has it in another cell, which uses the same processors.
+    next_door: bool = False
 
 
 # (settings of a cell, troubles to measure there).  A replica that writes much is `apart`, or it
@@ -45,7 +48,8 @@ CELLS = (
           Trouble("a follower is killed", troubles.killed),
           Trouble("a follower's syncs take 50 ms", troubles.slow_disk))),
     ({"far": True}, (Trouble("a follower is 50 ms away", troubles.slow_link),)),
-    ({"apart": True}, (Trouble("a follower catches up from the log", troubles.catches_up),)),
+    ({"apart": True},
+     (Trouble("a follower catches up from the log", troubles.catches_up, next_door=True),)),
     ({"apart": True, "state_mib": troubles.STATE_MIB},
      (Trouble("a follower takes a snapshot", troubles.takes_snapshot, copies=True),
       Trouble("the cell is backed up", troubles.backed_up, copies=True))),
@@ -53,7 +57,7 @@ CELLS = (
 
 
 def arguments():
-    parser = parser_of("tools/dev/slow-parts.sh", "trouble", 5, """Measures what a slow part of a
+    parser = parser_of("tools/dev/slow-parts.sh", "trouble", 9, """Measures what a slow part of a
         cell costs its clients.  Fails if latencies grew by more than half or, while the state is
         copied, if the 99th percentile grew by more than 20 ms.""")
     parser.add_argument("--no-bounds", action="store_true",
@@ -91,19 +95,29 @@ HEAD = ("trouble", "writes a second", "p50 ms", "with it", "ratio", "p99 ms", "w
         "MiB/s to disk", "with it")
 
 
-def pair(cell, outcome, seconds):
+def work_during(scene, cell, seconds, options):
+    """Measures `cell` while a prepared scene plays, and ends the scene."""
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        working = pool.submit(work, cell, seconds, *options)
+        time.sleep(LEAD_S)
+        next(scene)
+    for _ in scene:
+        pass
+    return working.result()
+
+
+def pair(cell, neighbour, outcome, seconds):
     """Measures once without the trouble and once with it."""
     scene = outcome.trouble.scene(cell)
     next(scene)
-    quiet = work(cell, seconds, *outcome.options)
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        troubled = pool.submit(work, cell, seconds, *outcome.options)
-        time.sleep(LEAD_S)
-        next(scene)
-        troubled = troubled.result()
+    if outcome.trouble.next_door:
+        elsewhere = outcome.trouble.scene(neighbour)
+        next(elsewhere)
+        quiet = work_during(elsewhere, cell, seconds, outcome.options)
+    else:
+        quiet = work(cell, seconds, *outcome.options)
+    troubled = work_during(scene, cell, seconds, outcome.options)
     outcome.pairs.add(quiet, troubled)
-    for _ in scene:
-        pass
     complain(f"{outcome.trouble.name}, {outcome.load}: " + ", then ".join(
         f"{in_ms(one['p50_us'])} {in_ms(one['p99_us'])} {in_ms(one['max_us'])} ms, "
         f"{one['waited']:.0%} waited, {one['errors']} errors" if one else "nothing"
@@ -112,8 +126,12 @@ def pair(cell, outcome, seconds):
 
 def measure(settings, wanted, options):
     """Measures the troubles in turns; returns their outcomes."""
-    with Troubled(**settings) as cell:
+    with contextlib.ExitStack() as stack:
+        cell, neighbour = stack.enter_context(Troubled(**settings)), None
         cell.start()
+        if any(trouble.next_door for trouble in wanted):
+            neighbour = stack.enter_context(Troubled(**settings))
+            neighbour.start()
         most = work(cell, min(options.seconds, 2), *CLIENTS)["ops_per_s"]
         rate = 100 * max(1, round(most / 300))
         outcomes = [Outcome(trouble, load, words) for trouble in wanted
@@ -121,7 +139,7 @@ def measure(settings, wanted, options):
                                         ("one client", ("--clients", "1")))]
         for _ in range(options.pairs):
             for outcome in outcomes:
-                pair(cell, outcome, options.seconds)
+                pair(cell, neighbour, outcome, options.seconds)
     return outcomes
 
 
