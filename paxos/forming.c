@@ -240,6 +240,9 @@ static enum paxos_drop on_found_when_formed(struct paxos *p, uint32_t from,
 enum paxos_drop on_found(struct paxos *p, const struct paxos_message *m)
 {
     assert(m->members != NULL);
+    if (m->cell != 0 && !voters_are_known(m->members)) {
+        return PAXOS_DROP_OTHER_MEMBERS;
+    }
     const bool formed = p->hard.cell != 0;
     const bool follows = p->role == PAXOS_FORMING || p->role == PAXOS_FOLLOWER;
     if (is_joining(p) || (!formed && follows && m->members->number > 1)) {
@@ -281,12 +284,23 @@ bool propose_founding(struct paxos *p)
     return propose_value(p, 1, &value);
 }
 
+static bool has_learner(const struct paxos_members *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->member[i].learner) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool founding_agrees(const struct paxos *p, const struct paxos_value *value)
 {
     uint64_t cell = 0;
     struct paxos_members members;
     return value->kind == PAXOS_FOUNDING &&
            paxos_founding_decode(value->data, &cell, &members) &&
+           voters_are_known(&members) && !has_learner(&members) &&
            same_list(&members, &p->hard.members) && find_conflict(p, &members) == NO_PEER;
 }
 

@@ -385,6 +385,8 @@ enum { NO_PEER = PAXOS_MEMBERS_MAX };
 uint32_t member_index(const struct paxos *p, paxos_id id); /* NO_PEER: not a member. */
 uint32_t member_count(const struct paxos *p);
 bool names_us(const struct paxos *p, const struct paxos_members *members);
+/* True if there is a voter, and each has an identity, as in every list of a formed cell. */
+bool voters_are_known(const struct paxos_members *members);
 
 static inline uint32_t bit(uint32_t index)
 {

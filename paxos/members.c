@@ -69,6 +69,19 @@ bool names_us(const struct paxos *p, const struct paxos_members *members)
     return at != NO_PEER && members->member[at].identity == p->config.identity;
 }
 
+bool voters_are_known(const struct paxos_members *members)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct paxos_member *member = &members->member[i];
+        if (!member->learner && member->identity == 0) {
+            return false;
+        }
+        voters += !member->learner;
+    }
+    return voters > 0;
+}
+
 static bool majority_of(uint32_t voting, uint32_t set)
 {
     return 2 * __builtin_popcount(set & voting) > __builtin_popcount(voting);
@@ -232,7 +245,7 @@ bool entry_agrees(const struct paxos *p, const struct paxos_entry *entry)
     }
     struct paxos_members members;
     struct reader r = reader_over(entry->value.data);
-    return paxos_members_decode(&r, &members);
+    return paxos_members_decode(&r, &members) && voters_are_known(&members);
 }
 
 void members_adopt(struct paxos *p, const struct log_slot *at)
