@@ -66,7 +66,7 @@ enum lease_command_type {
     LEASE_CMD_GROUP = 22, /* Execute the order in `content`. `subject` is this cell's id. */
     LEASE_CMD_BIND = 23,  /* If the session's locks move to the cell `subject`, they belong to
                            * the session `subject_request` there. Cell 0 ends the binding. */
-    /* From PAXOS_LEVEL_SPANS on; see lease/span/span.h. */
+    /* From PAXOS_LEVEL_SPANS on; see lease/twophase/span.h. */
     LEASE_CMD_SPAN = 24,      /* A transaction with several top-level names, at its home. */
     LEASE_CMD_RESERVE = 25,   /* Reserve `parts` for the SPAN_PREPARE in `content`. */
     LEASE_CMD_SPAN_STEP = 26, /* Execute the message in `content`. */

@@ -5,10 +5,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lease/history.h"
-#include "lease/outcome.h"
-#include "lease/span/message.h"
-#include "paxos/base/group_order.h"
+#include "lease/state/history.h"
+#include "lease/state/outcome.h"
+#include "lease/twophase/message.h"
+#include "lease/api/group_order.h"
 #include "paxos/base/pure.h"
 
 /* Bytes of a string that are shown, so that a trace stays readable. */
@@ -619,7 +619,7 @@ static void describe_group_row(struct line *line, struct record_key key, struct 
     }
 }
 
-/* See lease/span/records.c. */
+/* See lease/twophase/records.c. */
 static void describe_span_row(struct line *line, struct record_key key, struct reader *r)
 {
     struct span_id id = {.home = read_u64(r)};

@@ -13,7 +13,7 @@
  */
 #include "lease/keeper.h"
 
-#include "lease/tree.h"
+#include "lease/state/tree.h"
 #include "paxos/base/heap_walk.h"
 #include "paxos/base/pure.h"
 

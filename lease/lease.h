@@ -127,7 +127,7 @@ struct lease_delay {
  * for another cell instead. Borrowed until the next lease_apply(). */
 const struct lease_delay *lease_delays_begun(const struct lease_state *l, uint32_t *ret_count);
 
-/* A file that is deleted when it was not written for a time; see lease/timer.h. */
+/* A file that is deleted when it was not written for a time; see lease/state/timer.h. */
 struct lease_timer {
     uint64_t instance;
     uint64_t generation; /* Of the content. */
@@ -643,7 +643,7 @@ bool lease_row_next_event(const struct lease_row *row, uint32_t *offset,
                           struct lease_event *ret_event);
 const char *lease_event_describe(const struct lease_event *event, char *text, size_t size);
 
-/* Asserts the invariants L1 to L26 of lease/invariants.c. O(size of the state). */
+/* Asserts the invariants L1 to L26 of lease/state/invariants.c. O(size of the state). */
 void lease_check(const struct lease_state *l);
 
 #endif

@@ -1,32 +1,33 @@
 # The client protocol as C structs; the daemon and the clients both use it.
 wire_sources = files(
-  'wire/group.c', 'wire/json.c', 'wire/members.c', 'wire/notification.c', 'wire/operator.c',
-  'wire/overview.c', 'wire/params.c', 'wire/plain.c', 'wire/print_reply.c',
-  'wire/print_request.c', 'wire/read_params.c', 'wire/reply.c', 'wire/request.c',
-  'wire/reservations.c', 'wire/sessions.c',
-  'wire/results.c', 'wire/status.c', 'wire/text.c', 'wire/txn.c', 'wire/watch.c',
+  'shared/wire/group.c', 'shared/wire/json.c', 'shared/wire/members.c',
+  'shared/wire/notification.c', 'shared/wire/operator.c', 'shared/wire/overview.c',
+  'shared/wire/params.c', 'shared/wire/plain.c', 'shared/wire/print_reply.c',
+  'shared/wire/print_request.c', 'shared/wire/read_params.c', 'shared/wire/reply.c',
+  'shared/wire/request.c', 'shared/wire/reservations.c', 'shared/wire/results.c',
+  'shared/wire/sessions.c', 'shared/wire/status.c', 'shared/wire/text.c', 'shared/wire/txn.c',
+  'shared/wire/watch.c',
 )
 wire_lib = static_library('wire', wire_sources, include_directories: root, dependencies: jansson,
   pic: true, gnu_symbol_visibility: 'hidden')
 
 # What a cell's status means, in words; the daemon and the tools use it.
-health_lib = static_library('health', 'health/health.c', 'health/no_master.c',
-  'health/replica.c',
+health_lib = static_library('health',
+  'shared/health/health.c', 'shared/health/no_master.c', 'shared/health/replica.c',
   include_directories: root, link_with: wire_lib)
 
 # The client as a pure machine.  The simulator links it, too.
 client_engine_sources = files(
-  'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c', 'engine/call.c',
-  'engine/deletion.c', 'engine/election.c', 'engine/endpoints.c', 'engine/engine.c', 'engine/event.c',
-  'engine/group/binding.c', 'engine/group/group.c', 'engine/group/holding.c',
-  'engine/group/lane.c', 'engine/group/map.c', 'engine/group/parts.c', 'engine/group/refusal.c',
-  'engine/group/route.c', 'engine/group/span.c', 'engine/group/unapplied.c',
-  'engine/group/update.c',
-  'engine/handle.c', 'engine/input.c', 'engine/link.c', 'engine/lock.c', 'engine/log.c',
-  'engine/observer.c', 'engine/raw.c', 'engine/reply.c', 'engine/request.c', 'engine/session.c', 'engine/strings.c',
-  'engine/timers.c', 'engine/txn.c', 'engine/watch.c', 'engine/watch_pages.c',
-  'engine/group/copier.c', 'engine/group/copies.c', 'engine/group/errand.c', 'engine/group/follow.c',
-  'engine/group/listing.c', 'engine/group/lock_list.c',
+  'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c',
+  'engine/call.c', 'engine/deletion.c', 'engine/election.c', 'engine/endpoints.c',
+  'engine/engine.c', 'engine/event.c', 'engine/handle.c', 'engine/input.c', 'engine/link.c',
+  'engine/lock.c', 'engine/log.c', 'engine/observer.c', 'engine/raw.c', 'engine/reply.c',
+  'engine/request.c', 'engine/session.c', 'engine/strings.c', 'engine/timers.c', 'engine/txn.c',
+  'engine/watch.c', 'engine/watch_pages.c',
+  'group/binding.c', 'group/copier.c', 'group/copies.c', 'group/errand.c', 'group/follow.c',
+  'group/group.c', 'group/holding.c', 'group/lane.c', 'group/listing.c', 'group/lock_list.c',
+  'group/map.c', 'group/parts.c', 'group/refusal.c', 'group/route.c', 'group/span.c',
+  'group/unapplied.c', 'group/update.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,
   include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')
@@ -41,8 +42,8 @@ has_atomics = cc.links('''
   #include <stdatomic.h>
   static _Atomic long long number;
   int main(void) { return (int)atomic_fetch_add(&number, 1); }''', name: 'atomic numbers of 64 bits')
-clock_lib = static_library('clock', 'clock/pauses.c', 'clock/steady.c', include_directories: root,
-  dependencies: has_atomics ? [] : cc.find_library('atomic'), pic: true,
+clock_lib = static_library('clock', 'shared/clock/pauses.c', 'shared/clock/steady.c',
+  include_directories: root, dependencies: has_atomics ? [] : cc.find_library('atomic'), pic: true,
   gnu_symbol_visibility: 'hidden')
 
 # Looks up names on a thread of its own; the daemon uses it, too.
@@ -51,18 +52,18 @@ resolve_lib = static_library('resolve', 'driver/resolve.c', include_directories:
 
 # TLS for both sides of a connection; the daemon and the tools use it, too.
 tls_lib = static_library('tls',
-  'tls/chain.c', 'tls/context.c', 'tls/credential.c', 'tls/files.c', 'tls/flaws.c',
-  'tls/groups.c', 'tls/lists.c', 'tls/memory.c', 'tls/names.c', 'tls/secret.c',
-  'tls/source.c', 'tls/stream.c', 'tls/tickets.c', 'tls/why.c',
+  'shared/tls/chain.c', 'shared/tls/context.c', 'shared/tls/credential.c', 'shared/tls/files.c',
+  'shared/tls/flaws.c', 'shared/tls/groups.c', 'shared/tls/lists.c', 'shared/tls/memory.c',
+  'shared/tls/names.c', 'shared/tls/secret.c', 'shared/tls/source.c', 'shared/tls/stream.c',
+  'shared/tls/tickets.c', 'shared/tls/why.c',
   include_directories: root, dependencies: openssl, pic: true, gnu_symbol_visibility: 'hidden')
 
 # What acts, and the library as it is installed: all of it in one, but no symbol
 # visible that is not of its headers.
 client_driver_lib = static_library('client_driver',
   'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/channel.c',
-  'driver/client.c', 'driver/connection.c',
-  'driver/driver.c', 'driver/events.c', 'driver/fork_mark.c', 'driver/handles.c',
-  'driver/reads.c',
+  'driver/client.c', 'driver/connection.c', 'driver/driver.c', 'driver/events.c',
+  'driver/fork_mark.c', 'driver/handles.c', 'driver/reads.c',
   include_directories: root, link_with: [clock_lib, resolve_lib, tls_lib],
   dependencies: threads, pic: true, gnu_symbol_visibility: 'hidden')
 

@@ -2,18 +2,18 @@
  *
  * main.c -- the command line of lockd.
  */
-#include "libclient/tls/secret.h"
+#include "libclient/shared/tls/secret.h"
 #include "lockd/audit/audit.h"
-#include "lockd/base/config.h"
-#include "lockd/base/headroom.h"
-#include "lockd/base/notify.h"
-#include "lockd/base/signals.h"
-#include "lockd/base/trace.h"
-#include "lockd/boot.h"
-#include "lockd/commands.h"
-#include "lockd/loop.h"
-#include "lockd/owner.h"
-#include "lockd/paths.h"
+#include "lockd/config/config.h"
+#include "lockd/os/headroom.h"
+#include "lockd/os/notify.h"
+#include "lockd/os/signals.h"
+#include "lockd/os/trace.h"
+#include "lockd/boot/boot.h"
+#include "lockd/boot/commands.h"
+#include "lockd/loop/loop.h"
+#include "lockd/boot/owner.h"
+#include "lockd/boot/paths.h"
 
 #include <argp.h>
 #include <stdio.h>

@@ -6,8 +6,8 @@
  * the mover lists what each cell has, and marks what lies against the next map (ASSIGN).
  */
 #include "lease/group/internal.h"
-#include "lease/history.h"
-#include "lease/span/internal.h"
+#include "lease/state/history.h"
+#include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 
 /* -------------------------------------------------------------------- seal */

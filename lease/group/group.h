@@ -2,7 +2,7 @@
  *
  * group.h -- what the replicated state knows about its group, for the daemon's core.
  *
- * The state changes by LEASE_CMD_GROUP, which has an order of paxos/base/group_order.h, and by
+ * The state changes by LEASE_CMD_GROUP, which has an order of lease/api/group_order.h, and by
  * LEASE_CMD_BIND.  In a cell of a group, every command that names a node may also end with
  *
  *     LEASE_MOVED    another cell has the name.  Stored as the outcome, like any refusal.
@@ -13,7 +13,7 @@
 #define LEASE_GROUP_GROUP_H
 
 #include "lease/lease.h"
-#include "paxos/base/group_order.h"
+#include "lease/api/group_order.h"
 
 /* Is a map in force, or is the cell sealed?  If not, callers can skip all other functions but
  * lease_group_query() and lease_group_report(). */

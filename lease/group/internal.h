@@ -18,8 +18,8 @@
 #define LEASE_GROUP_INTERNAL_H
 
 #include "lease/group/group.h"
-#include "lease/lock.h"
-#include "lease/machine.h"
+#include "lease/state/lock.h"
+#include "lease/machine/machine.h"
 
 enum {
     /* A cell goes on counting revisions while a directory is frozen.  The new cell leaves so

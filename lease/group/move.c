@@ -9,7 +9,7 @@
  * repeated order gets the same answer, and a late one finds its number used up.
  */
 #include "lease/group/internal.h"
-#include "lease/span/internal.h"
+#include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 
 /* May this cell begin a move with that one? */

@@ -6,7 +6,7 @@
  * commands, an order makes all checks first, and only then changes the state.
  */
 #include "lease/group/internal.h"
-#include "lease/history.h"
+#include "lease/state/history.h"
 #include "paxos/base/pure.h"
 
 static const struct {

@@ -5,10 +5,10 @@
  * internal.h describes the parcel.  Waiters are not in it.
  */
 #include "lease/group/internal.h"
-#include "lease/opener.h"
-#include "lease/outcome.h"
-#include "lease/quota.h"
-#include "lease/timer.h"
+#include "lease/state/opener.h"
+#include "lease/state/outcome.h"
+#include "lease/state/quota.h"
+#include "lease/state/timer.h"
 #include "paxos/base/pure.h"
 
 /* Bytes without those of names and content. */

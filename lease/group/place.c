@@ -7,9 +7,9 @@
  * shows why no two cells do so at the same time.
  */
 #include "lease/group/internal.h"
-#include "lease/opener.h"
-#include "lease/outcome.h"
-#include "lease/span/internal.h"
+#include "lease/state/opener.h"
+#include "lease/state/outcome.h"
+#include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 
 bool lease_in_group(const struct lease_state *l)

@@ -6,9 +6,9 @@
  * break an invariant.  Nodes get new keys here, and keep the instances that clients have seen.
  */
 #include "lease/group/internal.h"
-#include "lease/opener.h"
-#include "lease/quota.h"
-#include "lease/timer.h"
+#include "lease/state/opener.h"
+#include "lease/state/quota.h"
+#include "lease/state/timer.h"
 #include "paxos/base/pure.h"
 
 /* A node, up to its claims. */

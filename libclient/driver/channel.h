@@ -11,7 +11,7 @@
 #ifndef LIBCLIENT_DRIVER_CHANNEL_H
 #define LIBCLIENT_DRIVER_CHANNEL_H
 
-#include "libclient/clock/steady.h"
+#include "libclient/shared/clock/steady.h"
 #include "libclient/driver/connection.h"
 
 /* What all channels of a client have in common. */

@@ -9,7 +9,7 @@
 #include "libclient/driver/client.h"
 
 #include "libclient/driver/raw.h"
-#include "libclient/tls/secret.h"
+#include "libclient/shared/tls/secret.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -15,8 +15,8 @@
 
 #include "libclient/driver/resolve.h"
 #include "libclient/engine/engine.h"
-#include "libclient/tls/credential.h"
-#include "libclient/tls/tls.h"
+#include "libclient/shared/tls/credential.h"
+#include "libclient/shared/tls/tls.h"
 
 #include <sys/types.h>
 

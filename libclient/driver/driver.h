@@ -10,12 +10,12 @@
  *                     +--- an eventfd, for driver_wake()
  *
  * So it is enough to poll that one descriptor, in the library's own thread or in the program's
- * event loop.  All times are those of the steady clock (libclient/clock/steady.h).
+ * event loop.  All times are those of the steady clock (libclient/shared/clock/steady.h).
  */
 #ifndef LIBCLIENT_DRIVER_DRIVER_H
 #define LIBCLIENT_DRIVER_DRIVER_H
 
-#include "libclient/clock/pauses.h"
+#include "libclient/shared/clock/pauses.h"
 #include "libclient/driver/channel.h"
 
 struct driver {

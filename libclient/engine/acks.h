@@ -13,7 +13,7 @@
 #ifndef LIBCLIENT_ENGINE_ACKS_H
 #define LIBCLIENT_ENGINE_ACKS_H
 
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 struct acks {
     uint64_t floor;

@@ -14,7 +14,7 @@
 #define LIBCLIENT_ENGINE_ANSWER_H
 
 #include "libclient/lockd.h"
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 #include "paxos/base/list.h"
 
 enum event_kind { EVENT_ANSWER = 1, EVENT_STATE, EVENT_WATCH, EVENT_LEADER, EVENT_LOG };

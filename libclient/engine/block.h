@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 static inline void *block_take(char **at, size_t size)
 {

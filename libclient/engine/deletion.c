@@ -4,7 +4,7 @@
  */
 #include "libclient/engine/deletion.h"
 
-#include "libclient/engine/group/internal.h"
+#include "libclient/group/internal.h"
 
 #include <stdlib.h>
 

@@ -46,7 +46,7 @@
 #define LIBCLIENT_ENGINE_ENGINE_H
 
 #include "libclient/lockd.h"
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 enum {
     ENGINE_ENDPOINTS_MAX = 32, /* Configured and learned. */

@@ -6,7 +6,7 @@
 #define LIBCLIENT_ENGINE_EVENT_H
 
 #include "libclient/lockd.h"
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 #include "paxos/base/list.h"
 
 struct client_event {

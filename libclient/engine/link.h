@@ -6,7 +6,7 @@
 #define LIBCLIENT_ENGINE_LINK_H
 
 #include "libclient/engine/timers.h"
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 struct call;
 struct engine;

@@ -9,7 +9,7 @@
  */
 #include "libclient/engine/internal.h"
 
-#include "libclient/engine/group/spread.h"
+#include "libclient/group/spread.h"
 
 #include <assert.h>
 #include <string.h>

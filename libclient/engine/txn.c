@@ -4,7 +4,7 @@
  */
 #include "libclient/engine/internal.h"
 
-#include "libclient/engine/group/spread.h"
+#include "libclient/group/spread.h"
 
 static void on_committed(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {

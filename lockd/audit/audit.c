@@ -6,12 +6,12 @@
  */
 #include "lockd/audit/audit.h"
 
-#include "libclient/tls/secret.h"
-#include "libclient/wire/text.h"
+#include "libclient/shared/tls/secret.h"
+#include "libclient/shared/wire/text.h"
 #include "lockd/audit/line.h"
 #include "lockd/audit/writer.h"
-#include "lockd/base/clock.h"
-#include "lockd/base/trace.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/trace.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/hash_table.h"
 #include "paxos/base/list.h"

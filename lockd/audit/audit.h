@@ -17,8 +17,8 @@
 #ifndef LOCKD_AUDIT_AUDIT_H
 #define LOCKD_AUDIT_AUDIT_H
 
-#include "libclient/wire/wire.h"
-#include "lockd/base/config.h"
+#include "libclient/shared/wire/wire.h"
+#include "lockd/config/config.h"
 
 enum {
     /* Bytes for some 500,000 requests without a reply.  Lines of further ones are dropped. */

@@ -10,7 +10,7 @@
 #ifndef LOCKD_AUDIT_FILE_H
 #define LOCKD_AUDIT_FILE_H
 
-#include "lockd/base/config.h"
+#include "lockd/config/config.h"
 
 enum { AUDIT_REASON_MAX = 160 };
 

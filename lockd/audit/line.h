@@ -11,8 +11,8 @@
 #ifndef LOCKD_AUDIT_LINE_H
 #define LOCKD_AUDIT_LINE_H
 
-#include "libclient/wire/wire.h"
-#include "lockd/base/config.h"
+#include "libclient/shared/wire/wire.h"
+#include "lockd/config/config.h"
 
 enum {
     AUDIT_NAME_MAX = sizeof "/ls//" + STORE_CELL_MAX + LEASE_PATH_MAX, /* With a NUL. */

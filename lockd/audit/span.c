@@ -7,7 +7,7 @@
  */
 #include "lockd/audit/span.h"
 
-#include "libclient/wire/text.h"
+#include "libclient/shared/wire/text.h"
 #include "lockd/audit/line.h"
 
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #ifndef LOCKD_AUDIT_SPAN_H
 #define LOCKD_AUDIT_SPAN_H
 
-#include "lease/span/span.h"
+#include "lease/twophase/span.h"
 #include "lockd/audit/audit.h"
 
 /* Call it for each message that the service has accepted from `client`, which acts as `sender`.

@@ -2,13 +2,13 @@
  *
  * writer.c -- see writer.h.
  *
- * The lines wait in a plain buffer instead of a channel (lockd/base/channel.h), whose batches
+ * The lines wait in a plain buffer instead of a channel (lockd/os/channel.h), whose batches
  * would take far more memory than their lines while the disk doesn't answer.
  */
 #include "lockd/audit/writer.h"
 
-#include "libclient/wire/wire.h"
-#include "lockd/base/trace.h"
+#include "libclient/shared/wire/wire.h"
+#include "lockd/os/trace.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -8,8 +8,8 @@
 #include "lockd/cells/route.h"
 
 #include "libclient/driver/driver.h"
-#include "lockd/base/clock.h"
-#include "lockd/base/trace.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/trace.h"
 
 #include <errno.h>
 #include <stdarg.h>

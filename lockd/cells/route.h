@@ -11,8 +11,8 @@
 
 #include <ev.h>
 
-#include "libclient/tls/tls.h"
-#include "paxos/base/group_map.h"
+#include "libclient/shared/tls/tls.h"
+#include "lease/api/group_map.h"
 
 enum {
     ROUTE_MESSAGE_MS = 2000,              /* An older message is dropped. */

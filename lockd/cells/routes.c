@@ -4,9 +4,9 @@
  */
 #include "lockd/cells/routes.h"
 
-#include "lockd/base/clock.h"
-#include "lockd/base/recent.h"
-#include "lockd/base/trace.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/recent.h"
+#include "lockd/os/trace.h"
 
 #include <stdlib.h>
 

@@ -2,9 +2,9 @@
  *
  * clients.c -- the loop's side of all parts; see clients.h.
  */
-#include "lockd/clients/clients_internal.h"
+#include "lockd/clients/internal.h"
 
-#include "lockd/base/clock.h"
+#include "lockd/os/clock.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -20,7 +20,7 @@
 #ifndef LOCKD_CLIENTS_CLIENTS_H
 #define LOCKD_CLIENTS_CLIENTS_H
 
-#include "lockd/clients/conn.h"
+#include "lockd/clients/conn/conn.h"
 #include "lockd/clients/identities.h"
 
 enum {

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "lockd/base/memory.h"
+#include "lockd/os/memory.h"
 
 struct identity *identities_find(const struct identities *all, uint64_t client)
 {

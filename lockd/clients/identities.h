@@ -9,7 +9,7 @@
 
 #include <uthash.h>
 
-#include "lockd/base/certificates.h"
+#include "lockd/os/certificates.h"
 #include "lockd/core/service.h"
 
 struct identity {

@@ -10,8 +10,8 @@
 #ifndef LOCKD_CLIENTS_PARCEL_H
 #define LOCKD_CLIENTS_PARCEL_H
 
-#include "libclient/wire/wire.h"
-#include "lockd/base/channel.h"
+#include "libclient/shared/wire/wire.h"
+#include "lockd/os/channel.h"
 
 /* All but the id, which stays with the connection. */
 void parcel_put_request(struct channel *to, const struct wire_request *request);

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 struct tags;
 

@@ -2,7 +2,7 @@
  *
  * cell_clock.h -- the master advances the cell's clock while files may expire.
  *
- * lease/timer.h explains what the clock is for.
+ * lease/state/timer.h explains what the clock is for.
  */
 #ifndef LOCKD_CORE_CELL_CLOCK_H
 #define LOCKD_CORE_CELL_CLOCK_H

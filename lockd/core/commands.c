@@ -32,7 +32,7 @@
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/snapshots.h"
-#include "lockd/core/span/spans.h"
+#include "lockd/core/twophase/spans.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
 

@@ -4,7 +4,7 @@
  */
 #include "lockd/core/exceeded.h"
 
-#include "lease/span/message.h"
+#include "lease/twophase/message.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"

@@ -20,7 +20,7 @@
 #define LOCKD_CORE_LIMITS_H
 
 #include "paxos/base/bytes.h"
-#include "paxos/base/operation.h"
+#include "lease/api/operation.h"
 
 enum {
     LIMITS_RULES_MAX = 256,

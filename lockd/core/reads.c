@@ -20,7 +20,7 @@
 #include "lockd/core/queue.h"
 #include "lockd/core/session_list.h"
 #include "lockd/core/sessions.h"
-#include "lockd/core/span/spans.h"
+#include "lockd/core/twophase/spans.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"

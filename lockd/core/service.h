@@ -18,9 +18,9 @@
 
 #include "lease/group/group.h"
 #include "lease/lease.h"
-#include "lease/span/span.h"
+#include "lease/twophase/span.h"
 #include "lockd/store/store.h"
-#include "paxos/base/operation.h"
+#include "lease/api/operation.h"
 #include "paxos/paxos.h"
 
 enum {
@@ -588,7 +588,7 @@ bool service_has_lease(const struct service *s, uint64_t now_ms);
 
 /* ------------------------------------------------------------- other cells */
 
-/* A message of lease/span/message.h for the master of another cell of the group.  The service
+/* A message of lease/twophase/message.h for the master of another cell of the group.  The service
  * tolerates its loss, delay and repetition, but is fastest if messages keep their order. */
 struct service_relay {
     uint64_t cell; /* Its id.  The map of service_state() has its endpoints. */
@@ -653,8 +653,8 @@ void service_part_read(struct service *s, uint64_t now_ms,
                        const struct paxos_part_wanted *wanted, uint64_t tag,
                        const struct paxos_part *part);
 
-/* Does another member run a build that can't restore a wrapper (lease/wrapper.h)?  Backups that
- * begin meanwhile have the true state, because they are the way back to that build. */
+/* Does another member run a build that can't restore a wrapper (lease/load/wrapper.h)?  Backups
+ * that begin meanwhile have the true state, because they are the way back to that build. */
 void service_set_old_builds(struct service *s, bool any);
 
 /* The row with this key was found damaged on disk.  True: the next set rewrites it.  False:

@@ -11,7 +11,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
-#include "lockd/core/span/spans.h"
+#include "lockd/core/twophase/spans.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/watch/watches.h"
 

@@ -12,7 +12,7 @@
  */
 #include "lockd/core/snapshots.h"
 
-#include "lease/wrapper.h"
+#include "lease/load/wrapper.h"
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
 #include "lockd/core/operators.h"

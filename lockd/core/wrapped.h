@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wrapped.h -- turns the pieces of a snapshot into those of a wrapper (lease/wrapper.h).
+ * wrapped.h -- turns the pieces of a snapshot into those of a wrapper (lease/load/wrapper.h).
  *
  * Wrapping can make a piece too large for one reply, so it is sent in slices, and read and
  * wrapped again for each.  The replica remembers nothing between two requests: the client's

@@ -9,7 +9,7 @@
 #ifndef LOCKD_HTTP_HOST_H
 #define LOCKD_HTTP_HOST_H
 
-#include "lockd/base/config.h"
+#include "lockd/config/config.h"
 
 /* May a request have this Host header?  Numeric addresses, `localhost`, and the names of this
  * machine may.  Those are `machine`, and what the configuration has in `http`, in `advertise`

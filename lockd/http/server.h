@@ -15,8 +15,8 @@
 
 #include <ev.h>
 
-#include "libclient/wire/wire.h"
-#include "lockd/base/config.h"
+#include "libclient/shared/wire/wire.h"
+#include "lockd/config/config.h"
 
 enum {
     /* Connections: a part of all descriptors, but within these limits.  They come out of those

@@ -11,7 +11,7 @@
 #ifndef LOCKD_METRICS_TEXT_H
 #define LOCKD_METRICS_TEXT_H
 
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 #include "paxos/base/histogram.h"
 
 enum metrics_type { METRICS_GAUGE, METRICS_COUNTER, METRICS_HISTOGRAM };

@@ -28,7 +28,7 @@
 #define LOCKD_PEERS_HELLO_H
 
 #include "lease/types.h"
-#include "lockd/base/address.h"
+#include "lockd/config/address.h"
 #include "lockd/store/store.h"
 #include "paxos/base/bytes.h"
 

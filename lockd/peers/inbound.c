@@ -4,11 +4,11 @@
  */
 #include "lockd/peers/inbound.h"
 
-#include "lockd/base/certificates.h"
-#include "lockd/base/clock.h"
-#include "lockd/base/recent.h"
-#include "lockd/base/shaker.h"
-#include "lockd/base/trace.h"
+#include "lockd/os/certificates.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/recent.h"
+#include "lockd/os/shaker.h"
+#include "lockd/os/trace.h"
 #include "paxos/codec.h"
 
 #include <assert.h>

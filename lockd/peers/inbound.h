@@ -14,7 +14,7 @@
 
 #include <ev.h>
 
-#include "libclient/tls/tls.h"
+#include "libclient/shared/tls/tls.h"
 #include "lockd/peers/hello.h"
 #include "paxos/paxos.h"
 

@@ -4,7 +4,7 @@
  */
 #include "lockd/peers/peer_internal.h"
 
-#include "lockd/base/trace.h"
+#include "lockd/os/trace.h"
 
 #include <assert.h>
 #include <stdio.h>

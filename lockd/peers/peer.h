@@ -19,7 +19,7 @@
 
 #include <ev.h>
 
-#include "lockd/base/config.h"
+#include "lockd/config/config.h"
 #include "lockd/peers/hello.h"
 #include "paxos/paxos.h"
 

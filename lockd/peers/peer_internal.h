@@ -8,7 +8,7 @@
 #ifndef LOCKD_PEERS_PEER_INTERNAL_H
 #define LOCKD_PEERS_PEER_INTERNAL_H
 
-#include "lockd/base/resolve.h"
+#include "lockd/os/resolve.h"
 #include "lockd/peers/inbound.h"
 #include "lockd/peers/peer.h"
 #include "paxos/base/rng.h"

@@ -20,10 +20,10 @@
  */
 #include "lockd/peers/peer_internal.h"
 
-#include "lockd/base/certificates.h"
-#include "lockd/base/clock.h"
-#include "lockd/base/listener.h"
-#include "lockd/base/trace.h"
+#include "lockd/os/certificates.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/listener.h"
+#include "lockd/os/trace.h"
 #include "paxos/codec.h"
 
 #include <assert.h>

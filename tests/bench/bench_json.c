@@ -10,7 +10,7 @@
 
 #include <jansson.h>
 
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 enum { CONTENT = 256 };
 

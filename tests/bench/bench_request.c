@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <sys/random.h>
 
-#include "lockd/clients/gateway.h"
+#include "lockd/gateway/gateway.h"
 #include "lockd/clients/parcel.h"
 
 enum { SELF = 1, REQUESTS = 32, LINE_MAX_HERE = 512, WALL_MS = 77 };

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <sys/random.h>
 
-#include "lockd/clients/gateway.h"
+#include "lockd/gateway/gateway.h"
 
 enum { REQUESTS_MAX = 64, SELF = 1, MASTER_MS = 60000, TURNS_MAX = 10000, PARTS_MAX = 64 };
 

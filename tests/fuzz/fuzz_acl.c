@@ -8,7 +8,7 @@
 #include "tests/fuzz/lockctl.h"
 
 #include "lease/lease.h"
-#include "tools/lockctl/acl_list.h"
+#include "tools/lockctl/client/acl_list.h"
 
 static struct lease_state *state;
 

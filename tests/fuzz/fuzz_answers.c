@@ -8,8 +8,8 @@
  */
 #include "tests/fuzz/fuzz.h"
 
-#include "libclient/health/health.h"
-#include "lockd/http/page.h"
+#include "libclient/shared/health/health.h"
+#include "lockd/http/page/page.h"
 #include "tests/unit/lockd/http/well_formed.h"
 
 static struct wire_text line_of(const struct wire_buffer *b)

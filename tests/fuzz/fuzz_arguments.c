@@ -14,7 +14,7 @@ static jmp_buf exited;
 
 #define exit(code) longjmp(exited, 1 + (int)(code))
 #define fprintf(file, ...) (void)snprintf(NULL, 0, __VA_ARGS__)
-#include "tools/lockctl/options.c"
+#include "tools/lockctl/cli/options.c"
 
 enum { VARIABLES = 3, ARGUMENTS_MAX = 16 };
 

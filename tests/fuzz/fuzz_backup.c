@@ -11,10 +11,10 @@
 
 #include <sqlite3.h>
 
-#include "lease/wrapper.h"
+#include "lease/load/wrapper.h"
 #include "lockd/store/store.h"
 #include "paxos/base/hash.h"
-#include "tools/lockctl/backup_file.h"
+#include "tools/lockctl/commands/backup/file.h"
 
 enum { WRAPPED = 1, DAMAGED = 2, NEWER_LEVEL = 4, FACT_SHIFT = 3 };
 

@@ -13,8 +13,8 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
-#include "libclient/tls/internal.h"
-#include "lockd/base/certificates.h"
+#include "libclient/shared/tls/internal.h"
+#include "lockd/os/certificates.h"
 
 #define MAPPED "mapped"
 

@@ -8,7 +8,7 @@
  */
 #include "tests/fuzz/fuzz.h"
 
-#include "lockd/base/config.h"
+#include "lockd/config/config.h"
 
 static bool is_address(const char *text)
 {

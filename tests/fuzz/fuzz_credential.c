@@ -12,7 +12,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "libclient/tls/credential.h"
+#include "libclient/shared/tls/credential.h"
 #include "lockd/core/service.h"
 
 static void put_hex(const uint8_t *bytes, size_t count, char *to)

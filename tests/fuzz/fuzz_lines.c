@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lockd/clients/conn_internal.h"
+#include "lockd/clients/conn/internal.h"
 
 static struct wire_buffer seen; /* The requests that the daemon read, printed. */
 static struct wire_buffer sent; /* The daemon's output. */

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#include "lockd/base/notify.c" /* Its parser of addresses is static. */
+#include "lockd/os/notify.c" /* Its parser of addresses is static. */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -29,7 +29,7 @@ static int open_next(const char *path)
 }
 
 #define open(path, flags) open_next(path)
-#include "lockd/base/headroom.c"
+#include "lockd/os/headroom.c"
 #include "tools/lockctl/hold/processes.c"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -12,8 +12,8 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/no_sums.h"
 
-#include "lease/salvage.h"
-#include "lease/span/span.h"
+#include "lease/load/salvage.h"
+#include "lease/twophase/span.h"
 
 enum { KEY_SIZE = 17, SLOT = 9, DELAYS_MAX = 64, WIDE_KEY = 0x80 };
 

@@ -12,8 +12,8 @@
  */
 #include "tests/fuzz/cell.h"
 
-#include "lease/outcome.h"
-#include "lease/span/span.h"
+#include "lease/state/outcome.h"
+#include "lease/twophase/span.h"
 
 enum { STEPS_MAX = 48, LIST_MAX = 4, SPACE = 2048, SESSIONS = 2, OTHERS = 2 };
 

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "lease/command.h"
-#include "libclient/wire/text.h"
+#include "libclient/shared/wire/text.h"
 
 /* Decodes the character at `at` (RFC 3629, section 4).  Returns UINT32_MAX if it is invalid. */
 static uint32_t decode(struct bytes text, size_t at, size_t *ret_bytes)

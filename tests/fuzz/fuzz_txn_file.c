@@ -21,7 +21,7 @@ static FILE *open_input(const char *path)
 }
 
 #define fopen(path, mode) open_input(path)
-#include "tools/lockctl/write/txn_file.c"
+#include "tools/lockctl/commands/write/txn_file.c"
 
 static void check_operations(const struct lockd_op *operations, size_t count)
 {

@@ -14,13 +14,13 @@
 #include "libclient/engine/address.h"
 #include "libclient/engine/endpoints.h"
 #include "lockd/http/host.h"
-#include "lockd/http/html.h"
+#include "lockd/http/page/html.h"
 #include "lockd/metrics/text.h"
 #include "tools/lockbench/option_types.h"
 
 /* Their parsers are static. */
-#include "tools/lockctl/look/history.c"
-#include "tools/lockctl/member.c"
+#include "tools/lockctl/commands/locks/history.c"
+#include "tools/lockctl/commands/member.c"
 
 /* An address that is accepted reads the same a second time. */
 static void endpoint(struct lockctl *ctl, const char *text)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lockctl.h -- for targets that link parts of lockctl: replaces lockctl.c, and counts messages.
+ * lockctl.h -- for targets that link parts of lockctl: replaces cli/main.c, and counts messages.
  *
  * No client is ever made.  The linker sends calls of the functions that print to those here.
  */

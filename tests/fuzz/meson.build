@@ -39,7 +39,7 @@ fuzz_targets = {
   'words': {'link_with': page_lib, 'dependencies': fuzz_lockctl,
             'objects': [lockbench_exe.extract_objects('lockbench/option_types.c'),
                         client_engine_lib.extract_objects('engine/address.c', 'engine/endpoints.c'),
-                        shell_lib.extract_objects('base/address.c', 'http/host.c', 'metrics/text.c')]},
+                        shell_lib.extract_objects('config/address.c', 'http/host.c', 'metrics/text.c')]},
 }
 fuzzer = declare_dependency(link_args: '-fsanitize=fuzzer')
 replay = declare_dependency(link_with: static_library('replay', 'replay.c', include_directories: root))

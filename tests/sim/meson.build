@@ -1,10 +1,10 @@
 # locksim: whole cells on virtual time.  tools/dev/mutants.py builds it with deliberate bugs.
 gateway_sources = files(
-  '../../lockd/clients/gateway.c', '../../lockd/clients/gateway_lock.c',
-  '../../lockd/clients/gateway_member.c', '../../lockd/clients/gateway_overview.c',
-  '../../lockd/clients/gateway_status.c', '../../lockd/clients/gateway_txn.c',
-  '../../lockd/clients/gateway_watch.c', '../../lockd/clients/gateway_group.c',
-  '../../lockd/clients/gateway_limit.c', '../../lockd/clients/siphash.c',
+  '../../lockd/gateway/gateway.c', '../../lockd/gateway/lock.c',
+  '../../lockd/gateway/member.c', '../../lockd/gateway/overview.c',
+  '../../lockd/gateway/status.c', '../../lockd/gateway/txn.c',
+  '../../lockd/gateway/watch.c', '../../lockd/gateway/group.c',
+  '../../lockd/gateway/limit.c', '../../lockd/gateway/siphash.c',
 )
 simulator_sources = files(
   'main.c',

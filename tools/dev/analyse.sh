@@ -57,13 +57,13 @@ scripts() {
 declare -A THREAD_TESTS=(
     [libclient/driver/client.c]='span job lockbench'
     [libclient/driver/resolve.c]='host_names'
-    [lockd/base/certificates.c]='tls'
-    [lockd/base/last_backup.c]='backups'
+    [lockd/os/certificates.c]='tls'
+    [lockd/os/last_backup.c]='backups'
     [lockd/audit/writer.c]='audit'
-    [lockd/base/shaker.c]='tls'
-    [lockd/clients/clients_thread.c]='identity limits hostile_watch http span_links'
+    [lockd/os/shaker.c]='tls'
+    [lockd/clients/thread.c]='identity limits hostile_watch http span_links'
     [lockd/store/writer.c]='backup_levels'
-    [tools/lockctl/top_feed.c]='top'
+    [tools/lockctl/commands/top/feed.c]='top'
 )
 
 threads() {

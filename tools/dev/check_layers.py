@@ -40,8 +40,12 @@ class Except(set):
 
 SHELL = Except({"sqlite3.h", "jansson.h", "xxhash.h", "liburing.h"})
 
+# What every module of the daemon's shell may use.
+DAEMON = ("lockd/os/*", "lockd/config/config.h", "lockd/config/address.h")
+
 # Only these files use OpenSSL.
-OPENSSL = ("libclient/tls/*", "tools/lockctl/cert*", "tools/lockctl/setup/issue.c", "tests/*")
+OPENSSL = ("libclient/shared/tls/*", "tools/lockctl/commands/cert/*",
+           "tools/lockctl/commands/setup/issue.c", "tests/*")
 
 # paths; headers of this tree that they may include; system headers
 TABLE = (
@@ -50,6 +54,7 @@ TABLE = (
     ("paxos/base/*", ["paxos/base/*"], Only(FIVE)),
     ("paxos/describe.c", ["paxos/*"], Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h"})),
     ("paxos/*", ["paxos/*"], Only(FIVE)),
+    ("lease/api/*", ["lease/api/*", "paxos/base/*"], Only(FIVE)),
     ("lease/describe.c", ["lease/*", "paxos/base/*"],
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h"})),
     ("lease/*", ["lease/*", "paxos/base/*"], Only(FIVE)),
@@ -59,68 +64,76 @@ TABLE = (
     ("lockd/store/store.h", ["paxos/*", "lease/*"], Only(FIVE)),
     ("lockd/store/*", ["lockd/store/*", "paxos/*", "lease/*"],
      Except({"ev.h", "jansson.h", "xxhash.h"} | SOCKETS)),
-    ("lockd/base/config*", ["lockd/base/*", "lockd/store/store.h", "paxos/*", "lease/types.h",
-                            "libclient/tls/secret.h"],
+    ("lockd/config/*", ["lockd/config/*", "libclient/shared/nearest.h",
+                        "lease/api/*", "lockd/store/store.h", "paxos/*", "lease/types.h",
+                            "libclient/shared/tls/secret.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
-    ("lockd/base/ring.c", ["lockd/base/ring.h"],
+    ("lockd/os/ring.c", ["lockd/os/ring.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
-    ("lockd/base/ring*", ["lockd/base/ring.h", "lockd/base/sockets.h"], SHELL),
-    ("lockd/base/sockets*", ["lockd/base/ring.h", "lockd/base/sockets.h"], SHELL),
-    ("lockd/base/*", ["lockd/base/*", "paxos/paxos.h", "paxos/base/*", "libclient/clock/*",
-                      "libclient/driver/resolve.h", "libclient/tls/tls.h"], SHELL),
-    ("lockd/clients/gateway*", ["lockd/clients/gateway*", "lockd/clients/siphash.h",
-                                "lockd/core/service.h", "lease/*", "paxos/base/*",
-                                "libclient/wire/wire.h"],
+    ("lockd/os/ring*", ["lockd/os/ring.h", "lockd/os/sockets.h"], SHELL),
+    ("lockd/os/sockets*", ["lockd/os/ring.h", "lockd/os/sockets.h"], SHELL),
+    ("lockd/os/*", [*DAEMON, "paxos/paxos.h", "paxos/base/*", "libclient/shared/clock/*",
+                      "libclient/driver/resolve.h", "libclient/shared/tls/tls.h"], SHELL),
+    ("lockd/gateway/*", ["lockd/gateway/*", "lockd/core/service.h", "lease/*", "paxos/base/*",
+                         "libclient/shared/wire/wire.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
-    ("lockd/clients/*", ["lockd/clients/*", "lockd/base/*", "lockd/core/service.h",
-                         "libclient/wire/wire.h", "libclient/tls/tls.h"], SHELL),
+    ("lockd/clients/*", ["lockd/clients/*", *DAEMON, "lockd/core/service.h",
+                         "libclient/shared/wire/wire.h", "libclient/shared/tls/tls.h"], SHELL),
     # To other cells the daemon is a client, with liblockd's engine and driver.
-    ("lockd/cells/*", ["lockd/cells/*", "lockd/base/*", "paxos/base/*", "libclient/tls/tls.h",
-                       "libclient/driver/driver.h"],
+    ("lockd/cells/*",
+     ["lockd/cells/*", *DAEMON, "lease/api/*", "paxos/base/*", "libclient/shared/tls/tls.h",
+      "libclient/driver/driver.h"],
      Except({"sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
-    ("lockd/audit/span*", ["lockd/audit/*", "lease/span/span.h", "libclient/wire/text.h"],
+    ("lockd/audit/span*",
+     ["lockd/audit/*", "lease/twophase/span.h", "libclient/shared/wire/text.h"],
      Only(FIVE | {"stdio.h"})),
-    ("lockd/audit/*", ["lockd/audit/*", "lockd/base/*", "libclient/wire/wire.h",
-                       "libclient/wire/text.h", "libclient/tls/secret.h", "paxos/base/*"],
+    ("lockd/audit/*",
+     ["lockd/audit/*", *DAEMON, "lease/api/*", "libclient/shared/wire/wire.h",
+      "libclient/shared/wire/text.h", "libclient/shared/tls/secret.h", "paxos/base/*"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h"} | SOCKETS)),
     # The page is pure.
-    (("lockd/http/page*", "lockd/http/html*"),
-     ["lockd/http/page*", "lockd/http/html.h", "libclient/wire/wire.h", "libclient/wire/text.h",
-      "libclient/health/health.h"],
+    ("lockd/http/page/*",
+     ["lockd/http/page/*", "libclient/shared/wire/wire.h", "libclient/shared/wire/text.h",
+      "libclient/shared/health/health.h"],
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "time.h"})),
-    ("lockd/http/*", ["lockd/http/*", "lockd/base/*", "libclient/wire/wire.h"], SHELL),
-    ("lockd/metrics/*", ["lockd/metrics/*", "libclient/wire/wire.h", "paxos/base/*",
-                         "paxos/types.h"],
+    ("lockd/http/*", ["lockd/http/*", *DAEMON, "libclient/shared/wire/wire.h"], SHELL),
+    ("lockd/metrics/*", ["lockd/metrics/*", "libclient/shared/wire/wire.h", "paxos/base/*",
+                         "paxos/types.h", "lease/api/*"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
-    ("lockd/peers/*", ["lockd/peers/*", "lockd/base/*", "lockd/store/store.h", "paxos/*",
-                       "lease/*", "libclient/tls/tls.h"], SHELL),
-    ("lockd/*", ["lockd/*", "paxos/*", "lease/*", "libclient/clock/pauses.h",
-                 "libclient/tls/credential.h", "libclient/tls/secret.h"], SHELL),
+    ("lockd/peers/*", ["lockd/peers/*", *DAEMON, "lockd/store/store.h", "paxos/*",
+                       "lease/*", "libclient/shared/tls/tls.h"], SHELL),
+    ("lockd/*", ["lockd/*", "paxos/*", "lease/*", "libclient/shared/clock/pauses.h",
+                 "libclient/shared/tls/credential.h", "libclient/shared/tls/secret.h"], SHELL),
 
-    # The client library depends on nothing else in the tree except paxos/base.  The engine is
-    # pure, except that it uses the heap (docs/service.md).
+    # The client library depends on nothing else in the tree except lease/api and paxos/base.
+    # The engine is pure, except that it uses the heap (docs/service.md).
     ("libclient/lockd.h", [], Only({"stdint.h", "stdbool.h", "stddef.h"})),
     ("libclient/lockd_fence.h", ["libclient/lockd.h"], Only(set())),
     ("libclient/lockd_ev.h", ["libclient/lockd.h"], Only({"ev.h"})),
     ("libclient/lockd_uv.h", ["libclient/lockd.h"], Only({"uv.h"})),
     ("libclient/lockd_sd_event.h", ["libclient/lockd.h"],
      Only({"sys/epoll.h", "systemd/sd-event.h"})),
-    ("libclient/wire/wire.h", ["libclient/wire/names.h"], Only(FIVE)),
-    ("libclient/wire/*", ["libclient/wire/*", "paxos/base/operation.h", "paxos/base/nearest.h"],
+    ("libclient/shared/nearest.h", [], Only(FIVE)),
+    ("libclient/shared/wire/wire.h", ["libclient/shared/wire/names.h"], Only(FIVE)),
+    ("libclient/shared/wire/*",
+     ["libclient/shared/wire/*", "lease/api/operation.h", "libclient/shared/nearest.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"} | SOCKETS)),
-    ("libclient/health/*", ["libclient/health/*", "libclient/wire/wire.h"],
+    ("libclient/shared/health/*", ["libclient/shared/health/*", "libclient/shared/wire/wire.h"],
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
-    ("libclient/engine/*", ["libclient/engine/*", "libclient/wire/wire.h", "libclient/lockd.h",
-                            "paxos/base/*"], Only(FIVE | {"stdlib.h"})),
-    (("libclient/tls/tls.h", "libclient/tls/credential.h", "libclient/tls/secret.h"), [],
+    (("libclient/engine/*", "libclient/group/*"),
+     ["libclient/engine/*", "libclient/group/*", "libclient/shared/wire/wire.h",
+      "libclient/lockd.h", "lease/api/*", "paxos/base/*"], Only(FIVE | {"stdlib.h"})),
+    (("libclient/shared/tls/tls.h", "libclient/shared/tls/credential.h",
+      "libclient/shared/tls/secret.h"),
+     [],
      Only(FIVE)),
-    ("libclient/tls/*", ["libclient/tls/*"],
+    ("libclient/shared/tls/*", ["libclient/shared/tls/*"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h", "pthread.h", "sys/socket.h"})),
-    ("libclient/clock/*", ["libclient/clock/*"],
+    ("libclient/shared/clock/*", ["libclient/shared/clock/*"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h", "pthread.h"} | SOCKETS)),
-    ("libclient/driver/*", ["libclient/driver/*", "libclient/clock/*",
-                            "libclient/engine/engine.h", "libclient/tls/tls.h",
-                            "libclient/tls/credential.h", "libclient/tls/secret.h",
+    ("libclient/driver/*", ["libclient/driver/*", "libclient/shared/clock/*",
+                            "libclient/engine/engine.h", "libclient/shared/tls/tls.h",
+                            "libclient/shared/tls/credential.h", "libclient/shared/tls/secret.h",
                             "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h"})),
     # The Python module uses the library as it is installed.
@@ -144,47 +157,50 @@ TABLE = (
                        "paxos/base/*"],
      Except({"ev.h", "sqlite3.h", "pthread.h"} | SOCKETS)),
     # The mover is pure, except that it uses the heap.
-    ("tools/lockctl/group/mover*", ["tools/lockctl/group/mover*", "paxos/base/*"],
+    ("tools/lockctl/group/mover/*", ["tools/lockctl/group/mover/*", "lease/api/*", "paxos/base/*"],
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
-    ("tools/lockctl/group/*", ["tools/lockctl/*", "libclient/lockd.h", "libclient/wire/wire.h",
-                               "libclient/tls/credential.h", "paxos/base/*", "paxos/types.h"],
+    ("tools/lockctl/group/*",
+     ["tools/lockctl/*", "lease/api/*", "libclient/shared/nearest.h", "libclient/lockd.h",
+      "libclient/shared/wire/wire.h", "libclient/shared/tls/credential.h", "paxos/base/*",
+      "paxos/types.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     # They send requests of the protocol through liblockd's raw clients, and open no socket.
-    (("tools/lockctl/cell*", "tools/lockctl/text.h"),
-     ["tools/lockctl/*", "libclient/wire/wire.h", "libclient/health/health.h",
+    (("tools/lockctl/client/cell*", "tools/lockctl/output/text.h"),
+     ["tools/lockctl/*", "libclient/shared/wire/wire.h", "libclient/shared/health/health.h",
       "libclient/driver/raw.h", "libclient/engine/address.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     # They show the replies, which a thread awaits.
-    (("tools/lockctl/frame*", "tools/lockctl/top*"),
-     ["tools/lockctl/*", "libclient/wire/wire.h", "libclient/health/health.h"],
+    ("tools/lockctl/commands/top/*",
+     ["tools/lockctl/*", "libclient/shared/wire/wire.h", "libclient/shared/health/health.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
     # For socket pairs.
     (("tools/lockctl/hold/job*", "tools/lockctl/hold/guard*", "tools/lockctl/hold/fuse*"),
      ["tools/lockctl/*", "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
-    ("tools/lockctl/cert*",  # Makes certificates; reads no socket.
-     ["tools/lockctl/*", "libclient/tls/secret.h"],
+    ("tools/lockctl/commands/cert/*",  # Makes certificates; reads no socket.
+     ["tools/lockctl/*", "libclient/shared/tls/secret.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h", "sys/socket.h"})),
-    ("tools/lockctl/setup/*", ["tools/lockctl/*"],  # Parses addresses; reads no socket.
+    ("tools/lockctl/commands/setup/*", ["tools/lockctl/*"],  # Parses addresses; reads no socket.
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h", "sys/socket.h"})),
     # A backup consists of the store's rows, and is loaded once to verify it.
-    ("tools/lockctl/backup_file*",
-     ["tools/lockctl/backup*", "tools/lockctl/new_file.h", "lease/lease.h", "paxos/base/*",
-      "paxos/types.h", "lockd/store/backup.h", "lockd/store/store.h"],
+    ("tools/lockctl/commands/backup/file*",
+     ["tools/lockctl/commands/backup/*", "tools/lockctl/os/new_file.h", "lease/lease.h",
+      "paxos/base/*", "paxos/types.h", "lockd/store/backup.h", "lockd/store/store.h"],
      Except({"ev.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     # Copies of directories compare contents by the cell's checksums, and check names as it does.
     ("tools/lockctl/tree/*",
      ["tools/lockctl/*", "libclient/lockd.h", "lease/command.h", "paxos/base/hash.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h"} | SOCKETS)),
     # The lists of grants on long names are named by a hash.
-    ("tools/lockctl/acl/*", ["tools/lockctl/*", "libclient/lockd.h", "paxos/base/hash.h"],
+    ("tools/lockctl/commands/acl/*", ["tools/lockctl/*", "libclient/lockd.h", "paxos/base/hash.h"],
      Except({"ev.h", "sqlite3.h"} | SOCKETS)),
     ("tools/lockbench/cell*", ["tools/lockbench/*"],  # It sends cell.status to each replica.
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
     (("tools/lockctl/*", "tools/lockbench/*"),
      ["tools/lockctl/*", "tools/lockbench/*", "libclient/lockd.h", "libclient/lockd_fence.h",
-      "libclient/clock/steady.h", "libclient/tls/credential.h", "paxos/base/nearest.h",
-      "paxos/base/group_map.h", "libclient/tls/secret.h", "libclient/driver/raw.h"],
+      "libclient/shared/clock/steady.h", "libclient/shared/tls/credential.h",
+      "libclient/shared/nearest.h", "lease/api/group_map.h", "libclient/shared/tls/secret.h",
+      "libclient/driver/raw.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
 
     # Tests may include everything; nothing else may include tests.
@@ -245,9 +261,10 @@ def check_pure(found):
 
 
 def folder_of(path):
-    """The parts of the core count as one folder: core.h joins them.  So do rooms for groups,
-    and the parts of the simulator, which world.h joins."""
-    whole = [folder for folder in ("lockd/core", "lease", "libclient/engine", "tests/sim")
+    """Folders that share one struct count as one, such as those of the core, which core.h joins."""
+    if path.startswith("libclient/group/"):
+        return "libclient/engine"
+    whole = [folder for folder in ("lockd/core", "lockd/clients", "lease/api", "lease", "tests/sim")
              if path.startswith(folder + "/")]
     return whole[0] if whole else path.rpartition("/")[0]
 

@@ -42,7 +42,7 @@ PARTS = (
     ("paxos/", re.compile(r"paxos/.*\.[ch]$")),
     ("lease/", re.compile(r"lease/.*\.[ch]$")),
     ("core", re.compile(r"lockd/core/.*\.[ch]$")),
-    ("client engine", re.compile(r"libclient/engine/.*\.[ch]$")),
+    ("client engine", re.compile(r"libclient/(engine|group)/.*\.[ch]$")),
 )
 LEFT_OUT = re.compile(r"/describe\.c$")
 ASSERTION = re.compile(r"\b(assert|static_assert|check_that)\(")

@@ -2,7 +2,7 @@
  *
  * lockctl.h -- what the parts of lockctl share.
  *
- * lockctl.c has main(), and commands.c the table of subcommands.  options.c, values.c and
+ * cli/main.c has main(), and commands.c the table of subcommands.  options.c, values.c and
  * names.c parse their command lines, and habits.c has what users of other tools type.  The
  * subcommands are in:
  *

@@ -17,7 +17,7 @@
  *
  *     {"replies":N,"refused":N,"keepalive_ms":N}
  */
-#include "libclient/tls/tls.h"
+#include "libclient/shared/tls/tls.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -29,7 +29,7 @@ from harness.tap import wait_for
 from harness.user import give_away
 
 LEVEL_GROUPS = 7
-# enum group_phase of paxos/base/group_order.h.
+# enum group_phase of lease/api/group_order.h.
 IDLE, PENDING, COMMITTED = range(3)
 
 

@@ -261,8 +261,8 @@ def _():
             cell.late = seed % 2 == 0
             used |= fields(cell.replicas[0].config(), "")
     accepted = {
-        (path.stem.removeprefix("config_").replace("fields", ""), name)
-        for path in (ROOT / "lockd" / "base").glob("config_*.c")
+        (path.stem.replace("fields", ""), name)
+        for path in (ROOT / "lockd" / "config").glob("*.c")
         for name in re.findall(r'(?:^ +\{|strcmp\(name, )"(\w+)"', path.read_text(), re.MULTILINE)}
     assert len(accepted) > 50 and not accepted - used, accepted - used
 

@@ -12,7 +12,7 @@ from harness.protection import USER, replica_files
 from harness.rpc import CellClient, Connection, RpcError, parse_address
 from harness.tap import PATIENCE, Skip, case, main, wait_for
 
-# Fields with invalid values; tests/unit/lockd/base/test_config.c has many more.
+# Fields with invalid values; tests/unit/lockd/config/test_config.c has many more.
 WRONG = (
     ("cell", ""), ("cell", "a/b"), ("cell", "x" * 64), ("replica", "1"), ("data_dir", ["x"]),
     ("data_dir", "x" * 2000), ("listen", 7400), ("advertise", "host"), ("peers", {"1": 7500}),

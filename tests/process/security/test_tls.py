@@ -21,7 +21,7 @@ from harness.tap import PATIENCE, case, main, wait_for
 from harness.web import get
 
 FILE = "/ls/local/motd"
-STALLING = 1200  # More than CONN_SHAKING_MAX in lockd/clients/conn.h.
+STALLING = 1200  # More than CONN_SHAKING_MAX in lockd/clients/conn/conn.h.
 
 
 def health(cell):

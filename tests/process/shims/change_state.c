@@ -9,7 +9,7 @@
  */
 #include "lease/command.h"
 #include "lease/lease.h"
-#include "lockd/boot_internal.h"
+#include "lockd/boot/internal.h"
 #include "lockd/store/store.h"
 
 #include <stdio.h>

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lease/acl_index.h"
+#include "lease/state/acl_index.h"
 #include "tests/sim/agents/agents_internal.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/world/sometimes.h"

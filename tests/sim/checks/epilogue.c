@@ -25,7 +25,7 @@ enum {
     SERVES_WITHIN_S = 10,
     WRITE_EVERY_MS = 1000,
     CLOSED_MS = 60000,
-    REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
+    REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     SESSION = 1,
 };
 

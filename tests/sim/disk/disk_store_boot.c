@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Starts a replica from a real store, as the daemon does (lockd/boot.c), and checks that the
+ * Starts a replica from a real store, as the daemon does (lockd/boot/boot.c), and checks that the
  * store has all that was reported as durable.
  */
 #include "tests/sim/disk/disk_store.h"

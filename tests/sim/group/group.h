@@ -23,11 +23,11 @@
 #include <stdlib.h>
 
 #include "lease/group/group.h"
-#include "lease/span/span.h"
-#include "libclient/wire/wire.h"
+#include "lease/twophase/span.h"
+#include "libclient/shared/wire/wire.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/world/run.h"
-#include "tools/lockctl/group/mover.h"
+#include "tools/lockctl/group/mover/mover.h"
 
 #define GROUP_NAME "g"
 

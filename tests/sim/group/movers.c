@@ -18,7 +18,7 @@ enum {
     BIND_MS = 8000,
     COPY_STEPS = 2, /* The directory of the ACLs, and the file. */
     ACHIEVED_WITHIN_S = 120,
-    REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
+    REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     ACTIONS_MAX = 1000, /* Without a wait. */
 };
 

@@ -8,7 +8,7 @@
 #include "tests/sim/group/ledger.h"
 
 enum {
-    REVISION_BITS = 21, /* As in lockd/boot_recover.c. */
+    REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     RESTORED_PERCENT = 70,
     RECOVERED_PERCENT = 40, /* From the newest state instead of the backup. */
     RESTORE_US_MIN = 500000,

@@ -3,7 +3,7 @@
  * Connections between clients or movers and the replicas of any cell.  Bytes arrive in order,
  * and pass through the daemon's wire code and gateway.
  */
-#include "lockd/clients/gateway.h"
+#include "lockd/gateway/gateway.h"
 #include "tests/sim/clients/operator.h"
 #include "tests/sim/group/group.h"
 

@@ -12,8 +12,8 @@
 
 #include <assert.h>
 
-#include "libclient/wire/wire.h"
-#include "lockd/clients/gateway.h"
+#include "libclient/shared/wire/wire.h"
+#include "lockd/gateway/gateway.h"
 #include "tests/sim/agents/agents.h"
 #include "tests/sim/links/links.h"
 #include "tests/sim/links/links_watch.h"

@@ -8,7 +8,7 @@
 #ifndef TESTS_SIM_LINKS_LINKS_WATCH_H
 #define TESTS_SIM_LINKS_LINKS_WATCH_H
 
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 #include "lockd/core/service.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/checks/stream.h"

@@ -8,8 +8,8 @@
 #ifndef TESTS_UNIT_LEASE_SPAN_FIXTURE_H
 #define TESTS_UNIT_LEASE_SPAN_FIXTURE_H
 
-#include "lease/span/share.h"
-#include "lease/span/span.h"
+#include "lease/twophase/share.h"
+#include "lease/twophase/span.h"
 #include "tests/unit/lease/group_fixture.h"
 #include "tests/unit/lease/txn_commands.h"
 

@@ -2,8 +2,8 @@
  *
  * salvage.h: whichever rows are lost, the state is valid, and grants no right that it denied.
  */
-#include "lease/salvage.h"
-#include "lease/record.h"
+#include "lease/load/salvage.h"
+#include "lease/state/record.h"
 #include "paxos/base/rng.h"
 #include "tests/unit/lease/group_fixture.h"
 #include "tests/unit/lease/reload.h"

@@ -6,7 +6,7 @@
  */
 #include "tests/unit/lease/span_scene.h"
 
-#include "lease/record.h"
+#include "lease/state/record.h"
 
 static uint32_t names_each = 1;
 
@@ -138,7 +138,7 @@ static void load_damaged(void *context, const struct lease_row *row)
 
 static void damaged_rows_are_refused(void **state)
 {
-    enum { FLAG = 25, INSTANCES = 52, HOME_NAME = 60 }; /* Offsets; see lease/span/records.c. */
+    enum { FLAG = 25, INSTANCES = 52, HOME_NAME = 60 }; /* Offsets; see lease/twophase/records.c. */
     static const struct damage rows[] = {
         {RECORD_RESERVATION, 0, 0, 0}, /* No damage. */
         {RECORD_RESERVATION, 0, 0x40, 0},

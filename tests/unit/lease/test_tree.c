@@ -4,7 +4,7 @@
  */
 #include "tests/unit/lease/support.h"
 
-#include "lease/tree.h"
+#include "lease/state/tree.h"
 #include "paxos/base/rng.h"
 
 enum { KEYS = 512 };

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "paxos/base/group_map.h"
+#include "lease/api/group_map.h"
 
 enum { NAMES = 10000, SPREAD_PERCENT = 5 };
 

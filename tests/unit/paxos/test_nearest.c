@@ -2,7 +2,7 @@
  *
  * Which word a misspelt one is taken for.
  */
-#include "paxos/base/nearest.h"
+#include "libclient/shared/nearest.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

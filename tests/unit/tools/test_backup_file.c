@@ -5,7 +5,7 @@
  */
 #include "lease/lease.h"
 #include "paxos/base/hash.h"
-#include "tools/lockctl/backup_file_check.h"
+#include "tools/lockctl/commands/backup/file_check.h"
 
 #include <fcntl.h>
 #include <setjmp.h>

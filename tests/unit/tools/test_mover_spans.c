@@ -2,7 +2,7 @@
  *
  * test_mover_spans.c -- the mover and the reservations of transactions between cells.
  */
-#include "lease/span/span.h"
+#include "lease/twophase/span.h"
 #include "tests/unit/lease/txn_commands.h"
 #include "tests/unit/tools/mover_fixture.h"
 

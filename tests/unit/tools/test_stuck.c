@@ -3,7 +3,7 @@
  * The search for stuck sessions agrees with its definition, on random queues.
  */
 #define print_error lockctl_print_error /* cmocka has a function of this name. */
-#include "tools/lockctl/look/stuck.c"    /* NOLINT(bugprone-suspicious-include) */
+#include "tools/lockctl/commands/locks/stuck.c"    /* NOLINT(bugprone-suspicious-include) */
 #undef print_error
 
 #include <setjmp.h>

@@ -4,9 +4,9 @@
  */
 #include "tools/lockctl/group/parts.h"
 
-#include "paxos/base/nearest.h"
-#include "tools/lockctl/clock.h"
-#include "tools/lockctl/json_parts.h"
+#include "libclient/shared/nearest.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/output/json_parts.h"
 
 #include <errno.h>
 #include <inttypes.h>

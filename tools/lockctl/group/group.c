@@ -4,8 +4,8 @@
  */
 #include "tools/lockctl/group/parts.h"
 
-#include "paxos/base/nearest.h"
-#include "tools/lockctl/clock.h"
+#include "libclient/shared/nearest.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <getopt.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
 #ifndef TOOLS_LOCKCTL_GROUP_PARTS_H
 #define TOOLS_LOCKCTL_GROUP_PARTS_H
 
-#include "tools/lockctl/group/mover.h"
+#include "tools/lockctl/group/mover/mover.h"
 #include "tools/lockctl/group/remote.h"
 
 /* Runs a mover to its end, and prints its notes and its result. */

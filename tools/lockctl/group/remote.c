@@ -5,8 +5,8 @@
 #include "tools/lockctl/group/remote.h"
 
 #include "paxos/types.h"
-#include "tools/lockctl/clock.h"
-#include "tools/lockctl/json_memory.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/output/json_memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

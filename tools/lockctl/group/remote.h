@@ -8,9 +8,9 @@
 #ifndef TOOLS_LOCKCTL_GROUP_REMOTE_H
 #define TOOLS_LOCKCTL_GROUP_REMOTE_H
 
-#include "libclient/tls/credential.h"
-#include "paxos/base/group_map.h"
-#include "tools/lockctl/cell_status.h"
+#include "libclient/shared/tls/credential.h"
+#include "lease/api/group_map.h"
+#include "tools/lockctl/client/cell_status.h"
 
 /* One cell. */
 struct remote;

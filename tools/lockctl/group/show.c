@@ -4,7 +4,7 @@
  */
 #include "tools/lockctl/group/parts.h"
 
-#include "tools/lockctl/json_parts.h"
+#include "tools/lockctl/output/json_parts.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,9 +3,9 @@
  * elect.c -- lockctl elect and observe: stand for election, and print the leaders.
  */
 #include "libclient/driver/raw.h"
-#include "tools/lockctl/clock.h"
+#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/hold/hold.h"
-#include "tools/lockctl/loop.h"
+#include "tools/lockctl/client/loop.h"
 
 #include <getopt.h>
 #include <stdio.h>

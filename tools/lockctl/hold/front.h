@@ -18,8 +18,8 @@
 #ifndef TOOLS_LOCKCTL_HOLD_FRONT_H
 #define TOOLS_LOCKCTL_HOLD_FRONT_H
 
-#include "tools/lockctl/child.h"
-#include "tools/lockctl/loop.h"
+#include "tools/lockctl/os/child.h"
+#include "tools/lockctl/client/loop.h"
 
 #include <stdbool.h>
 #include <sys/types.h>

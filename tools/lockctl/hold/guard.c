@@ -7,7 +7,7 @@
  */
 #include "tools/lockctl/hold/guard.h"
 
-#include "tools/lockctl/clock.h"
+#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/hold/fuse.h"
 #include "tools/lockctl/hold/processes.h"
 #include "tools/lockctl/hold/terminal.h"

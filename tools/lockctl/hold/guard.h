@@ -25,7 +25,7 @@
 #ifndef TOOLS_LOCKCTL_HOLD_GUARD_H
 #define TOOLS_LOCKCTL_HOLD_GUARD_H
 
-#include "tools/lockctl/child.h"
+#include "tools/lockctl/os/child.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -20,7 +20,7 @@
  */
 #include "tools/lockctl/hold/hold.h"
 
-#include "tools/lockctl/clock.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <assert.h>
 #include <errno.h>

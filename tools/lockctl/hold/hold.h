@@ -11,7 +11,7 @@
 #include "tools/lockctl/hold/front.h"
 #include "tools/lockctl/hold/job.h"
 #include "tools/lockctl/lockctl.h"
-#include "tools/lockctl/loop.h"
+#include "tools/lockctl/client/loop.h"
 #include "tools/lockctl/hold/owner.h"
 
 struct hold;
@@ -66,7 +66,7 @@ struct hold {
     struct lockd_lock *lock;     /* A lock or a leadership; else NULL. */
     struct lockd_handle *handle; /* An open node; else NULL. */
 
-    /* Private to hold.c and hold_*.c, except that kinds may read `phase`. */
+    /* Private to hold.c, client.c, messages.c, options.c and wait.c, but kinds may read `phase`. */
     enum hold_phase phase;
     int exit_code; /* From HOLD_CLOSING on. */
     bool was_held;
@@ -85,7 +85,7 @@ struct hold {
     bool command_ended;            /* Other processes of the job may be left. */
     bool max_reached;              /* The command was stopped because of --max-hold. */
     uint64_t report_running_at_ms; /* When to print which processes still run. */
-    /* The wait, for hold_wait.c: */
+    /* The wait, for wait.c: */
     bool tried_again;    /* After the timeout, to find the reason. */
     uint64_t closed_ms;  /* For how long the lock stays closed, at the last answer. */
     uint64_t look_at_ms; /* When to look what it waits for. */
@@ -101,7 +101,7 @@ struct hold {
 void hold_init(struct hold *h, struct lockctl *ctl, const struct hold_kind *kind,
                void *context);
 
-/* ------------------------------------------------------------- hold_options.c */
+/* ------------------------------------------------------------- options.c */
 
 /* Options that lock, elect and open share, for their option tables.  These have no letter. */
 enum {
@@ -155,7 +155,7 @@ struct hold_syntax {
 bool hold_arguments(struct hold *h, int argc, char **argv, const struct hold_syntax *syntax,
                     const char **ret_value);
 
-/* -------------------------------------------------------------- hold_client.c */
+/* -------------------------------------------------------------- client.c */
 
 /* Makes another client for this process, whose label mentions --min-hold.  Exits if it can't.
  */
@@ -176,7 +176,7 @@ void hold_release(struct hold *h, int exit_code);
 /* For how long it is certainly still held. */
 uint64_t hold_valid_ms(const struct hold *h);
 
-/* ---------------------------------------------------------------- hold_wait.c */
+/* ---------------------------------------------------------------- wait.c */
 
 /* The session is being opened.  On a terminal, hold_explain() then reports a long search. */
 void hold_look_for_master(struct hold *h);
@@ -204,7 +204,7 @@ void hold_on_lock(void *context, const struct lockd_answer *answer);
 void hold_explain(struct hold *h);
 uint64_t hold_explain_in_ms(const struct hold *h);
 
-/* ------------------------------------------------------------ hold_messages.c */
+/* ------------------------------------------------------------ messages.c */
 
 /* `kind->export` and `kind->print` for kinds that have a lock: its token and sequencer. */
 void hold_export_lock(const struct hold *h);

@@ -5,7 +5,7 @@
 #include "tools/lockctl/hold/job.h"
 
 #include "libclient/lockd.h"
-#include "tools/lockctl/clock.h"
+#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/hold/guard.h"
 #include "tools/lockctl/hold/processes.h"
 

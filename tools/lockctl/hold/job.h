@@ -12,7 +12,7 @@
 #ifndef TOOLS_LOCKCTL_HOLD_JOB_H
 #define TOOLS_LOCKCTL_HOLD_JOB_H
 
-#include "tools/lockctl/child.h"
+#include "tools/lockctl/os/child.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -5,7 +5,7 @@
  * lock can hold several locks at the same time.  It acquires them in the order of their names,
  * so two such commands can't deadlock.
  */
-#include "tools/lockctl/clock.h"
+#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/hold/hold.h"
 
 #include <getopt.h>

@@ -6,7 +6,7 @@
  */
 #include "tools/lockctl/tree/archive_target.h"
 
-#include "tools/lockctl/new_file.h"
+#include "tools/lockctl/os/new_file.h"
 #include "tools/lockctl/tree/batch.h"
 #include "tools/lockctl/tree/tar_seal.h"
 

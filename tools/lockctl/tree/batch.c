@@ -4,7 +4,7 @@
  */
 #include "tools/lockctl/tree/batch.h"
 
-#include "tools/lockctl/clock.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -9,7 +9,7 @@
  * Writes belong to a session, so a fail-over doesn't interrupt them.
  */
 #include "paxos/base/hash.h"
-#include "tools/lockctl/acl_list.h"
+#include "tools/lockctl/client/acl_list.h"
 #include "tools/lockctl/tree/calls.h"
 #include "tools/lockctl/tree/folder.h"
 #include "tools/lockctl/tree/import_list.h"

@@ -2,7 +2,7 @@
  *
  * ls.c -- lockctl ls.
  */
-#include "tools/lockctl/read.h"
+#include "tools/lockctl/commands/read.h"
 #include "tools/lockctl/tree/walk.h"
 
 #include <getopt.h>

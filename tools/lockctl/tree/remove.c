@@ -8,7 +8,7 @@
  * fail-over doesn't interrupt them.
  */
 #include "tools/lockctl/tree/walk.h"
-#include "tools/lockctl/once.h"
+#include "tools/lockctl/client/once.h"
 
 #include <assert.h>
 #include <getopt.h>

@@ -26,7 +26,7 @@
 
 #include "libclient/driver/client.h"
 #include "libclient/lockd.h"
-#include "libclient/wire/wire.h"
+#include "libclient/shared/wire/wire.h"
 
 #define ZERO ((struct wire_text){.data = "0000000000000000", .size = 16})
 

@@ -2,8 +2,8 @@
  *
  * test_paused.c -- what a program learns right after its machine was paused.
  */
-#include "libclient/clock/pauses.h"
-#include "libclient/clock/steady.h"
+#include "libclient/shared/clock/pauses.h"
+#include "libclient/shared/clock/steady.h"
 #include "tests/unit/libclient/driver/server.h"
 
 #include <sys/syscall.h>

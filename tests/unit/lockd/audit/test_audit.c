@@ -13,7 +13,7 @@ static void *failing_realloc(void *block, size_t size)
 }
 
 #define realloc failing_realloc
-#include "libclient/wire/text.c"
+#include "libclient/shared/wire/text.c"
 #undef realloc
 
 #include "lockd/audit/audit.h"

@@ -3,7 +3,7 @@
  * Lines of the audit log are valid JSON of a limited size, whatever clients write.
  */
 #include "lockd/audit/line.h"
-#include "paxos/base/group_order.h"
+#include "lease/api/group_order.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,8 +4,8 @@
  */
 #include "lockd/cells/routes.h"
 
-#include "lease/span/message.h"
-#include "libclient/wire/wire.h"
+#include "lease/twophase/message.h"
+#include "libclient/shared/wire/wire.h"
 
 #include <arpa/inet.h>
 #include <poll.h>

@@ -4,7 +4,7 @@
  */
 #include "lockd/clients/clients.h"
 
-#include "lockd/base/clock.h"
+#include "lockd/os/clock.h"
 
 #include <errno.h>
 #include <setjmp.h>

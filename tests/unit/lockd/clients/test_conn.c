@@ -2,9 +2,9 @@
  *
  * Connections: shared notifications, slow readers, and the order in which clients are read.
  */
-#include "lockd/clients/conn_internal.h"
+#include "lockd/clients/conn/internal.h"
 
-#include "lockd/base/clock.h"
+#include "lockd/os/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>

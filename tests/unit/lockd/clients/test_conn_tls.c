@@ -3,9 +3,9 @@
  * Connections with TLS: requests and replies, and how many handshakes may wait for their
  * clients.
  */
-#include "lockd/base/shaker.h"
-#include "lockd/clients/conn_internal.h"
-#include "tests/unit/libclient/tls/certificates.h"
+#include "lockd/os/shaker.h"
+#include "lockd/clients/conn/internal.h"
+#include "tests/unit/libclient/shared/tls/certificates.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
  * A connection that floods a slow service: how long a KeepAlive waits, and what is refused.
  * Time is virtual.
  */
-#include "lockd/clients/conn.h"
+#include "lockd/clients/conn/conn.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/libclient/wire/sample_notifications.h"
-#include "tests/unit/libclient/wire/sample_replies.h"
-#include "tests/unit/libclient/wire/sample_requests.h"
+#include "tests/unit/libclient/shared/wire/sample_notifications.h"
+#include "tests/unit/libclient/shared/wire/sample_replies.h"
+#include "tests/unit/libclient/shared/wire/sample_requests.h"
 
 #define COUNT(table) (sizeof(table) / sizeof((table)[0]))
 

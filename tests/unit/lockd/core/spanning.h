@@ -7,7 +7,7 @@
 #ifndef TESTS_UNIT_LOCKD_CORE_SPANNING_H
 #define TESTS_UNIT_LOCKD_CORE_SPANNING_H
 
-#include "lease/span/span.h"
+#include "lease/twophase/span.h"
 #include "tests/unit/lockd/core/caching.h"
 #include "tests/unit/lockd/core/grouping.h"
 

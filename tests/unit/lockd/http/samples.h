@@ -5,7 +5,7 @@
 #ifndef TESTS_UNIT_LOCKD_HTTP_SAMPLES_H
 #define TESTS_UNIT_LOCKD_HTTP_SAMPLES_H
 
-#include "lockd/http/page.h"
+#include "lockd/http/page/page.h"
 
 struct sample {
     const char *name;

@@ -3,7 +3,7 @@
  * test_page.c -- the web page: its structure, what it shows of each sample, and that names stay
  * text.
  */
-#include "lockd/http/html.h"
+#include "lockd/http/page/html.h"
 #include "tests/unit/lockd/http/samples.h"
 #include "tests/unit/lockd/http/well_formed.h"
 

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * effects.c -- finds which nodes a command may change, before it is applied.
+ *
+ * Client caches must drop these nodes before the command is proposed. Earlier commands may
+ * still be applied before this one, and only the caller knows them. It answers whether one of
+ * them may create or delete a node. Such a node may then be missing or ephemeral. Content and
+ * ACLs don't influence which nodes may change.
+ *
+ * The forecast for each command stands next to the code that executes it.
+ */
+#include "lease/machine/machine.h"
+#include "lease/state/node.h"
+#include "lease/twophase/internal.h"
+#include "paxos/base/pure.h"
+
+/* The command that ends a reservation has no forecast of its own. */
+static bool may_be_replaced(const struct forecast *f, struct bytes path)
+{
+    return f->caller->may_create_or_delete(f->caller->context, path) ||
+           (f->l->spans.reservations > 0 && lease_reserved_near(f->l, path));
+}
+
+bool forecast_may_be_missing(const struct forecast *f, struct bytes path)
+{
+    struct node *node;
+    return node_find(f->l, path, &node) != LEASE_OK || may_be_replaced(f, path);
+}
+
+bool forecast_may_be_ephemeral(const struct forecast *f, struct bytes path)
+{
+    struct node *node;
+    return (node_find(f->l, path, &node) == LEASE_OK && (node->ephemeral || node->timed)) ||
+           may_be_replaced(f, path);
+}
+
+/* Only a file that is directly in acl/ is an ACL. */
+static bool is_acl_file(struct bytes path)
+{
+    return bytes_equal(lease_directory_of(path), bytes_of("acl", 3));
+}
+
+void forecast_change(const struct forecast *f, struct bytes path, unsigned effects)
+{
+    if (is_acl_file(path)) {
+        /* This may change the right to read any node. */
+        f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE);
+    }
+    f->caller->changes(f->caller->context, path, effects);
+}
+
+void forecast_creation(const struct forecast *f, struct bytes path)
+{
+    f->caller->changes(f->caller->context, lease_directory_of(path), LEASE_CHANGES_NODE);
+    forecast_change(f, path, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE);
+}
+
+/* The directory may then be empty. If it is ephemeral, it is deleted too, and so on upwards. */
+void forecast_deletion(const struct forecast *f, struct bytes path)
+{
+    bool is_deleted = true;
+    while (is_deleted && path.size > 0) {
+        forecast_change(
+            f, path, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE | LEASE_CHANGES_VISIBILITY);
+        path = lease_directory_of(path);
+        f->caller->changes(f->caller->context, path, LEASE_CHANGES_NODE);
+        is_deleted = forecast_may_be_ephemeral(f, path);
+    }
+}
+
+void forecast_abandonment(const struct forecast *f, const struct node *node)
+{
+    uint8_t path[LEASE_PATH_MAX];
+    if (node->ephemeral || node->timed) {
+        forecast_deletion(f, bytes_of(path, node_path(node, path)));
+    }
+}
+
+bool forecast_instance_abandonment(const struct forecast *f, uint64_t instance)
+{
+    const struct node *node = node_find_instance(f->l, instance);
+    if (node != NULL) {
+        forecast_abandonment(f, node);
+    }
+    return node != NULL;
+}

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * machine.h -- the functions that execute a command, and that forecast what it may change.
+ */
+#ifndef LEASE_MACHINE_MACHINE_H
+#define LEASE_MACHINE_MACHINE_H
+
+#include "lease/state/state.h"
+
+struct granted;
+struct node;
+struct session;
+
+/* Executes one command, which is not a retry, and for which the principal has the right.
+ * `session` is NULL for one-shot commands. Each function first makes all checks that can refuse
+ * the command, and only then changes the state. */
+typedef enum lease_rc machine_execute(struct lease_state *l, const struct lease_at *at,
+                                      const struct lease_command *c, struct session *session,
+                                      struct lease_result *ret_result);
+machine_execute machine_put, machine_create, machine_delete, machine_set_acl;
+machine_execute machine_open, machine_close;
+machine_execute machine_acquire, machine_release, machine_cancel, machine_timeout;
+machine_execute machine_delay_over;
+machine_execute machine_session_open, machine_session_close, machine_session_expire;
+machine_execute machine_session_end, machine_stretch;
+machine_execute machine_configure;
+machine_execute machine_txn, machine_get;
+machine_execute machine_set_quota;
+machine_execute machine_node_old, machine_clock;
+
+/* Is the lock held on which a write depends, and may the principal ask that? `session` is NULL
+ * for one-shot commands. */
+enum lease_rc guard_check(const struct lease_state *l, const struct lease_guard *guard,
+                          const struct session *session);
+enum lease_rc guard_check_right(const struct lease_state *l, const struct lease_guard *guard,
+                                struct bytes principal, unsigned version,
+                                struct granted *granted);
+
+/* Executes an operation of a transaction that was checked. */
+machine_execute machine_execute_part;
+
+/* Like lease_check_command(), for an operation of a transaction. */
+enum lease_rc machine_check_part(const struct lease_state *l, const struct lease_command *c,
+                                 struct granted *granted);
+
+/* Has the principal all rights that the transaction may need? */
+enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_command *c);
+
+/* The right that an OPEN needs on its node. */
+enum lease_right right_to_open(const struct lease_state *l, const struct lease_command *c);
+
+/* Does the command expect another instance than that of `node`? NULL: the node is missing. */
+bool machine_stale(const struct lease_command *c, const struct node *node);
+
+/* ----------------------------------------------------------------- effects */
+
+struct forecast {
+    const struct lease_state *l;
+    const struct lease_effects *caller;
+};
+
+/* Reports to the caller which nodes the command may change if it is applied later; see
+ * lease_effects(). */
+typedef bool machine_effects(const struct forecast *f, const struct lease_command *c);
+machine_effects effects_put, effects_create, effects_delete, effects_set_acl;
+machine_effects effects_open, effects_close;
+machine_effects effects_acquire, effects_release, effects_cancel, effects_timeout;
+machine_effects effects_delay_over;
+machine_effects effects_session_close, effects_session_expire;
+machine_effects effects_txn, effects_node_old;
+
+/* May the node be missing, or ephemeral, when the command is applied? */
+bool forecast_may_be_missing(const struct forecast *f, struct bytes path);
+bool forecast_may_be_ephemeral(const struct forecast *f, struct bytes path);
+
+/* Report that the node may change, may be created, or may be deleted. */
+void forecast_change(const struct forecast *f, struct bytes path, unsigned effects);
+void forecast_creation(const struct forecast *f, struct bytes path);
+void forecast_deletion(const struct forecast *f, struct bytes path);
+
+/* Reports that the node may lose an opener, a claim or a child. If it is ephemeral, it may then
+ * be deleted. */
+void forecast_abandonment(const struct forecast *f, const struct node *node);
+
+/* The same for the node of this instance. False: it is missing. */
+bool forecast_instance_abandonment(const struct forecast *f, uint64_t instance);
+
+#endif

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * open.c -- the commands by which a session opens and closes nodes.
+ *
+ * Only ephemeral nodes record which sessions have them open. Opening a permanent node just
+ * finds or creates it. All replicas must make the checks in the same order, because the first
+ * that fails is the outcome. To change the order, the command needs a new version.
+ */
+#include "lease/state/lock.h"
+#include "lease/machine/machine.h"
+#include "lease/state/opener.h"
+#include "paxos/base/pure.h"
+
+/* Opening an ephemeral node keeps it alive, and opening a missing one may create it. Both need
+ * the right to write. Otherwise OPEN only finds a node, for which the right to read is enough.
+ */
+enum lease_right right_to_open(const struct lease_state *l, const struct lease_command *c)
+{
+    struct node *node;
+    const bool found = node_find(l, c->path, &node) == LEASE_OK;
+    const bool changes = found ? node->ephemeral : c->kind != 0;
+    return changes ? LEASE_WRITE : LEASE_READ;
+}
+
+/* Does the cell's limit allow another opener? */
+static bool opener_allowed(const struct lease_state *l)
+{
+    return l->counts.opens < l->limits.opens;
+}
+
+static enum lease_rc open_new(struct lease_state *l, const struct lease_at *at,
+                              const struct lease_command *c, const struct node_place *place,
+                              struct session *session, struct lease_result *ret_result)
+{
+    if (c->kind == 0) {
+        return LEASE_NO_NODE;
+    }
+    const struct bytes content = c->kind == LEASE_FILE ? c->content : bytes_of(NULL, 0);
+    const enum lease_rc rc = node_create_allowed(l, place->parent, content.size);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    if (c->ephemeral && !opener_allowed(l)) {
+        return LEASE_LIMIT;
+    }
+    struct node *node = node_create(l, at, place, c->kind, c->ephemeral, content);
+    if (c->ephemeral) {
+        opener_open(l, node, session, c->handle);
+    }
+    node_stat(node, &ret_result->stat);
+    ret_result->created = true;
+    return LEASE_OK;
+}
+
+static enum lease_rc open_existing(struct lease_state *l, const struct lease_command *c,
+                                   struct node *node, struct session *session,
+                                   struct lease_result *ret_result)
+{
+    if (c->kind != 0 && node->kind != c->kind) {
+        return c->kind == LEASE_FILE ? LEASE_NOT_A_FILE : LEASE_NOT_A_DIRECTORY;
+    }
+    if (node->ephemeral && opener_find(session, node->record.key.id, c->handle) == NULL) {
+        if (!opener_allowed(l)) {
+            return LEASE_LIMIT;
+        }
+        opener_open(l, node, session, c->handle);
+    }
+    node_stat(node, &ret_result->stat);
+    return LEASE_OK;
+}
+
+enum lease_rc machine_open(struct lease_state *l, const struct lease_at *at,
+                           const struct lease_command *c, struct session *session,
+                           struct lease_result *ret_result)
+{
+    if (c->kind == LEASE_FILE && c->content.size > LEASE_CONTENT_MAX) {
+        return LEASE_TOO_LARGE;
+    }
+    struct node_place place;
+    const enum lease_rc rc = node_walk(l, c->path, &place);
+    if (rc == LEASE_BAD_PATH) {
+        return rc;
+    }
+    struct node *node = rc == LEASE_OK ? place.node : NULL;
+    const bool must_create = c->if_instance == 0;
+    if (must_create && node != NULL) {
+        return LEASE_EXISTS;
+    }
+    if (!must_create && machine_stale(c, node)) {
+        return LEASE_STALE_INSTANCE;
+    }
+    if (rc != LEASE_OK) {
+        return rc == LEASE_NO_PARENT && c->kind == 0 ? LEASE_NO_NODE : rc;
+    }
+    return node == NULL ? open_new(l, at, c, &place, session, ret_result)
+                        : open_existing(l, c, node, session, ret_result);
+}
+
+/* The key of the node to close; 0: there is none. The instance identifies the node, and the path
+ * is for display only. In a group the instance may come from another cell, and needs the path. */
+static uint64_t key_to_close(const struct lease_state *l, const struct lease_command *c)
+{
+    struct node *node;
+    if (l->group == NULL) {
+        return c->if_instance;
+    }
+    const bool found = node_find(l, c->path, &node) == LEASE_OK;
+    return found && node_instance(node) == c->if_instance ? node->record.key.id : 0;
+}
+
+enum lease_rc machine_close(struct lease_state *l, const struct lease_at *at,
+                            const struct lease_command *c, struct session *session,
+                            struct lease_result *ret_result)
+{
+    (void)ret_result;
+    struct opener *opener = opener_find(session, key_to_close(l, c), c->handle);
+    if (opener != NULL) {
+        struct node *node = opener->node;
+        opener_close(l, opener);
+        node_delete_if_abandoned(l, at, node);
+    }
+    return LEASE_OK;
+}
+
+/* ----------------------------------------------------------------- effects */
+
+bool effects_open(const struct forecast *f, const struct lease_command *c)
+{
+    if (c->kind != 0 && forecast_may_be_missing(f, c->path)) {
+        forecast_creation(f, c->path);
+    }
+    return true;
+}
+
+bool effects_close(const struct forecast *f, const struct lease_command *c)
+{
+    /* The session may still create the node. */
+    return forecast_instance_abandonment(f, key_to_close(f->l, c)) ||
+           f->caller->is_settled(f->caller->context, c->session, /* whole= */ false);
+}

@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "lease/machine/plan.h"
+
+#include "lease/machine/machine.h"
+#include "lease/state/quota.h"
+#include "paxos/base/hash.h"
+#include "paxos/base/pure.h"
+
+/* ------------------------------------------------------------------- nodes */
+
+static bool has_path(const struct hash_link *link, const void *path)
+{
+    return bytes_equal(HASH_ELEMENT(link, const struct planned_node, by_path)->path,
+                       *(const struct bytes *)path);
+}
+
+static struct planned_node *find_changed(const struct plan *plan, struct bytes path)
+{
+    if (plan->count == 0) {
+        return NULL;
+    }
+    struct hash_link *link =
+        hash_table_find(&plan->by_path, hash64(path.data, path.size), has_path, &path);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct planned_node, by_path);
+}
+
+/* The node of this name in the directory; NULL: there will be none. `path` ends with the
+ * name. */
+static struct node *find_child(const struct plan *plan, const struct node *directory,
+                               struct bytes path, struct bytes name)
+{
+    const struct planned_node *changed = find_changed(plan, path);
+    if (changed != NULL) {
+        return changed->exists ? changed->node : NULL;
+    }
+    return node_child(directory, name);
+}
+
+/* Like node_walk(), in the tree as the operations so far will leave it. */
+static enum lease_rc walk(const struct plan *plan, struct bytes path,
+                          struct node_place *ret_place)
+{
+    const enum lease_rc rc = lease_path_check(path);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    const struct planned_node *root = find_changed(plan, bytes_of(path.data, 0));
+    struct node_place place = {.node = root == NULL ? plan->l->root : root->node};
+    struct bytes rest = path;
+    while (rest.size > 0) {
+        if (place.node == NULL) {
+            return LEASE_NO_PARENT;
+        }
+        if (place.node->kind != LEASE_DIRECTORY) {
+            return LEASE_NOT_A_DIRECTORY;
+        }
+        place.parent = place.node;
+        place.name = path_next(&rest);
+        const size_t size = (size_t)(place.name.data - path.data) + place.name.size;
+        place.node = find_child(plan, place.parent, bytes_of(path.data, size), place.name);
+    }
+    *ret_place = place;
+    return LEASE_OK;
+}
+
+/* A copy of the node that the plan may change. `path` must live as long as the plan. */
+static struct planned_node *change(struct plan *plan, struct bytes path,
+                                   const struct node *node)
+{
+    struct planned_node *changed = find_changed(plan, path);
+    if (changed == NULL) {
+        assert(plan->count < plan->capacity);
+        changed = &plan->changed[plan->count];
+        *changed = (struct planned_node){
+            .path = path, .node = plan->nodes + plan->count, .exists = true};
+        hash_table_add(&plan->by_path, &changed->by_path, hash64(path.data, path.size));
+        plan->count++;
+        memcpy(changed->node, node, sizeof *node);
+    }
+    return changed;
+}
+
+/* The nodes and bytes that the next operations count with. */
+static void charge(struct plan *plan, const struct node *directory, struct bytes owner,
+                   int64_t nodes, int64_t bytes)
+{
+    plan->l->planned_nodes += nodes;
+    plan->l->planned_bytes += bytes;
+    quota_plan(plan->l, directory, owner, nodes, bytes);
+}
+
+static void forget_acls(const struct plan *plan, struct planned_node *changed)
+{
+    if (changed->owns_acls) {
+        acls_unref(plan->l, changed->node->acls);
+        changed->owns_acls = false;
+    }
+}
+
+/* --------------------------------------------------------------- operations */
+
+/* The new node has what the checks read. */
+static struct planned_node *create(struct plan *plan, const struct lease_command *c,
+                                   const struct node_place *place, enum lease_kind kind)
+{
+    struct planned_node *directory = change(plan, lease_directory_of(c->path), place->parent);
+    directory->node->children_count++;
+    charge(plan, directory->node, c->principal, 1, (int64_t)c->content.size);
+
+    struct planned_node *created = change(plan, c->path, directory->node);
+    forget_acls(plan, created);
+    created->exists = true;
+    struct node *node = created->node;
+    memset(node, 0, sizeof *node);
+    node->record.key.id = next_number(&plan->instances);
+    node->parent = directory->node;
+    node->acls = acls_for_new(plan->l, directory->node->acls);
+    created->owns_acls = true;
+    node->kind = (uint8_t)kind;
+    node->content_generation = kind == LEASE_FILE || c->content.size > 0;
+    node->content_size = (uint32_t)c->content.size;
+    plan->subject = node;
+    plan->changed_subject = true;
+    plan->created = true;
+    return created;
+}
+
+static enum lease_rc plan_put(struct plan *plan, const struct lease_command *c,
+                              const struct node_place *place)
+{
+    const enum lease_rc rc = check_put(plan->l, c, place);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    if (place->node == NULL) {
+        create(plan, c, place, c->kind == LEASE_DIRECTORY ? LEASE_DIRECTORY : LEASE_FILE);
+        return LEASE_OK;
+    }
+    struct node *node = change(plan, c->path, place->node)->node;
+    charge(plan, node->parent, owner_of(node), 0,
+           (int64_t)c->content.size - (int64_t)node->content_size);
+    next_number(&node->content_generation);
+    node->content_size = (uint32_t)c->content.size;
+    plan->subject = node;
+    plan->changed_subject = true;
+    return LEASE_OK;
+}
+
+/* Like find_number() in node.c, which finds the same number later. */
+static enum lease_rc plan_numbered(struct plan *plan, const struct lease_command *c)
+{
+    uint8_t *number = memory_allocate(plan->l, NUMBERED_PATH_MAX);
+    struct lease_command numbered = *c;
+    struct node_place place;
+    uint64_t instance = plan->instances;
+    numbered.path = numbered_path(c->path, next_number(&instance), number);
+    enum lease_rc rc = walk(plan, numbered.path, &place);
+    for (uint32_t tries = 1; rc == LEASE_OK && place.node != NULL; tries++) {
+        plan->skipped_mortal |= place.node->ephemeral || place.node->timed;
+        instance = number_after(instance, tries);
+        numbered_path(c->path, instance, number);
+        place.node = find_child(plan, place.parent, numbered.path, place.name);
+        rc = tries < LEASE_NUMBER_TRIES_MAX ? LEASE_OK : LEASE_EXISTS;
+    }
+    rc = rc == LEASE_OK ? check_create(plan->l, &numbered, &place) : rc;
+    if (rc != LEASE_OK) {
+        memory_release(plan->l, number, NUMBERED_PATH_MAX);
+        return rc;
+    }
+    plan->instances = instance - 1;
+    create(plan, &numbered, &place, c->kind)->number = number;
+    return LEASE_OK;
+}
+
+static enum lease_rc plan_create(struct plan *plan, const struct lease_command *c,
+                                 const struct node_place *place)
+{
+    const enum lease_rc rc = check_create(plan->l, c, place);
+    if (rc == LEASE_OK) {
+        create(plan, c, place, c->kind);
+    }
+    return rc;
+}
+
+static enum lease_rc plan_delete(struct plan *plan, const struct lease_command *c,
+                                 const struct node_place *place)
+{
+    const enum lease_rc rc = check_delete(c, plan->session, place->node);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    struct planned_node *directory = change(plan, lease_directory_of(c->path), place->parent);
+    struct planned_node *deleted = change(plan, c->path, place->node);
+    directory->node->children_count--;
+    charge(plan, directory->node, owner_of(deleted->node), -1,
+           -(int64_t)deleted->node->content_size);
+    deleted->exists = false;
+    return LEASE_OK;
+}
+
+/* An ACL that an operation before this one creates counts, too. */
+static bool has_acl_file(const struct plan *plan, struct bytes name)
+{
+    uint8_t path[sizeof "acl/" + LEASE_ACL_NAME_MAX];
+    struct writer w = writer_over(path, sizeof path);
+    struct node_place place;
+    write_raw(&w, "acl/", sizeof "acl/" - 1);
+    write_raw(&w, name.data, name.size);
+    return walk(plan, bytes_of(path, w.size), &place) == LEASE_OK && place.node != NULL &&
+           place.node->kind == LEASE_FILE;
+}
+
+static enum lease_rc plan_set_acl(struct plan *plan, const struct lease_command *c,
+                                  const struct node_place *place)
+{
+    const enum lease_rc rc = check_set_acl(c, place->node);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    struct bytes names[LEASE_RIGHTS];
+    if (!new_acl_names(c, place->node->acls, names)) {
+        return LEASE_NO_ACL;
+    }
+    for (int right = 0; right < LEASE_RIGHTS; right++) {
+        if (c->acl[right].size > 0 && !has_acl_file(plan, names[right])) {
+            return LEASE_NO_ACL;
+        }
+    }
+    struct planned_node *changed = change(plan, c->path, place->node);
+    struct acls *acls = acls_intern(plan->l, names, owner_of(changed->node));
+    plan->subject = changed->node;
+    plan->changed_subject = acls != changed->node->acls;
+    changed->node->acl_generation += plan->changed_subject;
+    forget_acls(plan, changed);
+    changed->node->acls = acls;
+    changed->owns_acls = true;
+    return LEASE_OK;
+}
+
+static enum lease_rc plan_get(struct plan *plan, const struct lease_command *c,
+                              struct node *node)
+{
+    if (machine_stale(c, node)) {
+        return LEASE_STALE_INSTANCE;
+    }
+    plan->subject = node;
+    plan->read_bytes += node == NULL ? 0 : node->content_size;
+    if (plan->read_bytes > LEASE_TXN_READS_MAX) {
+        return LEASE_TOO_LARGE;
+    }
+    return plan->l->entry_reads + plan->read_bytes <= LEASE_ENTRY_READS_MAX ? LEASE_OK
+                                                                            : LEASE_LIMIT;
+}
+
+enum lease_rc plan_operation(struct plan *plan, const struct lease_command *c)
+{
+    plan->subject = NULL;
+    plan->changed_subject = false;
+    plan->created = false;
+    if (c->content.size > LEASE_CONTENT_MAX) {
+        return LEASE_TOO_LARGE;
+    }
+    if (c->sequential) {
+        return plan_numbered(plan, c);
+    }
+    struct node_place place = {.node = NULL};
+    const enum lease_rc rc = walk(plan, c->path, &place);
+    if (c->type == LEASE_CMD_GET) {
+        return rc == LEASE_BAD_PATH ? rc
+                                    : plan_get(plan, c, rc == LEASE_OK ? place.node : NULL);
+    }
+    if (c->type == LEASE_CMD_PUT || c->type == LEASE_CMD_CREATE) {
+        if (rc != LEASE_OK) {
+            return rc;
+        }
+        return c->type == LEASE_CMD_PUT ? plan_put(plan, c, &place)
+                                        : plan_create(plan, c, &place);
+    }
+    if (rc == LEASE_NO_PARENT || (rc == LEASE_OK && place.node == NULL)) {
+        return LEASE_NO_NODE;
+    }
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    return c->type == LEASE_CMD_DELETE ? plan_delete(plan, c, &place)
+                                       : plan_set_acl(plan, c, &place);
+}
+
+/* -------------------------------------------------------------------- life */
+
+void plan_begin(struct plan *plan, struct lease_state *l, const struct session *session,
+                uint32_t operations)
+{
+    const uint32_t capacity = 2 * operations;
+    assert(capacity <= PLANNED_NODES_MAX);
+    *plan = (struct plan){.l = l,
+                          .session = session,
+                          .capacity = capacity,
+                          .by_path.buckets = PLANNED_NODES_MAX,
+                          .instances = l->counters.instances};
+    plan->by_path.first = plan->buckets;
+    if (capacity > 0) {
+        plan->changed = memory_allocate(l, capacity * sizeof *plan->changed);
+        plan->nodes = memory_allocate(l, capacity * sizeof *plan->nodes);
+    }
+}
+
+void plan_end(struct plan *plan)
+{
+    struct lease_state *l = plan->l;
+    for (uint32_t i = 0; i < plan->count; i++) {
+        forget_acls(plan, &plan->changed[i]);
+        memory_release(l, plan->changed[i].number, NUMBERED_PATH_MAX);
+    }
+    memory_release(l, plan->changed, plan->capacity * sizeof *plan->changed);
+    memory_release(l, plan->nodes, plan->capacity * sizeof *plan->nodes);
+    l->planned_nodes = 0;
+    l->planned_bytes = 0;
+    quota_plan_end(l);
+}

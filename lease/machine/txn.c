@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * txn.c -- transactions, and writes that depend on a lock.
+ *
+ * A transaction is executed in these steps. Only the last one changes the state:
+ *
+ *     rights        for all conditions and all operations, whichever will be executed
+ *     conditions    they choose one of the two lists of operations
+ *     plan          each operation of that list, as those before it will leave the state
+ *     execution     none can be refused any more
+ *
+ * All of its changes have one revision. The rights are those from before the transaction.
+ */
+#include "lease/state/lock.h"
+#include "lease/machine/machine.h"
+#include "lease/state/outcome.h"
+#include "lease/state/quota.h"
+#include "lease/machine/txn.h"
+#include "paxos/base/pure.h"
+
+/* ----------------------------------------------------------------- guards */
+
+enum lease_rc guard_check(const struct lease_state *l, const struct lease_guard *guard,
+                          const struct session *session)
+{
+    if (guard->path.data == NULL) {
+        return LEASE_OK;
+    }
+    if (guard->token != 0) {
+        const enum lease_rc rc = lease_check_token(l, guard->path, guard->mode, guard->token);
+        return rc == LEASE_OK || rc == LEASE_BAD_PATH ? rc : LEASE_NOT_HELD;
+    }
+    struct node *node = NULL;
+    const enum lease_rc rc = node_find(l, guard->path, &node);
+    if (rc == LEASE_BAD_PATH) {
+        return rc;
+    }
+    return rc == LEASE_OK && session != NULL && session_holds(session, node->record.key.id)
+               ? LEASE_OK
+               : LEASE_NOT_HELD;
+}
+
+/* A token shows whether another session holds a lock, and so needs the right to read it. */
+enum lease_rc guard_check_right(const struct lease_state *l, const struct lease_guard *guard,
+                                struct bytes principal, unsigned version,
+                                struct granted *granted)
+{
+    if (guard->path.data == NULL) {
+        return LEASE_OK;
+    }
+    return guard->token == 0
+               ? lease_path_check(guard->path)
+               : acl_check_path(l, guard->path, principal, LEASE_READ, version, granted);
+}
+
+/* -------------------------------------------------------------- conditions */
+
+bool txn_is_met(const struct lease_state *l, const struct lease_condition *c,
+                const struct session *session)
+{
+    if (c->test == LEASE_IF_HELD) {
+        return guard_check(l, &c->guard, session) == LEASE_OK;
+    }
+    struct node *node = NULL;
+    const bool exists = node_find(l, c->path, &node) == LEASE_OK;
+    const bool locked =
+        locks_closed(l) || (exists && node->lock != NULL &&
+                            node->lock->held_count + node->lock->delayed_count > 0);
+    switch (c->test) {
+    case LEASE_IF_EXISTS:
+        return exists;
+    case LEASE_IF_MISSING:
+        return !exists;
+    case LEASE_IF_GENERATION:
+        return exists ? c->number != 0 && c->number == node->content_generation
+                      : c->number == 0;
+    case LEASE_IF_INSTANCE:
+        return exists && c->number == node_instance(node);
+    case LEASE_IF_CONTENT:
+        return exists && node_has_content(node) && bytes_equal(c->content, node_content(node));
+    case LEASE_IF_LOCKED:
+        return locked;
+    case LEASE_IF_FREE:
+        return !locked;
+    case LEASE_IF_HELD:
+        break;
+    }
+    assert(/* a decoded condition has a valid test */ false);
+    return false;
+}
+
+/* ----------------------------------------------------------------- results */
+
+/* u8 flags | u8 part that was refused | u8 its place in that part | u8 results, then for each:
+ * u8 flags, [stat], [u32 size, content]. */
+enum { RESULT_SUCCEEDED = 1, RESULT_CREATED = 1, RESULT_STAT = 2, RESULT_CONTENT = 4 };
+
+struct writer txn_begin_results(struct lease_state *l, size_t size)
+{
+    if (l->results_capacity < size) {
+        memory_release(l, l->results, l->results_capacity);
+        l->results = memory_allocate(l, size);
+        l->results_capacity = (uint32_t)size;
+    }
+    return writer_over(l->results, size);
+}
+
+void txn_end_results(struct lease_state *l, const struct writer *w,
+                     struct lease_result *ret_result)
+{
+    assert(!w->failed);
+    l->results_size = (uint32_t)w->size;
+    ret_result->results = bytes_of(l->results, l->results_size);
+}
+
+void txn_write_head(struct writer *w, bool succeeded, enum lease_part refused, uint32_t place,
+                    uint32_t count)
+{
+    write_u8(w, succeeded ? RESULT_SUCCEEDED : 0);
+    write_u8(w, (uint8_t)refused);
+    write_u8(w, (uint8_t)place);
+    write_u8(w, (uint8_t)count);
+}
+
+struct lease_part_result txn_result_of(const struct lease_command *operation,
+                                       const struct lease_result *result)
+{
+    struct lease_part_result part = {.stat = result->stat, .created = result->created};
+    if (operation->type == LEASE_CMD_GET && result->stat.content_generation > 0) {
+        part.content = result->results.size > 0 ? result->results : bytes_of("", 0);
+    }
+    return part;
+}
+
+void txn_write_result(struct writer *w, const struct lease_part_result *result)
+{
+    const bool has_stat = result->stat.instance != 0;
+    const bool has_content = result->content.data != NULL;
+    write_u8(w, (uint8_t)((result->created ? RESULT_CREATED : 0) |
+                          (has_stat ? RESULT_STAT : 0) | (has_content ? RESULT_CONTENT : 0)));
+    if (has_stat) {
+        stat_encode(&result->stat, w);
+    }
+    if (has_content) {
+        write_bytes(w, result->content);
+    }
+}
+
+static enum lease_rc refuse(struct lease_state *l, enum lease_rc rc, bool succeeded,
+                            enum lease_part part, uint32_t place,
+                            struct lease_result *ret_result)
+{
+    struct writer w = txn_begin_results(l, RESULTS_HEAD);
+    txn_write_head(&w, succeeded, part, place, /* count= */ 0);
+    txn_end_results(l, &w, ret_result);
+    return rc;
+}
+
+struct lease_txn_result lease_txn_result(struct bytes results)
+{
+    struct lease_txn_result result = {.reader = reader_over(results)};
+    result.succeeded = read_u8(&result.reader) == RESULT_SUCCEEDED;
+    result.refused = (enum lease_part)read_u8(&result.reader);
+    result.place = read_u8(&result.reader);
+    result.count = read_u8(&result.reader);
+    return result;
+}
+
+void lease_next_result(struct lease_txn_result *results, struct lease_part_result *ret_result)
+{
+    const uint8_t flags = read_u8(&results->reader);
+    *ret_result = (struct lease_part_result){.created = (flags & RESULT_CREATED) != 0};
+    if ((flags & RESULT_STAT) != 0) {
+        ret_result->stat = stat_decode(&results->reader);
+    }
+    if ((flags & RESULT_CONTENT) != 0) {
+        ret_result->content = read_bytes(&results->reader);
+    }
+}
+
+/* ------------------------------------------------------------------ rights */
+
+/* What the operations of one list delete. */
+struct deleted {
+    struct bytes paths[LEASE_TXN_MAX];
+    uint32_t count;
+};
+
+/* A node that was deleted and is created again gets the ACLs of its directory, and so do all
+ * nodes that are created below it. The old ACLs give no right to that, so the principal needs
+ * the right in the directory, too. */
+static enum lease_rc check_recreation(const struct lease_state *l,
+                                      const struct lease_command *operation,
+                                      const struct deleted *deleted, struct granted *granted)
+{
+    enum lease_rc rc = LEASE_OK;
+    for (uint32_t i = 0; i < deleted->count && rc == LEASE_OK; i++) {
+        if (deleted->paths[i].size > 0 &&
+            lease_is_at_or_below(operation->path, deleted->paths[i])) {
+            struct lease_command in_directory = *operation;
+            in_directory.path = lease_directory_of(deleted->paths[i]);
+            in_directory.sequential = false;
+            rc = machine_check_part(l, &in_directory, granted);
+        }
+    }
+    return rc;
+}
+
+/* The transaction's principal needs all of them, also those for the operations that will not be
+ * executed. So a missing right shows at the first use, and not only when a condition fails. */
+enum lease_rc txn_find_denied(const struct lease_state *l, const struct lease_command *c,
+                              enum lease_part *ret_part, uint32_t *ret_place)
+{
+    struct lease_parts parts = lease_parts_of(c);
+    const unsigned version = lease_command_version(c);
+    struct granted granted;
+    granted.count = 0;
+    enum lease_rc rc = LEASE_OK;
+    *ret_part = LEASE_PART_IF;
+    for (uint32_t i = 0; i < parts.conditions && rc == LEASE_OK; i++) {
+        struct lease_condition condition;
+        lease_next_condition(&parts, &condition);
+        *ret_place = i;
+        rc = condition.test == LEASE_IF_HELD
+                 ? guard_check_right(l, &condition.guard, c->principal, version, &granted)
+                 : acl_check_path(l, condition.path, c->principal, LEASE_READ, version,
+                                  &granted);
+    }
+    struct deleted deleted;
+    deleted.count = 0;
+    for (uint32_t i = 0; i < parts.then + parts.otherwise && rc == LEASE_OK; i++) {
+        struct lease_command operation;
+        lease_next_operation(&parts, &operation);
+        *ret_part = i < parts.then ? LEASE_PART_THEN : LEASE_PART_ELSE;
+        *ret_place = i < parts.then ? i : i - parts.then;
+        deleted.count = *ret_place == 0 ? 0 : deleted.count;
+        rc = machine_check_part(l, &operation, &granted);
+        rc = rc == LEASE_OK ? check_recreation(l, &operation, &deleted, &granted) : rc;
+        if (operation.type == LEASE_CMD_DELETE) {
+            deleted.paths[deleted.count++] = operation.path;
+        }
+    }
+    return rc;
+}
+
+enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_command *c)
+{
+    enum lease_part part;
+    uint32_t place;
+    return txn_find_denied(l, c, &part, &place);
+}
+
+/* --------------------------------------------------------------- execution */
+
+/* Also sets `results` to the content. */
+enum lease_rc machine_get(struct lease_state *l, const struct lease_at *at,
+                          const struct lease_command *c, struct session *session,
+                          struct lease_result *ret_result)
+{
+    (void)at;
+    (void)session;
+    struct node *node = NULL;
+    if (node_find(l, c->path, &node) == LEASE_OK) {
+        node_stat(node, &ret_result->stat);
+        ret_result->results = node_content(node);
+    }
+    return LEASE_OK;
+}
+
+static void execute(struct lease_state *l, const struct lease_at *at,
+                    const struct lease_command *c, struct session *session, struct writer *w)
+{
+    struct lease_result result = {.created = c->type == LEASE_CMD_CREATE};
+    const enum lease_rc rc = machine_execute_part(l, at, c, session, &result);
+    assert(rc == LEASE_OK); /* The plan has accepted it. */
+    (void)rc;
+    const struct lease_part_result part = txn_result_of(c, &result);
+    txn_write_result(w, &part);
+}
+
+/* `parts` is at the first operation. */
+static struct txn_list choose_list(struct lease_parts parts, bool succeeded)
+{
+    struct lease_command skipped;
+    for (uint32_t i = 0; i < parts.then && !succeeded; i++) {
+        lease_next_operation(&parts, &skipped);
+    }
+    return (struct txn_list){.next = parts,
+                             .count = succeeded ? parts.then : parts.otherwise,
+                             .succeeded = succeeded};
+}
+
+struct txn_list txn_list_of(const struct lease_command *c, bool succeeded)
+{
+    struct lease_parts parts = lease_parts_of(c);
+    struct lease_condition skipped;
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        lease_next_condition(&parts, &skipped);
+    }
+    return choose_list(parts, succeeded);
+}
+
+/* The directories of deleted nodes may be abandoned now. */
+static void delete_abandoned(struct lease_state *l, const struct lease_at *at,
+                             struct lease_parts operations, uint32_t count)
+{
+    for (; count > 0; count--) {
+        struct lease_command operation;
+        struct node *directory = NULL;
+        lease_next_operation(&operations, &operation);
+        if (operation.type == LEASE_CMD_DELETE &&
+            node_find(l, lease_directory_of(operation.path), &directory) == LEASE_OK) {
+            node_delete_if_abandoned(l, at, directory);
+        }
+    }
+}
+
+void txn_execute(struct lease_state *l, const struct lease_at *at, struct txn_list list,
+                 struct session *session, size_t read_bytes, struct lease_result *ret_result)
+{
+    struct writer w =
+        txn_begin_results(l, RESULTS_HEAD + list.count * (size_t)RESULT_MAX + read_bytes);
+    txn_write_head(&w, list.succeeded, LEASE_PART_NONE, /* place= */ 0, list.count);
+    l->is_txn = true;
+    struct lease_parts next = list.next;
+    for (uint32_t i = 0; i < list.count; i++) {
+        struct lease_command operation;
+        lease_next_operation(&next, &operation);
+        execute(l, at, &operation, session, &w);
+    }
+    l->is_txn = false;
+    delete_abandoned(l, at, list.next, list.count);
+    txn_end_results(l, &w, ret_result);
+}
+
+enum lease_rc machine_txn(struct lease_state *l, const struct lease_at *at,
+                          const struct lease_command *c, struct session *session,
+                          struct lease_result *ret_result)
+{
+    enum lease_part part;
+    uint32_t place = 0;
+    enum lease_rc rc = txn_find_denied(l, c, &part, &place);
+    if (rc != LEASE_OK) {
+        return refuse(l, rc, /* succeeded= */ false, part, place, ret_result);
+    }
+    struct lease_parts parts = lease_parts_of(c);
+    bool succeeded = true;
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        struct lease_condition condition;
+        lease_next_condition(&parts, &condition);
+        succeeded = succeeded && txn_is_met(l, &condition, session);
+    }
+    const struct txn_list list = choose_list(parts, succeeded);
+
+    struct plan plan;
+    plan_begin(&plan, l, session, list.count);
+    struct lease_parts next = list.next;
+    for (place = 0; place < list.count && rc == LEASE_OK; place++) {
+        struct lease_command operation;
+        lease_next_operation(&next, &operation);
+        rc = guard_check(l, &operation.guard, session);
+        rc = rc == LEASE_OK ? plan_operation(&plan, &operation) : rc;
+    }
+    const size_t read_bytes = plan.read_bytes;
+    l->entry_reads += rc == LEASE_OK ? read_bytes : 0;
+    plan_end(&plan);
+    if (rc != LEASE_OK) {
+        return refuse(l, rc, succeeded, succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE,
+                      place - 1, ret_result);
+    }
+    txn_execute(l, at, list, session, read_bytes, ret_result);
+    return LEASE_OK;
+}
+
+/* ----------------------------------------------------------------- effects */
+
+bool txn_deletes(const struct lease_command *c)
+{
+    struct lease_parts parts = txn_list_of(c, /* succeeded= */ true).next;
+    struct lease_command operation = {.type = LEASE_CMD_GET};
+    for (uint32_t i = 0; i < parts.then + parts.otherwise && operation.type != LEASE_CMD_DELETE;
+         i++) {
+        lease_next_operation(&parts, &operation);
+    }
+    return operation.type == LEASE_CMD_DELETE;
+}
+
+bool effects_txn(const struct forecast *f, const struct lease_command *c)
+{
+    const bool may_recreate = txn_deletes(c); /* What an operation before has deleted. */
+    struct lease_parts parts = txn_list_of(c, /* succeeded= */ true).next;
+    struct lease_command operation;
+    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+        lease_next_operation(&parts, &operation);
+        if (operation.type == LEASE_CMD_PUT && may_recreate) {
+            forecast_creation(f, operation.path);
+        } else if (operation.type != LEASE_CMD_GET) {
+            lease_effects(f->l, &operation, f->caller);
+        }
+    }
+    return true;
+}

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * acl_index.c -- see acl_index.h.
+ */
+#include "lease/state/acl_index.h"
+
+#include "paxos/base/hash.h"
+
+#include "paxos/base/pure.h"
+
+enum {
+    SIZE_BITS = 8,
+    ENTRY_SIZE_MAX = (1 << SIZE_BITS) - 1, /* No client has a longer name. */
+};
+
+static_assert(LEASE_CONTENT_MAX <= 1 << (32 - SIZE_BITS), "an element has room for any offset");
+
+/* --------------------------------------------------------------- one index */
+
+static size_t index_size(uint32_t capacity)
+{
+    return sizeof(struct acl_index) + capacity * sizeof(uint32_t);
+}
+
+/* The element that has the entry, or else the unused one for it.  The seed depends on all lines,
+ * so the author of a list can't choose entries that collide. */
+static uint32_t position_of(const struct acl_index *index, struct bytes entry)
+{
+    const uint8_t *content = index->file->content;
+    const uint64_t hash = hash64_seeded(entry.data, entry.size, index->file->checksum);
+    for (uint32_t at = (uint32_t)(hash % index->capacity);; at = (at + 1) % index->capacity) {
+        const uint32_t found = index->entries[at];
+        if (found == 0 ||
+            bytes_equal(entry, bytes_of(content + (found >> SIZE_BITS), found & ENTRY_SIZE_MAX))) {
+            return at;
+        }
+    }
+}
+
+bool acl_index_has(const struct acl_index *index, struct bytes entry)
+{
+    return entry.size > 0 && index->entries[position_of(index, entry)] != 0;
+}
+
+static struct acl_index *build(const struct lease_state *l, const struct node *file,
+                               uint64_t *work)
+{
+    uint32_t capacity = 1; /* At most half of the elements are used. */
+    for (struct bytes rest = acl_lines(file); rest.size > 0;) {
+        capacity += acl_next_entry(&rest).size > 0 ? 2 : 0;
+    }
+    struct acl_index *index = l->allocator.allocate(l->allocator.context, index_size(capacity));
+    if (index == NULL) {
+        l->allocator.exhausted(l->allocator.context);
+    }
+    memset(index, 0, index_size(capacity));
+    index->file = file;
+    index->capacity = capacity;
+    for (struct bytes rest = acl_lines(file); rest.size > 0;) {
+        const struct bytes entry = acl_next_entry(&rest);
+        if (entry.size > 0 && entry.size <= ENTRY_SIZE_MAX) {
+            index->entries[position_of(index, entry)] =
+                (uint32_t)(entry.data - file->content) << SIZE_BITS | (uint32_t)entry.size;
+        }
+        acl_follow_entry(l, entry, &index->included, work);
+    }
+    *work += file->content_size / ACL_WORK_BYTES;
+    return index;
+}
+
+/* -------------------------------------------------------------- all indexes */
+
+static struct acl_index *index_at(const struct tree_link *link)
+{
+    return link == NULL ? NULL : tree_entry(link, struct acl_index, by_file);
+}
+
+static int compare_file(const void *file, const struct tree_link *link)
+{
+    return tree_compare_numbers(((const struct node *)file)->record.key.id,
+                                index_at(link)->file->record.key.id);
+}
+
+const struct acl_index *acl_index_of(const struct lease_state *l, const struct node *file,
+                                     uint64_t *work)
+{
+    struct tree *indexes = (struct tree *)&l->acl_indexes; /* A query may fill a cache. */
+    struct acl_index *index = index_at(tree_find(indexes, file, compare_file));
+    if (index == NULL) {
+        index = build(l, file, work);
+        tree_insert(indexes, file, &index->by_file, compare_file);
+    }
+    return index;
+}
+
+static void drop(struct lease_state *l, struct acl_index *index)
+{
+    if (index != NULL) {
+        tree_remove(&l->acl_indexes, &index->by_file);
+        l->allocator.release(l->allocator.context, index, index_size(index->capacity));
+    }
+}
+
+void acl_indexes_update(struct lease_state *l, const struct node *node, bool exists_changed)
+{
+    if (node->parent->parent != l->root ||
+        !bytes_equal(node_name(node->parent), bytes_of("acl", 3))) {
+        return;
+    }
+    if (exists_changed) {
+        acl_indexes_release(l); /* Any ACL may include it. */
+    } else {
+        drop(l, index_at(tree_find(&l->acl_indexes, node, compare_file)));
+    }
+}
+
+void acl_indexes_release(struct lease_state *l)
+{
+    while (l->acl_indexes.root != NULL) {
+        drop(l, index_at(l->acl_indexes.root));
+    }
+}

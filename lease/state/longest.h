@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * longest.h -- the locks in the order in which their holdings or their queues began.
+ *
+ * An operator looks first at what is held or awaited for longest. Two heaps answer that without
+ * a pass over all locks. Newcomers are the last in order, so to add one costs O(1). The heaps
+ * are an index: they are neither stored nor part of the digest.
+ *
+ * A lock with places has the place of its first holder, which counts from its acquire: that is
+ * what its token tells.
+ */
+#ifndef LEASE_STATE_LONGEST_H
+#define LEASE_STATE_LONGEST_H
+
+#include "lease/state/lock.h"
+
+/* Call these when the lock has got its first holder, and its token; and when it has lost the
+ * last one. The token may change only in between. */
+void longest_add_held(struct lease_state *l, struct lock *lock);
+void longest_remove_held(struct lease_state *l, struct lock *lock);
+
+/* Call these after `first_waiting` was set, and before it changes. */
+void longest_add_awaited(struct lease_state *l, struct lock *lock);
+void longest_remove_awaited(struct lease_state *l, struct lock *lock);
+
+void longest_release(struct lease_state *l); /* Both heaps. */
+
+/* L20  One heap has exactly the locks that are held, the other those with waiters. Returns the
+ *      memory of both. */
+size_t longest_check(const struct lease_state *l, uint64_t held, uint64_t awaited);
+
+#endif

@@ -1,0 +1,443 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quota.c -- see quota.h.
+ */
+#include "lease/state/quota.h"
+
+#include "lease/machine/machine.h"
+#include "lease/twophase/internal.h"
+#include "paxos/base/pure.h"
+
+/* ------------------------------------------------------------------ owners */
+
+static struct owner *owner_by_name(struct tree_link *link)
+{
+    return link == NULL ? NULL : tree_entry(link, struct owner, by_name);
+}
+
+static int compare_name(const void *name, const struct tree_link *link)
+{
+    return bytes_compare(*(const struct bytes *)name,
+                         owner_name(tree_entry(link, const struct owner, by_name)));
+}
+
+static struct owner *owner_find(const struct lease_state *l, struct bytes name)
+{
+    return name.size == 0 ? NULL : owner_by_name(tree_find(&l->owners, &name, compare_name));
+}
+
+struct owner *owner_intern(struct lease_state *l, struct bytes name)
+{
+    assert(name.size <= LEASE_PRINCIPAL_MAX);
+    struct owner *owner = owner_find(l, name);
+    if (owner == NULL && name.size > 0) {
+        owner = memory_allocate(l, sizeof *owner + name.size);
+        memset(owner, 0, sizeof *owner);
+        owner->name_size = (uint8_t)name.size;
+        memcpy(owner->name, name.data, name.size);
+        tree_insert(&l->owners, &name, &owner->by_name, compare_name);
+    }
+    if (owner != NULL) {
+        owner->uses++;
+    }
+    return owner;
+}
+
+void owner_unref(struct lease_state *l, struct owner *owner)
+{
+    if (owner != NULL && --owner->uses == 0) {
+        tree_remove(&l->owners, &owner->by_name);
+        memory_release(l, owner, sizeof *owner + owner->name_size);
+    }
+}
+
+/* ------------------------------------------------------------------- usage */
+
+struct quota *quota_of(const struct lease_state *l, const struct node *directory)
+{
+    if (!directory->limited) {
+        return NULL;
+    }
+    const struct record_key key = {RECORD_QUOTA, directory->record.key.id, 0};
+    struct record *record = record_from(l, key);
+    assert(record != NULL && record->key.id == key.id);
+    return quota_of_record(record);
+}
+
+/* The next quota that counts what is in `*up`. Moves `*up` to the directory above it. */
+static struct quota *next_quota(const struct lease_state *l, const struct node **up)
+{
+    struct quota *quota = NULL;
+    while (*up != NULL && quota == NULL) {
+        quota = quota_of(l, *up);
+        *up = (*up)->parent;
+    }
+    return quota;
+}
+
+static void add(struct usage *usage, int64_t nodes, int64_t bytes)
+{
+    usage->nodes += (uint64_t)nodes;
+    usage->bytes += (uint64_t)bytes;
+}
+
+void usage_add(struct lease_state *l, const struct node *node, int64_t nodes, int64_t bytes)
+{
+    struct owner *owner = node->acls == NULL ? NULL : node->acls->owner;
+    if (owner != NULL) {
+        add(&owner->used, nodes, bytes);
+    }
+    if (l->limited_directories > 0) {
+        const struct node *up = node->parent;
+        struct quota *quota;
+        while ((quota = next_quota(l, &up)) != NULL) {
+            add(&quota->used, nodes, bytes);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ checks */
+
+static const struct usage *used(const struct quota *quota)
+{
+    return quota->directory != NULL ? &quota->used : &quota->owner->used;
+}
+
+/* What doesn't grow is allowed, even above a quota that was lowered. */
+static bool fits(uint64_t before, int64_t planned, uint64_t more, uint64_t most)
+{
+    return more == 0 || before + (uint64_t)planned + more <= most;
+}
+
+static bool allows(const struct quota *quota, uint64_t nodes, uint64_t bytes)
+{
+    const struct usage taken = {.nodes = used(quota)->nodes + quota->reserved.nodes,
+                                .bytes = used(quota)->bytes + quota->reserved.bytes};
+    return fits(taken.nodes, quota->planned_nodes, nodes, quota->most.nodes) &&
+           fits(taken.bytes, quota->planned_bytes, bytes, quota->most.bytes);
+}
+
+/* The first quota that forbids it; NULL: none does. */
+static const struct quota *forbidding(const struct lease_state *l, const struct node *directory,
+                                      struct bytes owner, uint64_t nodes, uint64_t bytes)
+{
+    if (l->records[RECORD_QUOTA].root == NULL) {
+        return NULL;
+    }
+    const struct owner *principal = owner_find(l, owner);
+    if (principal != NULL && principal->quota != NULL &&
+        !allows(principal->quota, nodes, bytes)) {
+        return principal->quota;
+    }
+    const struct quota *quota;
+    while ((quota = next_quota(l, &directory)) != NULL && allows(quota, nodes, bytes)) {
+    }
+    return quota;
+}
+
+enum lease_rc quota_check(const struct lease_state *l, const struct node *directory,
+                          struct bytes owner, uint64_t nodes, uint64_t bytes)
+{
+    const struct quota *quota = forbidding(l, directory, owner, nodes, bytes);
+    if (quota == NULL) {
+        return LEASE_OK;
+    }
+    /* Only explains the refusal, and isn't part of the replicated state. */
+    ((struct lease_state *)l)->refused_by = quota;
+    return LEASE_QUOTA;
+}
+
+/* ---------------------------------------------------------------- planning */
+
+static void plan(struct lease_state *l, struct quota *quota, int64_t nodes, int64_t bytes)
+{
+    if (!quota->is_planned) {
+        quota->is_planned = true;
+        quota->planned_next = l->planned_quotas;
+        l->planned_quotas = quota;
+    }
+    quota->planned_nodes += nodes;
+    quota->planned_bytes += bytes;
+}
+
+static void reserve(struct lease_state *l, struct quota *quota, int64_t nodes, int64_t bytes)
+{
+    (void)l;
+    add(&quota->reserved, nodes, bytes);
+}
+
+/* Calls `count` for each quota that counts a node of this owner in the directory. */
+static void count_in_all(struct lease_state *l, const struct node *directory,
+                         struct bytes owner,
+                         void (*count)(struct lease_state *, struct quota *, int64_t, int64_t),
+                         int64_t nodes, int64_t bytes)
+{
+    if (l->records[RECORD_QUOTA].root == NULL) {
+        return;
+    }
+    const struct owner *principal = owner_find(l, owner);
+    if (principal != NULL && principal->quota != NULL) {
+        count(l, principal->quota, nodes, bytes);
+    }
+    struct quota *quota;
+    while ((quota = next_quota(l, &directory)) != NULL) {
+        count(l, quota, nodes, bytes);
+    }
+}
+
+void quota_plan(struct lease_state *l, const struct node *directory, struct bytes owner,
+                int64_t nodes, int64_t bytes)
+{
+    count_in_all(l, directory, owner, plan, nodes, bytes);
+}
+
+void quota_reserve(struct lease_state *l, const struct node *directory, struct bytes owner,
+                   int64_t nodes, int64_t bytes)
+{
+    count_in_all(l, directory, owner, reserve, nodes, bytes);
+}
+
+void quota_plan_end(struct lease_state *l)
+{
+    while (l->planned_quotas != NULL) {
+        struct quota *quota = l->planned_quotas;
+        l->planned_quotas = quota->planned_next;
+        quota->planned_next = NULL;
+        quota->planned_nodes = 0;
+        quota->planned_bytes = 0;
+        quota->is_planned = false;
+    }
+}
+
+/* ----------------------------------------------------------------- records */
+
+void quota_release(struct lease_state *l, struct quota *quota)
+{
+    owner_unref(l, quota->owner); /* NULL, unless the whole state is released. */
+    memory_release(l, quota, sizeof *quota);
+}
+
+/* The quota is gone. Its record releases the memory. */
+void quota_remove(struct lease_state *l, struct quota *quota)
+{
+    assert(!quota->is_planned);
+    if (quota->directory != NULL) {
+        quota->directory->limited = false;
+        l->limited_directories--;
+    } else {
+        quota->owner->quota = NULL;
+        owner_unref(l, quota->owner);
+        quota->owner = NULL;
+    }
+    record_removed(l, &quota->record);
+}
+
+/* The nodes of a tree of children, and all below them. A walk over a large tree mostly waits
+ * for memory, so both subtrees are fetched before the first one is visited. Trees are balanced
+ * and paths limited, so the recursion is at most some 2,000 calls deep. */
+static void count_nodes(const struct tree_link *link, struct usage *usage)
+{
+    while (link != NULL) {
+        const struct node *node = tree_entry(link, const struct node, by_name);
+        for (int side = 0; side < 2; side++) {
+            if (link->child[side] != NULL) {
+                const struct node *next =
+                    tree_entry(link->child[side], const struct node, by_name);
+                __builtin_prefetch(&next->by_name);
+                __builtin_prefetch(&next->content_size);
+            }
+        }
+        usage->nodes++;
+        usage->bytes += node->content_size;
+        count_nodes(node->children.root, usage);
+        count_nodes(link->child[0], usage);
+        link = link->child[1];
+    }
+}
+
+/* All nodes below the directory. */
+static struct usage count_below(const struct node *directory)
+{
+    struct usage usage = {0};
+    count_nodes(directory->children.root, &usage);
+    return usage;
+}
+
+static struct quota *add_quota(struct lease_state *l, struct record_key key,
+                               struct node *directory, struct bytes owner, struct usage most)
+{
+    struct quota *quota = memory_allocate(l, sizeof *quota);
+    memset(quota, 0, sizeof *quota);
+    quota->most = most;
+    quota->directory = directory;
+    if (directory != NULL) {
+        quota->used = count_below(directory);
+        directory->limited = true;
+        l->limited_directories++;
+    } else {
+        quota->owner = owner_intern(l, owner);
+        quota->owner->quota = quota;
+    }
+    record_added(l, &quota->record, key);
+    return quota;
+}
+
+/* u8 version | u64 nodes | u64 bytes | u8 length, the principal or nothing. */
+void quota_encode(const struct quota *quota, struct writer *w)
+{
+    write_u8(w, RECORD_VERSION);
+    write_u64(w, quota->most.nodes);
+    write_u64(w, quota->most.bytes);
+    write_short(w, owner_name(quota->owner));
+}
+
+static bool is_limit(struct usage most)
+{
+    return most.nodes != LEASE_QUOTA_NONE || most.bytes != LEASE_QUOTA_NONE;
+}
+
+bool load_quota(struct lease_state *l, struct record_key key, struct reader *r)
+{
+    const struct usage most = {.nodes = read_u64(r), .bytes = read_u64(r)};
+    const struct bytes owner = read_short(r);
+    struct node *directory = key.sub == 1 ? NULL : node_find_instance(l, key.id);
+    const bool of_directory = directory != NULL && directory->kind == LEASE_DIRECTORY &&
+                              !directory->limited && key.sub > key.id &&
+                              key.sub <= l->counters.instances && owner.size == 0;
+    const bool of_principal = key.sub == 1 && key.id >= 1 && key.id <= l->counters.instances &&
+                              lease_principal_valid(owner);
+    if (!read_done(r) || !is_limit(most) || !(of_directory || of_principal)) {
+        return false;
+    }
+    const struct owner *known = owner_find(l, owner);
+    if (known != NULL && known->quota != NULL) {
+        return false;
+    }
+    record_loaded(l, &add_quota(l, key, directory, owner, most)->record);
+    return true;
+}
+
+/* ----------------------------------------------------------------- command */
+
+static enum lease_rc find_subject(const struct lease_state *l, const struct lease_command *c,
+                                  struct node **ret_directory, struct quota **ret_quota)
+{
+    *ret_directory = NULL;
+    *ret_quota = NULL;
+    if (c->owner.data != NULL) {
+        if (!lease_principal_valid(c->owner)) {
+            return LEASE_BAD_PATH;
+        }
+        const struct owner *owner = owner_find(l, c->owner);
+        *ret_quota = owner == NULL ? NULL : owner->quota;
+        return LEASE_OK;
+    }
+    const enum lease_rc rc = node_find(l, c->path, ret_directory);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    if ((*ret_directory)->kind != LEASE_DIRECTORY) {
+        return LEASE_NOT_A_DIRECTORY;
+    }
+    *ret_quota = quota_of(l, *ret_directory);
+    return LEASE_OK;
+}
+
+static struct record_key new_key(struct lease_state *l, const struct node *directory)
+{
+    const uint64_t number = next_number(&l->counters.instances);
+    l->counters_changed = true;
+    return directory != NULL
+               ? (struct record_key){RECORD_QUOTA, directory->record.key.id, number}
+               : (struct record_key){RECORD_QUOTA, number, 1};
+}
+
+void quota_import(struct lease_state *l, struct node *directory, struct usage most)
+{
+    add_quota(l, new_key(l, directory), directory, /* owner= */ bytes_of(NULL, 0), most);
+}
+
+enum lease_rc machine_set_quota(struct lease_state *l, const struct lease_at *at,
+                                const struct lease_command *c, struct session *session,
+                                struct lease_result *ret_result)
+{
+    (void)at;
+    (void)session;
+    (void)ret_result;
+    struct node *directory;
+    struct quota *quota;
+    const enum lease_rc rc = find_subject(l, c, &directory, &quota);
+    const struct usage most = {.nodes = c->quota_nodes, .bytes = c->quota_bytes};
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    if (!is_limit(most)) {
+        if (quota != NULL) {
+            quota_remove(l, quota);
+        }
+    } else if (quota != NULL) {
+        quota->most = most;
+        record_changed(l, &quota->record);
+    } else {
+        growth_count_all(l, -1);
+        add_quota(l, new_key(l, directory), directory, c->owner, most);
+        growth_count_all(l, 1);
+    }
+    return LEASE_OK;
+}
+
+/* ----------------------------------------------------------------- queries */
+
+void quota_view(const struct quota *quota, struct lease_quota *ret_quota)
+{
+    *ret_quota = (struct lease_quota){.nodes = quota->most.nodes,
+                                      .bytes = quota->most.bytes,
+                                      .used_nodes = used(quota)->nodes,
+                                      .used_bytes = used(quota)->bytes,
+                                      .principal = owner_name(quota->owner)};
+    if (quota->directory != NULL) {
+        ret_quota->path_size = (uint16_t)node_path(quota->directory, ret_quota->path);
+    }
+}
+
+bool lease_quota_refusing(const struct lease_state *l, struct lease_quota *ret_quota)
+{
+    if (l->refused_by != NULL) {
+        quota_view(l->refused_by, ret_quota);
+    }
+    return l->refused_by != NULL;
+}
+
+bool lease_quota_forbidding(const struct lease_state *l, struct bytes path,
+                            struct bytes principal, uint64_t bytes,
+                            struct lease_quota *ret_quota)
+{
+    struct node *node = NULL;
+    const bool exists = node_find(l, path, &node) == LEASE_OK;
+    const uint64_t more =
+        exists ? (bytes > node->content_size ? bytes - node->content_size : 0) : bytes;
+    struct bytes up = lease_directory_of(path);
+    struct node *directory = NULL;
+    while (node_find(l, up, &directory) != LEASE_OK && up.size > 0) {
+        up = lease_directory_of(up);
+    }
+    const struct quota *quota = forbidding(
+        l, directory, exists ? owner_name(node->acls->owner) : principal, exists ? 0 : 1, more);
+    if (quota != NULL) {
+        quota_view(quota, ret_quota);
+    }
+    return quota != NULL;
+}
+
+bool lease_quota_next(const struct lease_state *l, struct lease_quota *quota)
+{
+    const struct record_key after = {RECORD_QUOTA, quota->key[0], quota->key[1] + 1};
+    struct record *record = record_from(l, after);
+    if (record == NULL) {
+        return false;
+    }
+    quota_view(quota_of_record(record), quota);
+    quota->key[0] = record->key.id;
+    quota->key[1] = record->key.sub;
+    return true;
+}

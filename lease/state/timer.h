@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * timer.h -- files that are deleted when they were not written for a time.
+ *
+ * The master's keeper counts that time, and then proposes LEASE_CMD_NODE_OLD. It would begin
+ * anew with each master, and a file that may live for a month would never expire in a cell
+ * whose master changes every week. So the cell has a clock: now and then the master proposes
+ * how much time has passed (LEASE_CMD_CLOCK). It never runs ahead of real time, and a timer
+ * stores what it showed at the last write. The next master continues from there:
+ *
+ *          written            CLOCK                CLOCK            new master
+ *     --------|-----------------|--------------------|------------------|-------->
+ *             '-- not counted --'-- certainly passed-'--- not counted --'
+ *
+ * A CLOCK counts only time that has passed since the one before it was applied. The first one
+ * after the write may have counted time from before it, so the longest possible step,
+ * LEASE_CLOCK_STEP_MS, is left out.
+ */
+#ifndef LEASE_STATE_TIMER_H
+#define LEASE_STATE_TIMER_H
+
+#include "lease/state/node.h"
+
+/* Key: the instance of the node, which is `timed`, and the generation of its content when the
+ * timer began. So another timer of the same node has another key. */
+struct timer {
+    struct record record;
+    struct node *node;
+    uint64_t ttl_ms;
+    uint64_t written_ms; /* The cell's clock at the last write. */
+};
+
+/* The file was created or written by a command with this `ttl_ms`. Begins, renews or ends its
+ * timer. A time outside of the limits becomes the nearest one within. */
+void timer_written(struct lease_state *l, struct node *node, uint64_t ttl_ms);
+
+/* Begins all timers anew, also those that have run out. For a new cell: the old one may have
+ * written any of these files later than this state shows. */
+void timers_renew(struct lease_state *l);
+
+/* For a file that moves between cells: how much of its time has certainly passed, and a timer
+ * that goes on from there. */
+uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer);
+void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
+                  bool expired);
+
+/* Call before a node that is `timed` is deleted. */
+void timer_remove(struct lease_state *l, struct node *node);
+void timer_release(struct lease_state *l, struct timer *timer);
+void timer_encode(const struct timer *timer, struct writer *w);
+
+struct timer *timer_of(const struct lease_state *l, const struct node *node);
+
+static inline struct timer *timer_of_record(struct record *record)
+{
+    assert(record->key.kind == RECORD_TIMER);
+    return tree_entry(record, struct timer, record);
+}
+
+#endif

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * finish.c -- LEASE_CMD_SPAN_STEP: a reservation ends, and its share is executed or not.
+ *
+ * An order must quote the number of the reservation, which ends with it.  So a late or repeated
+ * order finds nothing.
+ */
+#include "lease/state/history.h"
+#include "lease/state/outcome.h"
+#include "lease/twophase/internal.h"
+#include "lease/machine/txn.h"
+#include "paxos/base/pure.h"
+
+/* No correct home commits a list that a vote has refused.  It couldn't be executed. */
+static bool accepts(const struct reservation *r, bool succeeded)
+{
+    return (r->terms.accepted & (succeeded ? ACCEPTS_THEN : ACCEPTS_ELSE)) != 0;
+}
+
+/* Executes a list with the principal, instances and time that its vote has reported. */
+static void execute_share(struct lease_state *l, const struct lease_at *at,
+                          const struct reservation *r, bool succeeded,
+                          struct lease_result *ret_result)
+{
+    const struct lease_command share = share_of(&r->view);
+    struct lease_at voted = *at;
+    voted.wall_ms = r->view.wall_ms;
+    const uint64_t instances = l->counters.instances;
+    l->counters.instances = r->terms.instances;
+    l->spans.executing = true;
+    txn_execute(l, &voted, txn_list_of(&share, succeeded),
+                r->view.session == 0 ? NULL : session_find(l, r->view.session),
+                LEASE_TXN_READS_MAX, ret_result);
+    l->spans.executing = false;
+    assert(l->counters.instances <= instances);
+    l->counters.instances = instances;
+}
+
+/* Grants the locks and deletes the abandoned nodes that the reservation has held back. */
+static void catch_up(struct lease_state *l, const struct lease_at *at,
+                     const struct reservation *r)
+{
+    for (uint32_t i = 0; i < r->view.names; i++) {
+        struct bytes path = r->names[i].path;
+        struct node *node = NULL;
+        while (node_find(l, path, &node) != LEASE_OK) {
+            path = lease_directory_of(path);
+        }
+        lock_serve_queue(l, at, node);
+    }
+}
+
+static void end_reservation(struct lease_state *l, const struct lease_at *at,
+                            struct reservation *r, bool commits, bool succeeded,
+                            struct lease_result *ret_result)
+{
+    reservation_unlink(l, r);
+    machine_set_cause(l, r->view.principal);
+    if (commits) {
+        execute_share(l, at, r, succeeded, ret_result);
+    }
+    catch_up(l, at, r);
+    record_removed(l, &r->record);
+}
+
+/* The reservation that the message quotes; NULL: it has ended. */
+static struct reservation *quoted(const struct lease_state *l, const struct span_message *m)
+{
+    struct reservation *r = reservation_find(l, m->id);
+    return r != NULL && r->view.number == m->reservation &&
+                   r->view.at_home == (m->step == SPAN_DECIDE)
+               ? r
+               : NULL;
+}
+
+/* --------------------------------------------------------------------- home */
+
+/* May the request still get an outcome?  Otherwise returns what its client receives. */
+static enum lease_rc check_request(const struct lease_state *l, const struct reservation *r)
+{
+    if (r->view.session == 0) {
+        return LEASE_OK;
+    }
+    const struct session *session = session_find(l, r->view.session);
+    if (session == NULL || session->ending) {
+        return LEASE_NO_SESSION;
+    }
+    if (session_acknowledged(session, r->view.request)) {
+        return LEASE_ACKNOWLEDGED;
+    }
+    /* A retry then finds that outcome, or is refused as it would have been. */
+    const bool is_taken = outcome_find(l, session, r->view.request) != NULL ||
+                          claim_waiting(session, r->view.request) != NULL;
+    return is_taken || session->outcomes_count >= LEASE_OUTCOMES_MAX ||
+                   session->results_bytes >= LEASE_RESULTS_BYTES_MAX
+               ? LEASE_PAUSED
+               : LEASE_OK;
+}
+
+static enum lease_rc judge(const struct lease_state *l, const struct lease_at *at,
+                           const struct reservation *r, const struct span_decision *decision)
+{
+    const enum lease_rc rc = check_request(l, r);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    /* A cell that the map lacks would count as one that has applied its share. */
+    for (uint32_t i = 0; i < decision->count; i++) {
+        if (group_cell_by_id(&l->group->map, decision->parties[i].cell) == NULL) {
+            return LEASE_PAUSED;
+        }
+    }
+    /* Participants of an earlier master's span may have been told to abort. */
+    return at->epoch == r->view.id.epoch && outcome_is_storable((uint8_t)decision->rc) &&
+                   decision->rc != LEASE_MOVED && decision->results.size <= RESULTS_MAX
+               ? decision->rc
+               : LEASE_PAUSED;
+}
+
+/* The result is that for the client. */
+static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
+                            const struct span_message *m, struct lease_result *ret_result)
+{
+    struct reservation *r = quoted(l, m);
+    struct span_decision decision;
+    if (r == NULL || !span_decision_decode(m->data, &decision)) {
+        return LEASE_PAUSED;
+    }
+    enum lease_rc rc = judge(l, at, r, &decision);
+    rc = rc == LEASE_OK && !accepts(r, m->succeeded) ? LEASE_PAUSED : rc;
+    const bool is_final = rc == decision.rc && outcome_is_storable((uint8_t)rc) &&
+                          check_request(l, r) == LEASE_OK;
+    const uint64_t session = r->view.session;
+    const uint64_t request = r->view.request;
+    end_reservation(l, at, r, /* commits= */ rc == LEASE_OK, m->succeeded, ret_result);
+    if (rc == LEASE_OK && decision.count > 0) {
+        decision_add(l, &(struct lease_decision){.number = m->reservation,
+                                                 .id = m->id,
+                                                 .succeeded = m->succeeded,
+                                                 .count = decision.count,
+                                                 .parties = decision.parties});
+    }
+    ret_result->rc = rc;
+    ret_result->was_ending = rc == LEASE_NO_SESSION && session_find(l, session) != NULL;
+    ret_result->revision = l->counters.revision;
+    ret_result->results = is_final ? decision.results : bytes_of(NULL, 0);
+    if (is_final && session != 0) {
+        outcome_store(l, session_find(l, session), request, ret_result);
+    }
+    return rc;
+}
+
+static void forget(struct lease_state *l, struct bytes numbers)
+{
+    struct reader r = reader_over(numbers);
+    while (read_left(&r) >= sizeof(uint64_t)) {
+        decision_remove(l, read_u64(&r));
+    }
+}
+
+/* ----------------------------------------------------------------- commands */
+
+enum lease_rc machine_span_step(struct lease_state *l, const struct lease_at *at,
+                                const struct lease_command *c, struct session *session,
+                                struct lease_result *ret_result)
+{
+    (void)session;
+    struct span_message m;
+    if (!span_message_decode(c->content, &m)) {
+        return LEASE_OK;
+    }
+    if (m.step == SPAN_DECIDE) {
+        return decide(l, at, &m, ret_result);
+    }
+    struct reservation *r = quoted(l, &m);
+    if (m.step == SPAN_FORGET) {
+        forget(l, m.data);
+    } else if (r != NULL && (m.step == SPAN_COMMIT || m.step == SPAN_ABORT)) {
+        end_reservation(l, at, r, m.step == SPAN_COMMIT && accepts(r, m.succeeded), m.succeeded,
+                        ret_result);
+    }
+    return LEASE_OK;
+}
+
+/* ------------------------------------------------------------ lost cells */
+
+static bool has_missing_top(const struct lease_state *l, const struct reservation *r)
+{
+    for (uint32_t i = 0; i < r->view.names; i++) {
+        if (node_child(l->root, group_top(r->names[i].path)) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool spans_free_missing_tops(struct lease_state *l, const struct lease_at *at, uint64_t lost)
+{
+    bool all_free = true;
+    for (struct reservation *r = reservation_after(l, 0), *next; r != NULL; r = next) {
+        next = reservation_after(l, r->view.number);
+        if (has_missing_top(l, r) && r->view.id.home == lost && !r->view.at_home) {
+            end_reservation(l, at, r, /* commits= */ false, /* succeeded= */ false,
+                            /* ret_result= */ NULL);
+        } else {
+            all_free = all_free && !has_missing_top(l, r);
+        }
+    }
+    return all_free;
+}
+
+/* The conversion changes what the shares were checked against, and their names may have moved
+ * since.  Decisions stay, because other cells may still wait for them. */
+void spans_restored(struct lease_state *l)
+{
+    const struct lease_at at = {.slot = l->slot};
+    struct reservation *r;
+    while ((r = reservation_after(l, 0)) != NULL) {
+        end_reservation(l, &at, r, /* commits= */ false, /* succeeded= */ false,
+                        /* ret_result= */ NULL);
+        l->timers_count = 0;
+        history_clear(l);
+    }
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * growth.c -- counts what reserved shares may add against quotas and the cell's limits.
+ *
+ * The growth isn't stored.  It follows from the share and its nodes, which can't change while
+ * they are reserved.  It covers both lists, and nothing that they free.
+ */
+#include "lease/state/quota.h"
+#include "lease/twophase/internal.h"
+#include "lease/machine/txn.h"
+#include "paxos/base/pure.h"
+
+/* The nearest node above the path that exists. */
+static const struct node *existing_above(const struct lease_state *l, struct bytes path)
+{
+    struct node *node = NULL;
+    do {
+        path = lease_directory_of(path);
+    } while (node_find(l, path, &node) != LEASE_OK);
+    return node;
+}
+
+static void charge_growth(struct lease_state *l, struct bytes path, struct bytes owner,
+                          int64_t nodes, int64_t bytes)
+{
+    l->spans.nodes += nodes;
+    l->spans.bytes += bytes;
+    quota_reserve(l, existing_above(l, path), owner, nodes, bytes);
+}
+
+static void count_write(struct lease_state *l, const struct lease_command *c, bool may_recreate,
+                        int64_t sign)
+{
+    struct node *node = NULL;
+    const bool exists = !c->sequential && node_find(l, c->path, &node) == LEASE_OK;
+    if (!exists || may_recreate) {
+        charge_growth(l, c->path, c->principal, sign, sign * (int64_t)c->content.size);
+    }
+    if (exists && c->content.size > node->content_size) {
+        charge_growth(l, c->path, owner_of(node), /* nodes= */ 0,
+                      sign * (int64_t)(c->content.size - node->content_size));
+    }
+}
+
+void growth_count(struct lease_state *l, const struct reservation *r, int sign)
+{
+    const struct lease_command share = share_of(&r->view);
+    const bool may_recreate = txn_deletes(&share);
+    struct lease_parts parts = txn_list_of(&share, /* succeeded= */ true).next;
+    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+        struct lease_command operation;
+        lease_next_operation(&parts, &operation);
+        if (operation.type == LEASE_CMD_PUT || operation.type == LEASE_CMD_CREATE) {
+            count_write(l, &operation, may_recreate, sign);
+        }
+    }
+}
+
+void growth_count_all(struct lease_state *l, int sign)
+{
+    for (const struct reservation *r = reservation_after(l, 0); r != NULL;
+         r = reservation_after(l, r->view.number)) {
+        growth_count(l, r, sign);
+    }
+}

@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * names.c -- the names that reservations have, and what these forbid.
+ *
+ * Written and read names are in two trees, ordered by path.  The names below a directory are
+ * neighbours there, so a search costs one descent for each component of the path.
+ */
+#include "lease/state/lock.h"
+#include "lease/machine/plan.h"
+#include "lease/twophase/internal.h"
+#include "paxos/base/pure.h"
+
+/* ------------------------------------------------------- names of a command */
+
+static uint32_t add_name(struct span_name *names, uint32_t count, struct bytes path,
+                         enum span_use use)
+{
+    assert(count < SPAN_NAMES_MAX);
+    names[count] = (struct span_name){.path = path, .use = use};
+    return count + 1;
+}
+
+/* 0: the command names no node. */
+static enum span_use use_of(enum lease_command_type type)
+{
+    if (type == LEASE_CMD_PUT || type == LEASE_CMD_CREATE || type == LEASE_CMD_DELETE ||
+        type == LEASE_CMD_SET_ACL) {
+        return SPAN_WRITES;
+    }
+    if (type == LEASE_CMD_OPEN || type == LEASE_CMD_CLOSE || type == LEASE_CMD_ACQUIRE ||
+        type == LEASE_CMD_RELEASE) {
+        return SPAN_LOCKS;
+    }
+    return type == LEASE_CMD_GET ? SPAN_READS : (enum span_use)0;
+}
+
+static uint32_t add_names_of(struct span_name *names, uint32_t count,
+                             const struct lease_command *c)
+{
+    if (use_of(c->type) != 0) {
+        /* The number of a new node depends on all names in its directory. */
+        count = add_name(names, count, c->sequential ? lease_directory_of(c->path) : c->path,
+                         use_of(c->type));
+    }
+    if (c->type == LEASE_CMD_OPEN) { /* It returns the metadata. */
+        count = add_name(names, count, c->path, SPAN_READS);
+    }
+    return c->guard.path.data == NULL ? count
+                                      : add_name(names, count, c->guard.path, SPAN_READS);
+}
+
+uint32_t lease_names_of(const struct lease_command *command,
+                        struct span_name ret_names[SPAN_NAMES_MAX])
+{
+    if (!lease_command_has_parts(command)) {
+        return add_names_of(ret_names, 0, command);
+    }
+    struct lease_parts parts = lease_parts_of(command);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        struct lease_condition c;
+        lease_next_condition(&parts, &c);
+        /* A lock whose holder has failed is not free for others until the decision. */
+        const bool asks_if_free = c.test == LEASE_IF_LOCKED || c.test == LEASE_IF_FREE;
+        count = add_name(ret_names, count, lease_condition_path(&c),
+                         asks_if_free ? SPAN_LOCKS : SPAN_READS);
+    }
+    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+        struct lease_command operation;
+        lease_next_operation(&parts, &operation);
+        count = add_names_of(ret_names, count, &operation);
+    }
+    return count;
+}
+
+bool lease_share_is_placed(const struct lease_command *share)
+{
+    struct span_name names[SPAN_NAMES_MAX];
+    const uint32_t count = lease_names_of(share, names);
+    for (uint32_t i = 0; i < count; i++) {
+        if (lease_path_check(names[i].path) != LEASE_OK ||
+            !group_is_placed(group_top(names[i].path))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* -------------------------------------------------------------------- index */
+
+struct name_key {
+    struct bytes path;
+    uint64_t number;
+};
+
+static const struct reserved_name *name_of(const struct tree_link *link)
+{
+    return link == NULL ? NULL : tree_entry(link, const struct reserved_name, by_path);
+}
+
+static int compare_key(const void *key, const struct tree_link *link)
+{
+    const struct name_key *k = key;
+    const int order = bytes_compare(k->path, name_of(link)->path);
+    return order != 0 ? order : tree_compare_numbers(k->number, name_of(link)->number);
+}
+
+static struct tree *tree_of(struct lease_state *l, const struct reservation *r, bool written)
+{
+    return written || r->is_overtaken ? &l->spans.written : &l->spans.read;
+}
+
+static void add_once(struct lease_state *l, struct reservation *r, struct bytes path,
+                     bool written)
+{
+    const struct name_key key = {.path = path, .number = r->view.number};
+    if (tree_find(&l->spans.written, &key, compare_key) == NULL &&
+        tree_find(&l->spans.read, &key, compare_key) == NULL) {
+        struct reserved_name *name = &r->names[r->view.names++];
+        *name = (struct reserved_name){.path = path, .number = key.number, .written = written};
+        tree_insert(tree_of(l, r, written), &key, &name->by_path, compare_key);
+    }
+}
+
+void reserved_names_add(struct lease_state *l, struct reservation *r)
+{
+    const struct lease_command share = share_of(&r->view);
+    struct span_name names[SPAN_NAMES_MAX];
+    const uint32_t count = lease_names_of(&share, names);
+    r->view.names = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (names[i].use == SPAN_WRITES) {
+            add_once(l, r, names[i].path, /* written= */ true);
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        add_once(l, r, names[i].path, /* written= */ false);
+    }
+}
+
+void reserved_names_remove(struct lease_state *l, struct reservation *r)
+{
+    for (uint32_t i = 0; i < r->view.names; i++) {
+        tree_remove(tree_of(l, r, r->names[i].written), &r->names[i].by_path);
+    }
+}
+
+/* ----------------------------------------------------------------- searches */
+
+/* Each returns the number of a reservation; 0: there is none. */
+
+static const struct reserved_name *first_from(const struct tree *tree, struct bytes path)
+{
+    const struct name_key key = {.path = path};
+    return name_of(tree_find_nearest(tree, &key, compare_key, /* after= */ true));
+}
+
+static uint64_t find_at(const struct tree *tree, struct bytes path)
+{
+    const struct reserved_name *name = first_from(tree, path);
+    return name != NULL && bytes_equal(name->path, path) ? name->number : 0;
+}
+
+static uint64_t find_at_or_above(const struct tree *tree, struct bytes path)
+{
+    uint64_t number = 0;
+    for (; path.size > 0 && number == 0; path = lease_directory_of(path)) {
+        number = find_at(tree, path);
+    }
+    return number;
+}
+
+static uint64_t find_below(const struct tree *tree, struct bytes path)
+{
+    uint8_t text[LEASE_PATH_MAX + 1];
+    struct writer w = writer_over(text, sizeof text);
+    if (path.size > 0) {
+        write_raw(&w, path.data, path.size);
+        write_u8(&w, '/');
+    }
+    const struct reserved_name *name =
+        w.failed ? NULL : first_from(tree, bytes_of(text, w.size));
+    return name != NULL && lease_is_at_or_below(name->path, path) ? name->number : 0;
+}
+
+static uint64_t find_related(const struct tree *tree, struct bytes path)
+{
+    const uint64_t number = find_at_or_above(tree, path);
+    return number != 0 ? number : find_below(tree, path);
+}
+
+uint64_t lease_reserved(const struct lease_state *l, struct bytes path, enum span_use use)
+{
+    const struct span_index *spans = &l->spans;
+    if (spans->reservations == 0) {
+        return 0;
+    }
+    const uint64_t writer = use == SPAN_LOCKS ? find_at_or_above(&spans->written, path)
+                                              : find_related(&spans->written, path);
+    if (writer != 0 || use == SPAN_READS) {
+        return writer;
+    }
+    return use == SPAN_LOCKS ? find_at(&spans->read, path) : find_related(&spans->read, path);
+}
+
+bool lease_reserved_near(const struct lease_state *l, struct bytes path)
+{
+    return lease_reserved(l, path, SPAN_WRITES) != 0;
+}
+
+/* A reservation that puts off a grant of the path's lock, or the deletion of its node or of the
+ * nearest directory.  Spans that only read the name would otherwise take turns for ever. */
+static uint64_t find_putting_off(const struct lease_state *l, struct bytes path)
+{
+    struct node *node = NULL;
+    bool exists = true;
+    for (; node_find(l, path, &node) != LEASE_OK; path = lease_directory_of(path)) {
+        exists = false;
+    }
+    const struct claim *waiter =
+        exists && node->lock != NULL ? node->lock->first_waiting : NULL;
+    const bool is_due = waiter != NULL
+                            ? lock_compatible(l, node->lock, (enum lease_mode)waiter->mode)
+                            : node_abandoned(node);
+    return is_due ? lease_reserved(l, path, SPAN_WRITES) : 0;
+}
+
+uint64_t lease_reserved_against(const struct lease_state *l,
+                                const struct lease_command *command)
+{
+    if (l->spans.reservations == 0) {
+        return 0;
+    }
+    struct span_name names[SPAN_NAMES_MAX];
+    const uint32_t count = lease_names_of(command, names);
+
+    struct node *node;
+    const bool may_create = (command->type == LEASE_CMD_ACQUIRE && command->create) ||
+                            (command->type == LEASE_CMD_OPEN && command->kind != 0);
+    if (may_create && node_find(l, command->path, &node) != LEASE_OK) {
+        names[0].use = SPAN_WRITES;
+    }
+    uint8_t buffer[NUMBERED_PATH_MAX];
+    if (command->sequential) { /* So a queue can be filled while spans take its items. */
+        const struct bytes path =
+            numbered_path(command->path, l->counters.instances + 1, buffer);
+        names[0].path = node_find(l, path, &node) == LEASE_OK ? names[0].path : path;
+    }
+    const bool reserves = command->type == LEASE_CMD_RESERVE ||
+                          (command->type == LEASE_CMD_SPAN && command->subject != 0);
+    uint64_t number = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t other = lease_reserved(l, names[i].path, names[i].use);
+        other = other == 0 && reserves ? find_putting_off(l, names[i].path) : other;
+        /* The oldest one shows whether the command can hope for a turn soon. */
+        number = other != 0 && (number == 0 || other < number) ? other : number;
+    }
+    return number;
+}
+
+static bool has_node(const struct lease_state *l, const struct node *node, bool or_below)
+{
+    if (l->spans.reservations == 0) {
+        return false;
+    }
+    uint8_t text[LEASE_PATH_MAX];
+    const struct bytes path = bytes_of(text, node_path(node, text));
+    return find_at(&l->spans.written, path) != 0 || find_at(&l->spans.read, path) != 0 ||
+           (or_below && (find_below(&l->spans.written, path) != 0 ||
+                         find_below(&l->spans.read, path) != 0));
+}
+
+bool reserved_lock(const struct lease_state *l, const struct node *node)
+{
+    return has_node(l, node, /* or_below= */ false);
+}
+
+bool reserved_node(const struct lease_state *l, const struct node *node)
+{
+    return has_node(l, node, /* or_below= */ true);
+}
+
+void reserved_lock_lost(struct lease_state *l, const struct node *node)
+{
+    uint8_t text[LEASE_PATH_MAX];
+    const struct bytes path = bytes_of(text, node_path(node, text));
+    uint64_t number;
+    while ((number = find_at(&l->spans.read, path)) != 0) {
+        struct reservation *r = reservation_after(l, number - 1);
+        reserved_names_remove(l, r);
+        r->is_overtaken = true;
+        reserved_names_add(l, r);
+        record_changed(l, &r->record);
+    }
+}

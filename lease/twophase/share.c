@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "lease/twophase/share.h"
+
+#include "lease/state/outcome.h"
+#include "lease/machine/txn.h"
+#include "paxos/base/pure.h"
+
+static_assert(GROUP_CELLS_MAX <= 32, "a set of voters has 32 bits");
+
+static uint32_t parts_count(const struct span_layout *layout)
+{
+    return (uint32_t)layout->conditions + layout->then + layout->otherwise;
+}
+
+static enum lease_part part_of(const struct span_layout *layout, uint32_t index)
+{
+    return index < layout->conditions                            ? LEASE_PART_IF
+           : index < (uint32_t)layout->conditions + layout->then ? LEASE_PART_THEN
+                                                                 : LEASE_PART_ELSE;
+}
+
+static uint32_t first_of(const struct span_layout *layout, enum lease_part part)
+{
+    return (part > LEASE_PART_IF ? layout->conditions : 0u) +
+           (part > LEASE_PART_THEN ? layout->then : 0u);
+}
+
+static bool has_foreign_guard(const struct span_layout *layout, uint32_t index)
+{
+    return layout->guard_voter[index] != layout->voter[index];
+}
+
+/* Has this part an element in that part of the voter's share? */
+static bool is_in_share(const struct span_layout *layout, uint32_t index, uint32_t voter,
+                        enum lease_part part)
+{
+    return layout->voter[index] == voter
+               ? part_of(layout, index) == part
+               : layout->guard_voter[index] == voter && part == LEASE_PART_IF;
+}
+
+/* ---------------------------------------------------------------- dividing */
+
+void span_layout_make(const struct lease_command *txn,
+                      uint32_t (*voter_of)(void *context, struct bytes top), void *context,
+                      struct span_layout *ret_layout)
+{
+    struct lease_parts parts = lease_parts_of(txn);
+    struct span_layout *layout = ret_layout;
+    *layout = (struct span_layout){.conditions = (uint8_t)parts.conditions,
+                                   .then = (uint8_t)parts.then,
+                                   .otherwise = (uint8_t)parts.otherwise};
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        struct lease_condition c;
+        lease_next_condition(&parts, &c);
+        layout->voter[i] = (uint8_t)voter_of(context, group_top(lease_condition_path(&c)));
+        layout->guard_voter[i] = layout->voter[i];
+    }
+    for (uint32_t i = parts.conditions; i < parts_count(layout); i++) {
+        struct lease_command c;
+        lease_next_operation(&parts, &c);
+        const uint32_t voter = voter_of(context, group_top(c.path));
+        layout->voter[i] = (uint8_t)voter;
+        layout->guard_voter[i] =
+            (uint8_t)(c.guard.path.data == NULL ? voter
+                                                : voter_of(context, group_top(c.guard.path)));
+        if (c.type != LEASE_CMD_GET) {
+            layout->writers[part_of(layout, i) == LEASE_PART_THEN] |= UINT32_C(1) << voter;
+        }
+    }
+}
+
+static uint32_t count_in_share(const struct span_layout *layout, uint32_t voter,
+                               enum lease_part part)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < parts_count(layout); i++) {
+        count += is_in_share(layout, i, voter, part);
+    }
+    return count;
+}
+
+void span_share_encode(const struct lease_command *txn, const struct span_layout *layout,
+                       uint32_t voter, struct writer *w)
+{
+    lease_parts_begin(w, count_in_share(layout, voter, LEASE_PART_IF),
+                      count_in_share(layout, voter, LEASE_PART_THEN),
+                      count_in_share(layout, voter, LEASE_PART_ELSE));
+    struct lease_parts parts = lease_parts_of(txn);
+    struct lease_condition condition;
+    struct lease_command operation;
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        lease_next_condition(&parts, &condition);
+        if (layout->voter[i] == voter) {
+            lease_condition_encode(&condition, w);
+        }
+    }
+    struct lease_parts operations = parts;
+    for (uint32_t i = parts.conditions; i < parts_count(layout); i++) {
+        lease_next_operation(&parts, &operation);
+        if (is_in_share(layout, i, voter, LEASE_PART_IF)) {
+            lease_condition_encode(
+                &(struct lease_condition){.test = LEASE_IF_HELD, .guard = operation.guard}, w);
+        }
+    }
+    for (uint32_t i = parts.conditions; i < parts_count(layout); i++) {
+        lease_next_operation(&operations, &operation);
+        if (has_foreign_guard(layout, i)) {
+            operation.guard = (struct lease_guard){0};
+        }
+        if (layout->voter[i] == voter) {
+            lease_operation_encode(&operation, w);
+        }
+    }
+}
+
+void span_outline_encode(const struct lease_command *txn, struct writer *w)
+{
+    struct lease_parts parts = lease_parts_of(txn);
+    lease_parts_begin(w, parts.conditions, parts.then, parts.otherwise);
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        struct lease_condition condition;
+        lease_next_condition(&parts, &condition);
+        condition.content.size = 0;
+        lease_condition_encode(&condition, w);
+    }
+    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+        struct lease_command operation;
+        lease_next_operation(&parts, &operation);
+        operation.content.size = 0;
+        lease_operation_encode(&operation, w);
+    }
+}
+
+/* ----------------------------------------------------------------- joining */
+
+/* The first refusal so far. */
+struct refusal {
+    enum lease_rc rc; /* LEASE_OK: there is none. */
+    uint32_t index;
+};
+
+static void note_refusal(struct refusal *first, enum lease_rc rc, uint32_t index)
+{
+    if (first->rc == LEASE_OK || index < first->index) {
+        *first = (struct refusal){.rc = rc, .index = index};
+    }
+}
+
+/* Notes the part that the voter's results name. */
+static void note_refusal_of(struct refusal *first, const struct span_layout *layout,
+                            uint32_t voter, enum lease_rc rc, struct bytes results)
+{
+    const struct lease_txn_result head = lease_txn_result(results);
+    uint32_t place = 0;
+    for (uint32_t i = 0; i < parts_count(layout) && outcome_is_storable((uint8_t)rc); i++) {
+        if (is_in_share(layout, i, voter, head.refused) && place++ == head.place) {
+            note_refusal(first, rc, i);
+            return;
+        }
+    }
+    *first = (struct refusal){.rc = LEASE_PAUSED};
+}
+
+static uint32_t voters_count(const struct span_layout *layout)
+{
+    uint32_t last = 0;
+    for (uint32_t i = 0; i < parts_count(layout); i++) {
+        last = layout->voter[i] > last ? layout->voter[i] : last;
+        last = layout->guard_voter[i] > last ? layout->guard_voter[i] : last;
+    }
+    return last + 1;
+}
+
+/* Sets `ret_unmet` for each condition and each foreign guard that doesn't hold.  True: all
+ * conditions hold. */
+static bool find_unmet(const struct span_layout *layout, const struct span_vote *votes,
+                       bool ret_unmet[LEASE_TXN_MAX])
+{
+    uint32_t next[GROUP_CELLS_MAX] = {0};
+    bool succeeded = true;
+    for (uint32_t i = 0; i < parts_count(layout); i++) {
+        const uint32_t voter = layout->guard_voter[i];
+        if (i < layout->conditions || has_foreign_guard(layout, i)) {
+            const uint32_t bit = next[voter]++;
+            ret_unmet[i] = (votes[voter].unmet[bit / 8] >> bit % 8 & 1) != 0;
+            succeeded = succeeded && !(i < layout->conditions && ret_unmet[i]);
+        }
+    }
+    return succeeded;
+}
+
+static const struct span_branch *branch_of(const struct span_vote *vote, bool succeeded)
+{
+    return succeeded ? &vote->then : &vote->otherwise;
+}
+
+/* Can a client read it?  It becomes part of an outcome, which each retry returns again. */
+static bool is_plausible(const struct lease_stat *stat)
+{
+    const uint64_t numbers = stat->instance | stat->content_generation | stat->lock_generation |
+                             stat->acl_generation | stat->revision | stat->modified_wall_ms |
+                             stat->size | stat->children | stat->lock_token;
+    return stat->instance == 0 || (numbers < LEASE_NUMBER_MAX &&
+                                   (stat->kind == LEASE_FILE || stat->kind == LEASE_DIRECTORY));
+}
+
+/* Writes the results in the order of the operations. */
+static struct refusal merge(const struct span_layout *layout, const struct span_vote *votes,
+                            bool succeeded, struct writer *w)
+{
+    struct lease_txn_result results[GROUP_CELLS_MAX] = {{0}};
+    for (uint32_t voter = 0; voter < voters_count(layout); voter++) {
+        results[voter] = lease_txn_result(branch_of(&votes[voter], succeeded)->results);
+    }
+    const uint32_t first = first_of(layout, succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE);
+    const uint32_t count = succeeded ? layout->then : layout->otherwise;
+    size_t read_bytes = 0;
+    txn_write_head(w, succeeded, LEASE_PART_NONE, /* place= */ 0, count);
+    for (uint32_t i = first; i < first + count; i++) {
+        struct lease_part_result result;
+        lease_next_result(&results[layout->voter[i]], &result);
+        read_bytes += result.content.size;
+        if (results[layout->voter[i]].reader.failed || !is_plausible(&result.stat)) {
+            return (struct refusal){.rc = LEASE_PAUSED};
+        }
+        if (read_bytes > LEASE_TXN_READS_MAX) {
+            return (struct refusal){.rc = LEASE_TOO_LARGE, .index = i};
+        }
+        txn_write_result(w, &result);
+    }
+    return (struct refusal){.rc = LEASE_OK};
+}
+
+/* As in one cell, an operation's guard is checked before the operation. */
+static struct refusal check_list(const struct span_layout *layout,
+                                 const struct span_vote *votes, bool succeeded,
+                                 const bool unmet[LEASE_TXN_MAX])
+{
+    struct refusal first = {.rc = LEASE_OK};
+    for (uint32_t i = layout->conditions; i < parts_count(layout); i++) {
+        if (unmet[i] && (part_of(layout, i) == LEASE_PART_THEN) == succeeded) {
+            note_refusal(&first, LEASE_NOT_HELD, i);
+        }
+    }
+    for (uint32_t voter = 0; voter < voters_count(layout); voter++) {
+        const struct span_branch *branch = branch_of(&votes[voter], succeeded);
+        if (branch->rc != LEASE_OK) {
+            note_refusal_of(&first, layout, voter, branch->rc, branch->results);
+        }
+    }
+    return first;
+}
+
+enum lease_rc span_join(const struct span_layout *layout, const struct span_vote *votes,
+                        struct writer *w)
+{
+    const struct writer empty = *w;
+    struct refusal first = {.rc = LEASE_OK};
+    for (uint32_t voter = 0; voter < voters_count(layout); voter++) {
+        if (votes[voter].rc != LEASE_OK) {
+            note_refusal_of(&first, layout, voter, votes[voter].rc, votes[voter].then.results);
+        }
+    }
+    /* Without all rights, the client must not learn whether the conditions hold. */
+    bool unmet[LEASE_TXN_MAX] = {false};
+    const bool succeeded = first.rc == LEASE_OK && find_unmet(layout, votes, unmet);
+    first = first.rc == LEASE_OK ? check_list(layout, votes, succeeded, unmet) : first;
+    first = first.rc == LEASE_OK ? merge(layout, votes, succeeded, w) : first;
+    if (first.rc != LEASE_OK) {
+        const enum lease_part part = part_of(layout, first.index);
+        *w = empty;
+        txn_write_head(w, succeeded, part, first.index - first_of(layout, part), 0);
+    }
+    return first.rc;
+}

@@ -1,0 +1,434 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * copier.c -- makes one cell's copies of some nodes equal to the originals.
+ *
+ *     read the copies --> read the originals --> equal: done
+ *           ^                   | different
+ *           +---- one transaction, if the copies are as they were read
+ *
+ * The copies are read first, so a state never replaces a newer one that another client has
+ * copied.  The originals are read again after each write, so the last writer leaves the newest
+ * state.  The cell checks the rights of a transaction before its first operation, so a client
+ * can copy the loss of its own rights.
+ *
+ * A client that may not read a node copies what its command did, once.  Then it tests whether
+ * the original is still as it left it.
+ */
+#include "libclient/group/copier.h"
+
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+enum {
+    PASSES_MAX = 32, /* Reached only if other clients keep changing the same nodes. */
+    REFUSALS_MAX =
+        4, /* Another client may be about to copy a directory or list that is needed. */
+    CONTENTS_MAX = 320 * 1024, /* Bytes per transaction; fits into a line in either encoding. */
+    ACL_NAME_MAX = 64,
+};
+
+/* A node as it was read in one cell. */
+struct seen {
+    bool readable; /* Otherwise all up to `acl_readable` is 0. */
+    bool exists;
+    struct wire_stat stat;
+    uint64_t ttl_ms;
+    bool acl_readable;
+    char acl[WIRE_RIGHTS][ACL_NAME_MAX + 1];
+};
+
+struct node {
+    struct seen original, copy;
+    char *content; /* Of the original; owned.  NULL: it has none, or wasn't read. */
+    size_t content_size;
+    bool in_transaction;
+    bool written; /* This copier has changed the copy. */
+};
+
+enum step { READ_COPIES, READ_ORIGINALS, WRITE, TEST_ORIGINALS, DONE };
+
+struct copier {
+    struct errand errand;
+    const struct copier_task *task;
+    struct engine *target;
+    char cell[ENGINE_CELL_MAX];
+    enum step next, running;
+    uint32_t passes, refusals;
+    uint64_t epoch; /* Of the newest map that either cell has shown. */
+    struct node nodes[];
+};
+
+struct transaction {
+    struct wire_request operations[WIRE_TXN_MAX];
+    uint32_t count;
+    size_t bytes;
+};
+
+/* ------------------------------------------------------------------ reading */
+
+static void read_all(struct copier *k, uint64_t now_ms, struct engine *e)
+{
+    static const enum operation methods[] = {OP_NODE_STAT, OP_NODE_GET_ACL, OP_NODE_GET};
+    const size_t count = e == k->target ? 2 : 3;
+    for (uint32_t i = 0; i < k->task->count; i++) {
+        for (size_t m = 0; m < count; m++) {
+            const struct wire_request read = request_for(methods[m], k->task->changes[i].name);
+            errand_ask(&k->errand, now_ms, e, &read, i, /* routed= */ false);
+        }
+    }
+}
+
+static void take_content(struct copier *k, struct node *n, const struct wire_reply *reply)
+{
+    free(n->content);
+    n->content_size = reply->content.size;
+    n->content = reply->error == WIRE_OK ? malloc(n->content_size + 1) : NULL;
+    if (n->content != NULL) {
+        errand_copy_text(n->content, n->content_size + 1, reply->content.data, n->content_size);
+    } else if (reply->error == WIRE_OK) {
+        errand_fail(&k->errand, LOCKD_E_NO_MEMORY, 0, "out of memory");
+    }
+}
+
+static void take_read(struct copier *k, const struct call *c, const struct wire_reply *reply)
+{
+    struct node *n = &k->nodes[c->tag];
+    struct seen *seen = k->running == READ_COPIES ? &n->copy : &n->original;
+    const bool missing = reply->error == WIRE_NO_NODE || reply->error == WIRE_WRONG_KIND;
+    k->epoch = reply->group_epoch > k->epoch ? reply->group_epoch : k->epoch;
+    if (reply->error != WIRE_OK && reply->error != WIRE_DENIED && !missing) {
+        errand_refused(&k->errand, c->tag, reply);
+    } else if (c->request.method == OP_NODE_GET) {
+        take_content(k, n, reply);
+    } else if (c->request.method == OP_NODE_STAT) {
+        seen->readable = reply->error != WIRE_DENIED;
+        seen->exists = reply->error == WIRE_OK;
+        seen->stat = reply->stat;
+        seen->ttl_ms = reply->ttl_ms;
+    } else {
+        seen->acl_readable = reply->error == WIRE_OK;
+        for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+            errand_copy_text(seen->acl[i], sizeof seen->acl[i], reply->acl[i].data,
+                             reply->acl[i].size);
+        }
+    }
+}
+
+/* ---------------------------------------------------------------- comparing */
+
+static bool is_compared(const struct node *n)
+{
+    return n->original.readable && n->copy.readable;
+}
+
+static bool should_exist(const struct node *n, const struct copied_change *change)
+{
+    return n->original.readable ? n->original.exists : change->fate != COPIED_DELETED;
+}
+
+static bool has_other_kind(const struct node *n)
+{
+    return is_compared(n) && n->original.exists && n->copy.exists &&
+           n->original.stat.kind != n->copy.stat.kind;
+}
+
+static bool needs_delete(const struct node *n, const struct copied_change *change)
+{
+    if (is_compared(n)) {
+        return n->copy.exists && (!n->original.exists || has_other_kind(n));
+    }
+    return !should_exist(n, change) && !n->written && (n->copy.exists || !n->copy.readable);
+}
+
+static bool needs_content(const struct node *n, const struct copied_change *change)
+{
+    const struct seen *a = &n->original, *b = &n->copy;
+    const bool is_news = change->fate == COPIED_WRITTEN && !n->written;
+    if (!should_exist(n, change) || has_other_kind(n)) {
+        return false;
+    }
+    if (!is_compared(n)) {
+        return is_news && (change->content.data != NULL || !b->exists);
+    }
+    /* A write renews the time of a file, even with the same content. */
+    return !b->exists || a->stat.size != b->stat.size || a->ttl_ms != b->ttl_ms ||
+           (a->stat.size > 0 && a->stat.checksum != b->stat.checksum) ||
+           (is_news && a->ttl_ms != 0);
+}
+
+static bool needs_acl(const struct node *n, const struct copied_change *change)
+{
+    const bool are_compared = n->original.acl_readable && n->copy.acl_readable;
+    bool needed = false;
+    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        needed |= are_compared ? strcmp(n->original.acl[i], n->copy.acl[i]) != 0
+                               : change->acl[i].data != NULL && !n->written;
+    }
+    return needed && should_exist(n, change) && !has_other_kind(n);
+}
+
+/* ------------------------------------------------------------------ writing */
+
+/* An operation on the instance that was read. */
+static struct wire_request operation_on(const struct node *n, enum operation method,
+                                        const struct copied_change *change)
+{
+    struct wire_request r = request_for(method, change->name);
+    r.if_instance = n->copy.exists ? n->copy.stat.instance : WIRE_ANY;
+    return r;
+}
+
+static struct wire_request content_operation(const struct node *n,
+                                             const struct copied_change *change)
+{
+    const struct seen *original = &n->original, *copy = &n->copy;
+    struct wire_request r = operation_on(n, OP_NODE_PUT, change);
+    r.kind = original->readable ? original->stat.kind : change->kind;
+    r.content =
+        original->readable ? (struct wire_text){n->content, n->content_size} : change->content;
+    r.ttl_ms = !original->readable     ? change->ttl_ms
+               : original->ttl_ms != 0 ? original->ttl_ms
+               : copy->ttl_ms != 0     ? WIRE_NO_TTL
+                                       : 0;
+    if (r.kind == WIRE_DIRECTORY && r.content.data == NULL && !copy->exists) {
+        r.method = OP_NODE_CREATE;
+        return r;
+    }
+    r.has_content = true;
+    r.content = r.content.data != NULL ? r.content : (struct wire_text){.data = "", .size = 0};
+    if (copy->readable && (!copy->exists || copy->stat.generation != 0)) {
+        r.if_generation = copy->stat.generation; /* 0: it must still be missing. */
+    }
+    return r;
+}
+
+static struct wire_request acl_operation(const struct node *n,
+                                         const struct copied_change *change)
+{
+    struct wire_request r = operation_on(n, OP_NODE_SET_ACL, change);
+    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        const struct wire_text read = {n->original.acl[i], strlen(n->original.acl[i])};
+        const bool is_same =
+            n->copy.acl_readable && strcmp(n->original.acl[i], n->copy.acl[i]) == 0;
+        /* A name that stays is left out, because its list may have been deleted. */
+        if (!n->original.acl_readable) {
+            r.acl[i] = change->acl[i];
+        } else if (n->copy.acl_readable ? !is_same : change->acl[i].data != NULL) {
+            r.acl[i] = read;
+        }
+    }
+    r.if_generation = n->copy.exists ? n->copy.stat.acl_generation : WIRE_ANY;
+    return r;
+}
+
+/* What doesn't fit waits for the next pass. */
+static void add(struct transaction *t, struct node *n, struct wire_request operation)
+{
+    t->bytes += operation.content.size + operation.name.size;
+    if (t->count < WIRE_TXN_MAX && (t->count == 0 || t->bytes <= CONTENTS_MAX)) {
+        t->operations[t->count++] = operation;
+        n->in_transaction = true;
+    } else {
+        n->in_transaction = false;
+    }
+}
+
+/* Directories and lists are made before what needs them, and deleted after it. */
+static void fill(struct copier *k, struct transaction *t)
+{
+    const struct copied_change *changes = k->task->changes;
+    for (uint32_t i = 0; i < k->task->count; i++) {
+        k->nodes[i].in_transaction = false;
+        if (needs_content(&k->nodes[i], &changes[i])) {
+            add(t, &k->nodes[i], content_operation(&k->nodes[i], &changes[i]));
+        }
+    }
+    for (uint32_t i = 0; i < k->task->count; i++) {
+        if (needs_acl(&k->nodes[i], &changes[i])) {
+            add(t, &k->nodes[i], acl_operation(&k->nodes[i], &changes[i]));
+        }
+    }
+    for (uint32_t i = k->task->count; i-- > 0;) {
+        if (needs_delete(&k->nodes[i], &changes[i])) {
+            add(t, &k->nodes[i], operation_on(&k->nodes[i], OP_NODE_DELETE, &changes[i]));
+        }
+    }
+}
+
+/* False: an original has changed between its reads, or can't be copied. */
+static bool check_originals(struct copier *k)
+{
+    bool usable = true;
+    for (uint32_t i = 0; i < k->task->count; i++) {
+        const struct node *n = &k->nodes[i];
+        if (n->original.stat.ephemeral) {
+            /* The copy, and the rights that it gives, would stay when the original ends. */
+            errand_fail(&k->errand, LOCKD_E_INVALID, i, "an ephemeral node is not copied");
+        }
+        usable &= !n->original.exists || n->original.stat.generation == 0 || n->content != NULL;
+    }
+    return usable && k->errand.rc == LOCKD_OK;
+}
+
+/* Returns the next step. */
+static enum step write_differences(struct copier *k, uint64_t now_ms)
+{
+    if (!errand_has_map(&k->errand, now_ms, k->target, k->epoch)) {
+        return WRITE;
+    }
+    /* Other clients write to the root cell, and movers copy its ACLs to the other cells. */
+    if (cell_of_member(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
+        errand_fail(&k->errand, LOCKD_E_CONFLICT, 0,
+                    "the cell that was written is no longer the root cell; write it again");
+        return DONE;
+    }
+    if (!check_originals(k)) {
+        return READ_COPIES;
+    }
+    struct transaction *t = calloc(1, sizeof *t);
+    if (t == NULL) {
+        errand_fail(&k->errand, LOCKD_E_NO_MEMORY, 0, "out of memory");
+        return DONE;
+    }
+    fill(k, t);
+    struct wire_request txn = request_for(OP_NODE_TXN, /* name= */ NULL);
+    txn.then = t->operations;
+    txn.then_count = t->count;
+    if (t->count > 0) {
+        errand_ask(&k->errand, now_ms, k->target, &txn, 0, /* routed= */ false);
+    }
+    free(t);
+    return txn.then_count > 0 ? READ_COPIES : TEST_ORIGINALS;
+}
+
+static void take_written(struct copier *k, const struct wire_reply *reply)
+{
+    const bool is_race = reply->error == WIRE_CONFLICT || reply->error == WIRE_EXISTS ||
+                         reply->error == WIRE_STALE_HANDLE;
+    if (reply->error == WIRE_OK) {
+        for (uint32_t i = 0; i < k->task->count; i++) {
+            k->nodes[i].written |= k->nodes[i].in_transaction;
+        }
+    } else if (!is_race && ++k->refusals == REFUSALS_MAX) {
+        errand_refused(&k->errand, 0, reply);
+    } else if (!is_race) {
+        k->errand.backoff = k->refusals;
+    }
+}
+
+/* ---------------------------------------------------------- without reading */
+
+/* Of two writes that require the same generation, the second always fails.  So nothing is
+ * executed, and the place of the refusal shows whether the file has that generation. */
+static void test_originals(struct copier *k, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < k->task->count; i++) {
+        const struct copied_change *change = &k->task->changes[i];
+        if (k->nodes[i].original.readable || change->fate != COPIED_WRITTEN ||
+            change->generation == 0) {
+            continue;
+        }
+        struct wire_request put = request_for(OP_NODE_PUT, change->name);
+        put.kind = change->kind;
+        put.has_content = true;
+        put.content.data = "";
+        put.if_instance = change->instance;
+        put.if_generation = change->generation;
+        const struct wire_request twice[] = {put, put};
+        struct wire_request txn = request_for(OP_NODE_TXN, /* name= */ NULL);
+        txn.then = twice;
+        txn.then_count = 2;
+        errand_ask(&k->errand, now_ms, k->task->origin, &txn, i, /* routed= */ false);
+    }
+}
+
+/* A client that has lost the right to write can't have replaced a newer copy either, unless
+ * that gave it the right back. */
+static void take_test(struct copier *k, const struct wire_reply *reply)
+{
+    if (reply->error != WIRE_DENIED && reply->refused_place == 0) {
+        errand_fail(&k->errand, LOCKD_E_CONFLICT, 0,
+                    "another client has changed it again, and this one may not read it");
+    }
+}
+
+/* -------------------------------------------------------------------- steps */
+
+static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
+                       const struct wire_reply *reply)
+{
+    struct copier *k = LIST_ELEMENT(x, struct copier, errand);
+    (void)now_ms;
+    if (k->running == WRITE) {
+        take_written(k, reply);
+    } else if (k->running == TEST_ORIGINALS) {
+        take_test(k, reply);
+    } else {
+        take_read(k, c, reply);
+    }
+}
+
+static void finish(struct copier *k, uint64_t now_ms)
+{
+    const struct copier_task *task = k->task;
+    for (uint32_t i = 0; i < task->count; i++) {
+        free(k->nodes[i].content);
+    }
+    task->ended(task->context, now_ms, k->cell,
+                k->errand.rc == LOCKD_OK ? NULL : k->errand.why);
+    free(k);
+}
+
+static bool proceed(struct errand *x, uint64_t now_ms)
+{
+    struct copier *k = LIST_ELEMENT(x, struct copier, errand);
+    if (x->rc == LOCKD_E_UNKNOWN && now_ms < x->deadline_ms) {
+        x->rc = LOCKD_OK; /* The connection was lost.  The next pass shows the outcome. */
+        k->next = READ_COPIES;
+    }
+    if (k->next == READ_COPIES && ++k->passes > PASSES_MAX) {
+        errand_fail(x, LOCKD_E_CONFLICT, 0, "other clients keep changing it");
+    }
+    k->running = x->rc == LOCKD_OK ? k->next : DONE;
+    switch (k->running) {
+    case READ_COPIES:
+        read_all(k, now_ms, k->target);
+        x->backoff = 0;
+        k->next = READ_ORIGINALS;
+        break;
+    case READ_ORIGINALS:
+        read_all(k, now_ms, k->task->origin);
+        k->next = WRITE;
+        break;
+    case WRITE:
+        k->next = write_differences(k, now_ms);
+        break;
+    case TEST_ORIGINALS:
+        test_originals(k, now_ms);
+        k->next = DONE;
+        break;
+    case DONE:
+        finish(k, now_ms);
+        return false;
+    }
+    return true;
+}
+
+static const struct errand_kind copier_kind = {.replied = on_replied, .proceed = proceed};
+
+void copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
+                  const char *cell)
+{
+    struct copier *k = calloc(1, sizeof *k + task->count * sizeof k->nodes[0]);
+    if (k == NULL) {
+        task->ended(task->context, now_ms, cell, "out of memory");
+        return;
+    }
+    k->errand = (struct errand){.kind = &copier_kind, .deadline_ms = task->deadline_ms};
+    k->task = task;
+    k->target = target;
+    k->next = READ_COPIES;
+    JOIN(k->cell, cell);
+    errand_run(&k->errand, now_ms);
+}

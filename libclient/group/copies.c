@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * copies.c -- after a write to acl/ or to the root directory, changes the other cells' copies.
+ *
+ * Each cell checks rights by its own copy.  The writer carries the change, with its own rights.
+ * Each cell has a copier of its own, so that one that is down doesn't delay a revocation in the
+ * others.
+ */
+#include "libclient/group/copier.h"
+#include "libclient/group/spread.h"
+#include "libclient/engine/internal.h"
+
+#include <stdlib.h>
+
+#define ROOT "/ls/local"
+
+enum { WHY_MAX = 112 }; /* With it, a detail has room for a cell's name and the advice. */
+
+struct copies {
+    struct errand errand; /* Waits for the map. */
+    struct copier_task task;
+    struct answer *answer;
+    uint64_t epoch;
+    uint32_t running; /* Copiers, and one for the code that begins them. */
+    bool failed;
+    struct wire_request request; /* The program's.  What it points at is in `data`. */
+    struct copied_change changes[WIRE_TXN_MAX];
+    _Alignas(max_align_t) char data[];
+};
+
+static bool is_write(enum operation method)
+{
+    return method == OP_NODE_PUT || method == OP_NODE_CREATE || method == OP_NODE_DELETE ||
+           method == OP_NODE_SET_ACL;
+}
+
+static const struct wire_request *executed(const struct wire_request *r,
+                                           const struct wire_reply *reply, uint32_t *ret_count)
+{
+    if (r->method != OP_NODE_TXN) {
+        *ret_count = 1;
+        return r;
+    }
+    *ret_count = reply->succeeded ? r->then_count : r->otherwise_count;
+    return reply->succeeded ? r->then : r->otherwise;
+}
+
+static bool changes_copied_node(const struct wire_request *r, const struct wire_reply *reply)
+{
+    uint32_t count;
+    const struct wire_request *operations = executed(r, reply, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (is_write(operations[i].method)) {
+            /* A cell refuses a transaction that mixes copied nodes with others. */
+            return !group_is_placed(group_top_of(operations[i].name));
+        }
+    }
+    return false;
+}
+
+/* ------------------------------------------------------------------ changes */
+
+/* A cell that is just joining doesn't accept the group's name yet.  NULL: out of memory. */
+static char *local_name(struct wire_text name)
+{
+    const struct bytes top = group_top_of(name);
+    const size_t size =
+        top.size == 0 ? 0 : name.size - (size_t)((const char *)top.data - name.data);
+    char *local = calloc(1, sizeof ROOT + 1 + size);
+    if (local != NULL) {
+        memcpy(local, ROOT, sizeof ROOT);
+    }
+    if (local != NULL && size > 0) {
+        local[sizeof ROOT - 1] = '/';
+        memcpy(local + sizeof ROOT, top.data, size);
+    }
+    return local;
+}
+
+/* Finds or inserts the change of a node.  NULL: out of memory. */
+static struct copied_change *change_of(struct copies *all, struct wire_text name)
+{
+    char *local = local_name(name);
+    if (local == NULL) {
+        return NULL;
+    }
+    struct copied_change *at = all->changes, *end = at + all->task.count;
+    while (at < end && strcmp(at->name, local) < 0) {
+        at++;
+    }
+    if (at < end && strcmp(at->name, local) == 0) {
+        free(local);
+        return at;
+    }
+    memmove(at + 1, at, (size_t)(end - at) * sizeof *at);
+    *at = (struct copied_change){.name = local};
+    all->task.count++;
+    return at;
+}
+
+static void note_operation(struct copied_change *change, const struct wire_request *r,
+                           const struct wire_stat *stat)
+{
+    if (r->method == OP_NODE_DELETE) {
+        *change = (struct copied_change){.name = change->name, .fate = COPIED_DELETED};
+    } else if (r->method == OP_NODE_SET_ACL) {
+        for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+            change->acl[i] = r->acl[i].data != NULL ? r->acl[i] : change->acl[i];
+        }
+    } else {
+        const bool is_bare = stat->kind == WIRE_DIRECTORY && !r->has_content;
+        const struct wire_text empty = {.data = is_bare ? NULL : ""};
+        change->fate = COPIED_WRITTEN;
+        change->kind = stat->kind;
+        change->content = r->content.size > 0 ? r->content : empty;
+        change->ttl_ms = r->ttl_ms != 0 ? r->ttl_ms : change->ttl_ms;
+        change->instance = stat->instance;
+        change->generation = stat->generation;
+    }
+}
+
+static void note_changes(struct copies *all, const struct wire_reply *reply)
+{
+    const struct wire_result only = {.stat = reply->stat, .name = reply->name};
+    uint32_t count;
+    const struct wire_request *operations = executed(&all->request, reply, &count);
+    for (uint32_t i = 0; i < count && i < WIRE_TXN_MAX; i++) {
+        const struct wire_request *r = &operations[i];
+        const struct wire_result *result = r == &all->request ? &only : &reply->results[i];
+        if (!is_write(r->method)) {
+            continue;
+        }
+        struct copied_change *change =
+            change_of(all, result->name.size > 0 ? result->name : r->name);
+        if (change == NULL) {
+            errand_fail(&all->errand, LOCKD_E_NO_MEMORY, i, "out of memory");
+            return;
+        }
+        note_operation(change, r, &result->stat);
+    }
+}
+
+/* ------------------------------------------------------------------ copiers */
+
+/* `cell` NULL: all cells are concerned. */
+static void explain(struct answer *answer, const char *cell, const char *why)
+{
+    char reason[WHY_MAX];
+    JOIN(reason, why);
+    JOIN(answer->detail, "written, but ", cell != NULL ? "the cell " : "the other cells",
+         cell != NULL ? cell : "", " may lack the change (", reason,
+         "); lockctl group move repairs that");
+    answer->public.rc = LOCKD_E_UNKNOWN;
+}
+
+static void on_copier_ended(void *context, uint64_t now_ms, const char *cell, const char *why)
+{
+    struct copies *all = context;
+    (void)now_ms;
+    if (why != NULL && !all->failed) {
+        all->failed = true;
+        explain(all->answer, cell, why);
+    }
+    if (--all->running > 0) {
+        return;
+    }
+    answer_report(all->task.origin, all->answer, all->answer->public.rc);
+    for (uint32_t i = 0; i < all->task.count; i++) {
+        free(all->changes[i].name);
+    }
+    free(all);
+}
+
+static void begin_copiers(struct copies *all, uint64_t now_ms)
+{
+    const struct group_map *map = group_map_of(all->task.origin);
+    for (const struct group_cell *cell = map->cells; cell < map->cells + map->cells_count;
+         cell++) {
+        struct engine *target = group_engine_of_cell(all->task.origin, cell);
+        char name[GROUP_NAME_MAX + 1];
+        errand_copy_text(name, sizeof name, cell->name.data, cell->name.size);
+        if (target != all->task.origin) {
+            all->running++;
+            copier_begin(&all->task, now_ms, target, name);
+        }
+    }
+}
+
+static bool proceed(struct errand *x, uint64_t now_ms)
+{
+    struct copies *all = LIST_ELEMENT(x, struct copies, errand);
+    if (x->rc == LOCKD_OK && !errand_has_map(x, now_ms, all->task.origin, all->epoch)) {
+        return true;
+    }
+    all->running = 1;
+    if (x->rc == LOCKD_OK) {
+        begin_copiers(all, now_ms);
+    }
+    on_copier_ended(all, now_ms, /* cell= */ NULL, x->rc == LOCKD_OK ? NULL : x->why);
+    return false;
+}
+
+static const struct errand_kind copies_kind = {.proceed = proceed};
+
+bool copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    if (!changes_copied_node(&c->request, reply)) {
+        return false;
+    }
+    struct copies *all = calloc(1, sizeof *all + request_bytes(&c->request));
+    if (all == NULL) {
+        explain(c->answer, /* cell= */ NULL, "out of memory");
+        call_end(c, now_ms, LOCKD_E_UNKNOWN);
+        return true;
+    }
+    request_copy(&all->request, &c->request, all->data);
+    all->errand = (struct errand){.kind = &copies_kind, .deadline_ms = c->deadline_ms};
+    all->task = (struct copier_task){.origin = c->engine,
+                                     .changes = all->changes,
+                                     .deadline_ms = c->deadline_ms,
+                                     .ended = on_copier_ended,
+                                     .context = all};
+    all->epoch = reply->group_epoch;
+    all->answer = c->answer;
+    c->answer = NULL;
+    note_changes(all, reply);
+    call_end(c, now_ms, LOCKD_OK);
+    errand_run(&all->errand, now_ms);
+    return true;
+}

@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * group.c -- the group's lifetime, its engines, and the update after any change.
+ *
+ * An engine stands for the *name* of a cell.  A restored cell has another id and perhaps other
+ * endpoints, but keeps its engine.
+ *
+ * A reply at one engine can move calls to others, and change any whole.  Code that does so only
+ * takes a note.  group_update() acts on the notes before control returns to the driver, when no
+ * caller has a pointer to a call or a part any more.
+ */
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+static struct bytes name_of(const struct engine *e)
+{
+    return bytes_of(e->cell, strlen(e->cell));
+}
+
+/* ------------------------------------------------------------------ lifetime */
+
+bool group_prepare(struct call *c)
+{
+    span_call_wrap(c);
+    return c->session == NULL || lane_attach(c);
+}
+
+static void wrap_all(const struct list *calls)
+{
+    for (struct list *at = calls->next; at != calls; at = at->next) {
+        span_call_wrap(LIST_ELEMENT(at, struct call, at));
+    }
+}
+
+/* False: out of memory. */
+static bool begin(struct engine *home, uint64_t now_ms)
+{
+    struct group *g = calloc(1, sizeof *g);
+    if (g == NULL || !timers_reserve(&home->timers)) {
+        free(g);
+        return false;
+    }
+    g->home = home;
+    g->rerouted = home->newest_revision > 0; /* The home had all names until now. */
+    g->poll_ms = TIMER_NEVER;
+    g->timer.kind = TIMER_GROUP;
+    g->turn = (uint32_t)random_between(&home->endpoints, 0, GROUP_CELLS_MAX - 1);
+    list_init(&g->wholes);
+    list_init(&g->touched);
+    list_init(&g->ended);
+    list_init(&g->unapplied.unchecked);
+    home->group = g;
+    wrap_all(&home->common.paused);
+    wrap_all(&home->common.unsent);
+    for (struct list *at = home->sessions.next, *next; at != &home->sessions; at = next) {
+        struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
+        next = at->next;
+        if (session_alive(s)) {
+            whole_from_session(s, now_ms);
+        }
+    }
+    return true;
+}
+
+void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *request)
+{
+    if (e->group == NULL && (request_spans(request) || request_guard_spans(request))) {
+        e->member.expects_spans = true;
+        if (e->member.group_epoch != 0) {
+            (void)begin(e, now_ms); /* Otherwise the call will lack memory too. */
+        }
+    }
+}
+
+static void free_ended_parts(struct group *g, uint64_t now_ms)
+{
+    while (!list_empty(&g->ended)) {
+        struct lockd_session *p = LIST_ELEMENT(g->ended.next, struct lockd_session, part.at);
+        list_remove(&p->part.at);
+        session_destroy(p, now_ms);
+    }
+}
+
+void group_close(struct engine *home, uint64_t now_ms)
+{
+    struct group *g = home->group;
+    for (struct list *at = g->wholes.next; at != &g->wholes; at = at->next) {
+        session_end(LIST_ELEMENT(at, struct lockd_session, at), now_ms, LOCKD_CLOSED);
+    }
+    free_ended_parts(g, now_ms);
+    for (uint32_t i = 0; i < members_count(g); i++) {
+        struct engine *e = member_at(g, i);
+        if (e->member.take != NULL) {
+            call_end(e->member.take, now_ms, LOCKD_E_CLOSED);
+        }
+        engine_close(e, now_ms);
+    }
+    timers_set(&home->timers, &g->timer, TIMER_NEVER);
+}
+
+void group_destroy_sessions(struct engine *home)
+{
+    struct group *g = home->group;
+    while (!list_empty(&g->wholes)) {
+        session_destroy(LIST_ELEMENT(g->wholes.next, struct lockd_session, at),
+                        /* now_ms= */ 0);
+    }
+}
+
+void group_free(struct engine *home)
+{
+    struct group *g = home->group;
+    while (home->siblings_count > 0) {
+        engine_free(home->siblings[--home->siblings_count]);
+    }
+    assert(g->lanes.count == 0);
+    timers_forget(&home->timers, &g->timer);
+    unapplied_free(g);
+    free(g->lanes.first);
+    free(g->copy);
+    free(g);
+    home->group = NULL;
+}
+
+/* ------------------------------------------------------------------- engines */
+
+struct engine *member_of_cell(const struct group *g, const struct group_cell *cell)
+{
+    for (uint32_t i = 0; i < members_count(g); i++) {
+        if (bytes_equal(name_of(member_at(g, i)), cell->name)) {
+            return member_at(g, i);
+        }
+    }
+    return NULL;
+}
+
+const struct group_cell *cell_of_member(const struct engine *e)
+{
+    const struct group_map *map = group_map_of(e);
+    return map == NULL ? NULL : group_cell_by_name(map, name_of(e));
+}
+
+static void copy_endpoints(const struct group_cell *cell,
+                           char ret_text[GROUP_ENDPOINTS_MAX + 1])
+{
+    memcpy(ret_text, cell->endpoints.data, cell->endpoints.size);
+    ret_text[cell->endpoints.size] = 0;
+}
+
+/* Returns why it has failed; NULL: it hasn't. */
+static const char *add_sibling(struct group *g, const struct group_cell *cell)
+{
+    static_assert((int)GROUP_NAME_MAX < (int)ENGINE_CELL_MAX, "an engine holds the name");
+    struct engine *home = g->home, *e = NULL;
+    char endpoints[GROUP_ENDPOINTS_MAX + 1];
+    if (home->siblings_count == ENGINE_SIBLINGS_MAX) {
+        return "this client has used too many cells of the group; make a new client";
+    }
+    copy_endpoints(cell, endpoints);
+    struct engine_config config = home->config;
+    config.endpoints = endpoints;
+    config.label = home->label;
+    config.seed = group_mix(config.seed + cell->seed);
+    const enum lockd_rc rc =
+        endpoints_name_local(endpoints) ? LOCKD_E_INVALID : engine_new(&config, &e);
+    if (rc != LOCKD_OK) {
+        return rc == LOCKD_E_INVALID ? "the group's map has malformed endpoints for a cell; "
+                                       "correct them with lockctl group"
+                                     : "out of memory";
+    }
+    engine_set_credential(e, home->link.credential);
+    memcpy(e->cell, cell->name.data, cell->name.size);
+    e->home = home;
+    e->group = g;
+    e->member.must_confirm = g->rerouted;
+    e->member.offered = group_hash(cell->endpoints);
+    endpoints_disown(&e->endpoints);
+    home->siblings[home->siblings_count++] = e;
+    e->member.index = home->siblings_count;
+    return NULL;
+}
+
+struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *cell)
+{
+    struct group *g = e->group;
+    struct engine *found = member_of_cell(g, cell);
+    if (found != NULL || g->home->closed) {
+        return found;
+    }
+    const char *why = add_sibling(g, cell);
+    if (why != NULL) {
+        JOIN(g->home->trouble, why);
+        return NULL;
+    }
+    return member_at(g, members_count(g) - 1);
+}
+
+static const char superseded_text[] =
+    "its cell doesn't have the id that the group's map names; if it was restored, readmit it "
+    "with lockctl group add";
+
+/* A removed cell goes on running, and a new one may get its name.  If the cell's map isn't
+ * older than the client's, the client's may be the one that is wrong. */
+static bool is_superseded(const struct engine *e)
+{
+    const struct group_cell *cell = cell_of_member(e);
+    return cell != NULL && e->member.cell_id != 0 && e->member.cell_id != cell->id &&
+           e->member.group_epoch < group_map_of(e)->epoch;
+}
+
+void member_adopt(struct engine *e, uint64_t now_ms)
+{
+    const struct group_cell *cell = cell_of_member(e);
+    if (cell != NULL && e->member.offered != group_hash(cell->endpoints)) {
+        char endpoints[GROUP_ENDPOINTS_MAX + 1];
+        copy_endpoints(cell, endpoints);
+        endpoints_offer(&e->endpoints, endpoints);
+        e->member.offered = group_hash(cell->endpoints);
+    }
+    if (link_connected(&e->link) && is_superseded(e)) {
+        link_leave(e, now_ms, superseded_text);
+    }
+}
+
+bool member_is_searching(const struct engine *e)
+{
+    const struct call *read = e->group->read;
+    const size_t own_calls = read != NULL && read->engine == e ? 1 : 0;
+    return e->link.state != LINK_READY && e->link.state != LINK_REPLICA &&
+           (e->program_calls > own_calls || e->live_sessions > 0 || e->watches.wanted > 0);
+}
+
+const char *group_trouble(const struct engine *home)
+{
+    for (uint32_t i = 0; i < members_count(home->group); i++) {
+        const struct engine *e = member_at(home->group, i);
+        if (member_is_searching(e) && e->trouble[0] != 0) {
+            return e->trouble;
+        }
+    }
+    return NULL;
+}
+
+/* ------------------------------------------------------------------- replies */
+
+const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_status *status)
+{
+    if (e->config.only_cell != NULL) {
+        return NULL;
+    }
+    const bool begins = e->group == NULL && (!e->config.only_given || e->member.expects_spans);
+    if (begins && !begin(e, now_ms)) {
+        return "out of memory";
+    }
+    e->member.group_epoch = status->group_epoch;
+    if (e->config.only_given) {
+        return NULL;
+    }
+    if (!group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16,
+                            &e->member.cell_id)) {
+        e->member.cell_id = 0;
+    }
+    group_note_epoch(e, status->group_epoch);
+    return is_superseded(e) ? superseded_text : NULL;
+}
+
+/* Whether the master has answered from its newest state. */
+static bool confirms(const struct call *c, const struct wire_reply *reply)
+{
+    return reply->has_position && !call_is_replica_read(c) && reply->error != WIRE_MOVED &&
+           reply->error != WIRE_PAUSED && !c->maybe_executed && !c->kind->upkeep &&
+           c->wire_id >> SLOT_BITS > c->engine->member.confirm_after;
+}
+
+bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    struct engine *e = c->engine;
+    if (e->group == NULL) {
+        const uint64_t wire_id = c->wire_id;
+        if (!begin(e, now_ms)) {
+            link_leave(e, now_ms, "out of memory");
+            return true;
+        }
+        if (call_of_id(e, wire_id) == NULL) {
+            return true; /* Its session has ended for lack of memory. */
+        }
+    }
+    group_note_epoch(e, reply->group_epoch);
+    e->member.must_confirm = e->member.must_confirm && !confirms(c, reply);
+    lane_answered(c, reply);
+    if (reply->bind != 0 ||
+        (reply->error == WIRE_OK && c->request.method == OP_SESSION_KEEPALIVE)) {
+        binding_requested(c, now_ms, reply->bind);
+    }
+    const bool is_routed = route_name(c).size > 0;
+    if (reply->error == WIRE_BAD_NAME && is_routed && call_is_replica_read(c)) {
+        call_detach(c);
+        call_require_master(c); /* A replica that lags may not know the group's name. */
+        group_enqueue(c, /* front= */ false);
+        return true;
+    }
+    if (reply->error == WIRE_MOVED && is_routed) {
+        refusal_moved(c, now_ms, reply);
+        return true;
+    }
+    if (reply->error == WIRE_PAUSED && (is_routed || !c->kind->upkeep) && c != e->group->read) {
+        refusal_paused(c, now_ms, reply);
+        return true;
+    }
+    return request_spans(&c->request) ? span_call_answered(c, now_ms, reply)
+                                      : span_call_wrap_refused(c, now_ms, reply);
+}
+
+/* -------------------------------------------------------------------- update */
+
+void group_update(struct engine *e, uint64_t now_ms)
+{
+    struct group *g = e->group;
+    if (g->updating) {
+        g->changed = true;
+        return;
+    }
+    g->updating = true;
+    do {
+        while (!list_empty(&g->touched)) {
+            whole_update(LIST_ELEMENT(g->touched.next, struct lockd_session, whole.touched),
+                         now_ms);
+        }
+        free_ended_parts(g, now_ms);
+        map_update(g, now_ms);
+        g->changed = false;
+        for (uint32_t i = 0; i < members_count(g); i++) {
+            link_update_alone(member_at(g, i), now_ms);
+        }
+    } while (g->changed || !list_empty(&g->touched));
+    map_set_timer(g, now_ms);
+    g->updating = false;
+}

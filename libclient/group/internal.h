@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- what the files of the group's client share; see group.h.
+ */
+#ifndef LIBCLIENT_GROUP_INTERNAL_H
+#define LIBCLIENT_GROUP_INTERNAL_H
+
+#include "libclient/engine/internal.h"
+#include "paxos/base/hash_table.h"
+
+enum {
+    GROUP_HINTS = 4096, /* A hint displaces the one with the same remainder of its hash. */
+};
+
+static_assert(ENGINE_SIBLINGS_MAX < 64, "a set of cells has a bit for each engine");
+
+/* A cell has said where a top-level name is. */
+struct hint {
+    uint64_t name_hash;
+    uint64_t cell;  /* 0: the entry is free. */
+    uint64_t epoch; /* Of the client's map when it got the hint. */
+};
+
+/* The map, and the text at which it points. */
+struct map_copy {
+    struct group_map map;
+    uint8_t text[];
+};
+
+/* See unapplied.c. */
+struct unapplied {
+    struct hash_table records;
+    struct list unchecked; /* The oldest first. */
+    bool is_incomplete;    /* A write has no record, so every read needs the master. */
+};
+
+struct group {
+    struct engine *home;
+    bool updating;
+    bool changed; /* The update must look at all engines once more. */
+
+    struct map_copy *copy; /* NULL: no map has been read. */
+    struct call *read;     /* Of the map; NULL: none is under way. */
+    bool has_tried;        /* The first read has ended. */
+    bool doubts;           /* Another read is due. */
+    struct engine *source; /* Has shown a newer map; NULL: any cell will do. */
+    uint64_t newest_epoch; /* That any cell has shown. */
+    uint64_t read_ms;      /* No read begins before this time. */
+    uint32_t vain_reads;   /* In a row. */
+    uint32_t turn;         /* Spreads choices over the cells. */
+    uint64_t poll_ms;      /* When to look for cells that can't be reached; TIMER_NEVER. */
+    struct timer timer;    /* Among the home's. */
+
+    struct hint hints[GROUP_HINTS];
+    struct engine *avoided; /* While the calls of an unreachable cell are routed anew. */
+    bool rerouted;          /* A name may have changed its engine. */
+
+    struct list wholes; /* Of struct lockd_session. */
+    size_t wholes_count;
+    struct list touched; /* Wholes that need an update. */
+    struct list ended;   /* Parts that are to be freed. */
+    struct hash_table lanes;
+
+    struct unapplied unapplied;
+    struct wire_partner partners[GROUP_CELLS_MAX]; /* Of the call that is being sent. */
+};
+
+/* The home is the first. */
+static inline struct engine *member_at(const struct group *g, uint32_t index)
+{
+    return index == 0 ? g->home : g->home->siblings[index - 1];
+}
+
+static inline uint32_t members_count(const struct group *g)
+{
+    return 1 + g->home->siblings_count;
+}
+
+/* The set that has only the engine's cell. */
+static inline uint64_t set_of(const struct engine *e)
+{
+    return UINT64_C(1) << e->member.index;
+}
+
+#define FOR_EACH_PART(p, s)                                                                    \
+    for (struct lockd_session * (p) = part_after((s), NULL); (p) != NULL;                      \
+         (p) = part_after((s), (p)))
+
+/* The first part of a whole if `p` is NULL.  NULL: there is no further one. */
+static inline struct lockd_session *part_after(const struct lockd_session *s,
+                                               const struct lockd_session *p)
+{
+    struct list *next = p == NULL ? s->whole.parts.next : p->part.at.next;
+    return next == &s->whole.parts ? NULL : LIST_ELEMENT(next, struct lockd_session, part.at);
+}
+
+/* group.c */
+/* NULL: the client hasn't used this cell yet. */
+struct engine *member_of_cell(const struct group *g, const struct group_cell *cell);
+/* NULL: the map doesn't have the engine's cell. */
+const struct group_cell *cell_of_member(const struct engine *e);
+/* Whether the engine is needed, and has no replica to send to. */
+bool member_is_searching(const struct engine *e);
+/* Tells the engine what a new map has for its cell. */
+void member_adopt(struct engine *e, uint64_t now_ms);
+
+/* map.c */
+/* Begins a read that is due. */
+void map_update(struct group *g, uint64_t now_ms);
+void map_set_timer(struct group *g, uint64_t now_ms);
+/* Whether the engine has been searching for longer than a fail-over usually takes. */
+bool member_is_unreachable(const struct engine *e, uint64_t now_ms);
+
+/* route.c */
+/* What follows "/ls/<cell>/"; empty for the root, and for a malformed name. */
+struct bytes route_path_of(struct wire_text name);
+/* The name by which the call is routed; empty: it isn't routed. */
+struct wire_text route_name(const struct call *c);
+/* The client must have a map. */
+const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name);
+void route_hint(struct engine *to, struct wire_text name, uint64_t cell);
+/* Any name may have changed its engine. */
+void route_changed(struct group *g);
+/* Takes the call from a part that has ended, if possible.  It comes again in a new one. */
+void route_rescue(struct call *c, uint64_t now_ms);
+/* Pauses the call until the map is there, or until its lane lets it go on. */
+void route_hold(struct call *c);
+
+/* refusal.c */
+void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+
+/* span.c */
+/* Like wire_txn_next_name(), but yields only the first name below each top-level name. */
+bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name);
+/* Whether it is a plain write that would span as a transaction, because of its lock. */
+bool request_guard_spans(const struct wire_request *r);
+/* Makes such a write a transaction, if no cell may have received it.  It must have no lane. */
+void span_call_wrap(struct call *c);
+/* The same for one that was sent before the client knew of the group, and is refused now. True:
+ * it has dealt with the call. */
+bool span_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+/* These take a call whose request spans.  The first returns the name that is best as `home`. */
+struct wire_text span_call_home(const struct call *c);
+/* For a client without a map: makes the next top-level name `home`.  False: there is none. */
+bool span_call_try_next_home(struct call *c);
+/* The caller must send the call at once. */
+void span_call_add_sessions(struct call *c);
+/* True: it has dealt with the call. */
+bool span_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+
+/* unapplied.c */
+/* The home has committed these operations of the call, whose request spans. */
+void unapplied_note(const struct call *c, uint64_t now_ms,
+                    const struct wire_request *operations, uint32_t count);
+/* Whether a replica might answer this sequential read without the client's own writes. */
+bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
+/* Whether the command might overtake its session's writes.  If so, it has left its queue. */
+bool unapplied_delays(struct call *c, uint64_t now_ms);
+/* The whole is being destroyed. */
+void unapplied_disown(struct group *g, const struct lockd_session *whole);
+void unapplied_free(struct group *g);
+
+/* lane.c */
+/* Gives a new command of a whole its lanes.  False: out of memory. */
+bool lane_attach(struct call *c);
+/* Whether the call is in exactly one lane. */
+bool lane_is_plain(const struct call *c);
+/* Whether it is, and another call is behind it. */
+bool lane_has_later(const struct call *c);
+/* Lets the first call of this lane try again, if there is one. */
+void lane_wake(struct group *g, struct lockd_session *whole, uint64_t top_hash);
+/* The engine that is known to have the lane's name; NULL: none. */
+struct engine *lane_engine(const struct call *c);
+/* Whether it is the call's turn.  If so, the caller must send it. */
+bool lane_admits(struct call *c);
+void lane_answered(struct call *c, const struct wire_reply *reply);
+/* Acknowledges the paused call, and others of its lane, as soon as that keeps their order. */
+void lane_renumber(struct call *c, uint64_t now_ms);
+
+/* parts.c */
+/* Makes a whole of a session, with its state at the cell as the only part.  If memory runs out,
+ * the session expires. */
+void whole_from_session(struct lockd_session *s, uint64_t now_ms);
+/* NULL: the whole has no part at this engine. */
+struct lockd_session *part_at(const struct lockd_session *s, const struct engine *e);
+/* Opens the part if there is none.  NULL: out of memory, or the part is being closed. */
+struct lockd_session *part_for(struct lockd_session *s, struct engine *e);
+/* The part has or requests a holding.  Gives the whole its id, unless the part whose id it has
+ * holds something too. */
+void part_lend_id(struct lockd_session *p);
+/* Whether its lease is renewed in time, and its master is connected. */
+bool part_is_sound(const struct lockd_session *p);
+/* Whether the whole can't go on without the part. */
+bool part_matters(const struct lockd_session *p);
+
+/* binding.c */
+/* The part's cell requests a binding to `cell`, or with 0 none, in its reply to `c`. */
+void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell);
+/* Begins and ends bindings.  True: one exists or is requested, so the parts must be watched. */
+bool bindings_update(struct lockd_session *s, uint64_t now_ms);
+void bindings_part_ended(struct lockd_session *p);
+/* The set of cells to which a directory may take what the part holds, including its own. */
+uint64_t binding_reach(const struct lockd_session *p);
+/* Whether that may lead to a part that has ended. */
+bool binding_dangles(const struct lockd_session *p);
+bool binding_exists(const struct lockd_session *p);
+
+/* holding.c */
+/* The call is about to be sent.  False: not now, because what it requests might be lost. */
+bool holding_requested(struct call *c);
+/* The cell hasn't executed the call, and won't. */
+void holding_refused(struct call *c);
+/* All that the session holds or has requested is at the home. */
+void holdings_adopt(struct lockd_session *s);
+/* What may be in the part's cell may now also be in those of its reach. */
+void holdings_spread(struct lockd_session *p);
+void holdings_locate(struct lockd_session *s, uint64_t now_ms);
+void holdings_stop_locating(struct lockd_session *s);
+
+#endif

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * listing.c -- a page of the group's root directory, merged from the pages of all cells.
+ *
+ * The cells answer at different times.  A directory that moves meanwhile may be in two pages,
+ * or in none: the new cell answers before it arrives, and the old one after it has left.  So
+ * the client asks all cells in rounds, and keeps the names of all rounds.  If no cell's count
+ * of moves differs between two rounds, nothing has moved at some moment between them, and a
+ * directory that was under way is the `given` of its old cell.
+ *
+ * While directories move all the time, the counts always differ, and the client stops after
+ * ROUNDS_MAX rounds.  To be missed then, one directory must make a whole move within each
+ * round.
+ */
+#include "libclient/group/errand.h"
+#include "libclient/group/spread.h"
+#include "libclient/engine/internal.h"
+
+#include <stdlib.h>
+
+enum {
+    ROUNDS_MAX = 6,
+    ENTRIES_MAX = 1000,      /* Of a page, as in one cell. */
+    LEFT_OUT_MAX = 2,        /* Entries of a cell's page: the map, and a copy of the ACLs. */
+    GIVEN = GROUP_CELLS_MAX, /* The tag of a stat of a name that is under way. */
+};
+
+#define ROOT "/ls/local"
+
+struct listing {
+    struct errand errand;
+    struct engine *first; /* Has answered the program's call. */
+    struct answer *answer;
+    struct wire_request request; /* For each cell.  What it points at is in `after`. */
+    struct wire_reply result;    /* Position and level of the first reply. */
+    uint32_t limit;
+    uint32_t rounds;
+    uint64_t epoch;     /* The newest in any reply. */
+    uint64_t map_epoch; /* Of the map of this round. */
+    bool stable;        /* So far, this round agrees with the one before. */
+    uint64_t moves[GROUP_CELLS_MAX];
+    char cells[GROUP_CELLS_MAX][GROUP_NAME_MAX + 1];
+    char last[GROUP_TOP_MAX + 1]; /* Names after it may be missing; "": none is. */
+    struct wire_child *entries;   /* In order; one more than `limit` fit.  Own their names. */
+    uint32_t count;
+    char after[];
+};
+
+static int compare(struct wire_text a, struct wire_text b)
+{
+    return bytes_compare(bytes_of(a.data, a.size), bytes_of(b.data, b.size));
+}
+
+static struct wire_text last_of(const struct listing *l)
+{
+    return (struct wire_text){.data = l->last, .size = strlen(l->last)};
+}
+
+static bool is_in_page(const struct listing *l, struct wire_text name)
+{
+    return compare(name, l->request.after) > 0 &&
+           (l->last[0] == 0 || compare(name, last_of(l)) <= 0);
+}
+
+/* ------------------------------------------------------------------ merging */
+
+static void drop_last(struct listing *l)
+{
+    free((char *)l->entries[--l->count].name.data);
+}
+
+/* The page ends with this name at the latest. */
+static void end_page_at(struct listing *l, struct wire_text name)
+{
+    if (is_in_page(l, name)) {
+        errand_copy_text(l->last, sizeof l->last, name.data, name.size);
+    }
+    while (l->count > 0 && !is_in_page(l, l->entries[l->count - 1].name)) {
+        drop_last(l);
+    }
+}
+
+/* The index of the first entry that isn't before the name. */
+static uint32_t place_of(const struct listing *l, struct wire_text name)
+{
+    uint32_t low = 0;
+    for (uint32_t high = l->count; low < high;) {
+        const uint32_t middle = (low + high) / 2;
+        if (compare(l->entries[middle].name, name) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static void add_entry(struct listing *l, struct wire_child entry)
+{
+    if (!is_in_page(l, entry.name)) {
+        return;
+    }
+    const uint32_t place = place_of(l, entry.name);
+    struct wire_child *at = &l->entries[place];
+    if (place < l->count && compare(at->name, entry.name) == 0) {
+        at->stat = entry.stat;
+        at->denied = entry.denied;
+        return;
+    }
+    char *name = malloc(entry.name.size);
+    if (name == NULL) {
+        errand_fail(&l->errand, LOCKD_E_NO_MEMORY, GIVEN, "out of memory");
+        return;
+    }
+    entry.name.data = memcpy(name, entry.name.data, entry.name.size);
+    memmove(at + 1, at, (l->count++ - place) * sizeof *at);
+    *at = entry;
+    if (l->count > l->limit) {
+        end_page_at(l, l->entries[l->limit - 1].name);
+    }
+}
+
+/* ------------------------------------------------------------------ replies */
+
+/* The stat also completes the move, if that was interrupted. */
+static void ask_for_given(struct listing *l, uint64_t now_ms, struct wire_text given)
+{
+    char top[GROUP_TOP_MAX + 1];
+    char name[sizeof ROOT + sizeof top];
+    errand_copy_text(top, sizeof top, given.data, given.size);
+    JOIN(name, ROOT "/", top);
+    const struct wire_request stat = request_for(OP_NODE_STAT, name);
+    errand_ask(&l->errand, now_ms, l->first->home, &stat, GIVEN, /* routed= */ true);
+}
+
+static void take_given(struct listing *l, const struct call *c, const struct wire_reply *reply)
+{
+    const struct bytes top = group_top_of(c->request.name);
+    const struct wire_text name = {.data = (const char *)top.data, .size = top.size};
+    if (reply->error == WIRE_OK) {
+        add_entry(l, (struct wire_child){.name = name, .stat = reply->stat});
+    } else if (reply->error == WIRE_DENIED) {
+        l->stable = false; /* It has arrived, so the next round shows its kind. */
+    } else if (reply->error != WIRE_NO_NODE) {
+        errand_refused(&l->errand, GIVEN, reply);
+    }
+}
+
+static void take_page(struct listing *l, uint64_t now_ms, uint32_t cell,
+                      const struct wire_reply *reply)
+{
+    for (uint32_t i = 0; i < reply->children_count; i++) {
+        const struct wire_child *entry = &reply->children[i];
+        const struct bytes name = bytes_of(entry->name.data, entry->name.size);
+        if (name.size > GROUP_TOP_MAX) {
+            errand_fail(&l->errand, LOCKD_E_PROTOCOL, cell, "it lists a name that is too long");
+            return;
+        }
+        if (group_is_placed(name) || (cell == 0 && !group_is_word(name, GROUP_FILE))) {
+            add_entry(l, *entry);
+        }
+    }
+    if (reply->more && reply->children_count > 0) {
+        end_page_at(l, reply->children[reply->children_count - 1].name);
+    }
+    if (reply->given.size > 0 && is_in_page(l, reply->given)) {
+        ask_for_given(l, now_ms, reply->given);
+    }
+    l->stable = l->stable && reply->moves == l->moves[cell];
+    l->moves[cell] = reply->moves;
+}
+
+static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
+                       const struct wire_reply *reply)
+{
+    struct listing *l = LIST_ELEMENT(x, struct listing, errand);
+    if (c->tag == GIVEN) {
+        take_given(l, c, reply);
+    } else if (reply->error != WIRE_OK) {
+        errand_refused(x, c->tag, reply);
+    } else {
+        take_page(l, now_ms, c->tag, reply);
+        if (reply->group_epoch > l->epoch) {
+            l->epoch = reply->group_epoch;
+            l->first = c->engine;
+        }
+    }
+}
+
+/* ------------------------------------------------------------------- rounds */
+
+static void begin_round(struct listing *l, uint64_t now_ms)
+{
+    const struct group_map *map = group_map_of(l->first);
+    l->stable = map->epoch == l->map_epoch;
+    l->map_epoch = map->epoch;
+    l->rounds++;
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        const struct group_cell *cell = &map->cells[i];
+        errand_copy_text(l->cells[i], sizeof l->cells[i], cell->name.data, cell->name.size);
+        errand_ask(&l->errand, now_ms, group_engine_of_cell(l->first, cell), &l->request, i,
+                   /* routed= */ false);
+    }
+}
+
+static void finish(struct listing *l)
+{
+    const struct errand *x = &l->errand;
+    struct answer *answer = l->answer;
+    enum lockd_rc rc = x->rc;
+    if (rc == LOCKD_OK) {
+        l->result.children = l->entries;
+        l->result.children_count = l->count;
+        l->result.more = l->last[0] != 0;
+        answer = answer_fill(answer, rc, &l->result);
+        rc = answer->public.rc;
+    } else if (x->failed < GROUP_CELLS_MAX) {
+        JOIN(answer->detail, "the cell ", l->cells[x->failed],
+             " can't list its names: ", x->why);
+    } else {
+        JOIN(answer->detail, "not all cells of the group can be listed: ", x->why);
+    }
+    answer_report(l->first, answer, rc);
+    while (l->count > 0) {
+        drop_last(l);
+    }
+    free(l->entries);
+    free(l);
+}
+
+static bool proceed(struct errand *x, uint64_t now_ms)
+{
+    struct listing *l = LIST_ELEMENT(x, struct listing, errand);
+    const bool has_all_cells = l->map_epoch >= l->epoch;
+    if (x->rc != LOCKD_OK || (has_all_cells && (l->stable || l->rounds >= ROUNDS_MAX))) {
+        finish(l);
+        return false;
+    }
+    if (errand_has_map(x, now_ms, l->first, l->epoch)) {
+        begin_round(l, now_ms);
+    }
+    return true;
+}
+
+static const struct errand_kind listing_kind = {.replied = on_replied, .proceed = proceed};
+
+/* NULL: out of memory. */
+static struct listing *listing_new(const struct wire_request *r)
+{
+    const uint32_t limit = r->limit == 0 || r->limit > ENTRIES_MAX ? ENTRIES_MAX : r->limit;
+    struct listing *l = calloc(1, sizeof *l + r->after.size + 1);
+    struct wire_child *entries = calloc(limit + 1, sizeof *entries);
+    if (l == NULL || entries == NULL) {
+        free(l);
+        free(entries);
+        return NULL;
+    }
+    l->entries = entries;
+    l->limit = limit;
+    l->request = request_for(OP_NODE_LIST, ROOT);
+    l->request.level = r->level;
+    l->request.max_age_ms = r->max_age_ms;
+    /* A page of only names that are left out would give the program no name to go on from. */
+    l->request.limit = limit + LEFT_OUT_MAX < ENTRIES_MAX ? limit + LEFT_OUT_MAX : ENTRIES_MAX;
+    if (r->after.size > 0) {
+        errand_copy_text(l->after, r->after.size + 1, r->after.data, r->after.size);
+        l->request.after = (struct wire_text){.data = l->after, .size = r->after.size};
+    }
+    return l;
+}
+
+bool listing_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    if (c->request.method != OP_NODE_LIST || group_top_of(c->request.name).size > 0) {
+        return false;
+    }
+    struct listing *l = listing_new(&c->request);
+    if (l == NULL) {
+        call_end(c, now_ms, LOCKD_E_NO_MEMORY);
+        return true;
+    }
+    l->errand = (struct errand){.kind = &listing_kind, .deadline_ms = c->deadline_ms};
+    l->first = c->engine;
+    l->epoch = reply->group_epoch;
+    l->result = (struct wire_reply){.method = OP_NODE_LIST,
+                                    .epoch = reply->epoch,
+                                    .revision = reply->revision,
+                                    .slot = reply->slot,
+                                    .position = reply->position,
+                                    .level = reply->level,
+                                    .has_age = reply->has_age,
+                                    .age_ms = reply->age_ms};
+    l->answer = c->answer;
+    c->answer = NULL;
+    call_end(c, now_ms, LOCKD_OK);
+    errand_run(&l->errand, now_ms);
+    return true;
+}

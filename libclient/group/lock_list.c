@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * lock_list.c -- the list of all locks of a group, cell by cell in the order of the map.
+ *
+ * The cursor of a page has the cell's index above the cell's own cursor, so it only grows.  A
+ * lock whose directory moves between two pages may be in both, or in neither.
+ */
+#include "libclient/group/errand.h"
+#include "libclient/group/spread.h"
+#include "libclient/engine/internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+enum { CELL_SHIFT = 56 };
+
+static_assert(WIRE_NUMBER_MAX >> CELL_SHIFT == 0, "a cell's own cursor is below the index");
+
+struct lock_list {
+    struct errand errand;
+    struct engine *first; /* Has answered the program's call. */
+    struct answer *answer;
+    uint64_t epoch;
+    uint32_t index, cells_count;
+    uint64_t after_instance;
+    char cell[GROUP_NAME_MAX + 1];
+    bool done; /* `answer` is filled. */
+};
+
+void lock_list_split_cursor(struct call *c)
+{
+    const uint64_t index = c->request.after_instance >> CELL_SHIFT;
+    if (index > 0 && index < GROUP_CELLS_MAX) {
+        c->tag = (uint32_t)index;
+        c->request.after_instance -= index << CELL_SHIFT;
+        c->request.limit = 1; /* Only the epoch of this reply is used. */
+    }
+}
+
+static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
+                       const struct wire_reply *reply)
+{
+    struct lock_list *l = LIST_ELEMENT(x, struct lock_list, errand);
+    struct wire_reply page = *reply;
+    (void)now_ms;
+    if (reply->error != WIRE_OK) {
+        errand_refused(x, c->tag, reply);
+        return;
+    }
+    if (!reply->more) {
+        l->index++;
+        l->after_instance = page.next_instance = 0;
+    }
+    page.more = l->index < l->cells_count;
+    page.next_instance |= page.more ? (uint64_t)l->index << CELL_SHIFT : 0;
+    l->done = reply->locks_count > 0 || reply->more || !page.more;
+    if (l->done) {
+        l->answer = answer_fill(l->answer, LOCKD_OK, &page);
+    }
+}
+
+static void ask_cell(struct lock_list *l, uint64_t now_ms)
+{
+    const struct group_map *map = group_map_of(l->first);
+    l->cells_count = map->cells_count;
+    if (l->index >= map->cells_count) {
+        l->done = true; /* A cell was removed since the page before. */
+        return;
+    }
+    const struct group_cell *cell = &map->cells[l->index];
+    struct wire_request request = request_for(OP_LOCK_LIST, /* name= */ NULL);
+    request.after_instance = l->after_instance;
+    errand_copy_text(l->cell, sizeof l->cell, cell->name.data, cell->name.size);
+    errand_ask(&l->errand, now_ms, group_engine_of_cell(l->first, cell), &request, l->index,
+               /* routed= */ false);
+}
+
+static bool proceed(struct errand *x, uint64_t now_ms)
+{
+    struct lock_list *l = LIST_ELEMENT(x, struct lock_list, errand);
+    if (x->rc == LOCKD_OK && !l->done) {
+        if (errand_has_map(x, now_ms, l->first, l->epoch)) {
+            ask_cell(l, now_ms);
+        }
+        return true;
+    }
+    if (x->rc != LOCKD_OK && x->failed != ERRAND_MAP) {
+        JOIN(l->answer->detail, "the cell ", l->cell, " can't list its locks: ", x->why);
+    } else if (x->rc != LOCKD_OK) {
+        JOIN(l->answer->detail, "not all cells of the group can be listed: ", x->why);
+    }
+    answer_report(l->first, l->answer, x->rc != LOCKD_OK ? x->rc : l->answer->public.rc);
+    free(l);
+    return false;
+}
+
+static const struct errand_kind lock_list_kind = {.replied = on_replied, .proceed = proceed};
+
+bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    if (c->request.method != OP_LOCK_LIST || c->request.name.size > 0) {
+        return false;
+    }
+    struct lock_list *l = calloc(1, sizeof *l);
+    if (l == NULL) {
+        call_end(c, now_ms, LOCKD_E_NO_MEMORY);
+        return true;
+    }
+    *l = (struct lock_list){.errand = {.kind = &lock_list_kind, .deadline_ms = c->deadline_ms},
+                            .first = c->engine,
+                            .answer = c->answer,
+                            .epoch = reply->group_epoch,
+                            .index = c->tag,
+                            .after_instance = c->request.after_instance};
+    c->answer = NULL;
+    call_end(c, now_ms, LOCKD_OK);
+    errand_run(&l->errand, now_ms);
+    return true;
+}

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * map.c -- reading the group's map, and reading it again.
+ *
+ * Each cell has the map as a file.  The map only says where to ask first, and a cell refuses a
+ * name that it doesn't have.  So an old map is safe, and any replica of any cell may answer,
+ * also one without a master.  The client keeps the one with the highest epoch.
+ *
+ * It reads the map at once when a cell shows a higher epoch.  While a cell can't be reached,
+ * pauses for long, or names an unknown cell, it asks the cells in turn, with growing pauses.
+ */
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+enum {
+    UNREACHABLE_MS = 500, /* A search for a master that takes longer makes the map doubtful. */
+    READ_PAUSE_MS = 50,   /* After a read that has brought nothing new. */
+    READ_PAUSE_DOUBLINGS = 6,
+};
+
+const struct group_map *group_map_of(const struct engine *e)
+{
+    return e->group == NULL || e->group->copy == NULL ? NULL : &e->group->copy->map;
+}
+
+bool group_awaits_map(const struct engine *e)
+{
+    const struct group *g = e->group;
+    return g != NULL && !g->has_tried && (g->doubts || g->read != NULL);
+}
+
+void group_doubt_map(struct engine *e)
+{
+    if (e->group != NULL && !e->config.only_given && e->group->newest_epoch > 0) {
+        e->group->doubts = true;
+    }
+}
+
+static uint64_t epoch_of(const struct group *g)
+{
+    return g->copy == NULL ? 0 : g->copy->map.epoch;
+}
+
+void group_note_epoch(struct engine *e, uint64_t epoch)
+{
+    struct group *g = e->group;
+    if (g == NULL || epoch <= epoch_of(g)) {
+        return;
+    }
+    if (epoch > g->newest_epoch) {
+        g->newest_epoch = epoch;
+        g->read_ms = 0;
+    }
+    g->source = e;
+    group_doubt_map(e);
+}
+
+/* ------------------------------------------------------------------- reading */
+
+/* NULL: it isn't a newer map of this group, or out of memory. */
+static struct map_copy *copy_if_newer(const struct group *g, struct wire_text text)
+{
+    struct map_copy *copy = text.size == 0 ? NULL : malloc(sizeof *copy + text.size);
+    if (copy == NULL) {
+        return NULL;
+    }
+    memcpy(copy->text, text.data, text.size);
+    if (!group_map_parse(bytes_of(copy->text, text.size), &copy->map) ||
+        copy->map.epoch <= epoch_of(g) ||
+        (g->copy != NULL && !bytes_equal(copy->map.name, g->copy->map.name))) {
+        free(copy);
+        return NULL;
+    }
+    return copy;
+}
+
+static void reroute_all(struct group *g, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < members_count(g); i++) {
+        group_reroute(member_at(g, i), now_ms);
+    }
+}
+
+static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
+{
+    if (g->copy != NULL) {
+        route_changed(g);
+    }
+    free(g->copy);
+    g->copy = copy;
+    g->has_tried = true;
+    g->vain_reads = 0;
+    g->newest_epoch = copy->map.epoch > g->newest_epoch ? copy->map.epoch : g->newest_epoch;
+    g->doubts = g->newest_epoch > copy->map.epoch;
+    LOG(g->home, LOCKD_INFO, "the group has a new map");
+    for (uint32_t i = 0; i < members_count(g); i++) {
+        member_adopt(member_at(g, i), now_ms);
+    }
+    for (struct list *at = g->wholes.next; at != &g->wholes; at = at->next) {
+        whole_touch(LIST_ELEMENT(at, struct lockd_session, at));
+    }
+    reroute_all(g, now_ms);
+}
+
+static void on_read(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    struct engine *e = c->engine;
+    struct map_copy *copy = copy_if_newer(e->group, reply->content);
+    call_end(c, now_ms, copy != NULL ? LOCKD_OK : LOCKD_E_TOO_OLD);
+    if (copy != NULL) {
+        e->member.group_epoch = copy->map.epoch;
+        adopt(e->group, now_ms, copy);
+    }
+}
+
+static void read_in_vain(struct group *g, uint64_t now_ms)
+{
+    const uint64_t pause_ms = (uint64_t)READ_PAUSE_MS << g->vain_reads;
+    g->vain_reads += g->vain_reads < READ_PAUSE_DOUBLINGS ? 1 : 0;
+    g->read_ms = now_ms + random_between(&g->home->endpoints, pause_ms / 2, pause_ms);
+    if (!g->has_tried) {
+        g->has_tried = true;
+        reroute_all(g, now_ms); /* The home answers them, or refuses them with a reason. */
+    }
+}
+
+static void on_read_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
+{
+    struct group *g = c->engine->group;
+    g->read = NULL;
+    if (rc != LOCKD_OK) {
+        read_in_vain(g, now_ms);
+    }
+}
+
+static const struct call_kind map_read = {.succeeded = on_read, .ended = on_read_ended};
+
+/* The next cell in turn that isn't known to be in trouble.  A connected one doesn't come first,
+ * since it may be the one that has been left behind. */
+static struct engine *choose_source(struct group *g)
+{
+    struct engine *shown = g->source;
+    g->source = NULL;
+    if (shown != NULL || g->copy == NULL) {
+        return shown != NULL ? shown : g->home;
+    }
+    const struct group_map *map = &g->copy->map;
+    for (uint32_t tries = 0; tries <= map->cells_count; tries++) {
+        const uint32_t i = g->turn++ % (map->cells_count + 1); /* The map may lack the home. */
+        struct engine *e =
+            i == map->cells_count ? g->home : group_engine_of_cell(g->home, &map->cells[i]);
+        if (e != NULL && !member_is_searching(e)) {
+            return e;
+        }
+    }
+    struct engine *e = group_engine_of_cell(g->home, &map->cells[g->turn++ % map->cells_count]);
+    return e != NULL ? e : g->home;
+}
+
+static bool wants_read(const struct group *g)
+{
+    return g->doubts && g->read == NULL && !g->home->closed;
+}
+
+void map_update(struct group *g, uint64_t now_ms)
+{
+    if (!wants_read(g) || now_ms < g->read_ms) {
+        return;
+    }
+    struct engine *e = choose_source(g);
+    struct wire_request request = request_for(OP_NODE_GET, "/ls/local/" GROUP_FILE);
+    request.level = WIRE_STALE;
+    g->read = call_new(e, &map_read, /* session= */ NULL, &request, /* answer= */ NULL);
+    if (g->read == NULL) {
+        read_in_vain(g, now_ms);
+        return;
+    }
+    g->doubts = false;
+    g->read->fixed = true;
+    call_begin(g->read, now_ms + 2 * (uint64_t)e->config.connect_ms);
+}
+
+/* --------------------------------------------------------- unreachable cells */
+
+bool member_is_unreachable(const struct engine *e, uint64_t now_ms)
+{
+    return member_is_searching(e) && now_ms - e->endpoints.since_ms >= UNREACHABLE_MS;
+}
+
+void map_set_timer(struct group *g, uint64_t now_ms)
+{
+    if (g->home->closed || g->home->config.only_given) {
+        return;
+    }
+    for (uint32_t i = 0; i < members_count(g) && g->poll_ms == TIMER_NEVER; i++) {
+        if (member_is_searching(member_at(g, i))) {
+            g->poll_ms = now_ms + UNREACHABLE_MS;
+        }
+    }
+    const uint64_t read_ms = wants_read(g) ? g->read_ms : TIMER_NEVER;
+    timers_set(&g->home->timers, &g->timer, read_ms < g->poll_ms ? read_ms : g->poll_ms);
+}
+
+void group_tick(struct engine *home, uint64_t now_ms)
+{
+    struct group *g = home->group;
+    timers_set(&home->timers, &g->timer, TIMER_NEVER); /* The update sets it again. */
+    if (now_ms < g->poll_ms) {
+        return;
+    }
+    g->poll_ms = TIMER_NEVER;
+    for (uint32_t i = 0; i < members_count(g); i++) {
+        struct engine *e = member_at(g, i);
+        if (member_is_unreachable(e, now_ms)) {
+            group_doubt_map(e);
+            g->avoided = e;
+            group_reroute(e, now_ms);
+            g->avoided = NULL;
+        }
+    }
+}

@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * route.c -- which engine has a name, and how a call gets there.
+ *
+ * A name goes to the cell of its hint, or else to the cell in which the map places it.  A call
+ * is routed when it begins, and again whenever it has waited.  It stays where it is while its
+ * cell may have executed it, since only that cell can recognize it when it comes again.
+ */
+#include "libclient/group/internal.h"
+
+/* --------------------------------------------------------------------- names */
+
+struct bytes route_path_of(struct wire_text name)
+{
+    static const char prefix[] = "/ls/";
+    const size_t size = sizeof prefix - 1;
+    if (name.size < size || memcmp(name.data, prefix, size) != 0) {
+        return bytes_of(NULL, 0);
+    }
+    struct bytes path = bytes_of(name.data + size, name.size - size);
+    (void)group_cut(&path, '/');
+    return path;
+}
+
+struct bytes group_top_of(struct wire_text name)
+{
+    return group_top(route_path_of(name));
+}
+
+/* The name about which the cell would answer `moved`. */
+static struct wire_text name_in_txn(const struct wire_request *r)
+{
+    if (r->home.size > 0) {
+        return r->home;
+    }
+    if (r->then_count > 0) {
+        return r->then[0].name;
+    }
+    return r->otherwise_count > 0 ? r->otherwise[0].name : r->name;
+}
+
+struct wire_text route_name(const struct call *c)
+{
+    if (c->fixed) {
+        return (struct wire_text){.data = NULL};
+    }
+    return c->request.method == OP_NODE_TXN ? name_in_txn(&c->request) : c->request.name;
+}
+
+/* --------------------------------------------------------------------- hints */
+
+/* A follower may still have a directory that has left its cell and come back since.  The
+ * revisions that the client has seen in between were another cell's, and don't exclude that
+ * state.  So the master answers until the client has one of its revisions. */
+static void require_confirmation(struct engine *e)
+{
+    e->member.must_confirm = true;
+    e->member.confirm_after = e->slots.ids;
+    e->group->rerouted = true;
+}
+
+void route_changed(struct group *g)
+{
+    for (uint32_t i = 0; i < members_count(g); i++) {
+        require_confirmation(member_at(g, i));
+    }
+}
+
+/* Every cell serves its copy of acl/ and of the root directory, so none would correct an outdated
+ * hint for these names.  A newer map replaces it. */
+static bool applies(const struct hint *hint, const struct group_map *map, struct bytes top,
+                    uint64_t hash)
+{
+    return hint->cell != 0 && hint->name_hash == hash &&
+           (map == NULL || map->epoch == hint->epoch || group_is_placed(top));
+}
+
+/* `to` is the engine of `cell`, or any other if the map doesn't have that cell yet. */
+void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
+{
+    const struct bytes top = group_top_of(name);
+    const uint64_t hash = group_hash(top);
+    const struct group_map *map = group_map_of(to);
+    struct hint *hint = &to->group->hints[hash % GROUP_HINTS];
+    const bool is_known = applies(hint, map, top, hash);
+    if (is_known ? hint->cell == cell : map != NULL && group_place(map, top)->id == cell) {
+        return;
+    }
+    if (hint->cell != 0 && !is_known) {
+        route_changed(to->group);
+    }
+    *hint = (struct hint){.name_hash = hash, .cell = cell, .epoch = map != NULL ? map->epoch : 0};
+    require_confirmation(to);
+}
+
+/* Whether the hint leads to a cell that can't be reached, while the map offers another.  The
+ * name may have moved there since. */
+static bool is_dead_end(const struct group *g, const struct group_cell *hinted,
+                        const struct group_cell *placed)
+{
+    if (g->avoided == NULL || member_of_cell(g, hinted) != g->avoided) {
+        return false;
+    }
+    const struct engine *other = member_of_cell(g, placed);
+    return other == NULL || !member_is_searching(other);
+}
+
+const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name)
+{
+    const struct group_map *map = &g->copy->map;
+    const struct bytes top = group_top_of(name);
+    const uint64_t hash = group_hash(top);
+    struct hint *hint = &g->hints[hash % GROUP_HINTS];
+    const struct group_cell *placed = group_place(map, top);
+    const struct group_cell *hinted =
+        applies(hint, map, top, hash) ? group_cell_by_id(map, hint->cell) : NULL;
+    if (hinted != NULL && is_dead_end(g, hinted, placed)) {
+        hint->cell = 0;
+        route_changed(g);
+        return placed;
+    }
+    return hinted != NULL ? hinted : placed;
+}
+
+struct engine *group_engine_of_name(struct engine *e, struct wire_text name)
+{
+    return group_map_of(e) == NULL
+               ? e->home
+               : group_engine_of_cell(e, route_cell_of_name(e->group, name));
+}
+
+/* --------------------------------------------------------------------- calls */
+
+static bool must_stay(const struct call *c)
+{
+    const bool is_command = operation_is(c->request.method, OP_IS_COMMAND);
+    return route_name(c).size == 0 || c->partner != NULL || c->cancelling ||
+           (is_command && call_maybe_received(c)) ||
+           (c->session != NULL && !session_usable(session_whole(c->session)));
+}
+
+/* False: the engine or the part can't be made now. */
+static bool move_to_its_engine(struct call *c)
+{
+    if (request_spans(&c->request)) {
+        c->request.home = span_call_home(c);
+    }
+    struct engine *to = lane_engine(c);
+    to = to != NULL ? to : group_engine_of_name(c->engine, route_name(c));
+    if (to == NULL) {
+        return false;
+    }
+    struct lockd_session *part = NULL;
+    if (c->session != NULL && (part = part_for(session_whole(c->session), to)) == NULL) {
+        return false;
+    }
+    const bool upgrades =
+        to->member.must_confirm && call_is_levelled(c) && c->request.level == WIRE_SEQUENTIAL;
+    if (upgrades) {
+        call_require_master(c);
+    }
+    if (to == c->engine && part == c->session) {
+        return true;
+    }
+    holding_refused(c);
+    return call_move(c, to, part);
+}
+
+void group_enqueue(struct call *c, bool front)
+{
+    const struct engine *from = c->engine;
+    from->group->changed = true;
+    if (c->answer != NULL) {
+        c->answer->detail[0] = 0; /* The last refusal may not be why the call fails. */
+    }
+    if (!must_stay(c)) {
+        (void)move_to_its_engine(c); /* If it stays, its cell refuses it, and it comes again. */
+    }
+    call_enqueue(c, front && c->engine == from);
+    if (c->session != NULL && c->session->whole.is_whole) {
+        whole_touch(c->session);
+    }
+}
+
+void route_rescue(struct call *c, uint64_t now_ms)
+{
+    struct lockd_session *s = session_whole(c->session);
+    if (c->partner != NULL || c->cancelling || !call_move(c, s->engine, s)) {
+        return;
+    }
+    holding_refused(c);
+    call_retry(c,
+               now_ms); /* The pause keeps a cell that refuses each part from being flooded. */
+}
+
+void route_hold(struct call *c)
+{
+    call_pause_until(c, TIMER_NEVER);
+    c->held = true;
+}
+
+/* Outside a group, the session's end stops a leader's write.  Here the write may reach its cell
+ * in another part than the one that held the lock. */
+static void guard_leaders_write(struct call *c)
+{
+    struct wire_request *r = &c->request;
+    if (r->method == OP_NODE_PUT && (c->lock != NULL || r->token != 0)) {
+        r->guard = (struct wire_guard){.name = r->name};
+    }
+}
+
+bool group_admits(struct call *c, uint64_t now_ms)
+{
+    if (route_name(c).size == 0) {
+        return true;
+    }
+    if (group_awaits_map(c->engine)) {
+        route_hold(c);
+        return false;
+    }
+    if (call_is_levelled(c) && c->request.level == WIRE_SEQUENTIAL &&
+        unapplied_concerns_read(c, now_ms)) {
+        call_require_master(c);
+        group_enqueue(c, /* front= */ false);
+        return false;
+    }
+    if (unapplied_delays(c, now_ms)) {
+        return false;
+    }
+    if (c->session != NULL && now_ms < c->session->part.quiet_ms &&
+        operation_is(c->request.method, OP_IS_COMMAND)) {
+        call_pause_until(c, c->session->part.quiet_ms);
+        return false;
+    }
+    if ((c->session != NULL && c->session->whole.is_whole) || !holding_requested(c)) {
+        call_retry(c, now_ms);
+        return false;
+    }
+    if (!lane_admits(c)) {
+        holding_refused(c);
+        route_hold(c);
+        return false;
+    }
+    guard_leaders_write(c);
+    if (request_spans(&c->request)) {
+        span_call_add_sessions(c);
+    }
+    return true;
+}
+
+/* Whether the call waits for a route, or belongs to another engine by now. */
+static bool needs_route(struct call *c)
+{
+    if (c->held) {
+        return true;
+    }
+    if (must_stay(c)) {
+        return false;
+    }
+    const struct wire_text name =
+        request_spans(&c->request) ? span_call_home(c) : route_name(c);
+    const struct engine *to = group_engine_of_name(c->engine, name);
+    return to != NULL && to != c->engine;
+}
+
+static void take_out(struct list *calls, struct list *ret_taken)
+{
+    for (struct list *at = calls->next, *next; at != calls; at = next) {
+        next = at->next;
+        if (needs_route(LIST_ELEMENT(at, struct call, at))) {
+            list_remove(at);
+            list_push_back(ret_taken, at);
+        }
+    }
+}
+
+static void reroute_queue(struct call_queue *queue)
+{
+    struct list taken;
+    list_init(&taken);
+    take_out(&queue->paused, &taken);
+    take_out(&queue->unsent, &taken);
+    while (!list_empty(&taken)) {
+        group_enqueue(LIST_ELEMENT(taken.next, struct call, at), /* front= */ false);
+    }
+}
+
+void group_reroute(struct engine *e, uint64_t now_ms)
+{
+    (void)now_ms;
+    if (e->home->closed) {
+        return;
+    }
+    watches_reroute(e);
+    reroute_queue(&e->common);
+    reroute_queue(&e->replica_reads);
+    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
+        reroute_queue(&LIST_ELEMENT(at, struct lockd_session, at)->queue);
+    }
+}

@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * unapplied.c -- the client's committed writes that their cells may not have applied yet.
+ *
+ * The home answers a transaction between cells before the other cells apply it, and its reply
+ * has no revision of theirs.  Two things could therefore come before these writes:
+ *
+ *   - a sequential read of this client.  It is made linearizable instead.
+ *   - a later command of the session to another name of the directory, so that watches would
+ *     see the session's writes out of order.  It waits.
+ *
+ * The first also applies to names that the transaction has only read or tested.  Otherwise the
+ * client could read an older state than the transaction has shown it.
+ *
+ * Both last until a *check* is answered: a linearizable read of a written name, or of a
+ * directory above it.  The cell holds that read until it has applied the transaction, and the
+ * reply raises the revision that sequential reads request.
+ *
+ * A check begins only when a call needs it, so a series of transactions causes none.  A
+ * transaction between cells waits for no check, since that would cost each a third round.
+ */
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+enum {
+    BUCKETS = 1024,
+    UNCHECKED_MAX = 1024,   /* With more records, the oldest are checked without a need. */
+    RECORDS_MAX = 8 * 1024, /* Only reached while checks fail. */
+    CHECK_MS = 10000,       /* After this time, a check is repeated only if it is needed. */
+};
+
+/* The writes of one session below one top-level name. */
+struct record {
+    struct hash_link link;
+    struct list at; /* In `unchecked`, unless it has a check. */
+    struct group *group;
+    uint64_t top_hash;
+    struct lockd_session *whole; /* NULL: reads, or writes of no or a destroyed session. */
+    struct call *check;          /* NULL: none is under way. */
+    bool has_newer;              /* A write has been added since the check began. */
+    size_t size;
+    char name[]; /* Each of the writes is at or below this name. */
+};
+
+struct key {
+    uint64_t top_hash;
+    const struct lockd_session *whole;
+};
+
+/* ------------------------------------------------------------------- records */
+
+static struct record *record_of(struct hash_link *link)
+{
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct record, link);
+}
+
+static bool has_key(const struct hash_link *link, const void *key)
+{
+    const struct record *r = HASH_ELEMENT(link, const struct record, link);
+    const struct key *wanted = key;
+    return r->top_hash == wanted->top_hash && r->whole == wanted->whole;
+}
+
+static struct lockd_session *whole_of(const struct call *c)
+{
+    return c->session == NULL ? NULL : session_whole(c->session);
+}
+
+static struct key key_of(const struct lockd_session *whole, struct wire_text name)
+{
+    return (struct key){.top_hash = group_hash(group_top_of(name)), .whole = whole};
+}
+
+static struct record *find(const struct group *g, struct key key)
+{
+    return record_of(hash_table_find(&g->unapplied.records, key.top_hash, has_key, &key));
+}
+
+/* False: too many, or out of memory. */
+static bool add(struct group *g, struct lockd_session *whole, struct wire_text name)
+{
+    struct hash_table *records = &g->unapplied.records;
+    if (records->buckets == 0) {
+        records->first = calloc(BUCKETS, sizeof *records->first);
+        records->buckets = records->first != NULL ? BUCKETS : 0;
+    }
+    struct record *r = records->buckets > 0 && records->count < RECORDS_MAX
+                           ? calloc(1, sizeof *r + name.size)
+                           : NULL;
+    if (r == NULL) {
+        return false;
+    }
+    r->group = g;
+    r->top_hash = key_of(whole, name).top_hash;
+    r->whole = whole;
+    r->size = name.size;
+    memcpy(r->name, name.data, name.size);
+    list_push_back(&g->unapplied.unchecked, &r->at);
+    hash_table_add(records, &r->link, r->top_hash);
+    return true;
+}
+
+/* Shortens the record's name to the deepest one that `name` is at or below. */
+static void widen(struct record *r, struct wire_text name)
+{
+    struct bytes own = route_path_of((struct wire_text){.data = r->name, .size = r->size});
+    struct bytes other = route_path_of(name);
+    while (own.size > 0) {
+        const struct bytes component = group_cut(&own, '/');
+        if (!bytes_equal(component, group_cut(&other, '/'))) {
+            break;
+        }
+        r->size = (size_t)((const char *)component.data - r->name) + component.size;
+    }
+    r->has_newer = r->check != NULL;
+}
+
+/* -------------------------------------------------------------------- checks */
+
+static void on_check_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
+{
+    struct record *r = c->owner;
+    struct group *g = r->group;
+    struct lockd_session *whole = r->whole;
+    const uint64_t top_hash = r->top_hash;
+    (void)now_ms;
+    r->check = NULL;
+    if (rc == LOCKD_OK && !r->has_newer) {
+        hash_table_remove(&g->unapplied.records, &r->link, top_hash);
+        free(r);
+    } else {
+        list_push_back(&g->unapplied.unchecked, &r->at);
+    }
+    if (whole != NULL) {
+        lane_wake(g, whole, top_hash);
+    }
+}
+
+/* A missing node or a missing right is an answer like any other. */
+static void on_check_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+                            const struct wire_reply *reply)
+{
+    (void)reply;
+    if (rc == LOCKD_E_OVERLOADED) {
+        call_retry(c, now_ms);
+    } else {
+        call_end(c, now_ms, LOCKD_OK);
+    }
+}
+
+static const struct call_kind check_kind = {.failed = on_check_failed, .ended = on_check_ended};
+
+static void begin_check(struct record *r, uint64_t now_ms)
+{
+    if (r->check != NULL || r->group->home->closed) {
+        return;
+    }
+    struct wire_request request = request_for(OP_NODE_STAT, /* name= */ NULL);
+    request.name = (struct wire_text){.data = r->name, .size = r->size};
+    r->check = call_new(r->group->home, &check_kind, /* session= */ NULL, &request,
+                        /* answer= */ NULL);
+    if (r->check != NULL) {
+        r->check->owner = r;
+        r->has_newer = false;
+        list_remove(&r->at);
+        call_begin(r->check, now_ms + CHECK_MS);
+    }
+}
+
+/* ----------------------------------------------------------------- interface */
+
+/* A numbered name is known by its directory. */
+static struct wire_text written_name(const struct wire_request *operation)
+{
+    struct wire_text name = operation->name;
+    if (operation->sequential) {
+        const char *top = (const char *)group_top_of(name).data;
+        size_t size = name.size;
+        while (name.data + size > top && name.data[size - 1] != '/') {
+            size--;
+        }
+        name.size = name.data + size > top ? size - 1 : name.size;
+    }
+    return name;
+}
+
+/* `whole` is the session whose later commands must wait; NULL: none. */
+static void note(const struct call *c, uint64_t now_ms, struct lockd_session *whole,
+                 struct wire_text name)
+{
+    struct group *g = c->engine->group;
+    const struct bytes top = group_top_of(name);
+    if (top.size == 0 || bytes_equal(top, group_top_of(route_name(c)))) {
+        return;
+    }
+    struct record *r = find(g, key_of(whole, name));
+    if (r != NULL) {
+        widen(r, name);
+    } else if (!add(g, whole, name)) {
+        g->unapplied.is_incomplete = true;
+    }
+    const struct list *unchecked = &g->unapplied.unchecked;
+    if (g->unapplied.records.count > UNCHECKED_MAX && !list_empty(unchecked)) {
+        begin_check(LIST_ELEMENT(unchecked->next, struct record, at), now_ms);
+    }
+}
+
+void unapplied_note(const struct call *c, uint64_t now_ms,
+                    const struct wire_request *operations, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        note(c, now_ms, operations[i].method == OP_NODE_GET ? NULL : whole_of(c),
+             written_name(&operations[i]));
+    }
+    for (uint32_t i = 0; i < c->request.conditions_count; i++) {
+        note(c, now_ms, /* whole= */ NULL, c->request.conditions[i].name);
+    }
+}
+
+/* The root directory shows something of every top-level name. */
+static bool check_all(struct group *g, uint64_t now_ms)
+{
+    struct hash_walk walk = {.table = &g->unapplied.records};
+    for (struct record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
+        begin_check(r, now_ms);
+    }
+    return g->unapplied.records.count > 0;
+}
+
+static bool check_top(struct group *g, uint64_t now_ms, uint64_t top_hash)
+{
+    bool has_records = false;
+    for (struct hash_link *link = hash_table_bucket(&g->unapplied.records, top_hash);
+         link != NULL; link = link->next) {
+        if (record_of(link)->top_hash == top_hash) {
+            has_records = true;
+            begin_check(record_of(link), now_ms);
+        }
+    }
+    return has_records;
+}
+
+bool unapplied_concerns_read(const struct call *c, uint64_t now_ms)
+{
+    struct group *g = c->engine->group;
+    if (g->unapplied.records.count == 0 || g->unapplied.is_incomplete) {
+        return g->unapplied.is_incomplete;
+    }
+    const struct bytes top = group_top_of(c->request.name);
+    return top.size == 0 ? check_all(g, now_ms) : check_top(g, now_ms, group_hash(top));
+}
+
+bool unapplied_delays(struct call *c, uint64_t now_ms)
+{
+    const struct group *g = c->engine->group;
+    struct record *r = g->unapplied.records.count > 0 && lane_is_plain(c) && !c->maybe_executed
+                           ? find(g, key_of(whole_of(c), route_name(c)))
+                           : NULL;
+    if (r == NULL) {
+        return false;
+    }
+    begin_check(r, now_ms);
+    if (r->check != NULL) {
+        route_hold(c);
+    } else {
+        call_retry(c, now_ms);
+    }
+    if (c->answer != NULL) {
+        JOIN(c->answer->detail, "the cell ", c->engine->cell,
+             " has reserved names near those of an earlier transaction of this session; not "
+             "executed, `lockctl status` there shows for which cell it waits");
+    }
+    return true;
+}
+
+void unapplied_disown(struct group *g, const struct lockd_session *whole)
+{
+    struct hash_walk walk = {.table = &g->unapplied.records};
+    for (struct record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
+        r->whole = r->whole == whole ? NULL : r->whole;
+    }
+}
+
+void unapplied_free(struct group *g)
+{
+    struct hash_walk walk = {.table = &g->unapplied.records};
+    for (struct record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
+        assert(r->check == NULL);
+        free(r);
+    }
+    free(g->unapplied.records.first);
+}

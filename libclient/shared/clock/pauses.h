@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * pauses.h -- notices that this machine was paused while its clocks stood still.
+ *
+ * A hypervisor may pause a virtual machine, for a snapshot for example, and set the machine's
+ * clocks so that they continue where they stopped.  A lease then seems valid after its end.
+ * Two witnesses may show the pause:
+ *
+ *     the time stamp counter   runs on during a pause, but continues where it stopped after a
+ *                              migration, or when a snapshot is restored
+ *     the time of day          jumps forward when the guest agent or a time daemon corrects it,
+ *                              perhaps much later
+ *
+ * The second is no proof: an administrator may have set the time of day.  It is a reason to
+ * renew leases at once, but not to give anything up.
+ */
+#ifndef LIBCLIENT_SHARED_CLOCK_PAUSES_H
+#define LIBCLIENT_SHARED_CLOCK_PAUSES_H
+
+#include <stdint.h>
+
+enum pauses_witness { PAUSES_COUNTER, PAUSES_TIME_OF_DAY, PAUSES_WITNESSES };
+
+struct pauses_reading {
+    int64_t ns;      /* steady_ns() */
+    int64_t wall_ns; /* steady_to_wall_ns(); 0: not to be used. */
+    /* The time stamp counter before and after the clock was read; 0: not to be used. */
+    uint64_t ticks_before, ticks_after;
+};
+
+/* What one user has seen of the clocks.  All zeros at first.  Not thread-safe. */
+struct pauses {
+    struct pauses_reading last; /* Its `ns` is always set. */
+    struct pauses_reading base; /* Since when the counter is compared with the clock. */
+    double ticks_per_ns;        /* 0: not measured yet. */
+    struct {
+        int64_t ns;     /* When it last reported a pause, or contradicted the clock. */
+        uint32_t times; /* So often, with little time in between. */
+    } doubts[PAUSES_WITNESSES];
+
+    /* The pause noticed last. */
+    enum pauses_witness witness;
+    uint64_t clock_ms;   /* What had passed by the steady clock since an earlier reading. */
+    uint64_t witness_ms; /* What had passed by the witness. */
+};
+
+/* For how many milliseconds the clock may have stood still since an earlier call; 0: there is
+ * no new sign of a pause. */
+uint64_t pauses_look_ms(struct pauses *p);
+
+/* The same for given readings. */
+uint64_t pauses_judge_ms(struct pauses *p, const struct pauses_reading *now);
+
+#endif

@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * health.c -- judges a cell by the answers of its replicas, and keeps the findings.
+ *
+ * Most problems are in the master's status, which covers all members.  Replicas without a state
+ * report that themselves.
+ */
+#include "libclient/shared/health/internal.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* --------------------------------------------------------------------- findings */
+
+void health_begin(struct health *h, enum health_verdict verdict, const char *format, ...)
+{
+    h->verdict = verdict;
+    h->count = 0;
+    h->failed = false;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(h->summary, sizeof h->summary, format, arguments);
+    va_end(arguments);
+}
+
+static bool grow(struct health *h)
+{
+    const uint32_t capacity = h->capacity == 0 ? 8 : 2 * h->capacity;
+    struct health_finding *findings = realloc(h->findings, capacity * sizeof *findings);
+    if (findings == NULL) {
+        return false;
+    }
+    h->findings = findings;
+    h->capacity = capacity;
+    return true;
+}
+
+void health_add(struct health *h, uint64_t replica, const char *format, ...)
+{
+    if (h->count == h->capacity && !grow(h)) {
+        h->failed = true;
+        return;
+    }
+    struct health_finding *finding = &h->findings[h->count++];
+    finding->replica = replica;
+    finding->command = 0;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(finding->text, sizeof finding->text, format, arguments);
+    va_end(arguments);
+}
+
+/* The last finding ends with a command, behind `before`. */
+static void mark_command(struct health *h, const char *before)
+{
+    struct health_finding *finding = h->count > 0 ? &h->findings[h->count - 1] : NULL;
+    const char *found = finding != NULL ? strstr(finding->text, before) : NULL;
+    if (found != NULL) {
+        finding->command = (size_t)(found - finding->text) + strlen(before);
+    }
+}
+
+void health_add_command(struct health *h, const char *text, const char *command)
+{
+    health_add(h, /* replica= */ 0, "%s%s", text, command);
+    mark_command(h, text);
+}
+
+void health_free(struct health *h)
+{
+    free(h->findings);
+    *h = (struct health){.count = 0};
+}
+
+const char *health_word(enum health_verdict verdict)
+{
+    switch (verdict) {
+    case HEALTH_HEALTHY:
+        return "healthy";
+    case HEALTH_WEAK:
+        return "weak";
+    case HEALTH_DOWN:
+        return "down";
+    case HEALTH_FORMING:
+        return "forming";
+    case HEALTH_FOLLOWER:
+        return "follower";
+    case HEALTH_NO_MASTER:
+        return "no master";
+    case HEALTH_UNKNOWN:
+        return "unknown";
+    }
+    assert(false && "there is no other verdict");
+    return "?";
+}
+
+/* ---------------------------------------------------------------------- members */
+
+bool health_is_silent(const struct wire_status *master, const struct wire_member *m)
+{
+    /* If the cell is weak, name every member that doesn't count. */
+    const uint64_t silent_ms =
+        master->survives < health_allowed_failures(master) ? NOT_COUNTED_MS : SILENT_MS;
+    return !m->heard || m->heard_ms_ago >= silent_ms;
+}
+
+/* What to do about a replica that is down.  Nothing here shows whether its store has ended, but
+ * then it refuses to start, and says so in these words. */
+#define REPAIR                                                                                 \
+    "; start it, or if its disk is lost or the start says that it takes part no more: "
+#define REPLACE "lockctl member replace %" PRIu64 " NEW HOST:PORT"
+
+static void add_contact(struct health *h, const struct wire_member *m, bool answers)
+{
+    if (answers) {
+        health_add(h, m->id,
+                   "runs, but the master has no contact with it at %.*s: check the network "
+                   "between them, and the logs of both",
+                   health_width(m->peer), m->peer.data);
+        return;
+    }
+    if (!m->heard && m->learner) {
+        health_add(h, m->id, "at %.*s was added and has not connected yet: start it there",
+                   health_width(m->peer), m->peer.data);
+        return;
+    }
+    if (!m->heard) {
+        health_add(
+            h, m->id,
+            "at %.*s is down or cut off: the master has no contact with it" REPAIR REPLACE,
+            health_width(m->peer), m->peer.data, m->id);
+    } else {
+        health_add(h, m->id,
+                   "at %.*s is down or cut off: its last message to the master was %.1f s "
+                   "ago" REPAIR REPLACE,
+                   health_width(m->peer), m->peer.data, (double)m->heard_ms_ago / 1000, m->id);
+    }
+    mark_command(h, REPAIR);
+}
+
+static bool same_text(struct wire_text a, struct wire_text b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}
+
+/* Has this member of the master's cell itself answered? */
+static bool has_answered(const struct wire_status *master, const struct wire_member *m,
+                         const struct health_answer *answers, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct wire_status *status = answers[i].status;
+        if (status != NULL && status->replica == m->id &&
+            same_text(status->cell_id, master->cell_id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void health_add_progress(struct health *h, const struct wire_member *m)
+{
+    if (m->learner && m->heard) {
+        health_add(h, m->id, "is catching up, %" PRIu64 " slots behind, and has no vote yet",
+                   m->behind);
+    } else if (m->behind >= BEHIND_SLOTS) {
+        health_add(h, m->id, "lags: its disk is %" PRIu64 " slots behind", m->behind);
+    }
+    if (m->disk_ms >= DISK_MS) {
+        health_add(h, m->id, "has a slow disk: a write took %.1f s lately",
+                   (double)m->disk_ms / 1000);
+    }
+    if (m->low_space) {
+        health_add(h, m->id, "has a disk that is nearly full");
+    }
+    if (m->low_memory) {
+        health_add(h, m->id, "%s",
+                   m->learner
+                       ? "has little memory left, and gets no vote: give it more"
+                       : "has little memory left: give it more, or delete what isn't needed");
+    }
+}
+
+void health_add_state(struct health *h, const struct wire_status *status)
+{
+    for (uint32_t i = 0; i < status->warnings_count; i++) {
+        health_add(h, status->replica, "warns: %.*s", health_width(status->warnings[i]),
+                   status->warnings[i].data);
+    }
+    if (status->receiving > 0) {
+        health_add(h, status->replica,
+                   "has no state yet and fetches the snapshot of slot %" PRIu64,
+                   status->receiving);
+    } else if (status->stateless) {
+        health_add(h, status->replica, "has no state yet and awaits a snapshot");
+    }
+}
+
+/* ------------------------------------------------------------------------- cell */
+
+/* Rounds up, so that it doesn't say 0 s too early. */
+static uint64_t closed_s(const struct wire_status *master)
+{
+    return (master->closed_ms + 999) / 1000;
+}
+
+uint64_t health_allowed_failures(const struct wire_status *master)
+{
+    return master->members_count > 0 ? (master->members_count - 1) / 2 : 0;
+}
+
+uint64_t health_count_voters(const struct wire_status *master)
+{
+    uint64_t voters = 0;
+    for (uint32_t i = 0; i < master->members_count; i++) {
+        voters += !master->members[i].learner;
+    }
+    return voters;
+}
+
+/* The status doesn't tell how short the cell is.  Below half of the reserve it also refuses new
+ * sessions, which clients need for locks. */
+#define REFUSED_LOCKS                                                                          \
+    "; so are locks on files that don't exist, and with even less space all locks for new "    \
+    "clients"
+
+/* Adds what the master's status shows.  The answers tell which members run. */
+static void add_cell(struct health *h, const struct wire_status *master,
+                     const struct health_answer *answers, size_t count)
+{
+    for (uint32_t i = 0; i < master->members_count; i++) {
+        const struct wire_member *m = &master->members[i];
+        if (health_is_silent(master, m)) {
+            add_contact(h, m, has_answered(master, m, answers, count));
+        }
+        health_add_progress(h, m);
+    }
+    if (master->low_space) {
+        health_add(h, 0,
+                   "writes that need space are refused, because too many disks are nearly "
+                   "full" REFUSED_LOCKS);
+    }
+    if (master->low_memory) {
+        health_add(h, 0,
+                   "writes that need space are refused, because a replica has little memory "
+                   "left" REFUSED_LOCKS);
+    }
+    if (master->closed_ms > 0) {
+        health_add(
+            h, 0,
+            "no lock is granted for %" PRIu64
+            " s yet, because the cell was restored, and clients of the old one may still "
+            "rely on their locks: wait",
+            closed_s(master));
+    }
+}
+
+/* Adds what the cell's group awaits from the operator. */
+static void add_group(struct health *h, const struct wire_status *master)
+{
+    if (master->group_restored) {
+        health_add_command(h,
+                           "the cell was restored, and serves no name until its group adds it "
+                           "again: ",
+                           "lockctl group add ENDPOINTS");
+    } else if (master->group_sealed) {
+        health_add_command(h,
+                           "the group's map is being changed, so top-level names can't be "
+                           "created; if that lasts, finish the change: ",
+                           "lockctl group move");
+    } else if (master->group_removed) {
+        health_add(h, 0,
+                   "the cell was removed from the group %.*s, and only forwards clients: stop "
+                   "it when all have the endpoints of another cell",
+                   health_width(master->group), master->group.data);
+    }
+}
+
+/* An old reservation doesn't make the cell weak: it survives as many failures as before. */
+static void add_reservation(struct health *h, const struct wire_status *master)
+{
+    static const char next_step[] =
+        "start that cell, or let the two masters reach each other: ";
+    if (master->reservations == 0 || master->reserved_ms < RESERVED_MS) {
+        return;
+    }
+    const double seconds = (double)master->reserved_ms / 1000;
+    if (same_text(master->reserved_home, master->cell)) {
+        health_add(h, 0,
+                   "a transaction between cells has reserved names for %.1f s, and this cell "
+                   "has not logged its decision yet: check its disks and its log",
+                   seconds);
+        return;
+    }
+    health_add(h, 0,
+               "a transaction between cells has reserved names for %.1f s, and waits for the "
+               "cell %.*s; %slockctl group show",
+               seconds, health_width(master->reserved_home), master->reserved_home.data,
+               next_step);
+    mark_command(h, next_step);
+}
+
+void health_judge_cell(struct health *h, const struct wire_status *master,
+                       const struct health_answer *answers, size_t count)
+{
+    if (master == NULL || health_is_withheld(master)) {
+        health_judge_without_master(h, master, answers, count);
+        return;
+    }
+    const uint64_t voters = health_count_voters(master);
+    const uint64_t allowed = health_allowed_failures(master);
+    const bool refuses_growth = master->low_space || master->low_memory;
+    const bool healthy = master->survives >= allowed && !refuses_growth &&
+                         master->closed_ms == 0 && !master->group_restored;
+    char closed[64] = "";
+    if (master->group_restored) {
+        snprintf(closed, sizeof closed, "no name is served; ");
+    } else if (master->closed_ms > 0) {
+        snprintf(closed, sizeof closed, "no lock is granted for %" PRIu64 " s yet; ",
+                 closed_s(master));
+    }
+    health_begin(h, healthy ? HEALTH_HEALTHY : HEALTH_WEAK,
+                 "%s%s%" PRIu64 " voter%s, survives %" PRIu64 " more failure%s of the %" PRIu64
+                 " that its size allows",
+                 closed, refuses_growth ? "writes that need space are refused; " : "", voters,
+                 voters == 1 ? "" : "s", master->survives, master->survives == 1 ? "" : "s",
+                 allowed);
+    add_group(h, master);
+    add_reservation(h, master);
+    add_cell(h, master, answers, count);
+    for (size_t i = 0; i < count; i++) {
+        const struct health_answer *answer = &answers[i];
+        if (answer->status != NULL && answer->foreign) {
+            health_add(h, 0,
+                       "%s belongs to another cell, %.*s: clients given both may use either",
+                       answer->endpoint, health_width(answer->status->cell),
+                       answer->status->cell.data);
+        } else if (answer->status != NULL && !answer->duplicate) {
+            health_add_state(h, answer->status);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * health.h -- what the status of a cell means, in words for its operator.
+ *
+ *     struct health health = {0};
+ *     health_judge_replica(&health, status);
+ *     printf("%s: %s\n", health_word(health.verdict), health.summary);
+ *     for (uint32_t i = 0; i < health.count; i++) {
+ *         // health.findings[i].replica, health.findings[i].text
+ *     }
+ *     health_free(&health);
+ *
+ * Nothing here does I/O.  `lockctl health` asks all replicas, and judges the cell.  A program
+ * that has the status of only one replica judges what that replica knows: the master knows the
+ * whole cell, any other only itself.
+ */
+#ifndef LIBCLIENT_SHARED_HEALTH_HEALTH_H
+#define LIBCLIENT_SHARED_HEALTH_HEALTH_H
+
+#include "libclient/shared/wire/wire.h"
+
+enum { HEALTH_TEXT_MAX = 1024 /* Bytes of a summary or a finding, with its NUL. */ };
+
+/* The first three are about the cell.  The others are about a replica or a client that can't tell
+ * how the cell is. */
+enum health_verdict {
+    HEALTH_HEALTHY,   /* The cell survives as many failures as its size allows. */
+    HEALTH_WEAK,      /* It works, but survives fewer, refuses writes that need space, or grants
+                       * no locks or serves no names yet, because it was restored. */
+    HEALTH_DOWN,      /* The replicas report that no master serves. */
+    HEALTH_FORMING,   /* This replica awaits the others of a new cell. */
+    HEALTH_FOLLOWER,  /* This replica follows a master, which knows more. */
+    HEALTH_NO_MASTER, /* This replica knows no master that serves.  Others may. */
+    HEALTH_UNKNOWN,   /* The client hasn't received what it needs for a verdict. */
+};
+
+/* A problem, or a step that is under way. */
+struct health_finding {
+    uint64_t replica; /* `text` continues "replica N"; 0: it is a sentence about the cell. */
+    size_t command;   /* Where in `text` the command begins that helps, to its end; 0: none. */
+    char text[HEALTH_TEXT_MAX];
+};
+
+/* Zero-initialise it before the first use, and free it with health_free().  Each
+ * health_judge_*() overwrites the last result. */
+struct health {
+    enum health_verdict verdict;
+    char summary[HEALTH_TEXT_MAX];
+    struct health_finding *findings; /* malloc'ed. */
+    uint32_t count, capacity;
+    bool failed; /* Findings are missing, because an allocation failed. */
+};
+
+/* An endpoint of the cell, and what came back from it. */
+struct health_answer {
+    const char *endpoint;
+    const struct wire_status *status; /* NULL: none came back, for the reason in `trouble`. */
+    const char *trouble;              /* With a status: why it is withheld, if it is. */
+    const char *advice; /* Continues `trouble` with the next step; NULL: nothing does. */
+    bool refused;       /* The replica runs, but it and the client don't accept each other. */
+    bool duplicate; /* An earlier endpoint leads to the same replica. */
+    bool foreign;   /* The replica belongs to another cell than the master. */
+};
+
+/* Judges the cell by the answers of all its endpoints.  `master` is the status of the replica
+ * that serves as the master; NULL: none has answered. */
+void health_judge_cell(struct health *h, const struct wire_status *master,
+                       const struct health_answer *answers, size_t count);
+
+/* Judges by the status of one replica, whatever its role is. */
+void health_judge_replica(struct health *h, const struct wire_status *status);
+
+void health_free(struct health *h);
+
+/* "healthy", "weak", "down", "forming", "follower", "no master" or "unknown". */
+const char *health_word(enum health_verdict verdict);
+
+/* A client without a principal gets only the names, roles and members.  The version is then
+ * empty, `survives` is missing, and the counts and slots are 0, whatever they really are. */
+static inline bool health_is_withheld(const struct wire_status *status)
+{
+    return status->version.data != NULL && status->version.size == 0;
+}
+
+/* How many failures the cell's size allows.  Learners count, too: they will get a vote, and
+ * until then the cell is weaker than intended. */
+uint64_t health_allowed_failures(const struct wire_status *master);
+
+uint64_t health_count_voters(const struct wire_status *master);
+
+/* Has the master had no contact with a member for so long that it is reported as down? */
+bool health_is_silent(const struct wire_status *master, const struct wire_member *m);
+
+#endif

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * credential.c -- see credential.h.
+ */
+#include "libclient/shared/tls/credential.h"
+
+#include <errno.h>
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+#include <string.h>
+
+static const char digits[] = "0123456789abcdef";
+
+/* ----------------------------------------------------------------------- text */
+
+static void put_hex(const uint8_t *bytes, size_t count, char *to)
+{
+    for (size_t i = 0; i < count; i++) {
+        to[2 * i] = digits[bytes[i] >> 4];
+        to[2 * i + 1] = digits[bytes[i] & 15];
+    }
+}
+
+bool credential_make(char ret_text[CREDENTIAL_TEXT + 1])
+{
+    uint8_t id[CREDENTIAL_ID / 2], secret[CREDENTIAL_SECRET / 2];
+    char *at = ret_text + strlen(CREDENTIAL_PREFIX);
+    if (RAND_bytes(id, sizeof id) != 1 || RAND_priv_bytes(secret, sizeof secret) != 1) {
+        return false;
+    }
+    memcpy(ret_text, CREDENTIAL_PREFIX, strlen(CREDENTIAL_PREFIX));
+    put_hex(id, sizeof id, at);
+    at[CREDENTIAL_ID] = '_';
+    put_hex(secret, sizeof secret, at + CREDENTIAL_ID + 1);
+    ret_text[CREDENTIAL_TEXT] = '\0';
+    return true;
+}
+
+static char lower(char c)
+{
+    return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+}
+
+/* The value of `size` digits at `from`, as bytes.  False: one is no digit. */
+static bool take_hex(const char *from, size_t size, uint8_t *ret_bytes)
+{
+    memset(ret_bytes, 0, size / 2);
+    for (size_t i = 0; i < size; i++) {
+        const char *digit = memchr(digits, lower(from[i]), sizeof digits - 1);
+        if (digit == NULL) {
+            return false;
+        }
+        ret_bytes[i / 2] = (uint8_t)(ret_bytes[i / 2] << 4 | (digit - digits));
+    }
+    return true;
+}
+
+bool credential_parse(const char *text, size_t size, struct credential_mark *ret_mark)
+{
+    const size_t prefix = strlen(CREDENTIAL_PREFIX);
+    uint8_t id[CREDENTIAL_ID / 2], secret[CREDENTIAL_SECRET / 2];
+    if (size != CREDENTIAL_TEXT || text[prefix + CREDENTIAL_ID] != '_' ||
+        !take_hex(text + prefix, CREDENTIAL_ID, id) ||
+        !take_hex(text + prefix + CREDENTIAL_ID + 1, CREDENTIAL_SECRET, secret)) {
+        return false;
+    }
+    for (size_t i = 0; i < prefix; i++) {
+        if (lower(text[i]) != CREDENTIAL_PREFIX[i]) {
+            return false;
+        }
+    }
+    ret_mark->id = 0;
+    for (size_t i = 0; i < sizeof id; i++) {
+        ret_mark->id = ret_mark->id << 8 | id[i];
+    }
+    return EVP_Digest(secret, sizeof secret, ret_mark->hash, /* size= */ NULL, EVP_sha256(),
+                      /* engine= */ NULL) == 1;
+}
+
+/* ----------------------------------------------------------------------- files */
+
+/* Doesn't repeat the path: by mistake it may be the credential itself. */
+static bool refuse(const char *reason, char ret_error[CREDENTIAL_ERROR_MAX])
+{
+    snprintf(ret_error, CREDENTIAL_ERROR_MAX, "the file of the credential: %s", reason);
+    return false;
+}
+
+/* A credential is ASCII.  So what is left of a text in UTF-8 or UTF-16, without its byte-order
+ * mark and without zero bytes, is the same text. */
+static size_t clean(char *text, size_t size)
+{
+    static const char *const marks[] = {"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"};
+    size_t from = 0, kept = 0;
+    for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+        if (size >= strlen(marks[i]) && memcmp(text, marks[i], strlen(marks[i])) == 0) {
+            from = strlen(marks[i]);
+        }
+    }
+    for (; from < size; from++) {
+        if (text[from] != '\0') {
+            text[kept++] = text[from];
+        }
+    }
+    text[kept] = '\0';
+    return kept;
+}
+
+/* Finds the only line with content in `text`, which it cuts.  False: there are several. */
+static bool only_line(char *text, char **ret_line)
+{
+    static const char blanks[] = " \t\r\n\v\f";
+    char *rest = NULL;
+    *ret_line = NULL;
+    for (char *line = strtok_r(text, "\r\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\r\n", &rest)) {
+        line += strspn(line, blanks);
+        size_t size = strlen(line);
+        while (size > 0 && strchr(blanks, line[size - 1]) != NULL) {
+            line[--size] = '\0';
+        }
+        if (size > 0 && line[0] != '#') {
+            if (*ret_line != NULL) {
+                return false;
+            }
+            *ret_line = line;
+        }
+    }
+    return true;
+}
+
+bool credential_read(const char *path, char ret_text[CREDENTIAL_TEXT + 1],
+                     char ret_error[CREDENTIAL_ERROR_MAX])
+{
+    char text[CREDENTIAL_FILE_MAX + 2];
+    char *line = NULL;
+    struct credential_mark mark;
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return refuse(strerror(errno), ret_error);
+    }
+    errno = 0;
+    const size_t size = fread(text, 1, sizeof text - 1, file);
+    const int error = ferror(file) != 0 ? errno : 0;
+    fclose(file);
+    if (error != 0) {
+        return refuse(strerror(error), ret_error);
+    }
+    if (size > CREDENTIAL_FILE_MAX) {
+        return refuse("this is no file with a credential; it is too large", ret_error);
+    }
+    clean(text, size);
+    bool good = only_line(text, &line);
+    if (!good) {
+        refuse("it has more than one line; a file has one credential", ret_error);
+    } else if (line == NULL) {
+        good = refuse("there is no credential in it", ret_error);
+    } else if (!credential_parse(line, strlen(line), &mark)) {
+        good = refuse("this is no credential, which is what \"lockctl credential create\" "
+                      "prints",
+                      ret_error);
+    } else {
+        memcpy(ret_text, line, CREDENTIAL_TEXT + 1);
+    }
+    OPENSSL_cleanse(text, sizeof text);
+    return good;
+}

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- shared by the files of TLS.
+ *
+ *     files.c    reads files
+ *     chain.c    the own certificate and the CAs above it
+ *     lists.c    revocation lists
+ *     context.c  all these together, for connections
+ *     flaws.c    whether others will accept the own certificate
+ *     source.c   loads a context again when files change
+ *     memory.c   what a source keeps across a restart
+ *     stream.c   one connection
+ *     tickets.c  resumed sessions
+ *     groups.c   the order of groups for key exchange
+ *     names.c    the names in certificates
+ *     why.c      reasons for failures
+ */
+#ifndef LIBCLIENT_SHARED_TLS_INTERNAL_H
+#define LIBCLIENT_SHARED_TLS_INTERNAL_H
+
+#include "libclient/shared/tls/tls.h"
+
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <stdatomic.h>
+
+/* The subject of a certificate is a name for people.  CAs often let its owner choose it. */
+#define TLS_HOST_FLAGS X509_CHECK_FLAG_NEVER_CHECK_SUBJECT
+
+enum { TLS_CHAINS_MAX = 128 };
+
+struct tls_lists;
+
+/* Only `references` and `chains` change once it is shared. */
+struct tls_context {
+    atomic_uint references;
+    SSL_CTX *ssl;
+    BIO_METHOD *method;
+    bool has_ca;
+    bool mutual; /* The other sides are replicas, with the same CAs and lists. */
+    struct tls_expiry expiry;
+    EVP_PKEY *key;           /* NULL: none. */
+    STACK_OF(X509) * bundle; /* The file `cert`. */
+    STACK_OF(X509) * cas;    /* The file `ca`. */
+    STACK_OF(X509) * chain;  /* The own certificate and the CAs above it; borrows from both. */
+    struct tls_lists *lists; /* NULL: there is no file `crl`. */
+    _Atomic(STACK_OF(X509) *) chains[TLS_CHAINS_MAX]; /* Of tickets.c. */
+};
+
+struct tls_stream {
+    SSL *ssl;
+    struct tls_context *context;
+    const char *received; /* Not yet taken by OpenSSL, which takes all before a call returns. */
+    size_t received_size;
+    char *out;
+    size_t out_size, out_sent, out_capacity;
+    SSL_SESSION *ticket; /* Received by the connecting side; NULL: none. */
+    char *uri;           /* Wanted in the other side's certificate; NULL: none. */
+    enum tls_state state;
+    char why[TLS_WHY_MAX];
+};
+
+/* ------------------------------------------------------------------ files.c */
+
+/* Writes "PATH: reason", clears OpenSSL's errors, and returns false. */
+__attribute__((format(printf, 3, 4))) bool
+tls_refuse(char ret_error[TLS_ERROR_MAX], const char *path, const char *format, ...);
+
+/* These add at least one item to the empty stack `to`, or fail.  `own`: it is the file `cert`.
+ */
+bool tls_read_certificates(const char *path, bool own, STACK_OF(X509) * to,
+                           char ret_error[TLS_ERROR_MAX]);
+bool tls_read_lists(const char *path, STACK_OF(X509_CRL) * to, char ret_error[TLS_ERROR_MAX]);
+EVP_PKEY *tls_read_key(const char *path, char ret_error[TLS_ERROR_MAX]);
+
+/* ------------------------------------------------------------------ chain.c */
+
+/* Makes `chain` of `key`, `bundle` and `cas`, and lets connections send it. */
+bool tls_use_chain(struct tls_context *c, const struct tls_files *files,
+                   char ret_error[TLS_ERROR_MAX]);
+
+bool tls_is_root(X509 *certificate);
+bool tls_is_same_ca(const X509 *one, const X509 *other); /* The same name and key. */
+bool tls_has_issued(const X509 *ca, X509 *certificate);
+
+struct tls_term tls_term_between(const ASN1_TIME *from, const ASN1_TIME *until);
+struct tls_term tls_term_of(const X509 *certificate);
+struct tls_term tls_term_of_cas(STACK_OF(X509) * cas); /* The first due that isn't renewed. */
+void tls_term_note(struct tls_term *first, struct tls_term term); /* Keeps the first due. */
+
+/* ------------------------------------------------------------------ lists.c */
+
+/* Takes `crls`, and those of `earlier` (may be NULL) that none of them replaces.  Borrows the
+ * context's certificates.  `ret_forged`: one of `crls` has a wrong signature.  NULL: out of
+ * memory.  The other functions take that NULL for "there are no lists". */
+struct tls_lists *tls_lists_new(const struct tls_context *c, STACK_OF(X509_CRL) * crls,
+                                STACK_OF(X509_CRL) * earlier, bool *ret_forged);
+void tls_lists_free(struct tls_lists *l);
+
+/* Is the certificate revoked, or a CA above it?  `chain` has those from index 1.  Both may be
+ * NULL. */
+bool tls_lists_revoke(const struct tls_lists *l, X509 *certificate, STACK_OF(X509) * chain);
+
+/* Has a CA above the first certificate of a verified chain a list? */
+bool tls_lists_cover(const struct tls_lists *l, STACK_OF(X509) * chain);
+
+X509 *tls_lists_unlisted(const struct tls_lists *l); /* A trusted CA that isn't covered. */
+X509 *tls_lists_lost(const struct tls_lists *l); /* A CA in use with only an earlier list. */
+bool tls_lists_are_foreign(const struct tls_lists *l);     /* They cover no CA in use. */
+struct tls_term tls_lists_term(const struct tls_lists *l); /* Of the first that is due. */
+
+/* The caller frees the stack and its items.  NULL: out of memory. */
+STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l);
+
+/* ---------------------------------------------------------------- context.c */
+
+struct tls_loading {
+    bool mutual;
+    const struct tls_context *own_from; /* Has the certificate and key; NULL: the files do. */
+    STACK_OF(X509_CRL) * earlier;       /* Lists that were in use; may be NULL. */
+};
+
+struct tls_context *tls_context_load(const struct tls_files *files,
+                                     const struct tls_loading *how,
+                                     char ret_error[TLS_ERROR_MAX]);
+
+/* ------------------------------------------------------------------ flaws.c */
+
+enum {
+    TLS_FLAW_EXPIRED = 1 << 0,
+    TLS_FLAW_EARLY = 1 << 1,
+    TLS_FLAW_REVOKED = 1 << 2,
+    TLS_FLAW_NO_SERVER = 1 << 3,
+    TLS_FLAW_NO_CLIENT = 1 << 4,
+    TLS_FLAW_UNTRUSTED = 1 << 5,
+    TLS_FLAW_UNLISTED = 1 << 6,
+    TLS_FLAW_INVALID = 1 << 7,
+    TLS_FLAW_KEY = 1 << 8,
+    TLS_FLAW_HOST = 1 << 9,
+    TLS_FLAW_LOST = 1 << 10,    /* The file `crl` has lost the list of a CA. */
+    TLS_FLAW_FOREIGN = 1 << 11, /* It has no list of a CA in use. */
+    /* These are suspicious only if the certificate before didn't have them: */
+    TLS_FLAW_OTHER_CA = 1 << 12, /* The chain doesn't lead to the CAs of the clients. */
+    TLS_FLAW_ALONE = 1 << 13,    /* Nor does it have an intermediate CA. */
+    TLS_FLAWS_SUSPECTED = TLS_FLAW_OTHER_CA | TLS_FLAW_ALONE,
+};
+
+struct tls_flaws {
+    unsigned bits;
+    int error;                /* With TLS_FLAW_INVALID, OpenSSL's reason. */
+    bool rooted;              /* The files have the whole chain, up to a root. */
+    int64_t found_s, until_s; /* The verdict holds between these times. */
+};
+
+struct tls_flaws tls_find_flaws(const struct tls_context *c, const struct tls_needs *needs);
+
+/* Describes one of the flaws, of which there must be some. */
+void tls_describe_flaws(const struct tls_context *c, struct tls_flaws flaws,
+                        const struct tls_files *files, const struct tls_needs *needs,
+                        char ret_text[TLS_ERROR_MAX]);
+
+/* ---------------------------------------------------------------- tickets.c */
+
+/* Lets accepting streams give tickets, and connecting ones keep them.  False: out of memory. */
+bool tls_use_tickets(SSL_CTX *context);
+void tls_offer_ticket(struct tls_stream *stream, struct tls_ticket *ticket); /* Takes NULL. */
+
+/* From index 1, the CAs above the other side's certificate, also if an accepting stream has
+ * resumed a session.  Borrowed; NULL: none are known. */
+STACK_OF(X509) * tls_verified_chain(const struct tls_stream *stream);
+void tls_forget_chains(struct tls_context *context);
+
+/* ------------------------------------------------------------------- others */
+
+/* memory.c: writes a PEM file, unless it has that content.  False: see errno. */
+bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls_lists *lists);
+
+/* stream.c: how OpenSSL reads and writes a stream.  NULL: out of memory. */
+BIO_METHOD *tls_bio_method(void);
+
+/* stream.c: does SSL_free_buffers() of this version, 3.0 or later, spare a buffer that holds a
+ * part of a record (CVE-2024-4741)? */
+bool tls_may_free_buffers(unsigned long version);
+
+/* groups.c: False: out of memory. */
+bool tls_prefer_fast_groups(SSL_CTX *context);
+
+/* names.c */
+/* `whole`: the URI must be equal, and not only begin with `uri`. */
+bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool whole);
+bool tls_certificate_has_host(X509 *certificate, const char *host);
+bool tls_certificate_name(X509 *certificate, size_t at, char ret_name[TLS_NAME_MAX]);
+const char *tls_certificate_names(X509 *certificate, char ret_names[TLS_NAMES_MAX]);
+
+/* why.c: explains why the certificate is refused that OpenSSL is checking. */
+void tls_explain_certificate(struct tls_stream *stream, X509_STORE_CTX *store);
+
+/* why.c: explains the last failure that OpenSSL has reported, and clears its errors. */
+void tls_explain(struct tls_stream *stream, int error);
+
+#endif

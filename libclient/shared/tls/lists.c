@@ -1,0 +1,395 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * lists.c -- decides which certificates the revocation lists refuse.
+ *
+ * OpenSSL's own check uses one list of a CA, stops at the first trusted certificate, and
+ * refuses everyone if a list's dates or scope don't fit.  The rules here are:
+ *
+ *   - Every list that the issuer of a certificate has signed applies, whatever its dates.
+ *   - A revoked CA takes all below it along, even if it is trusted itself.
+ *   - A certificate needs a list of some CA above it.  Otherwise it may have been revoked.
+ *   - A list that vanishes from the file is carried over, so it never lets a client back in.
+ *
+ * The signer of a list may be an intermediate CA that only its clients send.  Then each
+ * handshake checks the signature.  It may also be a root that no file has, above a trusted
+ * intermediate CA.  Then the list counts by the root's name and key id.
+ */
+#include "libclient/shared/tls/internal.h"
+
+#include <stdlib.h>
+
+enum { CARRIED_MAX = 64 };
+
+struct list {
+    X509_CRL *crl;
+    X509 *signer;            /* NULL: it isn't among the known CAs. */
+    AUTHORITY_KEYID *key_id; /* May be NULL. */
+    bool carried;
+};
+
+/* A certificate of the file `ca`, or a CA in the own bundle. */
+struct known {
+    X509 *x509;
+    bool trusted;
+    bool in_use;   /* It is trusted, or below a trusted one. */
+    bool revoked;  /* A list names it, or a CA above it. */
+    bool covered;  /* It has a list, or a CA above it has. */
+    bool is_above; /* Another known CA is below it. */
+    X509 *issuer;  /* NULL: it isn't known. */
+};
+
+struct tls_lists {
+    struct list *lists;
+    size_t count;
+    struct known *known;
+    size_t known_count;
+};
+
+/* ------------------------------------------------------------------ signers */
+
+/* Could a CA with this name and key id, which may be NULL, have signed the list? */
+static bool may_be_from(const struct list *list, const X509_NAME *name,
+                        const ASN1_OCTET_STRING *key_id)
+{
+    return X509_NAME_cmp(X509_CRL_get_issuer(list->crl), name) == 0 &&
+           (key_id == NULL || list->key_id == NULL || list->key_id->keyid == NULL ||
+            ASN1_OCTET_STRING_cmp(key_id, list->key_id->keyid) == 0);
+}
+
+static bool is_from(const struct list *list, const X509 *ca)
+{
+    if (list->signer != NULL) {
+        return tls_is_same_ca(list->signer, ca);
+    }
+    return X509_NAME_cmp(X509_CRL_get_issuer(list->crl), X509_get_subject_name(ca)) == 0 &&
+           X509_CRL_verify(list->crl, X509_get0_pubkey(ca)) == 1;
+}
+
+/* Is the list from the issuer of the certificate?  `issuer` NULL: that isn't at hand. */
+static bool is_from_issuer(const struct list *list, X509 *certificate, const X509 *issuer)
+{
+    return issuer != NULL         ? is_from(list, issuer)
+           : list->signer != NULL ? tls_has_issued(list->signer, certificate)
+                                  : may_be_from(list, X509_get_issuer_name(certificate),
+                                                X509_get0_authority_key_id(certificate));
+}
+
+static bool has_list(const struct tls_lists *l, const X509 *ca)
+{
+    bool found = false;
+    for (size_t i = 0; i < l->count && !found; i++) {
+        found = is_from(&l->lists[i], ca);
+    }
+    return found;
+}
+
+static bool is_named(const struct tls_lists *l, X509 *certificate, const X509 *issuer)
+{
+    bool named = false;
+    for (size_t i = 0; i < l->count && !named; i++) {
+        const struct list *list = &l->lists[i];
+        X509_REVOKED *entry = NULL;
+        /* Compares the issuer's name, too.  2: the certificate is valid again.  A CA with a new
+         * key may list the certificates of its old key, or begin its numbers again. */
+        named = X509_CRL_get0_by_cert(list->crl, &entry, certificate) == 1 &&
+                (is_from_issuer(list, certificate, issuer) ||
+                 (list->signer != NULL && issuer != NULL && !has_list(l, issuer)));
+    }
+    return named;
+}
+
+/* ---------------------------------------------------------------- known CAs */
+
+/* A CA may have several certificates, and a client would send one that isn't revoked.  So one
+ * revoked certificate suffices, unless the CA is trusted as a root. */
+static bool is_revoked_ca(const struct tls_lists *l, const X509 *ca)
+{
+    bool revoked = false;
+    for (size_t i = 0; i < l->known_count; i++) {
+        const struct known *k = &l->known[i];
+        if (tls_is_same_ca(k->x509, ca)) {
+            if (k->trusted && !k->revoked && tls_is_root(k->x509)) {
+                return false;
+            }
+            revoked |= k->revoked;
+        }
+    }
+    return revoked;
+}
+
+static bool is_covered_ca(const struct tls_lists *l, const X509 *ca)
+{
+    bool covered = false;
+    for (size_t i = 0; i < l->known_count && !covered; i++) {
+        covered = l->known[i].covered && tls_is_same_ca(l->known[i].x509, ca);
+    }
+    return covered;
+}
+
+static bool is_in_use(const struct tls_lists *l, const X509 *ca)
+{
+    bool used = false;
+    for (size_t i = 0; i < l->known_count && !used; i++) {
+        used = l->known[i].in_use && tls_is_same_ca(l->known[i].x509, ca);
+    }
+    return used;
+}
+
+static void judge_known(struct tls_lists *l, struct known *k)
+{
+    const bool root = tls_is_root(k->x509);
+    for (size_t i = 0; i < l->known_count && !root; i++) {
+        if (tls_has_issued(l->known[i].x509, k->x509)) {
+            k->issuer = l->known[i].x509;
+            l->known[i].is_above = true;
+        }
+    }
+    k->revoked = is_named(l, k->x509, root ? k->x509 : k->issuer);
+    k->covered = has_list(l, k->x509);
+    for (size_t i = 0; i < l->count && !root && !k->covered; i++) {
+        k->covered = is_from_issuer(&l->lists[i], k->x509, k->issuer);
+    }
+}
+
+/* Passes what holds for a CA on to those below it.  False: nothing has changed. */
+static bool inherit(struct tls_lists *l)
+{
+    bool changed = false;
+    for (size_t i = 0; i < l->known_count; i++) {
+        struct known *k = &l->known[i];
+        const struct known before = *k;
+        if (k->issuer != NULL) {
+            k->in_use |= is_in_use(l, k->issuer);
+            k->revoked |= is_revoked_ca(l, k->issuer);
+            k->covered |= is_covered_ca(l, k->issuer);
+        }
+        changed |= k->in_use != before.in_use || k->revoked != before.revoked ||
+                   k->covered != before.covered;
+    }
+    return changed;
+}
+
+/* ------------------------------------------------------------------ loading */
+
+static void add_known(struct tls_lists *l, STACK_OF(X509) * certificates, bool trusted)
+{
+    for (int i = 0; i < sk_X509_num(certificates); i++) {
+        X509 *x509 = sk_X509_value(certificates, i);
+        if (trusted || X509_check_ca(x509) != 0) {
+            l->known[l->known_count++] =
+                (struct known){.x509 = x509, .trusted = trusted, .in_use = trusted};
+        }
+    }
+}
+
+/* Adds a reference to the list.  False: it claims to be from a known CA, which hasn't signed
+ * it. */
+static bool add_list(struct tls_lists *l, X509_CRL *crl, bool carried)
+{
+    struct list *list = &l->lists[l->count++];
+    bool claims = false;
+    (void)X509_CRL_up_ref(crl);
+    /* Otherwise the first lookup would sort them, while other threads read them. */
+    sk_X509_REVOKED_sort(X509_CRL_get_REVOKED(crl));
+    *list = (struct list){
+        .crl = crl,
+        .key_id = X509_CRL_get_ext_d2i(crl, NID_authority_key_identifier, NULL, NULL),
+        .carried = carried};
+    for (size_t i = 0; i < l->known_count && list->signer == NULL; i++) {
+        X509 *ca = l->known[i].x509;
+        list->signer = is_from(list, ca) ? ca : NULL;
+        claims |= may_be_from(list, X509_get_subject_name(ca), X509_get0_subject_key_id(ca));
+    }
+    return list->signer != NULL || !claims;
+}
+
+static void drop_last(struct tls_lists *l)
+{
+    l->count--;
+    X509_CRL_free(l->lists[l->count].crl);
+    AUTHORITY_KEYID_free(l->lists[l->count].key_id);
+}
+
+static bool is_same_ca(const struct list *one, const struct list *other)
+{
+    if (one->signer != NULL || other->signer != NULL) {
+        return one->signer != NULL && other->signer != NULL &&
+               tls_is_same_ca(one->signer, other->signer);
+    }
+    return may_be_from(one, X509_CRL_get_issuer(other->crl),
+                       other->key_id != NULL ? other->key_id->keyid : NULL);
+}
+
+/* A CA may divide its list into parts, each with an issuing distribution point.  NULL: all. */
+static const ASN1_OCTET_STRING *part_of(const struct list *list)
+{
+    const int at = X509_CRL_get_ext_by_NID(list->crl, NID_issuing_distribution_point, -1);
+    return at < 0 ? NULL : X509_EXTENSION_get_data(X509_CRL_get_ext(list->crl, at));
+}
+
+/* A delta list has only the changes since a complete one. */
+static bool is_delta(const struct list *list)
+{
+    return X509_CRL_get_ext_by_NID(list->crl, NID_delta_crl, -1) >= 0;
+}
+
+static struct tls_term term_of(const struct list *list)
+{
+    return tls_term_between(X509_CRL_get0_lastUpdate(list->crl),
+                            X509_CRL_get0_nextUpdate(list->crl));
+}
+
+/* Does a list of the file take the place of `old`?  An earlier list of the same kind does, so
+ * that an operator can undo a revocation. */
+static bool replaces(const struct list *list, const struct list *old)
+{
+    const bool includes = is_delta(list) == is_delta(old) ||
+                          (is_delta(old) && term_of(list).from_s >= term_of(old).from_s);
+    return !list->carried && includes && is_same_ca(list, old) &&
+           (part_of(list) == NULL ||
+            (part_of(old) != NULL && ASN1_OCTET_STRING_cmp(part_of(list), part_of(old)) == 0));
+}
+
+static void carry_over(struct tls_lists *l, STACK_OF(X509_CRL) * earlier)
+{
+    const size_t most = l->count + CARRIED_MAX;
+    for (int i = 0; i < sk_X509_CRL_num(earlier) && l->count < most; i++) {
+        bool needed = add_list(l, sk_X509_CRL_value(earlier, i), /* carried= */ true);
+        for (size_t j = 0; j + 1 < l->count && needed; j++) {
+            needed = !replaces(&l->lists[j], &l->lists[l->count - 1]);
+        }
+        if (!needed) {
+            drop_last(l);
+        }
+    }
+}
+
+struct tls_lists *tls_lists_new(const struct tls_context *c, STACK_OF(X509_CRL) * crls,
+                                STACK_OF(X509_CRL) * earlier, bool *ret_forged)
+{
+    struct tls_lists *l = calloc(1, sizeof *l);
+    *ret_forged = false;
+    if (l == NULL) {
+        return NULL;
+    }
+    l->lists = calloc((size_t)sk_X509_CRL_num(crls) + CARRIED_MAX, sizeof *l->lists);
+    l->known =
+        calloc((size_t)sk_X509_num(c->cas) + (size_t)sk_X509_num(c->bundle), sizeof *l->known);
+    if (l->lists == NULL || l->known == NULL) {
+        tls_lists_free(l);
+        return NULL;
+    }
+    add_known(l, c->cas, /* trusted= */ true);
+    add_known(l, c->bundle, /* trusted= */ false);
+    for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
+        *ret_forged |= !add_list(l, sk_X509_CRL_value(crls, i), /* carried= */ false);
+    }
+    carry_over(l, earlier);
+    for (size_t i = 0; i < l->known_count; i++) {
+        judge_known(l, &l->known[i]);
+    }
+    while (inherit(l)) {
+    }
+    return l;
+}
+
+void tls_lists_free(struct tls_lists *l)
+{
+    if (l != NULL) {
+        while (l->count > 0) {
+            drop_last(l);
+        }
+        free(l->lists);
+        free(l->known);
+        free(l);
+    }
+}
+
+/* ---------------------------------------------------------------- questions */
+
+bool tls_lists_revoke(const struct tls_lists *l, X509 *certificate, STACK_OF(X509) * chain)
+{
+    bool revoked = false;
+    for (int i = 1; l != NULL && certificate != NULL && !revoked; i++) {
+        X509 *issuer = sk_X509_value(chain, i); /* NULL after the last. */
+        revoked = is_named(l, certificate, issuer) || is_revoked_ca(l, certificate);
+        certificate = issuer;
+    }
+    return revoked;
+}
+
+bool tls_lists_cover(const struct tls_lists *l, STACK_OF(X509) * chain)
+{
+    const int top = sk_X509_num(chain) - 1;
+    bool covered = l == NULL || is_covered_ca(l, sk_X509_value(chain, top));
+    for (int i = 1; i < top && !covered; i++) {
+        covered = has_list(l, sk_X509_value(chain, i));
+    }
+    return covered;
+}
+
+X509 *tls_lists_unlisted(const struct tls_lists *l)
+{
+    for (size_t i = 0; l != NULL && i < l->known_count; i++) {
+        const struct known *k = &l->known[i];
+        /* A root needs no list as long as only its intermediate CAs issue certificates. */
+        if (k->trusted && !k->is_above && !is_covered_ca(l, k->x509)) {
+            return k->x509;
+        }
+    }
+    return NULL;
+}
+
+X509 *tls_lists_lost(const struct tls_lists *l)
+{
+    for (size_t i = 0; l != NULL && i < l->count; i++) {
+        const struct list *list = &l->lists[i];
+        bool lost = list->carried && list->signer != NULL && is_in_use(l, list->signer);
+        for (size_t j = 0; j < l->count && lost; j++) {
+            const struct list *other = &l->lists[j];
+            lost = other->carried || !is_same_ca(other, list) ||
+                   (is_delta(other) && !is_delta(list));
+        }
+        if (lost) {
+            return list->signer;
+        }
+    }
+    return NULL;
+}
+
+bool tls_lists_are_foreign(const struct tls_lists *l)
+{
+    bool foreign = l != NULL;
+    for (size_t i = 0; foreign && i < l->known_count; i++) {
+        foreign = !l->known[i].covered || !l->known[i].in_use;
+    }
+    return foreign;
+}
+
+struct tls_term tls_lists_term(const struct tls_lists *l)
+{
+    struct tls_term first = {0};
+    for (size_t i = 0; l != NULL && i < l->count; i++) {
+        const struct tls_term term = term_of(&l->lists[i]);
+        bool replaced = l->lists[i].carried;
+        for (size_t j = 0; j < l->count && !replaced; j++) {
+            replaced = replaces(&l->lists[j], &l->lists[i]) &&
+                       term_of(&l->lists[j]).until_s > term.until_s;
+        }
+        if (!replaced) {
+            tls_term_note(&first, term);
+        }
+    }
+    return first;
+}
+
+STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l)
+{
+    const size_t count = l != NULL ? l->count : 0;
+    STACK_OF(X509_CRL) *all = sk_X509_CRL_new_reserve(NULL, (int)count);
+    for (size_t i = 0; all != NULL && i < count; i++) {
+        (void)X509_CRL_up_ref(l->lists[i].crl);
+        (void)sk_X509_CRL_push(all, l->lists[i].crl); /* It has room. */
+    }
+    return all;
+}

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * memory.c -- writes the public parts of the files in use, for the next start to compare with.
+ */
+#include "libclient/shared/tls/internal.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static bool has_content(const char *path, const char *text, size_t size)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return size == 0;
+    }
+    char *content = malloc(size + 1);
+    const bool equal = content != NULL && fread(content, 1, size + 1, file) == size &&
+                       (size == 0 || memcmp(content, text, size) == 0);
+    free(content);
+    fclose(file);
+    return equal;
+}
+
+/* Doesn't sync, which would stall the caller's loop.  A crash loses only the memory. */
+static bool replace(const char *path, const char *text, size_t size)
+{
+    char *next = NULL;
+    if (asprintf(&next, "%s.new", path) < 0) {
+        return false;
+    }
+    FILE *file = fopen(next, "we");
+    const bool written = file != NULL && (size == 0 || fwrite(text, size, 1, file) == 1);
+    const bool good = file != NULL && fclose(file) == 0 && written && rename(next, path) == 0;
+    const int error = errno;
+    (void)unlink(next);
+    free(next);
+    errno = error;
+    return good;
+}
+
+bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls_lists *lists)
+{
+    STACK_OF(X509_CRL) *crls = tls_lists_all(lists);
+    BIO *pem = BIO_new(BIO_s_mem());
+    bool good = crls != NULL && pem != NULL;
+    for (int i = 0; i < sk_X509_num(chain) && good; i++) {
+        good = PEM_write_bio_X509(pem, sk_X509_value(chain, i)) == 1;
+    }
+    for (int i = 0; i < sk_X509_CRL_num(crls) && good; i++) {
+        good = PEM_write_bio_X509_CRL(pem, sk_X509_CRL_value(crls, i)) == 1;
+    }
+    sk_X509_CRL_pop_free(crls, X509_CRL_free);
+    ERR_clear_error();
+    char *text = NULL;
+    const size_t size = good ? (size_t)BIO_get_mem_data(pem, &text) : 0;
+    good = good && (has_content(path, text, size) || replace(path, text, size));
+    BIO_free(pem);
+    return good;
+}

@@ -1,0 +1,390 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * source.c -- certificates that are loaded again when their files change.
+ *
+ * The files are two pairs: the own certificate with its key, and the CAs with their lists.  If
+ * only the first pair is bad, the second is used without it, so that a failed renewal delays no
+ * revocation.
+ */
+#include "libclient/shared/tls/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+enum { CERT, KEY, CA, CRL, FILES, MEMORY = FILES, PATHS };
+enum { RETRY_S_MIN = 2, RETRY_S_MAX = 60 }; /* Large files take long to load. */
+
+/* Enough to notice that a file was changed or replaced.  All 0: there is none. */
+struct file_mark {
+    uint64_t device, inode, size, changed_ns;
+};
+
+struct judged {
+    struct tls_context *context; /* NULL: it couldn't be loaded. */
+    struct tls_flaws flaws;
+};
+
+struct tls_source {
+    char *paths[PATHS]; /* NULL: none. */
+    struct tls_needs needs;
+    struct judged current;
+    struct file_mark used[FILES];  /* The files when the current CAs and lists were loaded. */
+    struct file_mark tried[FILES]; /* The files as they were last loaded, or refused. */
+    struct file_mark seen[FILES];  /* The same at the last update. */
+    char refusal[TLS_ERROR_MAX];   /* Why the changed files can't be used; "": they are. */
+    int64_t refused_s, retry_s;    /* When the files were first refused, and are tried again. */
+    /* Flaws that the certificate in `memory` didn't have, and that certificate; 0 and NULL:
+     * none. */
+    unsigned suspected;
+    struct tls_context *remembered;
+    bool is_saved; /* `memory` has the current chain and lists. */
+};
+
+struct tls_load {
+    struct tls_source next; /* Borrows the paths, and has its own references to the contexts. */
+    bool changed;           /* False: it is another try of the same files. */
+};
+
+/* ------------------------------------------------------------------ loading */
+
+static void look_at_files(const struct tls_source *s, struct file_mark ret_marks[FILES])
+{
+    for (size_t i = 0; i < FILES; i++) {
+        struct stat status;
+        ret_marks[i] = (struct file_mark){0};
+        if (s->paths[i] != NULL && stat(s->paths[i], &status) == 0) {
+            ret_marks[i] = (struct file_mark){
+                .device = status.st_dev,
+                .inode = status.st_ino,
+                .size = (uint64_t)status.st_size,
+                .changed_ns = (uint64_t)status.st_mtim.tv_sec * 1000000000 +
+                              (uint64_t)status.st_mtim.tv_nsec,
+            };
+        }
+    }
+}
+
+static struct tls_files files_of(const struct tls_source *s)
+{
+    return (struct tls_files){
+        .cert = s->paths[CERT], .key = s->paths[KEY], .ca = s->paths[CA], .crl = s->paths[CRL]};
+}
+
+/* The lists that were in use, perhaps before this start.  NULL: out of memory. */
+static STACK_OF(X509_CRL) * earlier_lists(const struct tls_source *s)
+{
+    char ignored[TLS_ERROR_MAX];
+    if (s->current.context != NULL) {
+        return tls_lists_all(s->current.context->lists);
+    }
+    STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
+    if (lists != NULL && s->paths[MEMORY] != NULL) { /* It may be missing, or cut short. */
+        (void)tls_read_lists(s->paths[MEMORY], lists, ignored);
+    }
+    return lists;
+}
+
+/* `own_from`: as in struct tls_loading. */
+static struct judged load(const struct tls_source *s, const struct tls_context *own_from,
+                          char ret_error[TLS_ERROR_MAX])
+{
+    const struct tls_files files = files_of(s);
+    const struct tls_loading how = {
+        .mutual = s->needs.uri[0] != '\0', .own_from = own_from, .earlier = earlier_lists(s)};
+    snprintf(ret_error, TLS_ERROR_MAX, "out of memory");
+    struct tls_context *c =
+        how.earlier != NULL ? tls_context_load(&files, &how, ret_error) : NULL;
+    sk_X509_CRL_pop_free(how.earlier, X509_CRL_free);
+    if (c != NULL && how.mutual &&
+        !tls_certificate_has_uri(sk_X509_value(c->chain, 0), s->needs.uri, /* whole= */ true)) {
+        tls_refuse(ret_error, files.cert,
+                   "this certificate doesn't have the name %s as a URI in its subjectAltName, "
+                   "so it would be refused",
+                   s->needs.uri);
+        tls_context_release(c);
+        c = NULL;
+    }
+    struct judged judged = {.context = c};
+    if (c != NULL) {
+        judged.flaws = tls_find_flaws(c, &s->needs);
+    }
+    return judged;
+}
+
+static unsigned suspicious(struct tls_flaws flaws)
+{
+    return flaws.rooted ? 0 : flaws.bits & TLS_FLAWS_SUSPECTED;
+}
+
+static void use(struct tls_source *s, struct judged next)
+{
+    tls_context_release(s->current.context);
+    s->current = next;
+    s->is_saved = false;
+    memcpy(s->used, s->tried, sizeof s->used);
+    s->suspected &= suspicious(next.flaws);
+    if (s->suspected == 0) {
+        tls_context_release(s->remembered);
+        s->remembered = NULL;
+    }
+}
+
+/* At a start, only the memory shows that a chain was more complete. */
+static void compare_with_memory(struct tls_source *s)
+{
+    const struct tls_files files = {.cert = s->paths[MEMORY], .ca = s->paths[CA]};
+    char ignored[TLS_ERROR_MAX];
+    struct tls_context *before = files.cert != NULL && suspicious(s->current.flaws) != 0
+                                     ? tls_context_new(&files, ignored)
+                                     : NULL;
+    if (before != NULL) {
+        s->suspected = suspicious(s->current.flaws) & ~tls_find_flaws(before, &s->needs).bits;
+    }
+    if (s->suspected != 0) {
+        s->remembered = before;
+    } else {
+        tls_context_release(before);
+    }
+}
+
+static bool have_same_issuer(const struct tls_context *one, const struct tls_context *other)
+{
+    return sk_X509_num(one->chain) == 0 ||
+           X509_issuer_name_cmp(sk_X509_value(one->chain, 0), sk_X509_value(other->chain, 0)) ==
+               0;
+}
+
+/* The flaws for which the current files are better than `next`. */
+static unsigned new_flaws(const struct tls_source *s, struct judged next)
+{
+    const unsigned untimely = TLS_FLAW_EXPIRED | TLS_FLAW_EARLY;
+    unsigned had = s->current.flaws.bits;
+    if ((had & untimely) != 0 && (next.flaws.bits & untimely) == 0) {
+        return 0; /* Nothing accepts the current certificate. */
+    }
+    if (!have_same_issuer(s->current.context, next.context)) {
+        /* If a revocation list is missing here, peers may lack the new CA's list, too. */
+        had &= ~(unsigned)TLS_FLAW_LOST;
+    }
+    return ((next.flaws.bits & ~(unsigned)TLS_FLAWS_SUSPECTED) | suspicious(next.flaws)) & ~had;
+}
+
+/* Uses changed CAs and lists with the current certificate, unless they do it harm. */
+static void try_cas(struct tls_source *s)
+{
+    const unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
+    char error[TLS_ERROR_MAX];
+    if (memcmp(&s->used[CA], &s->tried[CA], (FILES - CA) * sizeof s->used[0]) == 0) {
+        return;
+    }
+    const struct judged next = load(s, s->current.context, error);
+    if (next.context != NULL && (new_flaws(s, next) & ~harmless) == 0) {
+        use(s, next);
+    } else {
+        tls_context_release(next.context);
+    }
+}
+
+/* Returns the time from which another try may end differently. */
+static int64_t try_files(struct tls_source *s)
+{
+    struct judged next = load(s, /* own_from= */ NULL, s->refusal);
+    if (next.context == NULL || new_flaws(s, next) != 0) {
+        try_cas(s); /* Then the current certificate may have the same flaws. */
+    }
+    if (next.context != NULL && new_flaws(s, next) == 0) {
+        use(s, next);
+    } else if (next.context != NULL) {
+        const struct tls_files files = files_of(s);
+        next.flaws.bits = new_flaws(s, next);
+        tls_describe_flaws(next.context, next.flaws, &files, &s->needs, s->refusal);
+        tls_context_release(next.context);
+    }
+    const int64_t current_s = s->current.flaws.until_s;
+    return next.context != NULL && next.flaws.until_s < current_s ? next.flaws.until_s
+                                                                  : current_s;
+}
+
+/* ----------------------------------------------------------------- lifetime */
+
+/* Copies a text, unless it is NULL or "". */
+static bool copy(const char *text, char **ret_copy)
+{
+    *ret_copy = text != NULL && text[0] != '\0' ? strdup(text) : NULL;
+    return *ret_copy != NULL || text == NULL || text[0] == '\0';
+}
+
+struct tls_source *tls_source_open(const struct tls_files *files, const struct tls_needs *needs,
+                                   char ret_error[TLS_ERROR_MAX])
+{
+    const char *const paths[PATHS] = {files->cert, files->key, files->ca, files->crl,
+                                      files->memory};
+    struct tls_source *s = calloc(1, sizeof *s);
+    bool copied = s != NULL;
+    for (size_t i = 0; i < PATHS && copied; i++) {
+        copied = copy(paths[i], &s->paths[i]);
+    }
+    snprintf(ret_error, TLS_ERROR_MAX, "out of memory");
+    if (copied) {
+        s->needs = needs != NULL ? *needs : (struct tls_needs){.as_server = false};
+        /* First, so that a change in the meantime is noticed later. */
+        look_at_files(s, s->tried);
+        memcpy(s->seen, s->tried, sizeof s->seen);
+        use(s, load(s, /* own_from= */ NULL, ret_error));
+    }
+    if (!copied || s->current.context == NULL) {
+        tls_source_close(s);
+        return NULL;
+    }
+    compare_with_memory(s);
+    return s;
+}
+
+void tls_source_close(struct tls_source *source)
+{
+    if (source != NULL) {
+        for (size_t i = 0; i < PATHS; i++) {
+            free(source->paths[i]);
+        }
+        tls_context_release(source->remembered);
+        tls_context_release(source->current.context);
+        free(source);
+    }
+}
+
+struct tls_source *tls_source_copy(const struct tls_source *source)
+{
+    struct tls_source *s = calloc(1, sizeof *s); /* Without paths, no file ever changes. */
+    if (s != NULL) {
+        s->current.context = tls_context_share(source->current.context);
+    }
+    return s;
+}
+
+void tls_source_set_needs(struct tls_source *source, const struct tls_needs *needs)
+{
+    if (needs->as_client != source->needs.as_client ||
+        needs->as_server != source->needs.as_server ||
+        strcmp(needs->host, source->needs.host) != 0) {
+        source->needs = *needs;
+        source->current.flaws = tls_find_flaws(source->current.context, needs);
+    }
+}
+
+struct tls_load *tls_source_begin_update(struct tls_source *s, enum tls_update when)
+{
+    const int64_t now_s = time(NULL);
+    if (now_s < s->current.flaws.found_s || now_s > s->current.flaws.until_s) {
+        s->current.flaws = tls_find_flaws(s->current.context, &s->needs);
+    }
+    struct file_mark marks[FILES];
+    look_at_files(s, marks);
+    const bool settled = memcmp(marks, s->seen, sizeof marks) == 0;
+    const bool changed =
+        when == TLS_UPDATE_ALWAYS || memcmp(marks, s->tried, sizeof marks) != 0;
+    const bool retry = s->refusal[0] != '\0' && (now_s > s->retry_s || now_s < s->refused_s);
+    memcpy(s->seen, marks, sizeof marks);
+    if ((!changed && !retry) || (when == TLS_UPDATE_SETTLED && !settled)) {
+        return NULL;
+    }
+    struct tls_load *load = malloc(sizeof *load);
+    if (load != NULL) {
+        *load = (struct tls_load){.next = *s, .changed = changed};
+        (void)tls_context_share(s->current.context);
+        load->next.remembered = s->remembered != NULL ? tls_context_share(s->remembered) : NULL;
+        load->next.refused_s = changed || now_s < s->refused_s ? now_s : s->refused_s;
+        memcpy(load->next.tried, marks, sizeof marks);
+    }
+    return load;
+}
+
+uint64_t tls_load_size(const struct tls_load *load)
+{
+    uint64_t size = 0;
+    for (size_t i = 0; i < FILES; i++) {
+        size += load->next.tried[i].size;
+    }
+    return size;
+}
+
+void tls_load_run(struct tls_load *load)
+{
+    struct tls_source *s = &load->next;
+    const int64_t now_s = time(NULL);
+    const int64_t change_s = try_files(s), waited_s = now_s - s->refused_s + RETRY_S_MIN;
+    s->retry_s = now_s + (waited_s < RETRY_S_MAX ? waited_s : RETRY_S_MAX);
+    s->retry_s = change_s < s->retry_s ? change_s : s->retry_s;
+    s->is_saved = s->paths[MEMORY] != NULL && tls_source_remember(s); /* It is slow, too. */
+}
+
+bool tls_source_end_update(struct tls_source *s, struct tls_load *load)
+{
+    const bool news = load->changed || load->next.current.context != s->current.context;
+    tls_source_set_needs(&load->next, &s->needs); /* They may have changed meanwhile. */
+    tls_context_release(s->remembered);
+    tls_context_release(s->current.context);
+    *s = load->next;
+    free(load);
+    return news;
+}
+
+bool tls_source_update(struct tls_source *s, enum tls_update when)
+{
+    struct tls_load *load = tls_source_begin_update(s, when);
+    if (load == NULL) {
+        return false;
+    }
+    tls_load_run(load);
+    return tls_source_end_update(s, load);
+}
+
+bool tls_source_remember(const struct tls_source *s)
+{
+    const struct tls_context *c = s->current.context;
+    return s->is_saved ||
+           tls_write_memory(s->paths[MEMORY],
+                            s->remembered != NULL ? s->remembered->chain : c->chain, c->lists);
+}
+
+/* ---------------------------------------------------------------- questions */
+
+struct tls_context *tls_source_context(const struct tls_source *source)
+{
+    return source->current.context;
+}
+
+bool tls_source_is_revoked(const struct tls_source *source)
+{
+    return (source->current.flaws.bits & TLS_FLAW_REVOKED) != 0;
+}
+
+bool tls_source_problem(const struct tls_source *s, enum tls_problem kind,
+                        char ret_text[TLS_ERROR_MAX])
+{
+    const struct tls_files files = files_of(s);
+    const struct tls_context *c = s->current.context;
+    const X509 *unlisted = kind == TLS_PROBLEM_UNLISTED ? tls_lists_unlisted(c->lists) : NULL;
+    struct tls_flaws flaws = s->current.flaws;
+    char name[TLS_NAMES_MAX] = "";
+    const unsigned others = TLS_FLAW_HOST | TLS_FLAW_EXPIRED | TLS_FLAWS_SUSPECTED;
+    flaws.bits &= kind == TLS_PROBLEM_HOST   ? TLS_FLAW_HOST
+                  : kind == TLS_PROBLEM_FLAW ? ~others | s->suspected
+                                             : 0;
+    ret_text[0] = '\0';
+    if (kind == TLS_PROBLEM_REFUSED && s->refusal[0] != '\0') {
+        snprintf(ret_text, TLS_ERROR_MAX,
+                 "the changed files can't be used, so the old ones stay: %.450s", s->refusal);
+    } else if (unlisted != NULL) {
+        X509_NAME_oneline(X509_get_subject_name(unlisted), name, sizeof name);
+        snprintf(ret_text, TLS_ERROR_MAX,
+                 "all certificates of the CA %s are refused; add its list of revoked "
+                 "certificates to the file in \"crl\"",
+                 name);
+    } else if (flaws.bits != 0) {
+        tls_describe_flaws(c, flaws, &files, &s->needs, ret_text);
+    }
+    return ret_text[0] != '\0';
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * why.c -- explains failures of TLS to the people who must repair them.
+ *
+ * Each text completes a sentence about the other side of the connection.  Both sides log one:
+ * the side that refuses knows the cause, and the other learns it from an alert.
+ */
+#include "libclient/shared/tls/internal.h"
+
+#include <openssl/err.h>
+#include <stdio.h>
+
+struct reason {
+    long code;
+    const char *text;
+};
+
+/* The other side's certificate was refused here. */
+static const struct reason refused[] = {
+    {X509_V_ERR_CERT_HAS_EXPIRED, "its certificate has expired"},
+    {X509_V_ERR_CERT_NOT_YET_VALID, "its certificate isn't valid yet; compare the clocks"},
+    {X509_V_ERR_CERT_REVOKED, "its certificate was revoked, or that of a CA above it"},
+    {X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT,
+     "its certificate is self-signed, and from no CA that is trusted here"},
+    {X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
+     "its certificate is from no CA that is trusted here"},
+    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
+     "its certificate is from no CA that is trusted here"},
+    {X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE,
+     "its certificate is from no CA that is trusted here"},
+    {X509_V_ERR_UNABLE_TO_GET_CRL,
+     "the CA of its certificate has no list in the CRL file here"},
+    {X509_V_ERR_INVALID_PURPOSE,
+     "its certificate isn't meant for this side of a connection (extended key usage)"},
+};
+
+/* An alert says that the other side has refused this one. */
+static const struct reason alerts[] = {
+    {SSL_AD_CERTIFICATE_EXPIRED, "it refuses the certificate of this side: it has expired"},
+    {SSL_AD_CERTIFICATE_REVOKED, "it refuses the certificate of this side: it was revoked"},
+    {SSL_AD_UNKNOWN_CA, "it refuses the certificate of this side: it doesn't trust its CA"},
+    {SSL_AD_BAD_CERTIFICATE,
+     "it refuses the certificate of this side: it may not be valid yet, so compare the clocks; "
+     "the other side's log has the cause"},
+    {SSL_AD_CERTIFICATE_UNKNOWN, "it refuses the certificate of this side"},
+    {SSL_AD_UNSUPPORTED_CERTIFICATE,
+     "it refuses the certificate of this side: it isn't meant for this side of a connection"},
+    {SSL_AD_CERTIFICATE_REQUIRED, "it demands a certificate, and this side gave none"},
+    {SSL_AD_PROTOCOL_VERSION, "it has no version of TLS in common with this side"},
+    {SSL_AD_HANDSHAKE_FAILURE, "it has no cipher in common with this side, or demands a "
+                               "certificate that this side doesn't have"},
+};
+
+static const struct reason mistakes[] = {
+    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it gave no certificate, and one is demanded"},
+    {SSL_R_WRONG_VERSION_NUMBER, "it doesn't speak TLS"},
+    {SSL_R_HTTP_REQUEST, "it doesn't speak TLS"},
+    {SSL_R_HTTPS_PROXY_REQUEST, "it doesn't speak TLS"},
+    {SSL_R_UNSUPPORTED_PROTOCOL, "it only has versions of TLS older than 1.2"},
+    {SSL_R_NO_SHARED_CIPHER, "it has no cipher in common with this side"},
+};
+
+#define FIND(table, code) find_reason(table, sizeof(table) / sizeof *(table), code)
+
+static const char *find_reason(const struct reason *table, size_t count, long code)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (table[i].code == code) {
+            return table[i].text;
+        }
+    }
+    return NULL;
+}
+
+void tls_explain_certificate(struct tls_stream *s, X509_STORE_CTX *store)
+{
+    const int result = X509_STORE_CTX_get_error(store);
+    const char *text = FIND(refused, result);
+    char names[TLS_NAMES_MAX];
+    if (result == X509_V_ERR_HOSTNAME_MISMATCH || result == X509_V_ERR_IP_ADDRESS_MISMATCH) {
+        const char *wanted = s->uri != NULL ? s->uri : SSL_get_servername(s->ssl, 0);
+        char *ip =
+            wanted == NULL ? X509_VERIFY_PARAM_get1_ip_asc(SSL_get0_param(s->ssl)) : NULL;
+        wanted = ip != NULL ? ip : wanted;
+        snprintf(s->why, sizeof s->why, "its certificate is for %s, not for %s",
+                 tls_certificate_names(X509_STORE_CTX_get_current_cert(store), names),
+                 wanted != NULL ? wanted : "this name");
+        OPENSSL_free(ip);
+    } else if (text != NULL) {
+        snprintf(s->why, sizeof s->why, "%s", text);
+    } else {
+        snprintf(s->why, sizeof s->why, "its certificate isn't valid: %s",
+                 X509_verify_cert_error_string(result));
+    }
+}
+
+void tls_explain(struct tls_stream *s, int error)
+{
+    const unsigned long code = ERR_peek_error();
+    const int reason = ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
+    const char *text = reason > SSL_AD_REASON_OFFSET
+                           ? FIND(alerts, reason - SSL_AD_REASON_OFFSET)
+                           : FIND(mistakes, reason);
+    if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED) {
+        /* on_verified() has written the reason. */
+    } else if (text != NULL) {
+        snprintf(s->why, sizeof s->why, "%s", text);
+    } else {
+        text = code != 0 ? ERR_reason_error_string(code) : NULL;
+        snprintf(s->why, sizeof s->why, "TLS failed: %s",
+                 text != NULL                 ? text
+                 : error == SSL_ERROR_SYSCALL ? "out of memory"
+                                              : "unknown reason");
+    }
+    ERR_clear_error();
+}

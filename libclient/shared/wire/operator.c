@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * operator.c -- requests of operators, and client.identify.
+ */
+#include "libclient/shared/wire/members.h"
+#include "libclient/shared/wire/params.h"
+
+#include <assert.h>
+
+/* ------------------------------------------------------- places in a snapshot */
+
+void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_place *place)
+{
+    assert(place->size <= WIRE_PLACE_MAX);
+    char digits[2 * WIRE_PLACE_MAX];
+    for (size_t i = 0; i < place->size; i++) {
+        digits[2 * i] = "0123456789abcdef"[place->bytes[i] >> 4];
+        digits[2 * i + 1] = "0123456789abcdef"[place->bytes[i] & 15];
+    }
+    wire_put_string(b, wire_text_of(digits, 2 * (size_t)place->size));
+}
+
+static bool place_of(const struct wire_value *value, struct wire_snapshot_place *ret_place)
+{
+    struct wire_text text;
+    if (!wire_json_text(value, &text) || text.size % 2 != 0 || text.size / 2 > WIRE_PLACE_MAX) {
+        return false;
+    }
+    *ret_place = (struct wire_snapshot_place){.size = (uint8_t)(text.size / 2)};
+    for (size_t i = 0; i < text.size; i += 2) {
+        const int high = wire_hex_digit(text.data[i]);
+        const int low = wire_hex_digit(text.data[i + 1]);
+        if (high < 0 || low < 0) {
+            return false;
+        }
+        ret_place->bytes[i / 2] = (uint8_t)(high << 4 | low);
+    }
+    return true;
+}
+
+/* --------------------------------------------------------------- parameters */
+
+bool wire_take_replica(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    uint64_t *replica = &p->request.replica;
+    return (wire_json_number(value, replica) && *replica > 0 && *replica <= WIRE_REPLICA_MAX) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"%s\" must be the id of a replica, an integer from 1 to %d", name,
+                       WIRE_REPLICA_MAX);
+}
+
+bool wire_take_history(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    uint64_t *bytes = &p->request.history_bytes;
+    return (wire_json_number(value, bytes) && *bytes >= WIRE_HISTORY_MIN &&
+            *bytes <= WIRE_HISTORY_MAX) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS, "\"%s\" must be an integer from %d to %d", name,
+                       WIRE_HISTORY_MIN, WIRE_HISTORY_MAX);
+}
+
+/* Is it "HOST:PORT", without blanks?  A wrong address would stay in the cell until the member
+ * is removed. */
+static bool is_address(struct wire_text text)
+{
+    size_t colon = text.size;
+    while (colon > 0 && text.data[colon - 1] != ':') {
+        colon--;
+    }
+    uint32_t port = 0;
+    for (size_t i = colon; i < text.size; i++) {
+        if (text.data[i] < '0' || text.data[i] > '9' || port > 65535) {
+            return false;
+        }
+        port = port * 10 + (uint32_t)(text.data[i] - '0');
+    }
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] <= ' ' || text.data[i] > '~' || text.data[i] == '/') {
+            return false;
+        }
+    }
+    return colon > 1 && port > 0 && port <= 65535 && text.size <= WIRE_ADDRESS_MAX;
+}
+
+/* The quota of a principal that no client can have would limit none. */
+static bool is_principal(struct wire_text text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] <= ' ' || text.data[i] > '~' || text.data[i] == '#') {
+            return false;
+        }
+    }
+    return text.size > 0 && text.size <= WIRE_PRINCIPAL_MAX && !WIRE_TEXT_IS(text, "*");
+}
+
+bool wire_take_principal(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    return (wire_json_text(value, &p->request.principal) &&
+            is_principal(p->request.principal)) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"%s\" must be a principal: 1 to %d printable characters without "
+                       "blanks and #",
+                       name, WIRE_PRINCIPAL_MAX);
+}
+
+/* `name` is "nodes" or "bytes". */
+bool wire_take_quota(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    return wire_param_number(p, name, value,
+                             strcmp(name, "nodes") == 0 ? &p->request.quota_nodes
+                                                        : &p->request.quota_bytes);
+}
+
+bool wire_check_configure(struct wire_parse *p)
+{
+    struct wire_request *r = &p->request;
+    if (r->method != OP_CELL_CONFIGURE) {
+        return true;
+    }
+    const int subjects =
+        (r->history_bytes != 0) + (r->name.data != NULL) + (r->principal.data != NULL);
+    r->sets_quota = r->history_bytes == 0;
+    if (subjects != 1) {
+        return wire_refuse(p, WIRE_INVALID_PARAMS,
+                           "%s needs the parameter \"history_bytes\" or, for a quota, one of "
+                           "\"name\" and \"principal\"",
+                           operation_name(r->method));
+    }
+    if (r->name.data != NULL && r->name.size == 0) {
+        return wire_refuse(p, WIRE_INVALID_PARAMS,
+                           "\"name\" is empty; the root directory is /ls/local");
+    }
+    return r->sets_quota || (r->quota_nodes == WIRE_ANY && r->quota_bytes == WIRE_ANY) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"nodes\" and \"bytes\" go only with \"name\" or \"principal\", "
+                       "whose quota they are");
+}
+
+bool wire_take_address(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    return (wire_json_text(value, &p->request.address) && is_address(p->request.address)) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"%s\" must be HOST:PORT, where the other replicas find it, of at most "
+                       "%d bytes",
+                       name, WIRE_ADDRESS_MAX);
+}
+
+bool wire_take_slot(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    return (wire_json_number(value, &p->request.slot) && p->request.slot > 0) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"%s\" must be that of the snapshot's first piece; leave it out to "
+                       "begin",
+                       name);
+}
+
+bool wire_take_at(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    return place_of(value, &p->request.at) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"%s\" must be \"next\" of the piece before, hexadecimal digits", name);
+}
+
+bool wire_take_max_level(struct wire_parse *p, const char *name, const struct wire_value *value)
+{
+    uint64_t level = 0;
+    if (!wire_json_number(value, &level) || level == 0 || level > UINT8_MAX) {
+        return wire_refuse(p, WIRE_INVALID_PARAMS,
+                           "\"%s\" must be a level of a cell, an integer from 1 to %d", name,
+                           UINT8_MAX);
+    }
+    p->request.max_level = (uint8_t)level;
+    return true;
+}
+
+bool wire_take_stored_age(struct wire_parse *p, const char *name,
+                          const struct wire_value *value)
+{
+    uint64_t age_ms = 0;
+    if (!wire_json_number(value, &age_ms) || age_ms == 0 || age_ms > WIRE_AGE_MS_MAX) {
+        return wire_refuse(p, WIRE_INVALID_PARAMS, "\"%s\" must be an integer from 1 to %u",
+                           name, WIRE_AGE_MS_MAX);
+    }
+    p->request.stored_age_ms = (uint32_t)age_ms;
+    return true;
+}
+
+bool wire_take_credential(struct wire_parse *p, const char *name,
+                          const struct wire_value *value)
+{
+    /* The server decides whether it is a credential, and never repeats it. */
+    return (wire_json_text(value, &p->request.credential) && p->request.credential.size > 0 &&
+            p->request.credential.size <= WIRE_CREDENTIAL_MAX) ||
+           wire_refuse(p, WIRE_INVALID_PARAMS, "\"%s\" must be a string of 1 to %d bytes", name,
+                       WIRE_CREDENTIAL_MAX);
+}
+
+bool wire_check_backup(struct wire_parse *p)
+{
+    const struct wire_request *r = &p->request;
+    if (r->stored_age_ms != 0 && (r->slot != 0 || r->max_level != 0)) {
+        return wire_refuse(p, WIRE_INVALID_PARAMS,
+                           "\"stored_age_ms\" goes alone: a report requests no piece");
+    }
+    return r->at.size == 0 || r->slot != 0 ||
+           wire_refuse(p, WIRE_INVALID_PARAMS,
+                       "\"at\" goes only with \"slot\": a place is one of a snapshot");
+}
+
+/* ----------------------------------------------------- pieces of a snapshot */
+
+void wire_put_part(struct wire_buffer *b, const struct wire_snapshot_piece *part)
+{
+    if (part == NULL) {
+        WIRE_PUT(b, "\"stored\":true");
+        return;
+    }
+    WIRE_PUT(b, "\"slot\":");
+    wire_put_number(b, part->slot);
+    PUT_NUMBER(b, "position", part->position);
+    WIRE_PUT(b, ",\"digest\":");
+    wire_put_hex(b, part->digest);
+    PUT_NUMBER(b, "members_number", part->members_number);
+    WIRE_PUT(b, ",\"at\":");
+    wire_put_place(b, &part->at);
+    if (part->next.size > 0) {
+        WIRE_PUT(b, ",\"next\":");
+        wire_put_place(b, &part->next);
+    } else {
+        WIRE_PUT(b, ",\"total\":");
+        wire_put_hex(b, part->total);
+    }
+    if (part->cell_level != 0) {
+        PUT_NUMBER(b, "cell_level", part->cell_level);
+    }
+    if (part->wrapped) {
+        WIRE_PUT(b, ",\"wrapped\":true");
+    }
+    WIRE_PUT(b, ",\"checksum\":");
+    wire_put_hex(b, part->checksum);
+    WIRE_PUT(b, ",\"data\":");
+    wire_put_base64(b, part->data);
+}
+
+static bool take_place(struct wire_input *in, const struct wire_value *object, const char *name,
+                       struct wire_snapshot_place *ret_place)
+{
+    return place_of(wire_member(object, name), ret_place) || wire_refuse_member(in, name);
+}
+
+/* The last piece has `total` in place of `next`. */
+static bool take_end(struct wire_input *in, const struct wire_value *result,
+                     struct wire_snapshot_piece *part)
+{
+    if (wire_member(result, "next") == NULL) {
+        return wire_take_hex(in, result, "total", &part->total);
+    }
+    return take_place(in, result, "next", &part->next) &&
+           (part->next.size > 0 || wire_refuse_member(in, "next"));
+}
+
+bool wire_take_part(struct wire_input *in, const struct wire_value *result,
+                    const struct wire_snapshot_piece **ret_part)
+{
+    if (wire_member(result, "stored") != NULL) {
+        bool stored = false;
+        *ret_part = NULL;
+        return wire_take_bool(in, result, "stored", &stored);
+    }
+    struct wire_snapshot_piece *part = wire_take_scratch(in, sizeof *part);
+    struct wire_text data;
+    *part = (struct wire_snapshot_piece){.slot = 0};
+    *ret_part = part;
+    if (!wire_take_number(in, result, "slot", &part->slot) ||
+        !wire_take_number(in, result, "position", &part->position) ||
+        !wire_take_hex(in, result, "digest", &part->digest) ||
+        !wire_take_number(in, result, "members_number", &part->members_number) ||
+        !take_place(in, result, "at", &part->at) || !take_end(in, result, part) ||
+        !wire_maybe_number(in, result, "cell_level", &part->cell_level) ||
+        !wire_maybe_bool(in, result, "wrapped", &part->wrapped) ||
+        !wire_take_hex(in, result, "checksum", &part->checksum) ||
+        !wire_take_text(in, result, "data", &data)) {
+        return false;
+    }
+    char *bytes = wire_take_scratch(in, wire_base64_bound(data.size));
+    part->data.data = bytes;
+    return wire_base64_decode(data, bytes, &part->data.size) || wire_refuse_member(in, "data");
+}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * text.h -- prints and parses JSON strings, numbers and base64, for this folder and for the
+ * lines of the audit log.  wire.h is the interface of the protocol.
+ */
+#ifndef LIBCLIENT_SHARED_WIRE_TEXT_H
+#define LIBCLIENT_SHARED_WIRE_TEXT_H
+
+#include "libclient/shared/wire/wire.h"
+
+#include <string.h>
+
+/* Inline, because copying a few bytes of constant size is cheaper than a call. */
+static inline void wire_put_literal(struct wire_buffer *b, const char *literal, size_t size)
+{
+    if (!b->failed && b->capacity - b->size >= size) {
+        memcpy(b->data + b->size, literal, size);
+        b->size += size;
+    } else {
+        wire_append(b, literal, size);
+    }
+}
+
+/* Appends a string literal without its NUL. */
+#define WIRE_PUT(buffer, literal) wire_put_literal((buffer), (literal), sizeof(literal) - 1)
+
+/* Print `,"key":value`.  The first member of an object has no comma, and is printed without
+ * these macros. */
+#define PUT_NUMBER(b, key, value)                                                              \
+    do {                                                                                       \
+        WIRE_PUT(b, ",\"" key "\":");                                                          \
+        wire_put_number(b, value);                                                             \
+    } while (0)
+#define PUT_STRING(b, key, value)                                                              \
+    do {                                                                                       \
+        WIRE_PUT(b, ",\"" key "\":");                                                          \
+        wire_put_string(b, value);                                                             \
+    } while (0)
+#define PUT_BOOL(b, key, value)                                                                \
+    do {                                                                                       \
+        if (value) {                                                                           \
+            WIRE_PUT(b, ",\"" key "\":true");                                                  \
+        } else {                                                                               \
+            WIRE_PUT(b, ",\"" key "\":false");                                                 \
+        }                                                                                      \
+    } while (0)
+
+static inline struct wire_text wire_text_of(const char *data, size_t size)
+{
+    return (struct wire_text){.data = data, .size = size};
+}
+
+static inline bool wire_text_is(struct wire_text text, const char *word, size_t word_size)
+{
+    return text.size == word_size &&
+           (word_size == 0 || memcmp(text.data, word, word_size) == 0);
+}
+
+/* Does `text` equal a string literal? */
+#define WIRE_TEXT_IS(text, literal) wire_text_is((text), (literal), sizeof(literal) - 1)
+
+/* Separates the members of an object or the elements of an array: prints a comma, unless the
+ * next one is the first. */
+static inline void wire_put_comma(struct wire_buffer *b)
+{
+    if (!b->failed && b->size > 0 && b->data[b->size - 1] != '{' &&
+        b->data[b->size - 1] != '[') {
+        WIRE_PUT(b, ",");
+    }
+}
+
+void wire_put_number(struct wire_buffer *b, uint64_t value);
+
+/* Sixteen hexadecimal digits.  wire_put_hex() prints them in quotes. */
+void wire_hex_digits(uint64_t value, char ret_digits[16]);
+void wire_put_hex(struct wire_buffer *b, uint64_t value);
+
+/* The value of a lower-case hexadecimal digit; -1: `c` is something else. */
+static inline int wire_hex_digit(char c)
+{
+    if (c >= '0' && c <= '9') {
+        return c - '0';
+    }
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+/* Parses sixteen lower-case hexadecimal digits.  False: `text` is something else. */
+bool wire_hex_decode(struct wire_text text, uint64_t *ret_value);
+
+/* The number of bytes at the start that are printable ASCII other than '"' and '\\'. */
+size_t wire_plain_run(const char *data, size_t size);
+
+/* The size of the UTF-8 character of two to four bytes at the start of `text`; 0: there is
+ * none. */
+size_t wire_utf8_size(const char *text, size_t left, uint32_t *ret_point);
+
+/* Prints a JSON string with its quotes.  A byte that isn't UTF-8 becomes U+FFFD: labels and
+ * principals can come from other cells in binary messages, and must not break a reply. */
+void wire_put_string(struct wire_buffer *b, struct wire_text text);
+
+/* Prints bytes as a JSON string of padded standard base64. */
+void wire_put_base64(struct wire_buffer *b, struct wire_text bytes);
+
+/* The most bytes that `size` characters of base64 can decode to. */
+static inline size_t wire_base64_bound(size_t size)
+{
+    return size / 4 * 3;
+}
+
+/* Decodes into `ret_bytes`, which has room for wire_base64_bound() bytes.  Each content has
+ * only one valid encoding: standard alphabet, padded, no white space, unused bits zero.  False:
+ * `text` is something else. */
+bool wire_base64_decode(struct wire_text text, char *ret_bytes, size_t *ret_size);
+
+static inline struct wire_text wire_word(const char *word)
+{
+    return wire_text_of(word, strlen(word));
+}
+
+/* "file" or "directory", "exclusive" or "shared". */
+const char *wire_kind_name(enum wire_kind kind);
+const char *wire_mode_name(enum wire_mode mode);
+
+/* "read", "write" or "change"; `right` is below WIRE_RIGHTS. */
+const char *wire_right_name(unsigned right);
+
+/* Prints `"content":...`, or `"content_base64":...` if it is not text. */
+void wire_put_content(struct wire_buffer *b, struct wire_text content);
+
+/* Prints `"stat":{...}`, and a quota as an object. */
+void wire_put_stat(struct wire_buffer *b, const struct wire_stat *stat);
+void wire_put_quota(struct wire_buffer *b, const struct wire_quota *quota);
+
+/* Prints the members of the result of node.txn. */
+void wire_put_results(struct wire_buffer *b, const struct wire_reply *reply);
+
+/* Print the members of the results of cell.status, cell.overview and cell.backup, and a place
+ * in a snapshot. */
+void wire_put_status(struct wire_buffer *b, const struct wire_status *status);
+void wire_put_overview(struct wire_buffer *b, const struct wire_overview *overview);
+void wire_put_part(struct wire_buffer *b, const struct wire_snapshot_piece *part);
+void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_place *place);
+
+/* Print `"ticket":...`, the parameters of session.bind, `home` and `sessions` of node.txn, and
+ * those of `cell`, `bind`, `group_epoch` and `ticket` that a reply has.  Each prints the comma
+ * before it. */
+void wire_put_ticket(struct wire_buffer *b, struct wire_ticket ticket);
+void wire_put_binding(struct wire_buffer *b, const struct wire_request *request);
+void wire_put_span(struct wire_buffer *b, const struct wire_request *txn);
+void wire_put_directions(struct wire_buffer *b, const struct wire_reply *reply);
+
+/* Print the parameters of session.list and session.end, except `name` and `limit`, and the
+ * members of the list. */
+void wire_put_session_params(struct wire_buffer *b, const struct wire_request *request);
+void wire_put_sessions(struct wire_buffer *b, const struct wire_sessions *list);
+
+/* Prints `"session":"ID-SECRET"`. */
+void wire_put_session(struct wire_buffer *b, uint64_t session, struct wire_text secret);
+
+/* The size of the longest prefix of UTF-8 `text` that has at most `size_max` bytes and does not
+ * end within a character. */
+size_t wire_clip(struct wire_text text, size_t size_max);
+
+#endif

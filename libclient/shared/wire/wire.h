@@ -1,0 +1,782 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * wire.h -- the client protocol: JSON-RPC 2.0, one message a line, as C structs.
+ *
+ * Both ends use it: the daemon parses requests and prints replies, clients do the reverse.
+ * Parsing is strict, so that no two programs can read a line differently: only UTF-8, no
+ * duplicate members, no NUL, at most WIRE_DEPTH_MAX levels.  Integers of the protocol are at
+ * most WIRE_NUMBER_MAX.
+ *
+ * No state is kept between lines.  The result of a parse points into its `struct wire_memory`,
+ * and is valid until the next parse into that or until wire_memory_reset().  Printing appends
+ * to a `struct wire_buffer`, which is the connection's output buffer itself.
+ */
+#ifndef LIBCLIENT_SHARED_WIRE_WIRE_H
+#define LIBCLIENT_SHARED_WIRE_WIRE_H
+
+#include "libclient/shared/wire/names.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum {
+    WIRE_LINE_MAX = 768 * 1024, /* Bytes of a line with its newline. */
+    WIRE_DEPTH_MAX = 16,
+    WIRE_ID_MAX = 128, /* Bytes of a request id as written in JSON. */
+    WIRE_DETAIL_MAX = 256,
+    WIRE_SESSION_ID = 16, /* Hexadecimal digits of a session's id. */
+    WIRE_SECRET = 32,     /* Hexadecimal digits of its secret. */
+    WIRE_SESSION_KEY = WIRE_SESSION_ID + 1 + WIRE_SECRET, /* "ID-SECRET": member `session`. */
+    WIRE_LABEL_MAX = 128,
+    WIRE_ACK_RANGES_MAX = 16,
+    WIRE_LEASE_MS_MIN = 1000, /* Lease of a session. */
+    WIRE_LEASE_MS_MAX = 60000,
+    WIRE_DELAY_MS_MAX = 60000,     /* Lock-delay. */
+    WIRE_WATCHES_MAX = 1000,       /* In one watch.add or watch.remove. */
+    WIRE_INVALIDATE_MAX = 1000,    /* Names in one cache.invalidate. */
+    WIRE_READ_WAIT_MS_MAX = 60000, /* How long a sequential read may wait for its revision. */
+    WIRE_ACL_NAME_MAX = 64,        /* Bytes of an ACL's name. */
+    WIRE_PRINCIPAL_MAX = 64,       /* Bytes of a principal's name. */
+    WIRE_PLACES_MAX = 10000,       /* Places of a lock. */
+    WIRE_TXN_MAX = 128,            /* Conditions and operations of a transaction together. */
+    WIRE_PARTNERS_MAX = 32,        /* Elements of a transaction's `sessions`. */
+    WIRE_SEQUENCE_DIGITS = 16,     /* Digits at the end of a numbered name. */
+    WIRE_RIGHTS = 3,               /* Read, write, change: always in this order. */
+    WIRE_REPLICA_MAX = 65535,
+    WIRE_HISTORY_MIN = 1024 * 1024, /* Bytes of history that an operator may set. */
+    WIRE_HISTORY_MAX = 1024 * 1024 * 1024,
+    WIRE_ADDRESS_MAX = 127, /* Bytes of a replica's address. */
+    WIRE_PLACE_MAX = 32,    /* Bytes of a place in a snapshot. */
+    WIRE_CREDENTIAL_MAX = 128,
+    WIRE_OVERVIEW_MAX = 100,         /* Elements in each list of cell.overview. */
+    WIRE_OVERVIEW_DEFAULT = 20,      /* The same, if the client states no limit. */
+    WIRE_OVERVIEW_QUEUE = 3,         /* Waiters that it lists for each lock. */
+    WIRE_OVERVIEW_MASTERS = 10,      /* Changes of the master that it lists. */
+    WIRE_OVERVIEW_RESERVATIONS = 16, /* Reservations that it lists. */
+    WIRE_OVERVIEW_NAMES = 8,         /* Names that it lists for each of them. */
+};
+
+#define WIRE_NUMBER_MAX ((UINT64_C(1) << 53) - 1)
+#define WIRE_ANY UINT64_MAX /* For conditions: none. */
+
+/* Text or bytes, not necessarily followed by a NUL. */
+struct wire_text {
+    const char *data;
+    size_t size;
+};
+
+/* Output that grows.  `data` is malloc'ed; the owner of the buffer frees it with
+ * wire_buffer_free().  If an allocation fails, `failed` is set, and nothing more is
+ * appended. */
+struct wire_buffer {
+    char *data;
+    size_t size;
+    size_t capacity;
+    bool failed;
+};
+
+void wire_buffer_free(struct wire_buffer *b);
+void wire_append(struct wire_buffer *b, const void *data, size_t size);
+__attribute__((format(printf, 2, 3))) void wire_printf(struct wire_buffer *b,
+                                                       const char *format, ...);
+
+/* Memory that the results of a parse point into; reused for each line.  Zero-initialise it, and
+ * free it with wire_memory_free(). */
+struct wire_memory {
+    void *root;                /* jansson's tree; NULL if plain.c read the line. */
+    struct wire_value *values; /* See value.h. */
+    uint32_t values_count, values_capacity;
+    char *line; /* Copy of the line. */
+    size_t line_capacity;
+    char *scratch; /* Decoded base64, arrays of structs and the id. */
+    size_t scratch_capacity;
+};
+
+void wire_memory_reset(struct wire_memory *m);
+void wire_memory_free(struct wire_memory *m);
+
+/* ---------------------------------------------------------------- requests */
+
+enum wire_kind { WIRE_KIND_NONE, WIRE_FILE, WIRE_DIRECTORY };
+enum wire_mode { WIRE_MODE_NONE, WIRE_EXCLUSIVE, WIRE_SHARED };
+
+/* `wait_ms` of an acquire that waits for ever.  The member is left out of the JSON then. */
+#define WIRE_FOR_EVER UINT64_MAX
+#define WIRE_WAIT_MS_MAX UINT32_MAX /* Longest limited wait of an acquire. */
+#define WIRE_AGE_MS_MAX UINT32_MAX  /* Highest `max_age_ms` of a read. */
+
+/* `ttl_ms` of a file that doesn't expire.  In JSON 0. */
+#define WIRE_NO_TTL UINT64_MAX
+#define WIRE_TTL_MS_MIN UINT64_C(1000)
+#define WIRE_TTL_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
+
+struct wire_range {
+    uint64_t first, last;
+};
+
+/* A lock on which a write depends.  In JSON `"if_held":"NAME:MODE:TOKEN"` or, for whatever the
+ * request's own session holds, `"if_lock":"NAME"`. */
+struct wire_guard {
+    struct wire_text name; /* `data` NULL: there is no such condition. */
+    enum wire_mode mode;   /* WIRE_MODE_NONE without a token. */
+    uint64_t token;        /* 0: `if_lock`. */
+};
+
+/* A condition of a transaction: {"name":NAME} with one of these members, or one of
+ * {"held":"NAME:MODE:TOKEN"} and {"lock":NAME}. */
+enum wire_test {
+    WIRE_IF_EXISTS = 1, /* "exists":true */
+    WIRE_IF_MISSING,    /* "exists":false */
+    WIRE_IF_GENERATION, /* "generation":7; 0: the node is missing. */
+    WIRE_IF_INSTANCE,   /* "instance":7 */
+    WIRE_IF_CONTENT,    /* "content":"...", or "content_base64" */
+    WIRE_IF_LOCKED,     /* "locked":true */
+    WIRE_IF_FREE,       /* "locked":false */
+    WIRE_IF_HELD,       /* "held" or "lock" */
+};
+
+struct wire_condition {
+    enum wire_test test;
+    struct wire_text name;
+    uint64_t number;          /* GENERATION, INSTANCE. */
+    struct wire_text content; /* CONTENT. */
+    struct wire_guard guard;  /* HELD. */
+};
+
+/* An element of `watches` in watch.add: {"watch":1,"name":...} and optionally "scope" (default
+ * node), "kinds" (a list of words; default all), "from", "if_instance", "content",
+ * "old_content" and "each" (default false). */
+struct wire_watch {
+    uint64_t watch;
+    struct wire_text name;
+    enum wire_scope scope;
+    uint32_t watched;     /* Bits of enum wire_watched. */
+    uint64_t from;        /* WIRE_ANY: from now on. */
+    uint64_t if_instance; /* WIRE_ANY: any. */
+    bool content, old;
+    bool each; /* Changes are never coalesced. */
+};
+
+/* A place in a snapshot.  In JSON each byte is two hexadecimal digits. */
+struct wire_snapshot_place {
+    /* 0 means the start of the snapshot.  As the place of the next piece it means that there is
+     * none. */
+    uint8_t size;
+    uint8_t bytes[WIRE_PLACE_MAX];
+};
+
+/* Proves that a directory was given to another cell of the group.  In JSON 32 hexadecimal
+ * digits. */
+struct wire_ticket {
+    uint64_t number, secret; /* `number` 0, and not printed: there is none. */
+};
+
+/* An element of `sessions` in node.txn: the client's session in another cell of the group.  In
+ * JSON {"cell":ID,"session":KEY}. */
+struct wire_partner {
+    uint64_t cell, session;
+    struct wire_text secret;
+};
+
+struct wire_request {
+    struct wire_text id; /* As JSON text: a number, a string or null. */
+    enum operation method;
+    struct wire_text name;
+    bool has_content;
+    struct wire_text content;
+    /* NODE_CREATE.  NODE_PUT: default file.  NODE_OPEN: member `create`; WIRE_KIND_NONE: the
+     * node must exist. */
+    enum wire_kind kind;
+    struct wire_guard guard; /* NODE_PUT, NODE_CREATE, NODE_DELETE, NODE_SET_ACL. */
+    uint64_t ttl_ms;         /* NODE_PUT, NODE_CREATE; 0: not given; WIRE_NO_TTL. */
+    bool sequential;         /* NODE_CREATE. */
+    bool ephemeral;         /* NODE_OPEN. */
+    uint64_t if_generation; /* WIRE_ANY: no condition. */
+    /* WIRE_ANY: no condition.  All methods node.* but NODE_CREATE; LOCK_ACQUIRE, LOCK_LIST.
+     * Required for NODE_CLOSE. */
+    uint64_t if_instance;
+    struct wire_text after;
+    uint32_t limit; /* 0: the server's default. */
+
+    /* NODE_GET, NODE_STAT, NODE_LIST, NODE_GET_ACL. */
+    enum wire_level level; /* Default linearizable. */
+    uint64_t min_revision; /* With level "sequential"; default 0. */
+    uint64_t read_wait_ms; /* With level "sequential": member `wait_ms`; default 0. */
+    uint64_t max_age_ms;   /* With levels "sequential" and "stale"; 0, and not printed: any. */
+
+    /* SESSION_OPEN: the session has a cache.  NODE_GET, NODE_STAT: add the answer to the cache
+     * of `session`; only for linearizable reads. */
+    bool cache;
+    uint64_t cache_number; /* CACHE_ACK: member `number`. */
+
+    /* NODE_SET_ACL: members `read`, `write` and `change`.  Each is the name of an ACL, or ""
+     * for everyone.  One whose data is NULL is left out, and stays as it is.  `if_generation`
+     * is the ACL generation. */
+    struct wire_text acl[WIRE_RIGHTS];
+
+    /* For requests of a session: the key that session.open returned, and the numbers by which
+     * the cell recognises a retry.  `ack` in JSON: [floor, [first, last], ...]. */
+    bool has_session;
+    uint64_t session;
+    struct wire_text secret;
+    uint64_t request; /* 0: none.  Every command of a session has one. */
+    uint64_t ack_floor;
+    struct wire_range acks[WIRE_ACK_RANGES_MAX];
+    uint32_t acks_count;
+
+    uint64_t lease_ms;      /* SESSION_OPEN; 0: the server's default. */
+    struct wire_text label; /* SESSION_OPEN. */
+    enum wire_mode mode;    /* LOCK_ACQUIRE; default exclusive. */
+    uint64_t wait_ms;       /* LOCK_ACQUIRE; 0: a try; or WIRE_FOR_EVER. */
+    bool create;            /* LOCK_ACQUIRE. */
+    uint64_t places;        /* LOCK_ACQUIRE; 0: not given.  Otherwise `mode` isn't printed. */
+    uint64_t delay_ms;      /* LOCK_ACQUIRE: member `lock_delay_ms`; default 0. */
+    uint64_t handle;        /* LOCK_ACQUIRE, LOCK_RELEASE, NODE_OPEN, NODE_CLOSE; default 0. */
+    uint64_t token;         /* LOCK_RELEASE, LOCK_CHECK. */
+    uint64_t cancel;        /* LOCK_CANCEL: `request` of the acquire. */
+    /* LOCK_LIST without a name: member `after`, which is `next` of the page before.
+     * CELL_OVERVIEW: member `quotas_after`. */
+    uint64_t after_instance;
+    uint32_t skip; /* LOCK_LIST with a name: claims to skip. */
+    /* LOCK_CHECK has the single parameter `sequencer`, which stands for name, mode and
+     * token. */
+    const struct wire_watch *watches; /* WATCH_ADD. */
+    uint32_t watches_count;
+    const uint64_t *removed_watches; /* WATCH_REMOVE: member `watches`. */
+    uint32_t unwatch_count;
+
+    /* MEMBER_ADD, MEMBER_REMOVE.  CELL_TRANSFER: member `to`; 0: any replica. */
+    uint64_t replica;
+    struct wire_text address;      /* MEMBER_ADD: "HOST:PORT" for its peers. */
+    uint64_t history_bytes;        /* CONFIGURE: the new size of history. */
+    /* CONFIGURE with `name` or `principal`: the quota of this directory or principal. WIRE_ANY,
+     * and left out: no limit. */
+    bool sets_quota;
+    struct wire_text principal;
+    uint64_t quota_nodes, quota_bytes;
+    /* NODE_TXN: members `if`, `then` and `else`.  An operation is a request without session and
+     * id; its member `op` is "put", "create", "delete", "set_acl" or "get". */
+    const struct wire_condition *conditions;
+    const struct wire_request *then;
+    const struct wire_request *otherwise;
+    uint32_t conditions_count, then_count, otherwise_count;
+    /* NODE_TXN with several top-level names of a group: members `sessions` and `home`.  `home`
+     * is one of the transaction's names; empty, and not printed: that of its first operation.
+     */
+    uint32_t partners_count;
+    const struct wire_partner *partners;
+    struct wire_text home;
+    uint64_t slot;                 /* CELL_BACKUP: the snapshot to continue; 0: a new one. */
+    struct wire_snapshot_place at; /* CELL_BACKUP. */
+    uint8_t max_level; /* CELL_BACKUP: the highest that the client can load; 0: not stated. */
+    /* CELL_BACKUP: requests no piece, but reports a good backup of this age; 0: no report. */
+    uint32_t stored_age_ms;
+    struct wire_text credential;   /* CLIENT_IDENTIFY; without it, the client only asks. */
+
+    /* SESSION_BIND: members `cell` and `partner`, the id of another cell and of a session there,
+     * each as 16 hexadecimal digits.  Both 0, and left out: the binding ends. */
+    uint64_t cell, partner;
+    /* Member `session_id`.  SESSION_END: the session to end.  SESSION_LIST: the only one to
+     * list, or 0.  Its other filters are `name` and `principal`, and `after_instance` is `next`
+     * of the page before. */
+    uint64_t subject;
+    struct wire_ticket ticket; /* GROUP_TAKE.  The other methods of groups have `content`. */
+};
+
+/* Iterates over the names of a transaction's nodes and locks, from that of its first operation
+ * on.  `*at` begins as 0.  A name may occur several times.  False: there is no further one. */
+bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
+                        struct wire_text *ret_name);
+
+/* Parses "NAME:MODE:TOKEN".  False: it is not a sequencer. */
+bool wire_parse_sequencer(struct wire_text text, struct wire_text *ret_name,
+                          enum wire_mode *ret_mode, uint64_t *ret_token);
+
+/* Why a line was refused.  `id` is "null" if the line has no valid id. */
+struct wire_refusal {
+    enum wire_error error;
+    enum operation method; /* OP_NONE if the line names none. */
+    char id[WIRE_ID_MAX + 1];
+    char detail[WIRE_DETAIL_MAX]; /* One sentence that names the member and what to do. */
+};
+
+/* Parses one line, without its newline.  False: see `ret_refusal`. */
+bool wire_parse_request(struct wire_memory *m, struct wire_text line,
+                        struct wire_request *ret_request, struct wire_refusal *ret_refusal);
+
+void wire_print_request(struct wire_buffer *b, const struct wire_request *request);
+
+/* ----------------------------------------------------------------- replies */
+
+struct wire_stat {
+    enum wire_kind kind;
+    uint64_t instance, generation, lock_generation, acl_generation;
+    uint64_t checksum; /* In JSON 16 hexadecimal digits. */
+    uint64_t revision;
+    uint64_t modified_ms; /* Unix time, for information only. */
+    uint64_t size, children;
+    uint64_t lock_token; /* Of the current holding; 0, and not printed: not locked. */
+    bool ephemeral;      /* Printed when true. */
+};
+
+/* A limit of a directory or a principal, and how much of it is used. */
+struct wire_quota {
+    struct wire_text name;      /* Of the directory; or empty, and not printed. */
+    struct wire_text principal; /* The same. */
+    uint64_t nodes, bytes;      /* WIRE_ANY, and not printed: no limit. */
+    uint64_t used_nodes, used_bytes;
+};
+
+/* The result of an operation of a transaction. */
+struct wire_result {
+    bool has_stat;
+    struct wire_stat stat;
+    bool created; /* Printed when true. */
+    bool has_content;
+    struct wire_text content;
+    struct wire_text name; /* Of a numbered node; else empty, and not printed. */
+};
+
+struct wire_child {
+    struct wire_text name;
+    struct wire_stat stat;
+    /* The client may not read this child.  Printed as `"denied":true` beside name and kind. */
+    bool denied;
+};
+
+/* A holder or waiter of a lock, or a former holder whose lock-delay runs. */
+struct wire_claim {
+    bool held;
+    bool delayed;      /* Failed, and its lock-delay runs.  Printed when true. */
+    uint64_t delay_ms; /* If held or delayed: `lock_delay_ms`; 0 is not printed. */
+    uint64_t left_ms;  /* If delayed: how long the lock stays closed. */
+    enum wire_mode mode;
+    uint64_t places;  /* Of the lock; 0 is not printed. */
+    uint64_t session; /* Public id; in JSON 16 hexadecimal digits. */
+    struct wire_text label;
+    uint64_t handle;
+    uint64_t token;    /* If held or delayed. */
+    uint64_t since_ms; /* Unix time, for information only. */
+};
+
+/* A lock with its claims. */
+struct wire_lock {
+    struct wire_text name;
+    uint64_t instance; /* Of its node; `next` of a page that ends here. */
+    /* Holders, then delayed claims, then waiters in FIFO order. */
+    const struct wire_claim *claims;
+    uint32_t claims_count;
+    bool more; /* There are more claims than these. */
+};
+
+/* A replica in the reply to cell.status. */
+struct wire_member {
+    uint64_t id;
+    struct wire_text peer;   /* Address for its peers. */
+    struct wire_text client; /* Address for clients; empty: not known. */
+    bool heard;
+    uint64_t heard_ms_ago; /* 0 for the replica that answers. */
+    bool learner;          /* It has no vote yet.  Printed when true. */
+    /* The log is on its disk up to here.  This and the next three members are set by the master
+     * for all replicas, and by each replica for itself.  0: not known. */
+    uint64_t durable_slot;
+    uint64_t behind;  /* Chosen slots after durable_slot. */
+    uint64_t disk_ms; /* Longest recent disk write. */
+    bool low_space;   /* Its disk is nearly full.  Printed when true. */
+    bool low_memory;  /* It has little memory left.  Printed when true. */
+};
+
+struct wire_status {
+    struct wire_text version;
+    struct wire_text cell;
+    struct wire_text cell_id; /* 16 hexadecimal digits. */
+    uint64_t replica;
+    struct wire_text role; /* "master", "follower", "candidate", "forming". */
+    bool serving;
+    uint64_t master;                 /* 0: not known. */
+    struct wire_text master_address; /* Address for clients; empty: not known. */
+    uint64_t epoch, revision;
+    uint64_t slot_chosen, slot_applied, slot_last, slot_tables, log_first;
+    uint64_t nodes, content_bytes, memory_bytes;
+    struct wire_text digest; /* 16 hexadecimal digits, or empty if the client may not see it. */
+    bool low_space;  /* Writes that need space are refused, because disks are nearly full. */
+    bool low_memory; /* The same, because replicas have little memory left.  Printed when true.
+                      */
+    uint64_t sessions, locks_held, locks_waiting, locks_delayed, opens, watches;
+    uint64_t history_bytes, history_floor;
+    uint64_t history_max; /* Older events are dropped beyond this size; 0: not known. */
+    /* Names in the caches of sessions, as recorded by this master; commands that wait for
+     * caches to drop them. */
+    uint64_t cached, held;
+    bool has_age; /* `age_ms` is known. */
+    /* The state of this replica contains everything that was acknowledged this long ago. */
+    uint64_t age_ms;
+    /* The age of the newest good backup that was reported to this replica.  0, and not printed:
+     * there is none. */
+    uint64_t backup_ms_ago;
+    /* The longest lease that a loaded master may grant.  0, and not printed: leases are not
+     * stretched. */
+    uint64_t stretch_ms;
+    bool survives_known; /* Only the master reports `survives`. */
+    uint64_t survives;   /* How many more replicas may fail before the cell stops. */
+    bool stateless;      /* This replica has no state to answer from.  Printed when true. */
+    /* The slot of the snapshot that this replica receives.  0, and not printed: none. */
+    uint64_t receiving;
+    /* How long the cell grants no locks yet, because it was restored or recovered.  0, and not
+     * printed: it grants them. */
+    uint64_t closed_ms;
+    bool changing; /* A change of the members is in progress.  Printed when true. */
+    /* The feature level that all members support; 0: an older replica that doesn't report
+     * it. */
+    uint64_t level;
+    uint64_t members_number; /* Incremented by each change of the members. */
+    const struct wire_member *members;
+    uint32_t members_count;
+    /* What the operator of this replica should know about its connections and certificates, as
+     * sentences.  Printed if there are any. */
+    const struct wire_text *warnings;
+    uint32_t warnings_count;
+    /* The group whose map is in force here, and the epoch of that map.  Empty and 0, and not
+     * printed: none. */
+    struct wire_text group;
+    uint64_t group_epoch;
+    /* Each is printed if it is true. */
+    bool group_sealed;   /* The map is being changed. */
+    bool group_restored; /* The cell serves no name until the group adds it again. */
+    bool group_removed;  /* The cell only forwards clients. */
+    /* Transactions between cells that have reserved names here, the age of the oldest, and the
+     * name of the cell that decides that one.  Printed if there are any. */
+    uint64_t reservations, reserved_ms;
+    struct wire_text reserved_home;
+    /* Those that this cell has committed, and others have yet to confirm.  Printed unless 0. */
+    uint64_t decisions;
+};
+
+/* Is the replica part of a cell that has not been founded yet? */
+bool wire_is_forming(const struct wire_status *status);
+
+/* A holder or waiter of a lock in the reply to cell.overview. */
+struct wire_overview_claim {
+    enum wire_mode mode;
+    uint64_t session; /* Public id; in JSON 16 hexadecimal digits. */
+    struct wire_text label;
+    struct wire_text principal; /* Empty, and not printed: not known. */
+    uint64_t for_ms;            /* How long it has held the lock or waited for it. */
+    bool delayed; /* It failed `for_ms` ago, and its lock-delay runs.  Printed when true. */
+};
+
+struct wire_overview_lock {
+    struct wire_text name;
+    uint64_t holders, waiters;
+    /* The holder that has held the lock for longest or, if there is none, a former holder whose
+     * lock-delay runs.  Without has_holder, and then not printed, all locks are closed. */
+    bool has_holder;
+    struct wire_overview_claim holder;
+    /* The first waiters, in FIFO order. */
+    const struct wire_overview_claim *queue;
+    uint32_t queue_count;
+};
+
+struct wire_overview_session {
+    uint64_t session;
+    struct wire_text label;
+    struct wire_text principal;
+    uint64_t lease_ms;      /* As the client asked for.  A loaded master may grant more. */
+    uint64_t left_ms;       /* Of the lease that was granted last. */
+    uint64_t held, waiting; /* Locks. */
+};
+
+/* A change of the master, as the replica found it in the log. */
+struct wire_overview_master {
+    uint64_t epoch;
+    uint64_t replica;
+    uint64_t since_ms; /* Unix time by the master's clock; 0: not known. */
+};
+
+struct wire_reserved_name {
+    struct wire_text name;
+    bool written; /* The transaction may change the node; otherwise it only reads it. */
+};
+
+/* What a transaction between cells holds in this cell until its decision. */
+struct wire_reservation {
+    struct wire_text home; /* The name of the cell that decides. */
+    struct wire_text label;
+    struct wire_text principal; /* Empty, and not printed: not known. */
+    uint64_t for_ms;
+    const struct wire_reserved_name *names;
+    uint32_t names_count;
+    uint64_t more_names; /* Beyond the limit, or hidden from the client.  Printed unless 0. */
+};
+
+/* What an operator looks at first: the result of cell.overview.  It shows only what the client
+ * may read. */
+struct wire_overview {
+    uint64_t replica;
+    uint64_t now_ms; /* Unix time, for information only. */
+    /* Locks that are held, the longest-held first. */
+    const struct wire_overview_lock *held;
+    uint32_t held_count;
+    /* Locks that others wait for, the one with the longest wait first. */
+    const struct wire_overview_lock *awaited;
+    uint32_t awaited_count;
+    /* The sessions whose leases end next, the first one first.  Only the master knows them. */
+    bool has_sessions;
+    const struct wire_overview_session *sessions;
+    uint32_t sessions_count;
+    const struct wire_overview_master *masters; /* The newest first. */
+    uint32_t masters_count;
+    /* The client may not read so many locks or sessions that the lists may lack others.
+     * Printed when true. */
+    bool partial;
+    /* The first quotas.  Only an operator sees them.  Printed if there are any. */
+    const struct wire_quota *quotas;
+    uint32_t quotas_count;
+    uint64_t quotas_next; /* `quotas_after` of the next page; 0: this one isn't full. */
+    /* The oldest reservations, the oldest first.  Printed if there are any. */
+    const struct wire_reservation *reservations;
+    uint32_t reservations_count;
+    /* What the replica has done in the last `counted_ms`, which is since its start.  For rates,
+     * take the differences of two overviews.  Printed if known. */
+    bool has_totals;
+    uint64_t counted_ms, reads, writes, keepalives, events;
+};
+
+/* A lock that a session holds or awaits. */
+struct wire_session_lock {
+    struct wire_text name;
+    bool held;
+    enum wire_mode mode;
+    uint64_t delay_ms; /* If held: `lock_delay_ms`; 0 is not printed. */
+};
+
+struct wire_session {
+    uint64_t session; /* Public id; in JSON 16 hexadecimal digits. */
+    struct wire_text label, principal;
+    uint64_t opened_ms; /* Unix time, for information only. */
+    uint64_t lease_ms;  /* As the client asked for.  A loaded master may grant more. */
+    uint64_t left_ms;   /* Until it expires, unless it is renewed or the master changes. */
+    /* WIRE_ANY, and not printed: this master has not renewed the lease. */
+    uint64_t renewed_ms_ago;
+    uint64_t held, waiting; /* Locks. */
+    uint64_t opens;         /* Ephemeral nodes that it has open. */
+    bool ending;            /* An operator has ended it. */
+    const struct wire_session_lock *locks; /* The first ones that the client may see. */
+    uint32_t locks_count;
+};
+
+/* The result of session.list. */
+struct wire_sessions {
+    const struct wire_session *sessions; /* In the order of their ids. */
+    uint32_t count;
+    uint64_t next; /* `after` of the next page; 0, and not printed: this is the last one. */
+};
+
+/* A piece of a snapshot: the result of cell.backup. */
+struct wire_snapshot_piece {
+    uint64_t slot, position; /* The last command that the state contains. */
+    uint64_t digest;         /* Of that state. */
+    uint64_t members_number;
+    struct wire_snapshot_place at,
+        next;          /* `next` is empty, and not printed, for the last piece. */
+    uint64_t total;    /* Only in the last piece: the sum of all checksums. */
+    uint64_t cell_level; /* 0, and not printed: the replica is older than 0.4.0. */
+    bool wrapped;        /* The rows belong to a wrapper.  Printed when true. */
+    uint64_t checksum;   /* Of `data`. */
+    struct wire_text data;
+};
+
+struct wire_reply {
+    struct wire_text id;   /* As JSON text. */
+    enum wire_error error; /* WIRE_OK: this is a result. */
+
+    /* Only in errors. */
+    struct wire_text message; /* Empty: the default message. */
+    /* NOT_MASTER: the master's address for clients, or empty. */
+    struct wire_text master;
+    uint64_t master_id;
+
+    /* In results, and in errors that the state decided. */
+    enum operation method; /* Determines which of the following members are printed. */
+    bool has_position;
+    uint64_t epoch, revision, slot, position;
+
+    uint64_t retry_ms;               /* OVERLOADED: when to retry; 0: not stated. */
+    uint64_t left_ms;                /* LOCK_DELAY: how long the lock stays closed. */
+    const struct wire_claim *holder; /* LOCK_DELAY: the holder that failed; NULL: not known. */
+    uint64_t places; /* CONFLICT: the lock has so many places; 0: that isn't the reason. */
+    const struct wire_quota
+        *quota; /* OVERLOADED: the quota that is reached; NULL: it is not one.
+                 * NODE_STAT: that of the directory; NULL: it has none. */
+    /* NODE_TXN: the part that refused the transaction, "if", "then" or "else", and which one of
+     * that part, from 0.  Empty, and not printed: none did. */
+    struct wire_text refused_part;
+    uint64_t refused_place;
+
+    bool has_stat; /* Also in CONFLICT: the node as it is. */
+    struct wire_stat stat;
+    bool created; /* NODE_PUT, NODE_OPEN. */
+    struct wire_text name; /* NODE_CREATE of a numbered node: its name; else empty, and not
+                            * printed. */
+    /* NODE_STAT: the principal that created the node, its quota, and the time after which the
+     * file expires without a write.  Printed if known. */
+    struct wire_text owner;
+    const struct wire_quota *owner_quota;
+    uint64_t ttl_ms;
+    bool succeeded; /* NODE_TXN: all conditions held. */
+    const struct wire_result *results;
+    uint32_t results_count;
+    bool has_content;
+    /* NODE_GET.  Printed as `content`, or as `content_base64` if it is not text. */
+    struct wire_text content;
+    const struct wire_child *children; /* NODE_LIST. */
+    uint32_t children_count;
+    bool more;
+    const struct wire_status *status;
+    const struct wire_overview *overview;
+    const struct wire_sessions *sessions; /* SESSION_LIST. */
+
+    uint64_t session; /* SESSION_OPEN: with `secret` its key. */
+    struct wire_text secret;
+    uint64_t lease_ms; /* SESSION_OPEN, SESSION_KEEPALIVE. */
+    /* SESSION_OPEN, SESSION_KEEPALIVE, CACHE_BEGIN: the cache lease.  0, and not printed:
+     * none. */
+    uint64_t cache_ms;
+    /* NODE_GET, NODE_STAT, also with NO_NODE: the session may cache this answer. */
+    bool cached;
+    /* The number of the last invalidation before this reply.  Printed as `cached`, or for
+     * CACHE_BEGIN as `number`. */
+    uint64_t cache_number;
+    /* NODE_GET, NODE_STAT, NODE_LIST, NODE_GET_ACL: the level at which the read was answered.
+     * Errors that the state decided contain it only if it is not linearizable. */
+    enum wire_level level;
+    bool has_age;
+    uint64_t age_ms; /* Printed with `level`, if known. */
+    /* NODE_GET_ACL: printed as `"acl":{"read":...,"write":...,"change":...}`. */
+    bool has_acl;
+    struct wire_text acl[WIRE_RIGHTS];
+    uint64_t token;                /* LOCK_ACQUIRE. */
+    struct wire_text sequencer;    /* LOCK_ACQUIRE: "NAME:MODE:TOKEN". */
+    const struct wire_lock *locks; /* LOCK_LIST: one lock with a name, a page without. */
+    uint32_t locks_count;
+    uint64_t next_instance;  /* LOCK_LIST without a name, if `more`: member `next`. */
+    bool valid;              /* LOCK_CHECK. */
+    bool ending;             /* SESSION_EXPIRED: an operator has ended it.  Printed if true. */
+    uint64_t members_number; /* MEMBER_ADD, MEMBER_REMOVE. */
+    const struct wire_snapshot_piece *part; /* CELL_BACKUP; NULL: it was a report. */
+    /* CLIENT_IDENTIFY: the client's principal, and what determines it: "port", "certificate" or
+     * "credential". */
+    struct wire_text principal, identity;
+    bool is_operator; /* CLIENT_IDENTIFY: by the cell's list of operators. */
+
+    /* In a group.  Ids of cells are 16 hexadecimal digits.  What is 0 or empty isn't printed.
+     * The report of GROUP_ORDER and GROUP_QUERY is in `content`. */
+    uint64_t cell;             /* MOVED: the cell to ask. */
+    uint64_t group_epoch;      /* With every position: of this cell's map. */
+    struct wire_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
+    uint64_t bind; /* SESSION_KEEPALIVE, PAUSED: the cell to which the session is to be bound. */
+    /* NODE_LIST of the root: a number that grows whenever a name arrives or leaves, and a name
+     * that has left, and may not have arrived. */
+    uint64_t moves;
+    struct wire_text given;
+};
+
+/* Appends one line with its newline. */
+void wire_print_reply(struct wire_buffer *b, const struct wire_reply *reply);
+
+/* Prints the error reply to a line that wire_parse_request() refused. */
+void wire_print_refusal(struct wire_buffer *b, const struct wire_refusal *refusal);
+
+/* Parses a line from a server as the reply to a request of `method`.  The result points into
+ * `m`.  False: the line is not a valid reply, and `ret_detail` has the reason. */
+bool wire_parse_reply(struct wire_memory *m, enum operation method, struct wire_text line,
+                      struct wire_reply *ret_reply, char ret_detail[WIRE_DETAIL_MAX]);
+
+/* ----------------------------------------------------------- notifications */
+
+/* Notifications, which a server sends without a request:
+ *
+ *     {"jsonrpc":"2.0","method":"watch.event","params":{"watch":7,"event":{...}}}
+ *     {"jsonrpc":"2.0","method":"watch.progress","params":{"revision":9}}
+ *     {"jsonrpc":"2.0","method":"watch.end","params":{"code":"not_master","master":"h:p",...}}
+ *     {"jsonrpc":"2.0","method":"cache.invalidate","params":{"session":"...","number":4,
+ *                                                            "names":["/ls/c/x",...]}}
+ *
+ * cache.invalidate has "all":true in place of "names" if it concerns all names, or more than
+ * fit into a line. */
+struct wire_event {
+    enum wire_change change; /* In JSON `kind`: "created", ..., "gap". */
+    uint64_t revision;
+    uint64_t first_revision; /* Printed, with `count`, if `count` is above 1. */
+    uint64_t count;          /* How many changes the event stands for. */
+    /* A gap has a name only if a move within a group has caused it: the top-level name.  A gap
+     * and MOVED_AWAY have none of the following. */
+    struct wire_text name;
+    enum wire_kind kind;     /* In JSON `node_kind`. */
+    uint64_t instance;
+    uint64_t modified_ms; /* Unix time, for information only. */
+    uint64_t generation;  /* CREATED, WRITTEN; 0 for a directory without content. */
+    uint64_t size;        /* CREATED, WRITTEN, of the content. */
+    bool ephemeral;       /* Printed when true. */
+    uint64_t session;     /* GRANTED, RELEASED, CONTENDED: 16 hexadecimal digits. */
+    enum wire_mode mode;  /* GRANTED, RELEASED, CONTENDED. */
+    uint64_t token;       /* GRANTED, RELEASED. */
+    bool failed;          /* RELEASED: the session expired.  DELETED: the file expired.  Printed
+                           * when true. */
+    uint64_t delay_ms;    /* RELEASED, if `failed`: `lock_delay_ms`; 0 is not printed. */
+    /* The watch asked for content.  Without has_content, `"content_omitted":true` is
+     * printed. */
+    bool wants_content;
+    bool has_content;
+    struct wire_text content;
+    /* The same for the old content: `old_content`, `old_content_base64` or
+     * `old_content_omitted`. */
+    bool wants_old;
+    bool has_old;
+    struct wire_text old;
+    struct wire_text principal; /* Printed unless empty. */
+};
+
+struct wire_notification {
+    enum wire_notice notice;
+    uint64_t watch;          /* EVENT. */
+    struct wire_event event; /* EVENT. */
+    uint64_t revision;       /* PROGRESS. */
+    struct wire_text master; /* END: the master's address for clients, or empty. */
+    uint64_t master_id;
+    uint64_t session;              /* INVALIDATE: public id; in JSON 16 hexadecimal digits. */
+    uint64_t number;               /* INVALIDATE. */
+    const struct wire_text *names; /* INVALIDATE: whole names. */
+    uint32_t names_count;          /* INVALIDATE; 0: all names. */
+};
+
+/* Print the two parts of a watch.event line.  The head names the watch; the tail has the event
+ * and ends with the newline. */
+void wire_print_event_head(struct wire_buffer *b, uint64_t watch);
+void wire_print_event_tail(struct wire_buffer *b, const struct wire_event *event);
+
+/* Prints a whole notification of any kind. */
+void wire_print_notification(struct wire_buffer *b, const struct wire_notification *n);
+
+/* Parses a line without an id from a server.  False: it is not a valid notification.  The
+ * notice of an unknown method is WIRE_NO_NOTICE: ignore it. */
+bool wire_parse_notification(struct wire_memory *m, struct wire_text line,
+                             struct wire_notification *ret_notification,
+                             char ret_detail[WIRE_DETAIL_MAX]);
+
+/* ------------------------------------------------------------------- names */
+
+const char *wire_notice_name(enum wire_notice notice);
+const char *wire_scope_name(enum wire_scope scope);
+const char *wire_level_name(enum wire_level level);
+const char *wire_change_name(enum wire_change change);
+const char *wire_error_name(enum wire_error error);
+const char *wire_error_text(enum wire_error error);
+int wire_error_code(enum wire_error error);
+
+/* May these bytes be sent as a JSON string?  They must be UTF-8 without control characters
+ * other than tab, CR and LF. */
+bool wire_is_text(struct wire_text bytes);
+
+#endif

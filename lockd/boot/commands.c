@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * commands.c -- see commands.h.
+ */
+#include "lockd/boot/commands.h"
+
+#include "lockd/os/clock.h"
+#include "lockd/os/tls_only.h"
+#include "lockd/boot/boot.h"
+#include "lockd/boot/owner.h"
+
+#include <stdio.h>
+#include <time.h>
+
+/* The store is new, and so is everything that can connect to it. */
+static void demand_tls(const struct config *config)
+{
+    if (config->peer_tls.on && !tls_only_write(config->data_dir)) {
+        perror("lockd: replicas may connect without TLS until all use it"); /* Only a notice. */
+    }
+}
+
+static bool fail(const char *error)
+{
+    fprintf(stderr, "lockd: %s\n", error);
+    return false;
+}
+
+bool command_init(const struct config *config, const char *file, bool join)
+{
+    struct store_identity identity;
+    char error[BOOT_ERROR_MAX];
+    if (!owner_hand_over(config, error) || !boot_init(config, join, &identity, error)) {
+        return fail(error);
+    }
+    demand_tls(config);
+    printf("initialised replica %u of cell \"%s\" in %s, identity %016llx; ", config->replica,
+           config->cell, config->data_dir, (unsigned long long)identity.identity);
+    if (join) {
+        printf("start it: lockd --config %s; and let it in, with the address where its peers "
+               "find it: lockctl member add %u HOST:PORT, or in place of a lost replica: "
+               "lockctl member replace LOST %u HOST:PORT\n",
+               file, config->replica, config->replica);
+    } else {
+        printf("when every replica of the cell is initialised, start each: lockd --config %s\n",
+               file);
+    }
+    return true;
+}
+
+bool command_adopt(const struct config *config, const char *file)
+{
+    char error[BOOT_ERROR_MAX];
+    if (!owner_hand_over(config, error)) {
+        return fail(error);
+    }
+    char detail[BOOT_DETAIL_MAX] = "";
+    const enum store_rc rc = store_adopt(config->data_dir, detail, sizeof detail);
+    if (rc != STORE_OK) {
+        return fail(*detail == '\0' ? store_rc_text(rc) : detail);
+    }
+    demand_tls(config);
+    printf(
+        "the store in %s is that of replica %u from now on; start it: lockd --config %s\n"
+        "If the replica has run anywhere since this copy was made, don't: put a new one in its "
+        "place, see lockd(8).\n",
+        config->data_dir, config->replica, file);
+    return true;
+}
+
+/* ------------------------------------------------------------------- new cells */
+
+static void print_time(uint64_t wall_ms)
+{
+    const time_t seconds = (time_t)(wall_ms / 1000);
+    struct tm parts;
+    char text[32] = "?";
+    if (gmtime_r(&seconds, &parts) != NULL) {
+        strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts);
+    }
+    printf("%s", text);
+}
+
+static void print_new_cell(const struct config *config, const char *file,
+                           const struct boot_new_cell *new_cell)
+{
+    printf("Cell \"%s\" starts as a new cell with the id %016llx, and replica %u as its only "
+           "member.\n\n"
+           "Recovered: everything up to slot %llu",
+           config->cell, (unsigned long long)new_cell->cell, config->replica,
+           (unsigned long long)new_cell->slot);
+    if (new_cell->wall_ms != 0) {
+        printf(", of ");
+        print_time(new_cell->wall_ms);
+    }
+    printf(".  What was written after that is lost.\n");
+    if (new_cell->slot > new_cell->slot_known) {
+        printf(
+            "Slots %llu to %llu were in progress: their clients may not have been answered.\n",
+            (unsigned long long)new_cell->slot_known + 1, (unsigned long long)new_cell->slot);
+    }
+    if (new_cell->is_open && config->first_admin[0] != '\0') {
+        printf("Open: the data has no access lists, so every client may do everything, despite "
+               "\"first_admin\"; protect it with `lockctl acl set`.\n");
+    }
+    printf(
+        "Over: all %llu sessions, with their locks, their places in queues and their "
+        "ephemeral files.\n"
+        "Closed: all locks, for the first %u s in which the cell serves; holders in the "
+        "old cell may assume for that long that they still hold theirs.\n"
+        "Numbers: the revision went from %llu to %llu, and tokens are above all that the old "
+        "cell gave out.\n\n",
+        (unsigned long long)new_cell->sessions, new_cell->closed_ms / 1000,
+        (unsigned long long)new_cell->revision, (unsigned long long)new_cell->first_revision);
+    printf("Next: stop what is left of the old cell; its members can't come back with their "
+           "stores.\n"
+           "      Start this replica's service, or: lockd --config %s\n"
+           "      For each further replica, with an empty data_dir: lockd init --join --config "
+           "ITS-FILE, start it, and lockctl member add ID HOST:PORT.\n"
+           "      In a cell of lockctl setup, instead --remove all other hosts, and --add new "
+           "ones.\n"
+           "      If the cell was in a group: lockctl group add ENDPOINTS\n",
+           file);
+}
+
+bool command_recover(const struct config *config, const char *file, bool force, bool salvage)
+{
+    if (!force) {
+        return fail(
+            "recover is for a cell that has lost its majority for good.  It makes a new cell "
+            "from this replica's store, with this replica as the only member.  Data that only "
+            "the lost replicas had is lost, all sessions end, and the other members' stores "
+            "can't be used any more.\n"
+            "While a majority can still be started, start it instead: nothing is lost then, "
+            "and recovering beside it would make two cells that grant the same locks.\n"
+            "If several stores are left, use the one with the highest last ballot, and of "
+            "equal ones that with the highest last slot (`lockdump --meta DIR` shows them): "
+            "lockd recover --force --config FILE");
+    }
+    struct boot_new_cell new_cell = {0};
+    char error[BOOT_ERROR_MAX];
+    if (!owner_hand_over(config, error) ||
+        !boot_recover(config, clock_wall_ms(), salvage, stdout, &new_cell, error)) {
+        return fail(error);
+    }
+    demand_tls(config);
+    if (new_cell.is_empty) {
+        printf("Empty: no file is left, and no access list either.\n");
+    }
+    if (new_cell.has_first_lists) {
+        printf("Rights: as in a new cell, only %s has rights.\n", config->first_admin);
+    }
+    print_new_cell(config, file, &new_cell);
+    printf("The old store is kept as %s/store.db.before, with its WAL if it had one; delete it "
+           "when all is well.\n",
+           config->data_dir);
+    return true;
+}
+
+bool command_restore(const struct config *config, const char *file, const char *backup)
+{
+    struct boot_new_cell new_cell = {0};
+    char error[BOOT_ERROR_MAX];
+    if (!boot_restore(config, backup, clock_wall_ms(), &new_cell, error)) {
+        return fail(error);
+    }
+    demand_tls(config);
+    print_new_cell(config, file, &new_cell);
+    return true;
+}

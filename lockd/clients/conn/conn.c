@@ -1,0 +1,479 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * conn.c -- opens and closes connections, and enforces their deadlines.
+ */
+#include "lockd/clients/conn/internal.h"
+
+#include "lockd/os/clock.h"
+#include "lockd/os/memory.h"
+#include "lockd/os/shaker.h"
+#include "lockd/os/trace.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+#include <utlist.h>
+
+/* ----------------------------------------------------------- one connection */
+
+struct conn *conn_find(const struct conns *all, uint64_t client)
+{
+    struct conn *c = NULL;
+    HASH_FIND(hh, all->table, &client, sizeof client, c);
+    return c;
+}
+
+void conn_hold(struct conn *c)
+{
+    if (!c->held) {
+        c->held = true;
+        ev_io_stop(c->all->loop, &c->reader);
+        DL_APPEND2(c->all->held, c, held_prev, held_next);
+    }
+}
+
+void conn_defer(struct conn *c)
+{
+    c->deferred = true;
+    c->all->deferred_count++;
+    conn_hold(c);
+}
+
+static void unhold(struct conn *c)
+{
+    if (c->held) {
+        c->all->deferred_count -= c->deferred;
+        c->held = c->deferred = false;
+        DL_DELETE2(c->all->held, c, held_prev, held_next);
+    }
+}
+
+void conn_drop_input(struct conn *c)
+{
+    c->all->buffered -= c->in_capacity;
+    free(c->in);
+    c->in = NULL;
+    c->in_size = c->in_capacity = c->in_scanned = 0;
+    c->line_ms = 0;
+}
+
+void conn_linger(struct conn *c, uint64_t now_ms)
+{
+    if (c->state != CONN_DEAD) {
+        c->state = CONN_LINGERING;
+        c->end_ms = now_ms + CONN_LINGER_MS;
+        conn_drop_input(c);
+        conn_unmark(c);
+        ev_io_start(c->all->loop, &c->reader);
+    }
+}
+
+void conn_mark_requested(struct conn *c)
+{
+    if (c->no_request) {
+        c->no_request = false;
+        DL_DELETE2(c->all->without_request, c, no_request_prev, no_request_next);
+    }
+}
+
+void conn_kill(struct conn *c, const char *reason)
+{
+    struct conns *all = c->all;
+    if (c->state == CONN_DEAD) {
+        return;
+    }
+    trace_event(TRACE_DEBUG, "client.closed", trace_number("client", c->number),
+                trace_text("reason", reason));
+    ev_io_stop(all->loop, &c->reader);
+    ev_io_stop(all->loop, &c->writer);
+    conn_tls_free(c);
+    conn_drop_output(c);
+    unhold(c);
+    conn_unmark(c);
+    conn_unready(c);
+    conn_mark_requested(c);
+    close(c->fd);
+    c->fd = -1;
+    c->state = CONN_DEAD;
+    tags_release_all(all->tags, &c->tags);
+    conn_drop_input(c);
+    HASH_DEL(all->table, c);
+    LL_PREPEND2(all->dead, c, dirty_next);
+    all->handler.forget(all->handler.context, c->number);
+}
+
+static void free_closed(struct conns *all)
+{
+    while (all->dead != NULL) {
+        struct conn *c = all->dead;
+        all->dead = c->dirty_next;
+        free(c);
+    }
+}
+
+/* ---------------------------------------------------------------- deadlines */
+
+/* How long the connection may be idle while no request is outstanding. */
+static uint64_t idle_ms(const struct conn *c)
+{
+    const uint64_t configured_ms = c->all->config->idle_deadline_ms;
+    return c->used_session && configured_ms < CONN_SESSION_IDLE_MS ? CONN_SESSION_IDLE_MS
+                                                                   : configured_ms;
+}
+
+/* The reason for closing the connection now, or NULL. */
+static const char *reason_to_close(const struct conn *c, uint64_t now_ms)
+{
+    const struct config *config = c->all->config;
+    if (c->state == CONN_LINGERING) {
+        return now_ms >= c->end_ms ? "refused" : NULL;
+    }
+    if (c->held && conn_unsent(c) == 0) {
+        return NULL; /* The client waits for this replica. */
+    }
+    if (!c->held && c->line_ms != 0 && now_ms - c->line_ms >= config->line_deadline_ms) {
+        return c->state == CONN_SHAKING ? "no TLS handshake in time" : "half a line";
+    }
+    if (c->tags.count == 0 && now_ms - c->active_ms >= idle_ms(c)) {
+        return "idle";
+    }
+    return NULL;
+}
+
+static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    (void)loop;
+    (void)events;
+    struct conns *all = timer->data;
+    const uint64_t now_ms = clock_boottime_ms();
+    struct conn *c = NULL;
+    struct conn *next = NULL;
+    HASH_ITER(hh, all->table, c, next)
+    {
+        const char *reason = reason_to_close(c, now_ms);
+        if (reason != NULL) {
+            conn_kill(c, reason);
+        } else if (c->state != CONN_SHAKING && c->in_size == 0 && conn_unsent(c) == 0 &&
+                   now_ms - c->active_ms > 1000) {
+            conn_drop_input(c); /* So ten thousand idle sessions need little memory. */
+            conn_drop_output(c);
+            if (c->tls != NULL) {
+                tls_stream_trim(c->tls);
+            }
+        }
+    }
+}
+
+/* ---------------------------------------------------------- all connections */
+
+/* Returns the configured limit, or less if the other replicas and the store would get too few
+ * descriptors. */
+static uint32_t clients_max(const struct config *config)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) {
+        return config->clients_max;
+    }
+    const uint64_t all = limit.rlim_cur;
+    const uint64_t own = MIN(MAX(all / 8, CONN_RESERVED_MIN), MIN(all / 2, CONN_RESERVED_MAX));
+    const uint64_t reserved = own + (uint64_t)config->io_threads * CONN_RESERVED_THREAD;
+    const uint64_t left = all > reserved ? all - reserved : 1;
+    return left < config->clients_max ? (uint32_t)left : config->clients_max;
+}
+
+struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint32_t parts,
+                        const struct conns_handler *handler)
+{
+    struct conns *all = calloc(1, sizeof *all);
+    if (all == NULL) {
+        return NULL;
+    }
+    all->loop = loop;
+    all->config = config;
+    all->clients_max = (clients_max(config) + parts - 1) / parts;
+    all->buffered_max = config->buffered_max / parts;
+    all->handler = *handler;
+    all->turn = 1;
+    all->tags = tags_new();
+    all->read_buffer = malloc(CONN_READ_SIZE);
+    all->slices = malloc((size_t)SOCKETS_MAX * CONN_SLICE);
+    all->sockets = sockets_new(config->io_uring);
+    ev_timer_init(&all->sweep, on_sweep, CONN_SWEEP_MS / 1000.0, CONN_SWEEP_MS / 1000.0);
+    all->sweep.data = all;
+    ev_timer_start(loop, &all->sweep);
+    if (all->tags == NULL || all->read_buffer == NULL || all->slices == NULL ||
+        all->sockets == NULL) {
+        conns_free(all);
+        return NULL;
+    }
+    return all;
+}
+
+uint32_t conns_max(const struct conns *all)
+{
+    return all->clients_max;
+}
+
+void conns_adopt(struct conns *all, const struct conns_handler *handler)
+{
+    all->handler = *handler;
+    /* Only the thread that made them may use them. */
+    sockets_free(all->sockets);
+    all->sockets = sockets_new(all->config->io_uring);
+    if (all->sockets == NULL) {
+        memory_exhausted();
+    }
+}
+
+void conns_free(struct conns *all)
+{
+    if (all == NULL) {
+        return;
+    }
+    struct conn *c = NULL;
+    struct conn *next = NULL;
+    HASH_ITER(hh, all->table, c, next)
+    {
+        conn_kill(c, "shutdown");
+    }
+    free_closed(all);
+    shaker_free(all->shaker);
+    for (uint32_t i = 0; i < CONN_PORTS_MAX; i++) {
+        tls_context_release(all->revoking[i]);
+    }
+    while (all->spares_count > 0) {
+        wire_buffer_free(&all->spares[--all->spares_count]);
+    }
+    ev_timer_stop(all->loop, &all->sweep);
+    conn_shared_release(all->event);
+    wire_buffer_free(&all->notice);
+    wire_memory_free(&all->memory);
+    tags_free(all->tags);
+    sockets_free(all->sockets);
+    free(all->slices);
+    free(all->read_buffer);
+    free(all->content);
+    free(all);
+}
+
+/* A client that expects TLS would take a plain refusal for a wrong port, and wouldn't retry. */
+static void refuse_client(const struct conn_accepted *accepted, const char *from,
+                          uint32_t clients_max)
+{
+    trace_event(TRACE_WARN, "client.refused", trace_text("from", from),
+                trace_text("reason", "too many connections"));
+    struct wire_buffer out = {0};
+    struct wire_refusal refusal = {.error = WIRE_OVERLOADED, .id = "null"};
+    snprintf(refusal.detail, sizeof refusal.detail,
+             "this replica has too many connections: at most %u (clients_max); try again later",
+             clients_max);
+    wire_print_refusal(&out, &refusal);
+    if (!out.failed && accepted->tls == NULL) {
+        const ssize_t sent =
+            send(accepted->fd, out.data, out.size, MSG_NOSIGNAL | MSG_DONTWAIT);
+        (void)sent;
+    }
+    wire_buffer_free(&out);
+    close(accepted->fd);
+}
+
+/* Without a limit, the kernel would buffer megabytes for each client that never reads.  Output
+ * in this process is counted. */
+static void limit_send_buffer(int fd)
+{
+    const int bytes = CONN_OUTPUT_PAUSE;
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof bytes);
+}
+
+/* Lets the kernel detect a client whose machine or network is gone.  Otherwise a connection
+ * that only waits for replies or notifications would stay open forever. */
+static void detect_dead_client(int fd)
+{
+    const int on = 1;
+    const int idle_s = CONN_PROBE_S;
+    const int interval_s = CONN_PROBE_S / 3;
+    const unsigned unacknowledged_ms = CONN_SESSION_IDLE_MS;
+    /* If one of these fails, a dead client is only detected later. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms,
+                     sizeof unacknowledged_ms);
+}
+
+void conns_close(struct conns *all, uint64_t client, const char *reason)
+{
+    struct conn *c = conn_find(all, client);
+    if (c != NULL) {
+        conn_kill(c, reason);
+    }
+}
+
+void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag)
+{
+    struct conn *c = conn_find(all, client);
+    struct wire_text id;
+    if (c != NULL && c->tags.patient < CONN_WAITING_MAX &&
+        tags_find(all->tags, tag, client, &id)) {
+        tags_be_patient(all->tags, &c->tags, tag);
+    }
+}
+
+/* Closes the connection that has been open longest without any request.  So idle connections
+ * can't keep out clients that have requests.  Pending input is read first, because it may
+ * contain a request.  The requests of a client without a principal don't count.  False:
+ * every connection has had a request. */
+static bool make_room(struct conns *all)
+{
+    while (all->without_request != NULL) {
+        struct conn *c = all->without_request;
+        if (!c->held && c->state == CONN_OPEN) {
+            conn_read(c);
+        }
+        if (c->state == CONN_DEAD) {
+            return true;
+        }
+        if (c->stranger) {
+            conn_kill(c, "replaced by a new client before it identified itself");
+            return true;
+        }
+        if (c->no_request && !c->held) {
+            conn_kill(c, "replaced by a new client before its first request");
+            return true;
+        }
+        conn_mark_requested(c);
+    }
+    return false;
+}
+
+void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted *accepted)
+{
+    const int fd = accepted->fd;
+    char name[ADDRESS_MAX];
+    address_format(&accepted->from, name);
+    struct conn *c = NULL;
+    /* An administrator can still connect to the local socket of a full replica. */
+    const uint32_t spare = accepted->from.storage.ss_family == AF_UNIX ? CONN_LOCAL_SPARE : 0;
+    if ((HASH_COUNT(all->table) >= all->clients_max + spare && !make_room(all)) ||
+        (c = calloc(1, sizeof *c)) == NULL) {
+        refuse_client(accepted, name, all->clients_max);
+        tls_context_release(accepted->tls);
+        all->handler.forget(all->handler.context, client);
+        return;
+    }
+    c->number = client;
+    c->principal = accepted->principal;
+    c->port = accepted->port;
+    c->all = all;
+    c->fd = fd;
+    c->state = CONN_OPEN;
+    c->active_ms = clock_boottime_ms();
+    detect_dead_client(fd);
+    limit_send_buffer(fd);
+    conn_limit_receive_buffer(fd);
+    ev_io_init(&c->reader, conn_on_readable, fd, EV_READ);
+    ev_io_init(&c->writer, conn_on_writable, fd, EV_WRITE);
+    c->reader.data = c;
+    c->writer.data = c;
+    HASH_ADD(hh, all->table, number, sizeof c->number, c);
+    c->no_request = true;
+    c->stranger = c->principal[0] == '\0';
+    c->reply_bytes = CONN_REPLY_ASSUMED;
+    DL_APPEND2(all->without_request, c, no_request_prev, no_request_next);
+    ev_io_start(all->loop, &c->reader);
+    trace_event(TRACE_DEBUG, "client.connected", trace_number("client", c->number),
+                trace_text("from", name), trace_text("principal", c->principal));
+    if (accepted->tls != NULL && !conn_tls_begin(c, accepted->tls, c->active_ms)) {
+        conn_kill(c, "out of memory");
+    }
+}
+
+bool conns_use_batches(const struct conns *all)
+{
+    return sockets_batched(all->sockets);
+}
+
+void conns_pause(struct conns *all, bool paused)
+{
+    all->paused = paused;
+}
+
+/* True if this turn has taken enough requests of connections that had to wait.  Short turns
+ * cost throughput, so they are short only while there are clients that send little. */
+static bool has_resumed_enough(const struct conns *all)
+{
+    const bool only_busy = all->read_ms - all->few_ms >= CONN_FEW_MS;
+    return all->resumed >= (only_busy ? CONN_BUSY_REQUESTS : CONN_TURN_REQUESTS);
+}
+
+bool conns_resume(struct conns *all)
+{
+    all->requests = false;
+    conns_shake_hands(all);
+    struct conn *c = NULL;
+    struct conn *next = NULL;
+    /* At least one continues in each turn, even if connections with little input have used it
+     * up. */
+    bool any = all->resumed > 0;
+    const uint64_t now_ms = all->held != NULL ? clock_boottime_ms() : 0;
+    DL_FOREACH_SAFE2(all->held, c, next, held_next)
+    {
+        if (any && (conns_turn_is_over(all) || has_resumed_enough(all))) {
+            break;
+        }
+        if (!all->paused && !conn_takes_requests(c)) {
+            conn_unmark(c); /* It waits for replies. */
+            conn_check_deadline(c, now_ms);
+        }
+        if (!conn_takes_requests(c) || !conn_has_share(c)) {
+            continue;
+        }
+        any = true;
+        const bool deferred = c->deferred;
+        const uint32_t before = all->taken;
+        unhold(c);
+        conn_handle_held(c, conns_read_at(all));
+        if ((deferred || conn_tls_is_over(c)) && !c->held && c->state == CONN_OPEN) {
+            conn_read(c);
+        }
+        if (!c->held && (c->state == CONN_OPEN || c->state == CONN_LINGERING)) {
+            ev_io_start(all->loop, &c->reader);
+        }
+        all->resumed += all->taken - before;
+    }
+    return all->requests;
+}
+
+bool conns_has_deferred(const struct conns *all)
+{
+    for (const struct conn *c = all->held; c != NULL; c = c->held_next) {
+        if (conn_takes_requests(c)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void conns_flush(struct conns *all)
+{
+    conns_send(all);
+    free_closed(all);
+    all->turn_ms = 0;
+    all->turn++;
+    all->taken = all->resumed = 0;
+}
+
+bool conns_drained(const struct conns *all)
+{
+    for (const struct conn *c = all->table; c != NULL; c = c->hh.next) {
+        if (conn_unsent(c) > 0) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- the state of a connection, shared by the files of this folder.
+ *
+ *     conn.c         opening, closing, deadlines
+ *     read.c    reading from sockets
+ *     input.c   parsing lines
+ *     window.c  how many requests may be outstanding
+ *     output.c  sending
+ *     print.c   printing replies and notifications
+ *     heard.c   up to when all requests are taken
+ *     tls.c     TLS between the socket and the others
+ *
+ *     SHAKING, with TLS
+ *       | handshake
+ *       v      end of input             all answered and sent
+ *     OPEN ------------------> ENDING ------------------------> DEAD
+ *       \                                                        ^
+ *        \  a line that is too long          end of input        |
+ *         `----------------------> LINGERING --------------------'
+ *                                            or CONN_LINGER_MS
+ *
+ * A socket error or a missed deadline leads from any state to DEAD.
+ */
+#ifndef LOCKD_CLIENTS_CONN_INTERNAL_H
+#define LOCKD_CLIENTS_CONN_INTERNAL_H
+
+#include "lockd/os/recent.h"
+#include "lockd/os/sockets.h"
+#include "lockd/clients/conn/conn.h"
+#include "lockd/clients/tags.h"
+
+#include <sys/uio.h>
+#include <uthash.h>
+
+enum {
+    CONN_VECTORS = 1024,   /* Buffers in one call for sending: IOV_MAX of Linux. */
+    CONN_SLICE = 4096,     /* Bytes read of each connection in a batch. */
+    CONN_MORE = 16 * 1024, /* Bytes read at once of one with much input. */
+    CONN_LOCAL_SPARE = 16, /* Connections beyond clients_max, for the local socket only. */
+    CONN_SPARES = 4096,    /* Unused output buffers that are retained, at most. */
+    CONN_SPARE_BYTES = 16 * 1024 * 1024, /* Bytes in unused output buffers, at most. */
+    CONN_POLLS = 16,       /* See heard.c. */
+    CONN_MARK_REQUESTS = 1024, /* The same. */
+    CONN_MARK_MS = 200,        /* The same. */
+    CONN_PROBE_S = 30, /* After so much silence the kernel probes whether the client exists. */
+};
+
+enum conn_state { CONN_SHAKING, CONN_OPEN, CONN_ENDING, CONN_LINGERING, CONN_DEAD };
+
+/* Shared bytes that are sent after the first `at` bytes of the connection's own output. */
+struct conn_piece {
+    struct conn_shared *shared;
+    size_t at;
+};
+
+struct conn {
+    uint64_t number;
+    const char *principal; /* Of its port, which outlives it. */
+    uint32_t port;
+    struct conns *all;
+    UT_hash_handle hh;
+    struct conn *dirty_next, *dirty_prev;           /* In conns.dirty: has output to send. */
+    struct conn *held_next, *held_prev;             /* In conns.held: isn't read for now. */
+    struct conn *no_request_next, *no_request_prev; /* In conns.without_request. */
+    struct conn *shaking_next, *shaking_prev; /* In conns.shaking or conns.awaited. */
+    ev_io reader;
+    ev_io writer; /* Active only while the socket accepts no more. */
+    int fd;
+    enum conn_state state;
+    struct tls_context *tls_context; /* With TLS: for the stream, before there is one. */
+    struct tls_stream *tls;          /* NULL: plain, or the handshake has not begun. */
+    struct shaker_step *step;        /* Not NULL: only another thread may use `tls`. */
+    size_t sealed;                   /* Unsent bytes of the stream's output. */
+    bool dirty, held, no_request; /* Whether it is in these lists. */
+    bool queued, awaited;         /* The same for conns.shaking and conns.awaited. */
+    bool ready;                   /* In conns.ready: will be read next. */
+    bool deferred;      /* Held with input that this turn has no time for. */
+    bool marked;        /* It may have input from before conns.mark_ms. */
+    uint32_t mark_left; /* It may have so many requests more from before then. */
+    uint64_t turn;      /* conns.turn when it last took a request. */
+    uint32_t taken;     /* Requests in that turn. */
+    uint64_t due_us;    /* The deadline of window.c; 0: there is none. */
+    bool overdue;       /* It is read although its window is full... */
+    bool deep;          /* ...and although many large replies are expected. */
+    bool used_session;  /* Has carried a session's requests or watches. */
+    bool stranger;      /* Has no principal yet, so it stays in conns.without_request. */
+    bool slow;          /* Has much unread output, as reported to handler.slow. */
+    bool has_replied;   /* A large reply has been sent. */
+    size_t reply_bytes; /* Expected size of a reply that may be large. */
+
+    char *in; /* Input that isn't parsed yet. */
+    size_t in_size, in_capacity;
+    size_t in_scanned; /* There is no newline before this offset. */
+    struct wire_buffer out;
+    size_t out_sent;
+    struct conn_piece *pieces; /* Those from pieces_first to pieces_count are unsent. */
+    size_t pieces_first, pieces_count, pieces_capacity;
+    size_t shared_sent;       /* Bytes already sent of the first unsent piece. */
+    size_t shared_unsent;     /* Unsent bytes in all pieces. */
+    struct tag_list tags;     /* Of the outstanding requests. */
+    uint64_t active_ms;       /* When bytes were last received or sent. */
+    uint64_t active_interval; /* The last one in which conns_active_clients() counted it. */
+    /* When the unfinished line, or the handshake, began; 0: there is none. */
+    uint64_t line_ms;
+    uint64_t end_ms;          /* LINGERING: when it is closed. */
+};
+
+struct conns {
+    struct ev_loop *loop;
+    const struct config *config;
+    struct conns_handler handler;
+    ev_timer sweep;
+    struct conn *table; /* uthash by number. */
+    struct conn *dirty, *held, *dead;
+    struct conn *without_request; /* Oldest first. */
+    /* Handshakes: with input that waits for its turn; and those that wait for their clients,
+     * oldest first. */
+    struct conn *shaking, *awaited;
+    uint32_t awaited_count;
+    struct recent refused; /* Failed handshakes. */
+    struct tls_context *revoking[CONN_PORTS_MAX]; /* See conns_revoke(); or NULL. */
+    struct shaker *shaker; /* NULL, like `content`. */
+    char *content;       /* For decrypted input; NULL: there was no connection with TLS. */
+    uint32_t clients_max;         /* As configured, or fewer if descriptors are scarce. */
+    uint64_t buffered_max;        /* Bytes in the buffers of all connections. */
+    struct tags *tags;
+    struct wire_memory memory;
+    char *read_buffer; /* CONN_READ_SIZE bytes, to read one connection. */
+    char *slices;      /* CONN_SLICE bytes for each connection of a batch. */
+    struct sockets *sockets;
+    struct conn *ready[SOCKETS_MAX]; /* Readable; closed ones are removed. */
+    uint32_t ready_count;
+    struct iovec vectors[2 * CONN_VECTORS]; /* For the calls in progress. */
+    size_t buffered; /* Bytes in the buffers of all connections.  Shared ones count once. */
+    struct wire_buffer spares[CONN_SPARES]; /* A stack of unused output buffers. */
+    uint32_t spares_count;
+    size_t spares_bytes;
+    size_t reply_at;  /* Offset in its buffer of the reply that is being printed. */
+    struct conn_shared *event; /* The last one set; NULL: none, or there was no memory for it. */
+    struct wire_buffer notice; /* The notification that is being printed. */
+    uint64_t turn_ms; /* When this turn first read a client; 0: not yet. */
+    uint64_t read_ms; /* When a client was last read. */
+    uint64_t turn;    /* The number of this turn. */
+    uint32_t taken;   /* Requests that it has taken in all. */
+    uint32_t resumed; /* Those of connections that had to wait. */
+    uint64_t few_ms;  /* When a client last sent at most CONN_FEW requests. */
+    uint32_t deferred_count;
+    uint64_t mark_ms; /* See heard.c. */
+    uint32_t marked_count;
+    uint64_t active_interval;             /* The current interval of CONN_ACTIVE_MS. */
+    uint32_t active_count, active_before; /* Clients read in this and in the previous one. */
+    bool paused;
+    uint64_t polls_ms[CONN_POLLS]; /* When the last polls began; the oldest comes next. */
+    uint32_t poll, readable;       /* Next in polls_ms; connections that the last poll named. */
+    uint64_t heard_ms; /* See conns_heard_ms(). */
+    bool requests; /* Requests were taken since this was last cleared. */
+};
+
+static inline size_t conn_unsent(const struct conn *c)
+{
+    return c->out.size - c->out_sent + c->shared_unsent + c->sealed;
+}
+
+/* conn.c */
+
+struct conn *conn_find(const struct conns *all, uint64_t client); /* NULL: it has ended. */
+
+/* Closes the connection.  Its struct is freed only at the end of the turn, because callers may
+ * still check its state. */
+void conn_kill(struct conn *c, const char *reason);
+void conn_hold(struct conn *c);
+void conn_defer(struct conn *c); /* Continues with it in the next turn. */
+void conn_drop_input(struct conn *c);
+void conn_mark_requested(struct conn *c); /* Removes it from conns.without_request. */
+
+/* Takes no more requests, sends what is left, and closes the connection when the client has had
+ * time to read that. */
+void conn_linger(struct conn *c, uint64_t now_ms);
+
+/* output.c */
+
+void conn_refuse(struct conn *c, const struct wire_refusal *refusal);
+
+/* Refuses the request with `overloaded`, and asks the client to retry later. */
+void conn_refuse_overdue(struct conn *c, const struct wire_request *request);
+
+/* Sends an error reply that concerns no single request, and then conn_linger(). */
+void conn_refuse_all(struct conn *c, uint64_t now_ms, enum wire_error error,
+                     const char *detail);
+void conns_send(struct conns *all); /* Sends the output of all connections. */
+void conn_on_writable(struct ev_loop *loop, ev_io *io, int events);
+void conn_drop_output(struct conn *c);
+void conn_mark_dirty(struct conn *c);
+
+/* Collects unsent output for one call.  Returns the number of vectors. */
+size_t conn_gather(const struct conn *c, struct iovec vectors[CONN_VECTORS]);
+
+/* Records that `sent` bytes of what conn_gather() returns are sent. */
+void conn_mark_sent(struct conn *c, size_t sent);
+
+/* To reply to request `tag`, print the reply with `ret_id` into the buffer that begin returns,
+ * then call end.  NULL: the connection has ended. */
+struct wire_buffer *conn_reply_begin(struct conns *all, uint64_t client, uint64_t tag,
+                                     struct wire_text *ret_id);
+void conn_reply_end(struct conns *all, uint64_t client, uint64_t tag);
+
+/* Bytes that are sent on many connections.  They are printed once, and freed when the last
+ * connection has sent them.  They count once in buffered_max. */
+struct conn_shared;
+
+/* Takes ownership of the buffer's memory, and returns one reference.  NULL: out of memory; the
+ * buffer is freed. */
+struct conn_shared *conn_shared_new(struct conns *all, struct wire_buffer *bytes);
+void conn_shared_release(struct conn_shared *shared); /* Takes NULL. */
+
+/* Sends a notification: `head`, which is copied, followed by `shared`, which may be NULL.  If
+ * head.data is NULL, there was no memory to print the notification.  The connection is then
+ * closed, because a client must not miss one. */
+void conn_notify(struct conns *all, uint64_t client, struct wire_text head,
+                 struct conn_shared *shared);
+
+/* window.c */
+
+void conn_limit_receive_buffer(int fd);
+
+/* True if more requests of this connection may be taken now. */
+bool conn_takes_requests(const struct conn *c);
+
+/* True if this request of an overdue connection must be refused, to reach later ones. */
+bool conn_must_refuse(const struct conn *c, enum operation method);
+
+/* Call it in each turn in which the connection takes no requests.  It may take some then. */
+void conn_check_deadline(struct conn *c, uint64_t now_ms);
+
+/* Call these while the connection has a deadline: for each line, for each reply, and when its
+ * socket is empty. */
+void conn_on_taken(struct conn *c, uint64_t now_ms, size_t bytes);
+void conn_on_answered(struct conn *c, bool was_command);
+void conn_on_drained(struct conn *c);
+
+/* input.c */
+
+/* False: this turn has taken enough requests of the connection. */
+bool conn_has_share(const struct conn *c);
+
+/* Takes requests from received bytes.  If the connection has buffered input, `data` must be
+ * that whole buffer. */
+void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t size);
+
+/* Replaces the connection's buffered input with `rest`, which may be a part of it. */
+void conn_buffer_rest(struct conn *c, uint64_t now_ms, const char *rest, size_t size);
+bool conn_reserve_input(struct conn *c, size_t capacity); /* False: the connection is dead. */
+
+/* Continues with the input that was buffered when the connection was held. */
+void conn_handle_held(struct conn *c, uint64_t now_ms);
+
+/* heard.c */
+
+/* No longer waits for requests of the connection that arrived before conns.mark_ms. */
+void conn_unmark(struct conn *c);
+
+/* read.c */
+
+/* Returns the current time, and records it as that of a read. */
+uint64_t conns_read_at(struct conns *all);
+bool conns_turn_is_over(const struct conns *all); /* No time is left for reading clients. */
+
+/* `got` is the number of bytes received at `at`, 0 at the end of input, or a negative errno. */
+void conn_on_received(struct conn *c, char *at, ssize_t got);
+
+void conn_read(struct conn *c);
+void conn_unready(struct conn *c); /* Removes it from conns.ready. */
+void conn_on_readable(struct ev_loop *loop, ev_io *io, int events);
+
+/* tls.c */
+
+/* Prepares a new connection for TLS.  False: out of memory or descriptors. */
+bool conn_tls_begin(struct conn *c, struct tls_context *context, uint64_t now_ms);
+void conn_tls_free(struct conn *c);
+
+/* Queues a handshake that has input. */
+void conn_tls_queue(struct conn *c);
+
+/* Gives queued handshakes to the thread, as far as that has room. */
+void conns_shake_hands(struct conns *all);
+
+/* The other side has ended its output, or TLS has failed, while the socket may still be open. */
+bool conn_tls_is_over(const struct conn *c);
+
+/* Decrypts `size` received bytes to where plain input would be: after the unfinished line, or
+ * into a shared buffer.  Returns the size of the content, which may be 0, or -EAGAIN if there is
+ * none yet; `*ret_at` is its place. */
+ssize_t conn_tls_open(struct conn *c, const char *sealed, size_t size, char **ret_at);
+
+/* Encrypts output, if none is left that is encrypted already, and returns it.  Kills the
+ * connection if TLS has failed. */
+struct iovec conn_tls_seal(struct conn *c);
+void conn_tls_sent(struct conn *c, size_t size);
+
+/* Before the end of the connection: adds the proper end of TLS to its output.  False: it was
+ * added before, or the connection is plain. */
+bool conn_tls_end(struct conn *c);
+
+#endif

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * cells.c -- what a master knows about the other cells of its group, and its messages to them.
+ *
+ * A span begins only with cells that have answered this master.  Otherwise each attempt with a
+ * cell that is down would reserve names in all others until its timeout.
+ */
+#include "lockd/core/twophase/internal.h"
+
+#include "lockd/core/txn.h"
+
+#include "paxos/base/pure.h"
+
+enum {
+    PING_MS = 50,       /* The shortest interval of PINGs to a cell. */
+    FIRST_RETRY_MS = 5, /* For a client whose span has caused the first one. */
+};
+
+/* ----------------------------------------------------------------- messages */
+
+static const struct group_cell *cell_in_map(const struct service *s, uint64_t id)
+{
+    const struct group_map *map = lease_group_map(s->state);
+    return map == NULL ? NULL : group_cell_by_id(map, id);
+}
+
+bool cells_has(const struct service *s, uint64_t cell)
+{
+    return cell_in_map(s, cell) != NULL;
+}
+
+void cells_send_encoded(struct service *s, uint64_t cell, struct bytes message)
+{
+    struct spans *all = s->spans;
+    if (cell == s->cell_id || !cells_has(s, cell)) {
+        return;
+    }
+    all->relays = table_grow(s, all->relays, all->relays_count, &all->relays_capacity,
+                             (size_t)all->relays_count + 1, sizeof *all->relays);
+    all->relays[all->relays_count++] = (struct service_relay){.cell = cell, .message = message};
+}
+
+void cells_send(struct service *s, struct span_message message)
+{
+    message.from = s->cell_id;
+    cells_send_encoded(s, message.to, span_keep(s, &message));
+}
+
+/* ------------------------------------------------------------------ answers */
+
+/* NULL: the map doesn't have the cell. */
+static struct other_cell *other_cell(struct service *s, uint64_t id)
+{
+    const struct group_cell *known = cell_in_map(s, id);
+    if (known == NULL) {
+        return NULL;
+    }
+    struct other_cell *cell = &s->spans->cells[known - lease_group_map(s->state)->cells];
+    if (cell->id != id) {
+        *cell = (struct other_cell){.id = id};
+    }
+    return cell;
+}
+
+bool cells_try(struct service *s, uint64_t cell)
+{
+    struct other_cell *other = other_cell(s, cell);
+    if (other != NULL && !other->answers && s->now_ms >= other->ping_ms) {
+        other->ping_ms = s->now_ms + PING_MS;
+        other->pings++;
+        cells_send(s, (struct span_message){.step = SPAN_PING, .to = cell});
+    }
+    return other != NULL && other->answers;
+}
+
+void cells_answered(struct service *s, uint64_t cell)
+{
+    struct other_cell *other = other_cell(s, cell);
+    if (other != NULL && !other->answers) {
+        *other = (struct other_cell){.id = cell, .answers = true};
+    }
+}
+
+void cells_failed(struct service *s, uint64_t cell, bool refuses, const char *why)
+{
+    struct other_cell *other = other_cell(s, cell);
+    if (other == NULL) {
+        return;
+    }
+    const size_t size = strlen(why) < sizeof other->why ? strlen(why) : sizeof other->why - 1;
+    other->answers = false;
+    other->refuses = refuses;
+    other->failed_ms = s->now_ms;
+    memcpy(other->why, why, size);
+    other->why[size] = '\0';
+    /* The names may have moved on since. */
+    for (uint32_t i = 0; i < SPAN_HINTS; i++) {
+        struct name_hint *hint = &s->spans->hints[i];
+        hint->cell = hint->cell == cell ? 0 : hint->cell;
+    }
+}
+
+static void write_text(struct writer *w, const char *text)
+{
+    write_raw(w, text, strlen(text));
+}
+
+void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply)
+{
+    const struct other_cell *other = other_cell(s, cell);
+    if (other == NULL) {
+        return;
+    }
+    /* An older refusal may have been repaired, which the PING under way will show. */
+    const bool refuses = other->refuses && s->now_ms - other->failed_ms < SPAN_VOTE_MS;
+    const size_t size = SPAN_WHY_MAX + GROUP_NAME_MAX + 128;
+    struct writer w = writer_over(keep_bytes(s, size), size);
+    const struct bytes name = cell_in_map(s, cell)->name;
+    write_text(&w, "the transaction needs the cell ");
+    write_raw(&w, name.data, name.size);
+    write_text(&w, ", and was not executed: ");
+    write_text(&w, other->why[0] != '\0' ? other->why : "it hasn't answered yet");
+    write_u8(&w, '\0');
+    assert(!w.failed);
+    reply->detail = (const char *)w.data;
+    if (refuses) {
+        reply->outcome = SERVICE_NOT_POSSIBLE;
+        reply->rc = LEASE_OK;
+        reply->directions = NULL;
+        reply->retry_ms = 0;
+    } else if (other->answers || (other->why[0] == '\0' && other->pings <= 1)) {
+        reply->retry_ms = FIRST_RETRY_MS;
+    }
+}
+
+/* -------------------------------------------------------------------- names */
+
+/* The mover may have died after it has given the directory away. */
+static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ticket)
+{
+    if (ticket.number != 0 && cell == s->cell_id) {
+        participant_take(s, ticket);
+    } else if (ticket.number != 0) {
+        cells_send(s, (struct span_message){.step = SPAN_TAKE, .to = cell, .ticket = ticket});
+    }
+}
+
+/* The name's hint, or else the oldest of its set.  A transaction needs the hints of all its
+ * names at once, so two of them must not displace each other. */
+static struct name_hint *hint_for(struct service *s, uint64_t hash)
+{
+    struct name_hint *set =
+        &s->spans->hints[hash % (SPAN_HINTS / SPAN_HINT_WAYS) * SPAN_HINT_WAYS];
+    struct name_hint *oldest = set;
+    for (uint32_t i = 0; i < SPAN_HINT_WAYS; i++) {
+        if (set[i].name_hash == hash) {
+            return &set[i];
+        }
+        oldest = set[i].set_ms < oldest->set_ms ? &set[i] : oldest;
+    }
+    return oldest;
+}
+
+uint64_t cells_locate(struct service *s, struct bytes top)
+{
+    const struct lease_place place = lease_group_place(s->state, top);
+    if (place.rc != LEASE_MOVED) {
+        return s->cell_id;
+    }
+    pass_ticket(s, place.cell, place.ticket);
+    const uint64_t hash = group_hash(top);
+    const struct name_hint *hint = hint_for(s, hash);
+    return hint->name_hash == hash && hint->cell != s->cell_id && cells_has(s, hint->cell)
+               ? hint->cell
+               : place.cell;
+}
+
+void cells_follow(struct service *s, const struct span_vote *vote)
+{
+    const uint64_t hash = group_hash(vote->top);
+    *hint_for(s, hash) =
+        (struct name_hint){.name_hash = hash, .cell = vote->cell, .set_ms = s->now_ms};
+    pass_ticket(s, vote->cell, vote->ticket);
+}

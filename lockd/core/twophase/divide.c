@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * divide.c -- turns a client's transaction into a span of which this cell is the home.
+ *
+ * The master only guesses where the names are.  Each cell checks that in its own log.  Even a
+ * refusal goes through the log, because the request may be a retry that has an outcome already.
+ */
+#include "lockd/core/twophase/internal.h"
+
+#include "lockd/core/commands.h"
+#include "lockd/core/group.h"
+#include "lockd/core/reads.h"
+#include "lockd/core/txn.h"
+
+#include "paxos/base/pure.h"
+
+/* -------------------------------------------------------------------- names */
+
+/* The log refuses names that every cell has beside others, so these need no span. */
+static bool has_several_tops(const struct lease_command *txn)
+{
+    struct span_name names[SPAN_NAMES_MAX];
+    const uint32_t count = lease_names_of(txn, names);
+    bool several = false;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct bytes top = group_top(names[i].path);
+        if (!group_is_placed(top)) {
+            return false;
+        }
+        several = several || !bytes_equal(top, group_top(names[0].path));
+    }
+    return several;
+}
+
+/* The top-level name that this cell must serve.  False: the request's `home` is not valid. */
+static bool find_home(const struct service *s, const struct service_txn *txn,
+                      struct bytes *ret_top)
+{
+    const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
+    const bool has_first = txn->then_count + txn->otherwise_count > 0;
+    struct bytes path;
+    if (!name_path(s, txn->home.size > 0 || !has_first ? txn->home : first->name,
+                   /* prefix= */ true, &path)) {
+        return false;
+    }
+    *ret_top = group_top(path);
+    return group_is_placed(*ret_top);
+}
+
+struct division {
+    struct service *s;
+    uint64_t cells[GROUP_CELLS_MAX]; /* Of the voters. */
+    uint32_t count;
+    struct bytes top; /* The last one, since most parts follow one of the same directory. */
+    uint32_t voter;
+};
+
+static uint32_t voter_of(void *context, struct bytes top)
+{
+    struct division *d = context;
+    if (bytes_equal(top, d->top)) {
+        return d->voter;
+    }
+    const uint64_t cell = cells_locate(d->s, top);
+    uint32_t voter = 0;
+    while (voter < d->count && d->cells[voter] != cell) {
+        voter++;
+    }
+    if (voter == d->count && voter < GROUP_CELLS_MAX) {
+        d->cells[d->count++] = cell;
+    }
+    d->top = top;
+    d->voter = voter % GROUP_CELLS_MAX; /* If the guess is wrong, the log refuses it. */
+    return d->voter;
+}
+
+/* ------------------------------------------------------------------- shares */
+
+/* The share is written to `room`. */
+static struct bytes share_for(struct service *s, const struct lease_command *txn,
+                              const struct span_layout *layout, uint32_t voter,
+                              struct owned *room)
+{
+    struct writer w = owned_begin(s, room, txn->parts.size + LEASE_TXN_MAX);
+    span_share_encode(txn, layout, voter, &w);
+    assert(!w.failed);
+    return bytes_of(w.data, w.size);
+}
+
+/* What a participant learns about the client. */
+static struct span_message prepare_for(const struct service *s,
+                                       const struct service_request *request,
+                                       const struct home_span *span, uint64_t cell)
+{
+    struct span_message m = {.step = SPAN_PREPARE,
+                             .from = s->cell_id,
+                             .to = cell,
+                             .id = span->id,
+                             .rank = span->rank};
+    /* The local socket gives root's rights only in its own cell. */
+    if (!group_is_word(request->principal, LEASE_ROOT)) {
+        m.principal = request->principal;
+    }
+    struct lease_session session;
+    if (request->session != 0 && lease_session_get(s->state, request->session, &session)) {
+        m.label = session.label;
+    }
+    for (uint32_t i = 0; i < request->txn->partners_count; i++) {
+        const struct service_partner *partner = &request->txn->partners[i];
+        if (partner->cell == cell && partner->secret.size <= LEASE_SECRET_MAX) {
+            m.session = partner->session;
+            lease_secret_hash(partner->secret, m.secret_hash);
+        }
+    }
+    return m;
+}
+
+/* False: a share is too large. */
+static bool encode_prepares(struct service *s, const struct service_request *request,
+                            const struct lease_command *txn, struct home_span *span)
+{
+    struct owned room = {.data = NULL};
+    bool fits = true;
+    for (uint32_t i = 1; i < span->count && fits; i++) {
+        struct voter *voter = &span->voters[i];
+        struct span_message m = prepare_for(s, request, span, voter->cell);
+        m.data = share_for(s, txn, &span->layout, i, &room);
+        fits = m.data.size <= SPAN_SHARE_MAX;
+        struct writer w = owned_begin(s, &voter->prepare, span_message_size(&m));
+        span_message_encode(&m, &w);
+        voter->prepare.size = w.size;
+    }
+    owned_free(s, &room);
+    return fits;
+}
+
+/* ----------------------------------------------------------------- requests */
+
+/* Asks all cells that aren't known to answer, and returns the first; 0: there is none. */
+static uint64_t find_silent(struct service *s, const struct home_span *span)
+{
+    uint64_t silent = 0;
+    for (uint32_t i = span->count - 1; i > 0; i--) {
+        silent = cells_try(s, span->voters[i].cell) ? silent : span->voters[i].cell;
+    }
+    return silent;
+}
+
+static void open_home_span(struct service *s, const struct service_request *request,
+                           const struct lease_command *txn, struct lease_command *command,
+                           struct home_span *span)
+{
+    span->rank = precedence_rank(s, precedence_key(s, request->client, command));
+    command->subject_request = find_silent(s, span);
+    if (command->parts.size > SPAN_SHARE_MAX || !encode_prepares(s, request, txn, span)) {
+        command->token = LEASE_TOO_LARGE;
+    } else if (command->subject_request != 0 ||
+               !precedence_admits_command(s, span->rank, command)) {
+        command->token = LEASE_PAUSED;
+    }
+    if (command->token != LEASE_OK) {
+        command->parts = lease_no_parts();
+    }
+    const enum queued queued = commands_queue(s, request, command);
+    if (queued == QUEUE_REFUSED || command->token != LEASE_OK) {
+        home_remove(s, span);
+    } else if (queued == QUEUE_JOINED && lease_reserved_against(s->state, command) == 0) {
+        /* All cells prepare at the same time, unless the home's share waits or will fail. */
+        home_prepare(s, span);
+    }
+}
+
+static void divide(struct service *s, const struct service_request *request,
+                   const struct lease_command *txn, struct lease_command *command)
+{
+    struct division d = {.s = s, .cells = {s->cell_id}, .count = 1};
+    struct span_layout layout;
+    span_layout_make(txn, voter_of, &d, &layout);
+    if (d.count == 1) {
+        commands_queue(s, request, command);
+        return;
+    }
+    const struct span_id id = {
+        .home = s->cell_id, .epoch = s->epoch, .number = ++s->spans->numbers};
+    struct home_span *span = home_add(s, id, d.count);
+    span->layout = layout;
+    for (uint32_t i = 0; i < d.count; i++) {
+        span->voters[i].cell = d.cells[i];
+    }
+    struct writer w = owned_begin(s, &span->outline, txn->parts.size + LEASE_TXN_MAX);
+    span_outline_encode(txn, &w);
+    span->outline.size = w.size;
+
+    struct owned room = {.data = NULL};
+    command->subject = id.number;
+    command->content = owned_bytes(span->outline);
+    command->parts = share_for(s, txn, &layout, 0, &room);
+    open_home_span(s, request, txn, command, span);
+    owned_free(s, &room);
+}
+
+bool spans_request(struct service *s, const struct service_request *request,
+                   const struct lease_command *txn)
+{
+    if (!has_several_tops(txn)) {
+        return false;
+    }
+    struct lease_command command = *txn;
+    command.type = LEASE_CMD_SPAN;
+    command.subject = 0;
+    command.subject_request = 0;
+    command.token = LEASE_OK;
+    command.content = bytes_of(NULL, 0);
+    const enum service_outcome shortage = span_shortage(s, txn);
+    if (s->level < PAXOS_LEVEL_SPANS) {
+        reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
+    } else if (!find_home(s, request->txn, &command.path)) {
+        reply_to(s, request, SERVICE_BAD_NAME)->refused_path = keep_copy(s, request->txn->home);
+    } else if (!group_serves(s, command.path)) {
+        commands_queue(s, request, &command); /* The log sends the client on. */
+    } else if (shortage != SERVICE_DONE) {
+        reply_to(s, request, shortage);
+    } else {
+        divide(s, request, txn, &command);
+    }
+    return true;
+}

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * parked.c -- reads that wait until a span is decided.
+ *
+ * The home may have committed the span, and answered its client, while this cell still has the
+ * state before it.  So a linearizable read waits until no reservation may change what it reads.
+ * Its round is confirmed already, and any later state of this mastership may answer it.
+ */
+#include "lockd/core/twophase/internal.h"
+
+#include "lockd/core/access.h"
+#include "lockd/core/group.h"
+#include "lockd/core/reads.h"
+
+#include "paxos/base/pure.h"
+
+enum {
+    RANKED_MS = 10, /* A read that has waited so long gets a rank. */
+};
+
+struct parked_read {
+    struct list at;
+    struct span_rank rank;
+    uint64_t since_ms;
+    struct pending_read read;
+    uint8_t names[];
+};
+
+static size_t parked_size(const struct pending_read *read)
+{
+    return sizeof(struct parked_read) + read->path_size + read->after_size;
+}
+
+static void unpark(struct service *s, struct parked_read *p)
+{
+    precedence_served(s, p->rank.key);
+    list_remove(&p->at);
+    s->spans->parked_count--;
+    table_free(s, p, parked_size(&p->read), 1);
+}
+
+/* The reservation for which the read must wait; 0: none. */
+static uint64_t awaited(const struct service *s, const struct pending_read *read,
+                        const uint8_t *names)
+{
+    const struct bytes path = bytes_of(names, read->path_size);
+    const bool names_node = read->denied_session == 0 && read->op != OP_GROUP_QUERY &&
+                            read->op != OP_SESSION_LIST &&
+                            (read->op != OP_LOCK_LIST || read->named);
+    /* A span can't change the root itself, only its children. */
+    const bool is_safe = path.size == 0 && read->op != OP_NODE_LIST && read->op != OP_NODE_STAT;
+    return names_node && !is_safe ? lease_reserved(s->state, path, SPAN_READS) : 0;
+}
+
+static void refuse_read(struct service *s, const struct pending_read *read)
+{
+    group_direct_pause(s, LEASE_PAUSE_UNDECIDED,
+                       reply_from_state(s, read->client, read->tag, read->op, LEASE_PAUSED));
+}
+
+bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names)
+{
+    struct spans *all = s->spans;
+    if (awaited(s, read, names) == 0) {
+        return false;
+    }
+    /* Reads that wait in vain would keep their connection's other requests from being read. */
+    if (awaited(s, read, names) <= all->old_number ||
+        all->parked_count == s->config.reads_max) {
+        refuse_read(s, read);
+        return true;
+    }
+    struct parked_read *p = table_new(s, parked_size(read), 1);
+    *p = (struct parked_read){.rank = {.since_ms = s->wall_ms + 2,
+                                       .key = table_hash_pair(s, read->client, read->tag)},
+                              .since_ms = s->now_ms,
+                              .read = *read};
+    memcpy(p->names, names, (size_t)read->path_size + read->after_size);
+    list_push_back(&all->parked, &p->at);
+    if (all->parked_count++ == 0) {
+        all->parked_wake_ms = s->now_ms + RANKED_MS;
+    }
+    return true;
+}
+
+/* Ends the wait if it is too long.  Otherwise keeps new spans away, if that helps. */
+static void keep_waiting(struct service *s, struct parked_read *p, uint64_t reservation)
+{
+    const uint64_t waited_ms = s->now_ms - p->since_ms;
+    if (waited_ms >= SPAN_READ_MS) {
+        refuse_read(s, &p->read);
+        unpark(s, p);
+    } else if (waited_ms >= RANKED_MS && reservation > s->spans->old_number) {
+        const struct span_name name = {.path = bytes_of(p->names, p->read.path_size),
+                                       .use = SPAN_READS};
+        precedence_admits(s, p->rank, &name, 1);
+    }
+}
+
+bool parked_answer(struct service *s)
+{
+    struct spans *all = s->spans;
+    if (all->parked_count == 0 || !(all->parked_due || s->now_ms >= all->parked_wake_ms)) {
+        return true;
+    }
+    all->parked_wake_ms = s->now_ms + RANKED_MS;
+    for (struct list *at = all->parked.next, *next; at != &all->parked; at = next) {
+        next = at->next;
+        struct parked_read *p = LIST_ELEMENT(at, struct parked_read, at);
+        const uint64_t reservation = awaited(s, &p->read, p->names);
+        if (reservation != 0) {
+            keep_waiting(s, p, reservation);
+        } else if (read_fits(s, &p->read)) {
+            read_answer(s, &p->read, p->names);
+            unpark(s, p);
+        } else {
+            all->parked_due = true;
+            return false;
+        }
+    }
+    all->parked_due = false;
+    return true;
+}
+
+void parked_mark_principals(struct service *s)
+{
+    const struct list *parked = &s->spans->parked;
+    for (const struct list *at = parked->next; at != parked; at = at->next) {
+        access_mark(s, LIST_ELEMENT(at, const struct parked_read, at)->read.principal);
+    }
+}
+
+void parked_forget(struct service *s)
+{
+    struct list *parked = &s->spans->parked;
+    for (struct list *at = parked->next, *next; at != parked; at = next) {
+        next = at->next;
+        struct parked_read *p = LIST_ELEMENT(at, struct parked_read, at);
+        if (has_disconnected(s, p->read.client)) {
+            unpark(s, p);
+        }
+    }
+}
+
+void parked_lost(struct service *s)
+{
+    struct list *parked = &s->spans->parked;
+    while (!list_empty(parked)) {
+        struct parked_read *p = LIST_ELEMENT(parked->next, struct parked_read, at);
+        reply_add(s, p->read.client, p->read.tag, p->read.op, SERVICE_NOT_MASTER);
+        unpark(s, p);
+    }
+}

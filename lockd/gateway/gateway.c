@@ -1,0 +1,516 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * gateway.c -- translates requests and replies; see gateway.h.
+ */
+#include "lockd/gateway/internal.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static_assert(WIRE_ANY == LEASE_ANY, "\"no condition\" has the same value on both sides");
+static_assert((int)WIRE_LINEARIZABLE == (int)SERVICE_LINEARIZABLE &&
+                  (int)WIRE_LEASE == (int)SERVICE_LEASE &&
+                  (int)WIRE_SEQUENTIAL == (int)SERVICE_SEQUENTIAL &&
+                  (int)WIRE_STALE == (int)SERVICE_STALE,
+              "levels have the same numbers on both sides");
+static_assert((int)WIRE_RIGHTS == (int)LEASE_RIGHTS && LEASE_READ == 0 && LEASE_WRITE == 1 &&
+                  LEASE_CHANGE == 2,
+              "rights have the same order on both sides");
+static_assert((int)WIRE_ACL_NAME_MAX == (int)LEASE_ACL_NAME_MAX &&
+                  (int)WIRE_READ_WAIT_MS_MAX == (int)SERVICE_WAIT_MS_MAX &&
+                  (int)WIRE_PLACES_MAX == (int)LEASE_PLACES_MAX &&
+                  (int)WIRE_TXN_MAX == (int)LEASE_TXN_MAX,
+              "the service accepts what the parser accepts");
+static_assert(WIRE_TTL_MS_MIN == LEASE_TTL_MS_MIN, "the same for the life of files");
+static_assert((uint64_t)WIRE_TTL_MS_MAX == LEASE_TTL_MS_MAX, "the same");
+static_assert((uint64_t)WIRE_NO_TTL == LEASE_TTL_NONE,
+              "\"for ever\" has the same value on both sides");
+static_assert((uint64_t)WIRE_ANY == LEASE_QUOTA_NONE, "the same for \"no limit\"");
+
+struct gateway *gateway_new(const struct gateway_config *config)
+{
+    struct gateway *g = calloc(1, sizeof *g);
+    if (g == NULL) {
+        return NULL;
+    }
+    g->config = *config;
+    if (!gateway_make_key(g)) {
+        free(g);
+        return NULL;
+    }
+    return g;
+}
+
+void gateway_free(struct gateway *g)
+{
+    free(g);
+}
+
+/* ----------------------------------------------------------------- requests */
+
+/* Returns 0 for WIRE_KIND_NONE. */
+enum lease_kind gateway_kind(enum wire_kind kind)
+{
+    switch (kind) {
+    case WIRE_FILE:
+        return LEASE_FILE;
+    case WIRE_DIRECTORY:
+        return LEASE_DIRECTORY;
+    case WIRE_KIND_NONE:
+        break;
+    }
+    return (enum lease_kind)0;
+}
+
+/* Takes the requested level of a read, and whether the session caches the result. */
+static void take_read(const struct wire_request *in, struct service_request *out)
+{
+    assert(in->read_wait_ms <= SERVICE_WAIT_MS_MAX && in->max_age_ms <= WIRE_AGE_MS_MAX);
+    out->level = (enum service_level)in->level;
+    out->min_revision = in->min_revision;
+    out->max_age_ms = (uint32_t)in->max_age_ms;
+    out->cache = in->cache;
+    out->cache_number = in->cache_number;
+    if (in->level == WIRE_SEQUENTIAL) {
+        out->wait_ms = (uint32_t)in->read_wait_ms;
+    }
+}
+
+void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t client,
+                     uint64_t tag, const char *principal, struct service_request *ret_request)
+{
+    *ret_request = (struct service_request){
+        .client = client,
+        .tag = tag,
+        .op = in->method,
+        .principal = bytes_of(principal, strlen(principal)),
+        .name = gateway_bytes(in->name),
+        .kind = gateway_kind(in->kind),
+        .ephemeral = in->ephemeral,
+        .content = in->has_content ? gateway_bytes(in->content) : bytes_of(NULL, 0),
+        .if_generation = in->if_generation,
+        .if_instance = in->if_instance,
+        .after = gateway_bytes(in->after),
+        .limit = in->limit,
+        .ticket = {.number = in->ticket.number, .secret = in->ticket.secret},
+    };
+    gateway_take_write(in, ret_request);
+    gateway_take_session(g, in, ret_request);
+    take_read(in, ret_request);
+    gateway_take_watches(g, in, ret_request);
+    gateway_take_member(in, ret_request);
+    if (in->method == OP_NODE_TXN) {
+        gateway_take_txn(g, in, ret_request);
+    }
+}
+
+/* ------------------------------------------------------------------- errors */
+
+enum wire_error gateway_refusal(enum lease_rc rc)
+{
+    switch (rc) {
+    case LEASE_OK:
+        return WIRE_OK;
+    case LEASE_NO_NODE:
+    case LEASE_NO_PARENT:
+        return WIRE_NO_NODE;
+    case LEASE_EXISTS:
+        return WIRE_EXISTS;
+    case LEASE_CONFLICT:
+        return WIRE_CONFLICT;
+    case LEASE_NOT_EMPTY:
+        return WIRE_NOT_EMPTY;
+    case LEASE_NOT_A_FILE:
+    case LEASE_NOT_A_DIRECTORY:
+        return WIRE_WRONG_KIND;
+    case LEASE_STALE_INSTANCE:
+        return WIRE_STALE_HANDLE;
+    case LEASE_IS_ROOT:
+    case LEASE_BAD_PATH:
+    case LEASE_SPANS:
+        return WIRE_BAD_NAME;
+    case LEASE_LIMIT:
+    case LEASE_OUTCOMES_FULL:
+    case LEASE_QUOTA:
+        return WIRE_OVERLOADED;
+    case LEASE_TOO_LARGE:
+        return WIRE_TOO_LARGE;
+    case LEASE_NO_SESSION:
+        return WIRE_SESSION_EXPIRED;
+    case LEASE_LOCKED:
+        return WIRE_LOCKED;
+    case LEASE_NOT_HELD:
+        return WIRE_NOT_HELD;
+    case LEASE_OWNED:
+    case LEASE_OTHER_PLACES:
+        return WIRE_CONFLICT;
+    case LEASE_CANCELLED:
+        return WIRE_CANCELLED;
+    case LEASE_ACKNOWLEDGED:
+        return WIRE_UNKNOWN_OUTCOME;
+    case LEASE_OLD_EPOCH:
+        return WIRE_OLD_EPOCH;
+    case LEASE_DENIED:
+        return WIRE_DENIED;
+    case LEASE_LOCK_DELAY:
+        return WIRE_LOCK_DELAY;
+    case LEASE_NO_ACL:
+        return WIRE_NO_ACL;
+    case LEASE_MOVED:
+        return WIRE_MOVED;
+    case LEASE_PAUSED:
+        return WIRE_PAUSED;
+    case LEASE_WAITING:
+        break; /* Not a refusal: the service replies when the wait is over. */
+    }
+    assert(false && "lease/ has no other refusal");
+    return WIRE_UNAVAILABLE;
+}
+
+/* True if the wire error stands for several refusals, so that only the message can tell them
+ * apart. */
+static bool needs_message(enum lease_rc rc)
+{
+    return rc == LEASE_NO_PARENT || rc == LEASE_NOT_A_FILE || rc == LEASE_NOT_A_DIRECTORY ||
+           rc == LEASE_IS_ROOT || rc == LEASE_LIMIT || rc == LEASE_OUTCOMES_FULL ||
+           rc == LEASE_OWNED || rc == LEASE_ACKNOWLEDGED || rc == LEASE_OTHER_PLACES ||
+           rc == LEASE_QUOTA;
+}
+
+static const char *spans_text(enum operation op)
+{
+    if (op == OP_WATCH_ADD) {
+        return "the children of a group's root directory are in several cells; watch each "
+               "top-level directory by itself";
+    }
+    if (op == OP_NODE_TXN) {
+        return "in a group, a numbered name can't be top-level, and acl, .group and the root "
+               "can't be in a transaction with other top-level names; number names within a "
+               "directory, and give these three a request of their own";
+    }
+    if (op == OP_NODE_CREATE) {
+        return "in a group, a numbered name can't be top-level, and a plain write can't depend "
+               "on a lock below another top-level name; number names within a directory, and "
+               "send such a write as a transaction";
+    }
+    return "in a group, a plain write can't depend on a lock below another top-level name; "
+           "send it as a transaction of one operation, unless it or its lock is in acl or the "
+           "root";
+}
+
+static void put_refused(struct gateway *g, const struct service_reply *in,
+                        struct wire_reply *out)
+{
+    assert(in->rc != LEASE_OK);
+    out->error = gateway_refusal(in->rc);
+    if (in->detail != NULL) {
+        out->message = gateway_text(in->detail);
+    } else if (in->ending) {
+        out->ending = true;
+        out->message = gateway_text("an operator has ended the session");
+    } else if (in->exceeded != NULL) {
+        gateway_put_exceeded(g, in->exceeded, out);
+    } else if (in->rc == LEASE_SPANS) {
+        out->message = gateway_text(spans_text(in->op));
+    } else if (in->directions != NULL) {
+        gateway_put_detour(g, in, out);
+    } else if (needs_message(in->rc)) {
+        out->message = gateway_text(lease_rc_text(in->rc));
+    }
+    out->has_stat = in->rc == LEASE_CONFLICT && in->stat.instance != 0;
+    if (in->rc == LEASE_LOCK_DELAY) {
+        gateway_put_delay(g, in, out);
+    }
+    gateway_put_reason(g, in, out);
+}
+
+/* The client can't be redirected, because no port for its principal is known at the master. The
+ * message names the master's address nevertheless, for the user. */
+static void put_no_port(struct gateway *g, paxos_id master, const char *principal,
+                        struct wire_reply *out)
+{
+    const char *address =
+        g->config.client_address(g->config.context, master, /* principal= */ NULL);
+    const bool known = address != NULL && *address != '\0';
+    snprintf(
+        g->message, sizeof g->message,
+        "the master is replica %u%s%s, where no port for the principal \"%s\" is known; it "
+        "was not executed",
+        master, known ? " at " : "", known ? address : "", principal);
+    out->error = WIRE_UNAVAILABLE;
+    out->message = gateway_text(g->message);
+    out->master_id = master;
+}
+
+static void put_not_master(struct gateway *g, const struct service_reply *in,
+                           const char *principal, struct wire_reply *out)
+{
+    /* A master that is stepping down may still be recorded here as the last known one. */
+    if (in->master == 0 || in->master == g->config.self) {
+        out->error = WIRE_UNAVAILABLE;
+        out->message = gateway_text("no master is known here; an election may be under way; "
+                                    "it was not executed, try again");
+        return;
+    }
+    const char *address = g->config.client_address(g->config.context, in->master, principal);
+    if (address == NULL || *address == '\0') {
+        put_no_port(g, in->master, principal, out);
+        return;
+    }
+    out->error = WIRE_NOT_MASTER;
+    out->master = gateway_text(address);
+    out->master_id = in->master;
+}
+
+/* ------------------------------------------------------------------ results */
+
+struct wire_stat gateway_stat(const struct lease_stat *stat)
+{
+    return (struct wire_stat){
+        .kind = stat->kind == LEASE_DIRECTORY ? WIRE_DIRECTORY : WIRE_FILE,
+        .instance = stat->instance,
+        .generation = stat->content_generation,
+        .lock_generation = stat->lock_generation,
+        .acl_generation = stat->acl_generation,
+        .checksum = stat->checksum,
+        .revision = stat->revision,
+        .modified_ms = stat->modified_wall_ms,
+        .size = stat->size,
+        .children = stat->children,
+        .lock_token = stat->lock_token,
+        .ephemeral = stat->ephemeral,
+    };
+}
+
+static void put_list(struct gateway *g, const struct service_reply *in,
+                     struct wire_reply *reply)
+{
+    assert(in->children_count <= LEASE_LIST_MAX);
+    for (uint32_t i = 0; i < in->children_count; i++) {
+        g->children[i] = (struct wire_child){.name = gateway_wire_text(in->children[i].name),
+                                             .stat = gateway_stat(&in->children[i].stat),
+                                             .denied = in->children[i].denied};
+    }
+    reply->children = g->children;
+    reply->children_count = in->children_count;
+    reply->more = in->more;
+}
+
+/* Sets the fields of a result, except for the status. */
+static void put_done(struct gateway *g, const struct service_reply *in,
+                     struct wire_reply *reply)
+{
+    switch (in->op) {
+    case OP_NODE_GET:
+        reply->has_content = true;
+        reply->content = gateway_wire_text(in->content);
+        reply->has_stat = true;
+        break;
+    case OP_NODE_PUT:
+    case OP_NODE_OPEN:
+        reply->created = in->created;
+        reply->has_stat = true;
+        break;
+    case OP_NODE_STAT:
+        reply->has_stat = true;
+        reply->owner = gateway_wire_text(in->origin.owner);
+        reply->ttl_ms = in->origin.ttl_ms;
+        if (in->more_stat != NULL) {
+            gateway_put_more(g, in->more_stat, reply);
+        }
+        break;
+    case OP_NODE_CREATE:
+        reply->has_stat = true;
+        if (in->numbered.data != NULL) {
+            reply->name = gateway_numbered(g, in->numbered, in->stat.instance, g->names[0]);
+        }
+        break;
+    case OP_NODE_SET_ACL:
+        reply->has_stat = true;
+        break;
+    case OP_NODE_TXN:
+        gateway_put_txn(g, in, reply);
+        break;
+    case OP_NODE_GET_ACL:
+        reply->has_acl = true;
+        for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
+            reply->acl[i] = gateway_wire_text(in->acl[i]);
+        }
+        break;
+    case OP_NODE_LIST:
+        put_list(g, in, reply);
+        break;
+    case OP_SESSION_OPEN:
+        gateway_put_session(g, in, reply);
+        break;
+    case OP_SESSION_KEEPALIVE:
+    case OP_CACHE_BEGIN:
+        reply->lease_ms = in->lease_ms;
+        reply->cache_ms = in->cache_ms;
+        break;
+    case OP_LOCK_ACQUIRE:
+        gateway_put_acquired(g, in, reply);
+        break;
+    case OP_LOCK_LIST:
+        gateway_put_locks(g, in, reply);
+        break;
+    case OP_SESSION_LIST:
+        gateway_put_sessions(g, in->sessions, reply);
+        break;
+    case OP_LOCK_CHECK:
+        reply->valid = in->valid;
+        break;
+    case OP_MEMBER_ADD:
+    case OP_MEMBER_REMOVE:
+        reply->members_number = in->members_number;
+        break;
+    case OP_CELL_BACKUP:
+        gateway_put_part(g, in, reply);
+        break;
+    case OP_CELL_OVERVIEW:
+        gateway_put_overview(g, in->overview, reply);
+        break;
+    case OP_CLIENT_IDENTIFY:
+        reply->principal = gateway_wire_text(in->principal);
+        break;
+    case OP_GROUP_ORDER:
+    case OP_GROUP_QUERY:
+        reply->has_content = true;
+        reply->content = gateway_wire_text(in->content);
+        break;
+    case OP_SESSION_BIND:
+    case OP_SESSION_END:
+    case OP_GROUP_TAKE:
+    case OP_GROUP_RELAY:
+    case OP_CELL_TRANSFER:
+    case OP_CELL_STATUS:
+    case OP_NODE_DELETE:
+    case OP_CELL_CONFIGURE:
+    case OP_SESSION_CLOSE:
+    case OP_LOCK_RELEASE:
+    case OP_LOCK_CANCEL:
+    case OP_NODE_CLOSE:
+    case OP_WATCH_ADD:
+    case OP_WATCH_REMOVE:
+    case OP_CACHE_ACK:
+    case OP_NONE:
+        break;
+    }
+}
+
+/* True if the reply has the position of the state that it shows.  The status and a piece of a
+ * snapshot have positions of their own.  Member changes don't depend on that state, and an
+ * overview is for people.  The reply to a relay is only a receipt. */
+static bool has_position(const struct service_reply *in)
+{
+    return !operation_is(in->op, OP_IS_ADMIN) && in->op != OP_GROUP_RELAY &&
+           (in->outcome == SERVICE_REFUSED ||
+            (in->outcome == SERVICE_DONE && in->op != OP_CACHE_ACK &&
+             in->op != OP_CELL_OVERVIEW));
+}
+
+/* Repeats the name, because the request may have several. */
+static void put_bad_name(struct gateway *g, struct bytes name, struct wire_reply *out)
+{
+    if (name.size < GATEWAY_NAME_MAX) {
+        snprintf(g->message, sizeof g->message, "the name \"%.*s\" is not valid",
+                 (int)name.size, (const char *)name.data);
+    } else {
+        snprintf(g->message, sizeof g->message,
+                 "a name of %zu bytes is not valid: a path has at most %d", name.size,
+                 LEASE_PATH_MAX);
+    }
+    out->message = gateway_text(g->message);
+}
+
+void gateway_reply(struct gateway *g, const struct service_reply *in, const char *principal,
+                   struct wire_reply *ret_reply)
+{
+    struct wire_reply *reply = ret_reply;
+    *reply = (struct wire_reply){
+        .method = in->op,
+        .has_position = has_position(in),
+        .epoch = in->epoch,
+        .revision = in->revision,
+        .slot = in->slot,
+        .position = in->position,
+        .stat = gateway_stat(&in->stat),
+        .level = (enum wire_level)in->level,
+        .has_age = in->has_age,
+        .age_ms = in->age_ms,
+        .cached = in->cached,
+        .cache_number = in->cache_number,
+        .group_epoch = has_position(in) ? in->group_epoch : 0,
+    };
+    gateway_set_cell(g, in->group);
+    if (in->directions != NULL) {
+        gateway_put_directions(in->directions, reply);
+    }
+    switch (in->outcome) {
+    case SERVICE_DONE:
+        if (in->op == OP_CELL_STATUS) {
+            gateway_put_status(g, in->status, principal, reply);
+        } else {
+            put_done(g, in, reply);
+        }
+        break;
+    case SERVICE_REFUSED:
+        put_refused(g, in, reply);
+        break;
+    case SERVICE_NOT_MASTER:
+        put_not_master(g, in, principal, reply);
+        break;
+    case SERVICE_BAD_NAME:
+        reply->error = WIRE_BAD_NAME;
+        if (in->exceeded != NULL) {
+            gateway_put_exceeded(g, in->exceeded, reply);
+        } else if (in->refused_path.data != NULL) {
+            put_bad_name(g, in->refused_path, reply);
+        }
+        break;
+    case SERVICE_TOO_LARGE:
+        reply->error = WIRE_TOO_LARGE;
+        if (in->exceeded != NULL) {
+            gateway_put_exceeded(g, in->exceeded, reply);
+        }
+        break;
+    case SERVICE_OVERLOADED:
+        reply->error = WIRE_OVERLOADED;
+        reply->retry_ms = in->retry_ms;
+        /* With a time to retry, the queue is slow, not full. */
+        if (in->exceeded != NULL && in->retry_ms == 0) {
+            gateway_put_exceeded(g, in->exceeded, reply);
+        }
+        break;
+    case SERVICE_LOW_SPACE:
+    case SERVICE_LOW_MEMORY:
+        reply->error = WIRE_OVERLOADED;
+        reply->message = gateway_text(service_outcome_text(in->outcome));
+        break;
+    case SERVICE_TOO_OLD:
+        reply->error = WIRE_TOO_OLD;
+        break;
+    case SERVICE_NOT_POSSIBLE:
+        if (in->detail != NULL) {
+            reply->error = WIRE_NOT_POSSIBLE;
+            reply->message = gateway_text(in->detail);
+        } else {
+            gateway_put_not_possible(in->members_rc, reply);
+        }
+        break;
+    case SERVICE_BAD_ORDER:
+        reply->error = WIRE_INVALID_PARAMS;
+        reply->message =
+            gateway_text(in->detail != NULL ? in->detail : service_outcome_text(in->outcome));
+        break;
+    case SERVICE_NO_STATE: /* Another replica has one. */
+        reply->error = WIRE_UNAVAILABLE;
+        reply->message = gateway_text(service_outcome_text(in->outcome));
+        break;
+    case SERVICE_UNKNOWN:
+        reply->error = WIRE_UNKNOWN_OUTCOME;
+        break;
+    }
+}

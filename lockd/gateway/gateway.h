@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * gateway.h -- translates between the client protocol and the service.
+ *
+ * Only the gateway depends on both, so that either can change without the other.  It translates
+ * requests, replies and events, and maps the refusals of the service to wire errors.
+ */
+#ifndef LOCKD_GATEWAY_GATEWAY_H
+#define LOCKD_GATEWAY_GATEWAY_H
+
+#include "libclient/shared/wire/wire.h"
+#include "lockd/core/service.h"
+
+enum { GATEWAY_WARNINGS_MAX = 20 };
+
+struct gateway_config {
+    const char *cell;
+    paxos_id self;
+
+    /* The address at which clients with this principal reach a replica.  `principal` NULL: the
+     * replica's first port.  Returns NULL or "" if the address is unknown. */
+    const char *(*client_address)(void *context, paxos_id replica, const char *principal);
+
+    /* The warning `at`, from 0, for people; NULL: there are no more.  May be NULL itself. */
+    const char *(*warning)(void *context, uint32_t at);
+
+    /* See `backup_ms_ago` in struct wire_status.  May be NULL itself. */
+    uint64_t (*backup_ms_ago)(void *context);
+
+    /* Sets `counted_ms` and the totals of an overview.  May be NULL itself. */
+    void (*totals)(void *context, struct wire_overview *overview);
+    void *context;
+};
+
+struct gateway;
+
+/* Copies the config, but borrows its strings.  NULL: no memory, or no random numbers. */
+struct gateway *gateway_new(const struct gateway_config *config);
+void gateway_free(struct gateway *g);
+
+/* Translates a request for the service.  `principal` is that of the connection.  The result
+ * borrows from `in` and, until the next request, from `g`.  For session.open the session's id
+ * is made here. */
+void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t client,
+                     uint64_t tag, const char *principal, struct service_request *ret_request);
+
+/* Translates the service's reply to a client whose port has this principal, all but the id.  The result
+ * borrows from `in` and, until the next reply, from `g`. */
+void gateway_reply(struct gateway *g, const struct service_reply *in, const char *principal,
+                   struct wire_reply *ret_reply);
+
+/* Leaves of a status that was translated only what a client needs to find the master. */
+void gateway_hide_status(struct wire_reply *reply);
+
+/* Translates an event for a client whose port has this principal.  The result borrows from `in` and,
+ * until the next event, from `g`.  The part `event` of a change depends only on in->change,
+ * count, first_revision, content and old. */
+void gateway_event(struct gateway *g, const struct service_event *in, const char *principal,
+                   struct wire_notification *ret_notification);
+
+/* Maps a refusal to a wire error. */
+enum wire_error gateway_refusal(enum lease_rc rc);
+
+#endif

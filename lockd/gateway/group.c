@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * group.c -- translates what replies have only in a group of cells.
+ */
+#include "lockd/gateway/internal.h"
+
+#include <stdio.h>
+
+void gateway_put_directions(const struct service_directions *in, struct wire_reply *out)
+{
+    out->cell = in->cell;
+    out->ticket =
+        (struct wire_ticket){.number = in->ticket.number, .secret = in->ticket.secret};
+    out->bind = in->bind;
+    out->moves = in->moves.count;
+    out->given = gateway_wire_text(in->moves.given);
+}
+
+static const char *pause_text(enum lease_pause pause)
+{
+    switch (pause) {
+    case LEASE_PAUSE_UNBOUND:
+        return "the directory is about to move to another cell of the group; not executed, "
+               "bind the session to that cell and try again";
+    case LEASE_PAUSE_SEALED:
+        return "the map of the group is being changed, and this top-level name doesn't exist "
+               "here; not executed, try again; if this lasts, run `lockctl group move`";
+    case LEASE_PAUSE_RESTORED:
+        return "its cell was restored, and serves nothing until the group admits it again; "
+               "not executed, run `lockctl group add`";
+    case LEASE_PAUSE_RESERVED:
+    case LEASE_PAUSE_OUTRANKED:
+        return "a transaction between cells is using the name; not executed, try again in a "
+               "moment";
+    case LEASE_PAUSE_UNDECIDED:
+        return "a transaction between cells has reserved the name, and waits for a cell; not "
+               "executed, try again; `lockctl status` shows which one";
+    case LEASE_PAUSE_SILENT:
+        return "another cell of the transaction doesn't answer; not executed, try again; if "
+               "this lasts, run `lockctl group show`";
+    case LEASE_PAUSE_MOVING:
+    case LEASE_PAUSE_NONE:
+        break;
+    }
+    return "a directory is moving to another cell of the group; not executed, try again in a "
+           "moment";
+}
+
+void gateway_put_detour(struct gateway *g, const struct service_reply *in,
+                        struct wire_reply *out)
+{
+    const struct service_directions *directions = in->directions;
+    if (in->rc == LEASE_PAUSED) {
+        out->retry_ms = in->retry_ms;
+        out->message =
+            gateway_text(in->detail != NULL ? in->detail : pause_text(directions->pause));
+    } else if (directions->cell_name[0] != '\0') {
+        snprintf(g->message, sizeof g->message,
+                 "the cell %s of the group has this name; not executed, ask that cell, or use "
+                 "a client that knows groups",
+                 directions->cell_name);
+        out->message = gateway_text(g->message);
+    }
+}

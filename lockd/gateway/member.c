@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * member.c -- translates changes of the members, transfers and backups.
+ */
+#include "lockd/gateway/internal.h"
+
+#include <assert.h>
+
+static_assert((int)WIRE_ADDRESS_MAX == (int)PAXOS_ADDRESS_MAX - 1,
+              "paxos/ accepts what the parser accepts");
+static_assert((int)WIRE_PLACE_MAX == (int)PAXOS_CURSOR_MAX,
+              "the same for places in a snapshot");
+static_assert((paxos_id)WIRE_REPLICA_MAX == WIRE_REPLICA_MAX, "the same for ids");
+
+/* A piece has up to PAXOS_PART_BYTES beyond its first row.  ROW_MAX is the content of the
+ * largest file, and far more than the other fields of a row need. */
+enum { ROW_MAX = LEASE_CONTENT_MAX + 32 * 1024, REPLY_MAX = 4096 /* JSON around the data. */ };
+static_assert((PAXOS_PART_BYTES + ROW_MAX + 2) / 3 * 4 + REPLY_MAX <= WIRE_LINE_MAX,
+              "the largest piece fits into a line");
+
+/* ----------------------------------------------------------------- requests */
+
+void gateway_take_member(const struct wire_request *in, struct service_request *out)
+{
+    assert(in->replica <= WIRE_REPLICA_MAX && in->at.size <= PAXOS_CURSOR_MAX);
+    out->replica = (paxos_id)in->replica;
+    out->history_bytes = in->history_bytes;
+    out->sets_quota = in->sets_quota;
+    out->owner = gateway_bytes(in->principal);
+    out->quota_nodes = in->quota_nodes;
+    out->quota_bytes = in->quota_bytes;
+    out->address = gateway_bytes(in->address);
+    out->max_level = in->max_level;
+    out->stored_age_ms = in->stored_age_ms;
+    out->part_slot = in->slot;
+    out->part_at.size = in->at.size;
+    memcpy(out->part_at.bytes, in->at.bytes, sizeof in->at.bytes);
+}
+
+/* ------------------------------------------------------------------ results */
+
+static struct wire_snapshot_place place_of(const struct paxos_cursor *cursor)
+{
+    struct wire_snapshot_place place = {.size = cursor->size};
+    memcpy(place.bytes, cursor->bytes, sizeof cursor->bytes);
+    return place;
+}
+
+void gateway_put_part(struct gateway *g, const struct service_reply *in, struct wire_reply *out)
+{
+    const struct paxos_part *part = in->part;
+    if (part == NULL) {
+        return;
+    }
+    assert(part->slot != 0);
+    g->part = (struct wire_snapshot_piece){
+        .slot = part->slot,
+        .position = part->position,
+        .digest = part->digest,
+        .members_number = part->members.number,
+        .at = place_of(&part->at),
+        .next = place_of(&part->next),
+        .total = part->total,
+        .cell_level = part->members.level,
+        .wrapped = in->wrapped,
+        .checksum = part->checksum,
+        .data = gateway_wire_text(part->data),
+    };
+    out->part = &g->part;
+}
+
+static const char *reason_of(enum paxos_rc rc)
+{
+    switch (rc) {
+#define REASON(name, value, text)                                                              \
+    case name:                                                                                 \
+        return text;
+        PAXOS_RC_MAP(REASON)
+#undef REASON
+    }
+    assert(false && "paxos has no other reason");
+    return "";
+}
+
+/* WIRE_OVERLOADED asks the client to retry, because the condition will pass.  With any other
+ * reason a retry won't help until something else changes. */
+void gateway_put_not_possible(enum paxos_rc rc, struct wire_reply *out)
+{
+    assert(rc != PAXOS_OK);
+    out->error = rc == PAXOS_CHANGING || rc == PAXOS_BUSY ? WIRE_OVERLOADED : WIRE_NOT_POSSIBLE;
+    static_assert(PAXOS_MEMBERS_MAX == 8, "the message has the limit");
+    out->message =
+        gateway_text(rc == PAXOS_TOO_MANY ? "a cell has at most 8 members; remove one first"
+                                          : reason_of(rc));
+}

@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * txn.c -- translates transactions, conditions on locks, and quotas.
+ */
+#include "lockd/gateway/internal.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+static_assert((int)WIRE_IF_EXISTS == (int)LEASE_IF_EXISTS &&
+                  (int)WIRE_IF_MISSING == (int)LEASE_IF_MISSING &&
+                  (int)WIRE_IF_GENERATION == (int)LEASE_IF_GENERATION &&
+                  (int)WIRE_IF_INSTANCE == (int)LEASE_IF_INSTANCE &&
+                  (int)WIRE_IF_CONTENT == (int)LEASE_IF_CONTENT &&
+                  (int)WIRE_IF_LOCKED == (int)LEASE_IF_LOCKED &&
+                  (int)WIRE_IF_FREE == (int)LEASE_IF_FREE &&
+                  (int)WIRE_IF_HELD == (int)LEASE_IF_HELD,
+              "conditions have the same numbers on both sides");
+static_assert((int)WIRE_SEQUENCE_DIGITS == (int)LEASE_SEQUENCE_DIGITS,
+              "numbers have the same length on both sides");
+static_assert((int)WIRE_PRINCIPAL_MAX == (int)LEASE_PRINCIPAL_MAX,
+              "lease/ accepts the principals that the parser accepts");
+static_assert((int)WIRE_PARTNERS_MAX == (int)GROUP_CELLS_MAX,
+              "a client may have a session in each cell");
+
+/* ----------------------------------------------------------------- requests */
+
+static struct lease_guard guard_of(const struct wire_guard *guard)
+{
+    return (struct lease_guard){
+        .path = gateway_bytes(guard->name),
+        .token = guard->token,
+        .mode = guard->token == 0
+                    ? (enum lease_mode)0
+                    : (guard->mode == WIRE_SHARED ? LEASE_SHARED : LEASE_EXCLUSIVE),
+    };
+}
+
+void gateway_take_write(const struct wire_request *in, struct service_request *out)
+{
+    for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
+        out->acl[i] = gateway_bytes(in->acl[i]);
+    }
+    out->guard = guard_of(&in->guard);
+    out->ttl_ms = in->ttl_ms;
+    out->sequential = in->sequential;
+}
+
+static void take_operation(const struct wire_request *in, struct service_request *out)
+{
+    *out = (struct service_request){
+        .op = in->method,
+        .name = gateway_bytes(in->name),
+        .kind = gateway_kind(in->kind),
+        .content = in->has_content ? gateway_bytes(in->content) : bytes_of(NULL, 0),
+        .if_generation = in->if_generation,
+        .if_instance = in->if_instance,
+    };
+    gateway_take_write(in, out);
+}
+
+void gateway_take_txn(struct gateway *g, const struct wire_request *in,
+                      struct service_request *out)
+{
+    const uint32_t operations = in->then_count + in->otherwise_count;
+    assert(in->conditions_count + operations <= LEASE_TXN_MAX);
+    for (uint32_t i = 0; i < in->conditions_count; i++) {
+        const struct wire_condition *condition = &in->conditions[i];
+        g->conditions[i] = (struct lease_condition){
+            .test = (enum lease_test)condition->test,
+            .path = gateway_bytes(condition->name),
+            .number = condition->number,
+            .content = gateway_bytes(condition->content),
+            .guard = guard_of(&condition->guard),
+        };
+    }
+    for (uint32_t i = 0; i < operations; i++) {
+        take_operation(i < in->then_count ? &in->then[i] : &in->otherwise[i - in->then_count],
+                       &g->operations[i]);
+    }
+    assert(in->partners_count <= GROUP_CELLS_MAX);
+    for (uint32_t i = 0; i < in->partners_count; i++) {
+        const struct wire_partner *partner = &in->partners[i];
+        g->partners[i] = (struct service_partner){.cell = partner->cell,
+                                                  .session = partner->session,
+                                                  .secret = gateway_bytes(partner->secret)};
+    }
+    g->txn = (struct service_txn){
+        .conditions = g->conditions,
+        .conditions_count = in->conditions_count,
+        .then = g->operations,
+        .then_count = in->then_count,
+        .otherwise = g->operations + in->then_count,
+        .otherwise_count = in->otherwise_count,
+        .home = gateway_bytes(in->home),
+        .partners = g->partners,
+        .partners_count = in->partners_count,
+    };
+    out->txn = &g->txn;
+}
+
+/* ------------------------------------------------------------------ results */
+
+struct wire_text gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
+                                  char ret_name[GATEWAY_NAME_MAX])
+{
+    if (path.size > LEASE_PATH_MAX - LEASE_SEQUENCE_DIGITS) {
+        return gateway_text(""); /* Another command under the request number of this one. */
+    }
+    struct wire_text name = gateway_name(g, path, ret_name);
+    const char *slash = path.size == 0 ? "/" : "";
+    const int size = snprintf(ret_name + name.size, GATEWAY_NAME_MAX - name.size, "%s%0*llu",
+                              slash, (int)LEASE_SEQUENCE_DIGITS, (unsigned long long)instance);
+    assert(size > 0 && (size_t)size < GATEWAY_NAME_MAX - name.size);
+    name.size += (size_t)size;
+    return name;
+}
+
+/* The operations that were executed; `ret_count` is how many these are. */
+static struct lease_parts operations_of(const struct lease_command *txn, bool succeeded,
+                                        uint32_t *ret_count)
+{
+    struct lease_parts parts = lease_parts_of(txn);
+    for (uint32_t i = 0; i < parts.conditions; i++) {
+        struct lease_condition condition;
+        lease_next_condition(&parts, &condition);
+    }
+    for (uint32_t i = 0; i < (succeeded ? 0 : parts.then); i++) {
+        struct lease_command operation;
+        lease_next_operation(&parts, &operation);
+    }
+    *ret_count = succeeded ? parts.then : parts.otherwise;
+    return parts;
+}
+
+/* A client may repeat a request number with another transaction.  It gets the results of the
+ * first one, and the operations here are not theirs. */
+void gateway_put_txn(struct gateway *g, const struct service_reply *in, struct wire_reply *out)
+{
+    const struct lease_command txn = {.type = LEASE_CMD_TXN, .parts = in->parts};
+    struct lease_txn_result results = lease_txn_result(in->results);
+    uint32_t known = 0;
+    struct lease_parts operations = operations_of(&txn, results.succeeded, &known);
+    assert(results.count <= LEASE_TXN_MAX);
+    for (uint32_t i = 0; i < results.count; i++) {
+        struct lease_command operation = {.type = LEASE_CMD_GET};
+        struct lease_part_result result;
+        lease_next_result(&results, &result);
+        if (i < known) {
+            lease_next_operation(&operations, &operation);
+        }
+        g->results[i] = (struct wire_result){
+            .has_stat = result.stat.instance != 0,
+            .stat = gateway_stat(&result.stat),
+            .created = result.created,
+            .has_content = result.content.data != NULL,
+            .content = gateway_wire_text(result.content),
+        };
+        if (operation.sequential && result.created) {
+            g->results[i].name =
+                gateway_numbered(g, operation.path, result.stat.instance, g->names[i]);
+        }
+    }
+    out->succeeded = results.succeeded;
+    out->results = g->results;
+    out->results_count = results.count;
+}
+
+struct wire_quota gateway_quota(struct gateway *g, const struct lease_quota *quota,
+                                char ret_name[GATEWAY_NAME_MAX])
+{
+    const bool of_principal = quota->principal.size > 0;
+    return (struct wire_quota){
+        .name = of_principal
+                    ? gateway_text("")
+                    : gateway_name(g, bytes_of(quota->path, quota->path_size), ret_name),
+        .principal = gateway_wire_text(quota->principal),
+        .nodes = quota->nodes,
+        .bytes = quota->bytes,
+        .used_nodes = quota->used_nodes,
+        .used_bytes = quota->used_bytes,
+    };
+}
+
+void gateway_put_more(struct gateway *g, const struct lease_more *more, struct wire_reply *out)
+{
+    out->owner = gateway_wire_text(more->owner);
+    out->ttl_ms = more->ttl_ms;
+    if (more->has_quota) {
+        g->quotas[0] = gateway_quota(g, &more->quota, g->names[0]);
+        out->quota = &g->quotas[0];
+    }
+    if (more->has_owner_quota) {
+        g->quotas[1] = gateway_quota(g, &more->owner_quota, g->names[1]);
+        out->owner_quota = &g->quotas[1];
+    }
+}
+
+/* ------------------------------------------------------------------ reasons */
+
+static const char *part_name(enum lease_part part)
+{
+    return part == LEASE_PART_IF ? "if" : part == LEASE_PART_THEN ? "then" : "else";
+}
+
+/* Names the limits, and how much of them is used.  The write may exceed either. */
+static void explain_quota(struct gateway *g, const struct lease_quota *quota,
+                          struct wire_reply *out)
+{
+    const struct wire_quota *q = &g->quotas[0];
+    g->quotas[0] = gateway_quota(g, quota, g->names[0]);
+    out->quota = q;
+    const struct wire_text subject = q->principal.size > 0 ? q->principal : q->name;
+    char nodes[64] = "", bytes[64] = "";
+    if (q->nodes != WIRE_ANY) {
+        snprintf(nodes, sizeof nodes, "%llu of %llu nodes", (unsigned long long)q->used_nodes,
+                 (unsigned long long)q->nodes);
+    }
+    if (q->bytes != WIRE_ANY) {
+        snprintf(bytes, sizeof bytes, "%llu of %llu bytes", (unsigned long long)q->used_bytes,
+                 (unsigned long long)q->bytes);
+    }
+    snprintf(g->message, sizeof g->message, "the quota of %.*s is reached: %s%s%s are used",
+             (int)subject.size, subject.data, nodes,
+             nodes[0] != '\0' && bytes[0] != '\0' ? " and " : "", bytes);
+    out->message = gateway_text(g->message);
+}
+
+static void explain_places(struct gateway *g, uint32_t places, struct wire_reply *out)
+{
+    out->places = places;
+    if (places > 0) {
+        snprintf(g->message, sizeof g->message,
+                 "the lock has %lu places: all that ask for it must name this number",
+                 (unsigned long)places);
+        out->message = gateway_text(g->message);
+    } else {
+        out->message =
+            gateway_text("the lock is in use without places: ask for it without a number");
+    }
+}
+
+/* The node, or the lock, that the refused part of a transaction names.  `data` NULL: this is
+ * another transaction, under the request number of the refused one. */
+static struct bytes refused_path(const struct service_reply *in,
+                                 const struct lease_txn_result *result)
+{
+    const struct lease_command txn = {.type = LEASE_CMD_TXN, .parts = in->parts};
+    struct lease_parts parts = lease_parts_of(&txn);
+    struct lease_condition condition = {.test = LEASE_IF_EXISTS};
+    struct lease_command operation = {.type = LEASE_CMD_GET};
+    const bool is_condition = result->refused == LEASE_PART_IF;
+    const uint32_t before = result->refused == LEASE_PART_ELSE ? parts.then : 0;
+    const uint32_t count = is_condition                         ? parts.conditions
+                           : result->refused == LEASE_PART_THEN ? parts.then
+                                                                : parts.otherwise;
+    if (result->place >= count) {
+        return bytes_of(NULL, 0);
+    }
+    for (uint32_t i = 0; i < (is_condition ? result->place + 1 : parts.conditions); i++) {
+        lease_next_condition(&parts, &condition);
+    }
+    if (is_condition) {
+        return condition.test == LEASE_IF_HELD ? condition.guard.path : condition.path;
+    }
+    for (uint32_t i = 0; i <= before + result->place; i++) {
+        lease_next_operation(&parts, &operation);
+    }
+    return in->rc == LEASE_NOT_HELD ? operation.guard.path : operation.path;
+}
+
+/* Names the refused part of the transaction before the reason. */
+static void explain_part(struct gateway *g, const struct service_reply *in,
+                         const struct lease_txn_result *result, struct wire_reply *out)
+{
+    char why[GATEWAY_MESSAGE_MAX];
+    const struct wire_text reason =
+        out->message.size > 0 ? out->message : gateway_text(wire_error_text(out->error));
+    const struct bytes path = refused_path(in, result);
+    /* A name that is too long may be the reason. */
+    const struct wire_text name = path.data == NULL || path.size > LEASE_PATH_MAX
+                                      ? gateway_text("")
+                                      : gateway_name(g, path, g->names[1]);
+    assert(reason.size < sizeof why);
+    memcpy(why, reason.data, reason.size);
+    out->refused_part = gateway_text(part_name(result->refused));
+    out->refused_place = result->place;
+    const int size =
+        snprintf(g->message, sizeof g->message, "%s[%lu]%s%.*s: %.*s",
+                 part_name(result->refused), (unsigned long)result->place,
+                 name.size > 0 ? ", " : "", (int)name.size, name.data, (int)reason.size, why);
+    assert(size > 0 && (size_t)size < sizeof g->message);
+    out->message = (struct wire_text){.data = g->message, .size = (size_t)size};
+}
+
+void gateway_put_reason(struct gateway *g, const struct service_reply *in,
+                        struct wire_reply *out)
+{
+    if (in->quota != NULL) {
+        explain_quota(g, in->quota, out);
+    }
+    if (in->rc == LEASE_OTHER_PLACES) {
+        explain_places(g, in->places, out);
+    }
+    if (in->rc == LEASE_NOT_HELD && in->op != OP_LOCK_RELEASE) {
+        out->message = gateway_text("the lock on which the write depends is not held");
+    }
+    const struct lease_txn_result result = lease_txn_result(in->results);
+    if (in->results.size > 0 && result.refused != LEASE_PART_NONE) {
+        explain_part(g, in, &result, out);
+    }
+}

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * html.c -- see html.h.
+ */
+#include "lockd/http/page/html.h"
+
+#include <inttypes.h>
+#include <time.h>
+
+/* Keeps a number and its unit on one line. */
+#define BLANK "&#160;"
+
+/* ------------------------------------------------------------------------- text */
+
+/* Characters that can't be seen, change the order of others, or aren't allowed in HTML. */
+static const struct {
+    uint32_t first, last;
+} hidden[] = {
+    {0x00, 0x1f},       {0x7f, 0x9f}, {0xad, 0xad}, /* Soft hyphen. */
+    {0x61c, 0x61c},                                 /* Arabic letter mark. */
+    {0x180e, 0x180e},                               /* Mongolian vowel separator. */
+    {0x200b, 0x200b},                               /* Zero-width space. */
+    {0x200e, 0x200f},                               /* Marks of direction. */
+    {0x2028, 0x202e},   /* Separators; embeddings and overrides of direction. */
+    {0x2060, 0x206f},   /* Word joiner, invisible operators, isolates of direction. */
+    {0xfdd0, 0xfdef},   /* No characters. */
+    {0xfeff, 0xfeff},   /* Byte order mark. */
+    {0xfff0, 0xfffb},   /* Not assigned, and annotations. */
+    {0xe0000, 0xe0fff}, /* Tags. */
+};
+
+static bool is_hidden(uint32_t point)
+{
+    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
+        if (point >= hidden[i].first && point <= hidden[i].last) {
+            return true;
+        }
+    }
+    return (point & 0xfffe) == 0xfffe; /* The last two of each plane are no characters. */
+}
+
+static const char *entity_of(char c)
+{
+    switch (c) {
+    case '&':
+        return "&amp;";
+    case '<':
+        return "&lt;";
+    case '>':
+        return "&gt;";
+    case '"':
+        return "&#34;";
+    case '\'':
+        return "&#39;";
+    case '\t':
+    case '\r':
+    case '\n':
+        return " ";
+    default:
+        return NULL;
+    }
+}
+
+/* The size of the character at the start of `text`; 0: it is malformed. */
+static size_t decode(const char *text, size_t left, uint32_t *ret_point)
+{
+    *ret_point = (uint8_t)text[0];
+    return *ret_point < 0x80 ? 1 : wire_utf8_size(text, left, ret_point);
+}
+
+void html_text(struct wire_buffer *b, struct wire_text text)
+{
+    if (text.size == 0) {
+        return;
+    }
+    size_t from = 0; /* Bytes before it have been appended. */
+    for (size_t at = 0; at < text.size;) {
+        uint32_t point;
+        const size_t size = decode(text.data + at, text.size - at, &point);
+        const char *entity = size == 1 ? entity_of(text.data[at]) : NULL;
+        if (size > 0 && entity == NULL && !is_hidden(point)) {
+            at += size;
+            continue;
+        }
+        wire_append(b, text.data + from, at - from);
+        if (size == 0) {
+            HTML(b, "\xef\xbf\xbd"); /* U+FFFD */
+        } else if (entity != NULL) {
+            wire_printf(b, "%s", entity);
+        } else {
+            wire_printf(b, "[U+%04" PRIX32 "]", point);
+        }
+        at += size > 0 ? size : 1;
+        from = at;
+    }
+    wire_append(b, text.data + from, text.size - from);
+}
+
+void html_name(struct wire_buffer *b, struct wire_text text)
+{
+    HTML(b, "<bdi class=\"name\">");
+    html_text(b, text);
+    HTML(b, "</bdi>");
+}
+
+/* ---------------------------------------------------------------------- amounts */
+
+void html_count(struct wire_buffer *b, uint64_t count)
+{
+    if (count >= 1000) {
+        html_count(b, count / 1000);
+        wire_printf(b, ",%03" PRIu64, count % 1000);
+    } else {
+        wire_printf(b, "%" PRIu64, count);
+    }
+}
+
+void html_bytes(struct wire_buffer *b, uint64_t bytes)
+{
+    static const char *const units[] = {"KiB", "MiB", "GiB", "TiB"};
+    if (bytes < 1024) {
+        wire_printf(b, "%" PRIu64 BLANK "bytes", bytes);
+        return;
+    }
+    double amount = (double)bytes / 1024;
+    size_t unit = 0;
+    /* 1023.5 would be printed as 1024. */
+    while (amount >= 1023.5 && unit + 1 < sizeof units / sizeof units[0]) {
+        amount /= 1024;
+        unit++;
+    }
+    wire_printf(b, "%.*f" BLANK "%s", amount < 9.95 ? 1 : 0, amount, units[unit]);
+}
+
+/* ------------------------------------------------------------------------ times */
+
+enum { SECOND_MS = 1000 };
+
+void html_duration(struct wire_buffer *b, uint64_t ms)
+{
+    const uint64_t seconds = ms / SECOND_MS, minutes = seconds / 60, hours = minutes / 60;
+    if (seconds < 1) {
+        wire_printf(b, "%" PRIu64 BLANK "ms", ms);
+    } else if (seconds < 10) {
+        wire_printf(b, "%" PRIu64 ".%" PRIu64 BLANK "s", seconds, ms % SECOND_MS / 100);
+    } else if (minutes < 2) {
+        wire_printf(b, "%" PRIu64 BLANK "s", seconds);
+    } else if (hours < 2) {
+        wire_printf(b, "%" PRIu64 BLANK "min", minutes);
+    } else if (hours < 48) {
+        wire_printf(b, "%" PRIu64 BLANK "h", hours);
+    } else {
+        html_count(b, hours / 24);
+        HTML(b, BLANK "days");
+    }
+}
+
+/* Appends the start tag of a time element.  False: the time is not known, or beyond the years
+ * that HTML can express. */
+static bool begin_time(struct wire_buffer *b, uint64_t unix_ms, struct tm *ret_utc)
+{
+    const time_t seconds = (time_t)(unix_ms / SECOND_MS);
+    if (unix_ms == 0 || gmtime_r(&seconds, ret_utc) == NULL || ret_utc->tm_year > 8099) {
+        return false;
+    }
+    char machine[32], human[32];
+    strftime(machine, sizeof machine, "%Y-%m-%dT%H:%M:%SZ", ret_utc);
+    strftime(human, sizeof human, "%Y-%m-%d %H:%M:%S UTC", ret_utc);
+    wire_printf(b, "<time datetime=\"%s\" title=\"%s\">", machine, human);
+    return true;
+}
+
+void html_since(struct wire_buffer *b, uint64_t now_ms, uint64_t ms)
+{
+    struct tm utc;
+    const bool known = begin_time(b, now_ms > ms ? now_ms - ms : 0, &utc);
+    html_duration(b, ms);
+    if (known) {
+        HTML(b, "</time>");
+    }
+}
+
+void html_clock(struct wire_buffer *b, uint64_t now_ms)
+{
+    struct tm utc;
+    if (begin_time(b, now_ms, &utc)) {
+        wire_printf(b, "%02d:%02d:%02d" BLANK "UTC</time>", utc.tm_hour, utc.tm_min,
+                    utc.tm_sec);
+    }
+}

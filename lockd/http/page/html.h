@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * html.h -- appends HTML to a buffer: markup, other people's text, amounts and times.
+ *
+ * Markup consists of literals, and of numbers that wire_printf() appends.  Everything else goes
+ * through html_text(), so it stays text, whatever its bytes are.  What these functions print is
+ * well-formed XML, too.
+ */
+#ifndef LOCKD_HTTP_PAGE_HTML_H
+#define LOCKD_HTTP_PAGE_HTML_H
+
+#include "libclient/shared/wire/text.h"
+
+/* Appends a literal as it is.  The empty string refuses everything that is no literal. */
+#define HTML(buffer, literal) wire_put_literal((buffer), "" literal, sizeof("" literal) - 1)
+
+/* Appends text, for content and for attributes in double quotes.  Invalid UTF-8 becomes U+FFFD.
+ * Characters that can't be seen, or that would rearrange the line, become "[U+202E]". */
+void html_text(struct wire_buffer *b, struct wire_text text);
+
+/* The same as an element.  It breaks or scrolls if it is long, and its direction affects
+ * nothing around it. */
+void html_name(struct wire_buffer *b, struct wire_text text);
+
+/* "12,345" */
+void html_count(struct wire_buffer *b, uint64_t count);
+
+/* "1.4 GiB" */
+void html_bytes(struct wire_buffer *b, uint64_t bytes);
+
+/* "40 ms", "4.2 s", "3 min", "5 h", "2 days" */
+void html_duration(struct wire_buffer *b, uint64_t ms);
+
+/* The duration since a moment.  The moment itself, in UTC, is the element's title.  `now_ms` is
+ * Unix time; 0: not known. */
+void html_since(struct wire_buffer *b, uint64_t now_ms, uint64_t ms);
+
+/* "03:12:07 UTC", with the date as its title. */
+void html_clock(struct wire_buffer *b, uint64_t now_ms);
+
+#endif

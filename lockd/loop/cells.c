@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * cells.c -- messages to and from the other cells of a group.
+ *
+ * Each direction has its own connection, to the receiver's port for clients.  The reply to a
+ * message is only a receipt.  It also reports if the receiver is locked out of the sender's
+ * cell, because the sender would otherwise wait for an answer without learning the cause.
+ */
+#include "lockd/loop/internal.h"
+
+#include "lockd/audit/span.h"
+#include "lockd/os/clock.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { ENVELOPE_BYTES = 1024 }; /* JSON around a message. */
+
+/* A message has bytes that are 0, so it is sent in base64. */
+static_assert((SPAN_MESSAGE_MAX + 2) / 3 * 4 + ENVELOPE_BYTES <= WIRE_LINE_MAX,
+              "each message fits into a line");
+
+/* ------------------------------------------------------------------- sending */
+
+static const struct group_map *map_of_master(void *context)
+{
+    const struct loop *l = context;
+    struct paxos_status status;
+    paxos_status(service_paxos(l->service), l->polled_ms, &status);
+    return status.role == PAXOS_MASTER ? lease_group_map(service_state(l->service)) : NULL;
+}
+
+/* Does a list of endpoints have one that ends with `end`?  `whole`: that is all of it. */
+static bool lists(struct bytes endpoints, const char *end, bool whole)
+{
+    const size_t size = strlen(end);
+    for (size_t from = 0, at = 0; at <= endpoints.size; at++) {
+        if (at < endpoints.size && endpoints.data[at] != ',') {
+            continue;
+        }
+        if ((whole ? at - from == size : at - from >= size) &&
+            memcmp(endpoints.data + at - size, end, size) == 0) {
+            return true;
+        }
+        from = at + 1;
+    }
+    return false;
+}
+
+/* The port that the map names for this replica.  The map may have another name for the host, or
+ * be older than this replica, so the port's number may have to do.  Otherwise the first port.
+ */
+static uint32_t port_in_map(const struct loop *l)
+{
+    const struct group_map *map = lease_group_map(service_state(l->service));
+    const struct bytes name = bytes_of(l->config->cell, strlen(l->config->cell));
+    const struct group_cell *own = map == NULL ? NULL : group_cell_by_name(map, name);
+    uint32_t port = 0;
+    for (uint32_t i = l->addresses_count; own != NULL && i-- > 0;) {
+        const char *address = l->addresses[i].address;
+        const char *number = strrchr(address, ':');
+        if (lists(own->endpoints, address, /* whole= */ true)) {
+            return i;
+        }
+        port = number != NULL && lists(own->endpoints, number, /* whole= */ false) ? i : port;
+    }
+    return port;
+}
+
+bool loop_port_reaches_cells(const struct loop *l, uint32_t port)
+{
+    const struct group_map *map = lease_group_map(service_state(l->service));
+    return map != NULL && map->cells_count > 1 && !l->config->other_cells.has_tls &&
+           l->config->listeners[port].tls.ca[0] != '\0' && port == port_in_map(l);
+}
+
+static struct route_access access_of(void *context)
+{
+    const struct loop *l = context;
+    const struct config_other_cells *config = &l->config->other_cells;
+    struct route_access access = {.self = l->config->cell,
+                                  .certificates = l->files->other_cells,
+                                  .tls_name = config->tls_name,
+                                  .credential = config->credential};
+    if (!config->has_tls) {
+        const uint32_t port = port_in_map(l);
+        access.certificates = l->ports[port].certificates;
+        if (access.certificates != NULL && l->config->listeners[port].tls.ca[0] == '\0') {
+            access.obstacle = "its own port has \"tls\" without \"ca\", so it can't check "
+                              "certificates; set \"other_cells\" in lockd.conf(5)";
+        }
+    }
+    return access;
+}
+
+static void on_failed(void *context, uint64_t cell, bool refused, const char *why)
+{
+    const struct loop *l = context;
+    service_relay_failed(l->service, clock_boottime_ms(), cell, refused, why);
+}
+
+void loop_send_relays(struct loop *l, const struct service_output *out)
+{
+    const struct routes_handler handler = {
+        .map = map_of_master, .access = access_of, .failed = on_failed, .context = l};
+    const struct group_map *map = lease_group_map(service_state(l->service));
+    l->routes = l->routes != NULL ? l->routes : routes_new(l->ev, &handler);
+    if (l->routes == NULL || map == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < out->relays_count; i++) {
+        const struct group_cell *to = group_cell_by_id(map, out->relays[i].cell);
+        if (to != NULL) {
+            routes_send(l->routes, to, out->relays[i].message);
+        }
+    }
+    routes_flush(l->routes);
+}
+
+/* ----------------------------------------------------------------- receiving */
+
+/* The name that a replica's certificate has, whatever principal `identities` makes of it. NULL:
+ * the client has no such certificate, or has sent a credential. */
+static const char *replica_name(struct loop *l, uint64_t client)
+{
+    const struct identity *identity = identities_find(clients_identities(l->clients), client);
+    return identity != NULL && !identity->by_credential && identity->replica[0] != '\0'
+               ? identity->replica
+               : NULL;
+}
+
+/* Completes a reply that isn't SERVICE_DONE.  It may borrow `text`. */
+static void explain(const struct loop *l, const char *principal, struct service_reply *reply,
+                    char text[LOOP_WARNING_MAX])
+{
+    struct paxos_status status;
+    if (reply->outcome == SERVICE_NOT_MASTER) {
+        paxos_status(service_paxos(l->service), l->polled_ms, &status);
+        reply->master = status.master;
+    } else if (reply->outcome == SERVICE_REFUSED) {
+        snprintf(text, LOOP_WARNING_MAX,
+                 "the principal \"%s\" is neither a replica of the group nor an administrator",
+                 principal);
+        reply->rc = LEASE_DENIED;
+        reply->detail = text;
+    } else if (reply->outcome == SERVICE_NOT_POSSIBLE) {
+        reply->detail =
+            "that one has replicas that are too old for transactions between cells; "
+            "upgrade them";
+    } else {
+        reply->outcome = SERVICE_BAD_ORDER;
+        reply->detail = "the content is no message between the cells of a group";
+    }
+}
+
+void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
+                     const struct wire_request *request)
+{
+    const char *replica = replica_name(l, client);
+    if (replica == NULL && loop_identify(l, client, tag, request)) {
+        return;
+    }
+    const char *principal = replica != NULL ? replica : clients_principal(l->clients, client);
+    const struct bytes content = bytes_of(request->content.data, request->content.size);
+    struct service_reply reply = {.op = OP_GROUP_RELAY};
+    struct span_message message;
+    struct wire_reply wire;
+    char text[LOOP_WARNING_MAX];
+    reply.outcome =
+        service_relayed(l->service, now_ms, bytes_of(principal, strlen(principal)), content);
+    if (reply.outcome != SERVICE_DONE) {
+        explain(l, principal, &reply, text);
+        audit_request(l->audit, client, tag, principal, request);
+    } else if (span_message_decode(content, &message)) {
+        audit_span(l->audit, client, principal, service_state(l->service), &message);
+        reply.detail = routes_heard(l->routes, message.from);
+        reply.outcome = reply.detail != NULL ? SERVICE_NOT_POSSIBLE : SERVICE_DONE;
+    }
+    gateway_reply(l->gateway, &reply, clients_port_principal(l->clients, client), &wire);
+    loop_reply(l, client, tag, &wire);
+}

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * http.c -- what the HTTP port answers.
+ *
+ *     /         a page for the operator
+ *     /metrics  for Prometheus and others
+ *     /livez    does this process turn?  A replica that is cut off is alive.
+ *     /readyz   can it serve?
+ */
+#include "lockd/loop/internal.h"
+
+#include "lockd/os/clock.h"
+#include "lockd/http/page/page.h"
+#include "lockd/metrics/text.h"
+
+#include <string.h>
+
+enum { CONTACT_MS = 5000 }; /* Several elections. */
+
+bool loop_in_contact(const struct service_status *status)
+{
+    return status->paxos.serving ||
+           (status->paxos.master != 0 && status->has_age && status->age_ms < CONTACT_MS);
+}
+
+/* ------------------------------------------------------------------- probes */
+
+struct check {
+    const char *name;
+    bool passed;
+    const char *trouble;
+};
+
+/* The status code tells the outcome.  The text is for people. */
+static void answer_checks(const struct check *checks, size_t count, bool verbose,
+                          struct http_answer *answer)
+{
+    bool passed = true;
+    for (size_t i = 0; i < count; i++) {
+        passed = passed && checks[i].passed;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (verbose && checks[i].passed) {
+            wire_printf(&answer->body, "[+] %s ok\n", checks[i].name);
+        } else if (!checks[i].passed) {
+            wire_printf(&answer->body, "[-] %s: %s\n", checks[i].name, checks[i].trouble);
+        }
+    }
+    if (passed) {
+        wire_printf(&answer->body, "ok\n");
+    } else {
+        answer->status = 503;
+    }
+}
+
+/* That this runs at all is the answer. */
+static void answer_alive(bool verbose, struct http_answer *answer)
+{
+    const struct check checks[] = {{"loop", /* passed= */ true, ""}};
+    answer_checks(checks, 1, verbose, answer);
+}
+
+static void answer_ready(const struct loop *l, bool verbose, struct http_answer *answer)
+{
+    struct service_status status;
+    service_status(l->service, clock_boottime_ms(), &status);
+    const struct check checks[] = {
+        {"state", !status.paxos.stateless, "this replica fetches the cell's state"},
+        {"master", loop_in_contact(&status),
+         "this replica has no contact with a master, so it can't serve; `lockctl health` says "
+         "why"},
+        {"vote", !status.paxos.learner, "this replica has no vote yet"},
+        {"running", !l->stopping, "this replica is stopping"},
+    };
+    answer_checks(checks, sizeof checks / sizeof checks[0], verbose, answer);
+}
+
+/* ------------------------------------------------------------------- routes */
+
+static void on_http(void *context, const struct http_request *request,
+                    struct http_answer *answer)
+{
+    struct loop *l = context;
+    if (strcmp(request->path, "/") == 0) {
+        answer->type = PAGE_TYPE;
+        loop_put_page(l, request, &answer->body);
+    } else if (strcmp(request->path, "/metrics") == 0) {
+        const bool openmetrics = metrics_wants_openmetrics(request->accept);
+        answer->type = metrics_content_type(openmetrics);
+        loop_put_metrics(l, openmetrics, &answer->body);
+    } else if (strcmp(request->path, "/livez") == 0) {
+        answer_alive(request->verbose, answer);
+    } else if (strcmp(request->path, "/readyz") == 0) {
+        answer_ready(l, request->verbose, answer);
+    } else {
+        answer->status = 404;
+        wire_printf(&answer->body, "there are /, /metrics, /livez and /readyz\n");
+    }
+}
+
+bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
+{
+    const struct http_handler handler = {.answer = on_http, .context = l};
+    if (l->config->http.listen[0] == '\0') {
+        return true;
+    }
+    l->http = http_open(l->ev, l->config, &handler, ret_error);
+    loop_announce_http(l);
+    return l->http != NULL;
+}

@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- shared by the files of the event loop.
+ *
+ *     loop.c         ports, signals, and the turns of the loop
+ *     report.c  passes the writer's reports to the service
+ *     memory.c  tells the service when memory is low
+ *     output.c  carries out what the service decides
+ *     poll.c    polls instead of sleeping while a small write is under way
+ *     log.c     logs what the service reports
+ *     limits.c  refuses requests beyond the limits of principals
+ *     tls.c     certificates, and warnings about connections
+ *     identity.c who a client is
+ *     cells.c   messages to and from the other cells of a group
+ *     http.c    what the HTTP port answers
+ *     page.c    the operator's page
+ *     metrics.c what /metrics shows
+ *     notify.c  reports to the service manager
+ */
+#ifndef LOCKD_LOOP_INTERNAL_H
+#define LOCKD_LOOP_INTERNAL_H
+
+#include <ev.h>
+
+#include "libclient/shared/clock/pauses.h"
+#include "lockd/audit/audit.h"
+#include "lockd/os/certificates.h"
+#include "lockd/os/headroom.h"
+#include "lockd/os/last_backup.h"
+#include "lockd/os/listener.h"
+#include "lockd/os/polling.h"
+#include "lockd/cells/routes.h"
+#include "lockd/clients/clients.h"
+#include "lockd/gateway/gateway.h"
+#include "lockd/http/server.h"
+#include "lockd/loop/loop.h"
+#include "lockd/metrics/meter.h"
+#include "lockd/peers/peer.h"
+#include "lockd/store/writer.h"
+
+/* A port for clients, and the principal that these act as. */
+struct port {
+    struct loop *loop;
+    struct listener *listener;
+    const char *principal;
+    struct tls_source *certificates; /* NULL: the port has no TLS. */
+};
+
+enum {
+    LOOP_WARNINGS_MAX = GATEWAY_WARNINGS_MAX,
+    LOOP_WARNING_MAX = 512,
+    LOOP_NOTIFIED_MAX = 256,
+    LOOP_POLL_BYTES = 1024, /* The largest entry for whose write the loop polls. */
+};
+
+struct loop {
+    struct ev_loop *ev;
+    const struct config *config;
+    struct service *service;
+    struct store_writer *writer;
+    struct gateway *gateway;
+    struct clients *clients;
+    struct peers *peers;
+    struct http *http;                           /* NULL: there is no HTTP port. */
+    struct audit *audit;                         /* NULL: requests aren't logged. */
+    struct port ports[CONFIG_LISTENERS_MAX + 1]; /* The local socket comes last. */
+    uint32_t ports_count;
+    struct hello_client addresses[CONFIG_LISTENERS_MAX]; /* As announced to the peers. */
+    uint32_t addresses_count;
+    struct listener *peer_listener;
+    struct loop_files *files;
+    struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
+    struct list *warnings;                  /* Of tls.c. */
+    struct loop_limits *limits;             /* NULL: no principal has limits. */
+
+    ev_prepare prepare;
+    ev_check check;
+    ev_async report_ready; /* The writer has something to report. */
+    ev_timer wake;         /* Set to service_output.wake_at_ms. */
+    ev_timer certificates_timer; /* Looks for changed certificates. */
+    ev_io signals;               /* Reads the descriptor of signals_open(). */
+
+    struct meter meter;
+    struct last_backup *last_backup;
+    paxos_slot first_chosen; /* When this replica started. */
+    uint64_t started_wall_ms;
+    uint64_t started_ms;
+    uint64_t polled_ms; /* When the loop last returned from polling. */
+    uint64_t now_us;    /* When it did so, or began the present round of the service. */
+    struct pauses pauses;
+    bool report_due;
+    struct writer_report report; /* The last one. */
+    bool client_resumed;  /* A slow client has caught up, so the service may have events for it.
+                           */
+    unsigned shortages;   /* Bits of enum paxos_shortage, as reported to the service. */
+    struct headroom headroom; /* As of the last check of memory. */
+    uint64_t memory_ms;   /* When memory was last checked. */
+    uint64_t memory_next; /* It is checked again when the state has this size. */
+    uint64_t memory_trimmed; /* The largest size of the state since memory was last returned. */
+    bool single;             /* The cell has no other replica. */
+    bool old_builds;         /* See store_has_old_builds(). */
+    bool announced;          /* The line "ready" was printed. */
+    bool stopping;
+    uint64_t stop_at_ms;
+    const char *restart; /* Not NULL: the reason to start again from the store. */
+    enum paxos_end end;  /* Not NONE: the reason for which this replica must stop. */
+    uint64_t end_ticket; /* It stops once this ticket is durable. */
+
+    struct store_scrub damage; /* The last damage that was logged. */
+
+    struct paxos_note note; /* The last one logged. */
+    uint64_t note_ms;       /* When `note` was logged. */
+    uint64_t note_repeats;
+
+    ev_timer notify_timer;            /* Of notify.c. */
+    char notified[LOOP_NOTIFIED_MAX]; /* What the service manager knows. */
+    uint64_t notified_ms;
+
+    ev_idle idle; /* Of poll.c; active while the loop doesn't sleep. */
+    struct polling polling;
+    bool found_nothing; /* The last poll had no event, and another follows at once. */
+};
+
+/* Replies to a request: counts it, logs it and sends the answer.  `tag` is that of
+ * on_client_request() in loop.c, with the time of the request. */
+void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply *reply);
+
+/* Call loop_poll_for() with each batch that goes to the writer. */
+void loop_poll_init(struct loop *l);
+void loop_poll_for(struct loop *l, const struct store_batch *batch);
+
+/* Passes the progress of the writer to the service.  Exits the process if the disk has
+ * failed. */
+void loop_take_report(struct loop *l);
+
+/* Is so little of the disk or of memory free that this replica is short of it?  A shortage
+ * begins below the reserve, and ends a quarter above it, so that the state doesn't flap. */
+bool loop_is_short(const struct loop *l, enum paxos_shortage low, uint64_t free_bytes,
+                   uint64_t reserve);
+
+/* Tells the service if that has changed.  Below half of the reserve, the shortage is critical.
+ * Returns true if the shortage has begun or ended. */
+bool loop_report_free(struct loop *l, enum paxos_shortage low, enum paxos_shortage critical,
+                      uint64_t free_bytes, uint64_t reserve);
+
+/* Tells the service and the store whether a member may run an old build.  Call regularly. */
+void loop_check_builds(struct loop *l);
+
+/* Call in each turn. */
+void loop_check_memory(struct loop *l, uint64_t now_ms);
+
+/* Sends messages, events and replies, queues batches and reads, and calls loop_log(). */
+void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *output);
+
+/* Loads the certificates of all ports, before these are opened. */
+bool loop_open_certificates(const struct config *config, struct loop_files *files,
+                            char ret_error[CONFIG_ERROR_MAX]);
+void loop_watch_certificates(struct loop *l); /* When all ports are open. */
+
+/* For SIGHUP: loads the certificates, and opens the audit log again. */
+void loop_reopen_files(struct loop *l);
+
+/* The warning `at`, from 0; NULL: there are no more.  See `warnings` in cell.status. */
+const char *loop_warning(const struct loop *l, uint32_t at);
+
+/* Call for each request.  Answers client.identify, and refuses clients without a principal.
+ * False: the request is for the service. */
+bool loop_identify(struct loop *l, uint64_t client, uint64_t tag,
+                   const struct wire_request *request);
+
+/* Closes the connections of clients whose credentials were revoked. */
+void loop_revoke(struct loop *l, const struct service_output *out);
+
+/* Does this replica, as master, use the certificate of this port as a client of other cells? */
+bool loop_port_reaches_cells(const struct loop *l, uint32_t port);
+
+/* Sends `out->relays`, of which there must be some. */
+void loop_send_relays(struct loop *l, const struct service_output *out);
+
+/* Takes and answers a group.relay.  The limits of principals don't apply. */
+void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
+                     const struct wire_request *request);
+
+bool loop_open_limits(struct loop *l); /* False: out of memory. */
+void loop_close_limits(struct loop *l);
+
+/* False: the principal is at its limit, and the client was told when to come back. */
+bool loop_admit(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
+                const char *principal, const struct wire_request *request);
+void loop_count_reply(struct loop *l, uint64_t now_ms, const char *principal,
+                      const struct wire_reply *reply);
+
+/* Which principals were refused lately; like loop_warning(), which includes these. */
+const char *loop_limits_warning(const struct loop *l, uint32_t at);
+
+/* Opens the HTTP port, if there is to be one. */
+bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);
+
+/* Is this replica the master, or has it heard from the master lately? */
+bool loop_in_contact(const struct service_status *status);
+void loop_put_metrics(const struct loop *l, bool openmetrics, struct wire_buffer *out);
+void loop_put_page(struct loop *l, const struct http_request *request, struct wire_buffer *out);
+
+/* Tells the other replicas where the page is. */
+void loop_announce_http(struct loop *l);
+
+/* Reports to the service manager that has started this process, if there is one: at intervals
+ * between start and end, and at once if called. */
+void loop_notify_start(struct loop *l);
+void loop_notify(struct loop *l);
+void loop_notify_end(struct loop *l); /* When the loop has ended. */
+
+/* Logs the notes of paxos, and who got or lost sessions and locks. */
+void loop_log(struct loop *l, uint64_t now_ms, const struct service_output *output);
+
+#endif

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * memory.c -- tells the service when this replica has little memory left.
+ */
+#include "lockd/loop/internal.h"
+
+#include "lockd/os/headroom.h"
+#include "lockd/os/heap.h"
+#include "lockd/os/trace.h"
+
+enum {
+    CHECK_MS = 1000,
+    GROWN_PART = 8, /* Checks earlier when the state has grown by this part of the reserve. */
+};
+
+/* The memory of deleted files may stay with the C library.  Returning it takes long if there is
+ * much, so this happens only when the state has shrunk. */
+static bool has_shrunk(struct loop *l, uint64_t state, uint64_t reserve)
+{
+    if (state > l->memory_trimmed) {
+        l->memory_trimmed = state;
+    }
+    if (l->memory_trimmed - state < reserve / GROWN_PART) {
+        return false;
+    }
+    l->memory_trimmed = state;
+    return true;
+}
+
+void loop_check_memory(struct loop *l, uint64_t now_ms)
+{
+    const uint64_t state = lease_counts(service_state(l->service)).memory_bytes;
+    if (now_ms < l->memory_ms + CHECK_MS && state < l->memory_next) {
+        return;
+    }
+    heap_use_large_pages();
+    const uint64_t configured = (uint64_t)l->config->memory_limit_mib << 20;
+    struct headroom h = headroom_read("", configured);
+    const uint64_t reserve = headroom_reserve(h.limit);
+    if (loop_is_short(l, PAXOS_MEMORY_LOW, h.free, reserve) && has_shrunk(l, state, reserve)) {
+        heap_trim();
+        h = headroom_read("", configured);
+    }
+    l->headroom = h;
+    l->memory_ms = now_ms;
+    l->memory_next = state + reserve / GROWN_PART;
+    if (loop_report_free(l, PAXOS_MEMORY_LOW, PAXOS_MEMORY_CRITICAL, h.free, reserve)) {
+        const bool low = (l->shortages & PAXOS_MEMORY_LOW) != 0;
+        trace_event(low ? TRACE_ERROR : TRACE_INFO, low ? "memory.low" : "memory.enough",
+                    trace_number("free_bytes", h.free), trace_number("reserve_bytes", reserve),
+                    trace_number("limit_bytes", h.limit),
+                    trace_text("growth", low ? "refused" : "allowed"));
+    }
+}

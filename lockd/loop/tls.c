@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * tls.c -- the certificates of all ports, and what the operator should know about them.
+ *
+ * Files are looked at every second, and at once after SIGHUP.  The warnings are logged when
+ * they begin, and `cell.status` lists them as long as they last.
+ */
+#include "lockd/loop/internal.h"
+
+#include "libclient/shared/tls/credential.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/tls_only.h"
+#include "lockd/os/trace.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { UPDATE_S = 1 };
+
+/* ----------------------------------------------------------------- warnings */
+
+struct list {
+    char text[LOOP_WARNINGS_MAX][LOOP_WARNING_MAX];
+    uint32_t count;
+};
+
+__attribute__((format(printf, 2, 3))) static void add(struct list *list, const char *format,
+                                                      ...)
+{
+    va_list arguments;
+    if (list->count < LOOP_WARNINGS_MAX) {
+        va_start(arguments, format);
+        vsnprintf(list->text[list->count++], LOOP_WARNING_MAX, format, arguments);
+        va_end(arguments);
+    }
+}
+
+/* `address` NULL: the certificates are for connections to other cells. */
+static void add_certificates(struct list *list, const struct tls_source *certificates,
+                             const char *address, const char *whom)
+{
+    const uint64_t wall_ms = clock_wall_ms();
+    char warning[TLS_ERROR_MAX];
+    for (unsigned kind = 0; kind < CERTIFICATES_WARNINGS; kind++) {
+        if (!certificates_warning(certificates, kind, wall_ms, warning)) {
+            continue;
+        }
+        if (address != NULL) {
+            add(list, "the port %s for %s: %s", address, whom, warning);
+        } else {
+            add(list, "the connections to %s: %s", whom, warning);
+        }
+    }
+}
+
+/* `field` is the one that protects the port. */
+static void add_port(struct list *list, const struct listener *listener,
+                     const struct tls_source *certificates, const char *whom, const char *field)
+{
+    char address[ADDRESS_MAX];
+    listener_address(listener, address);
+    if (certificates == NULL && !listener_is_local(listener)) {
+        add(list,
+            "the port %s for %s is unprotected: it has no TLS; see \"%s\" in lockd.conf(5)",
+            address, whom, field);
+    }
+    add_certificates(list, certificates, address, whom);
+}
+
+static void add_peers(struct list *list, const struct loop *l)
+{
+    char address[ADDRESS_MAX], missing[CERTIFICATES_PROBLEM_MAX];
+    add_port(list, l->peer_listener, l->files->peers, "replicas", "peer_tls");
+    if (l->files->peers != NULL && peers_without_tls(l->peers, missing, sizeof missing)) {
+        listener_address(l->peer_listener, address);
+        add(list,
+            "replicas may connect to the port %s without TLS until all use it; still missing: "
+            "%s",
+            address, missing);
+    }
+}
+
+static void add_audit(struct list *list, const struct loop *l)
+{
+    char problem[AUDIT_PROBLEM_MAX];
+    if (audit_problem(l->audit, problem)) {
+        add(list, "%s", problem);
+    }
+}
+
+static bool is_listed(const struct list *list, const char *text)
+{
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (strcmp(list->text[i], text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void update_warnings(struct loop *l)
+{
+    struct list *list = calloc(1, sizeof *list);
+    if (list == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < l->config->listeners_count && l->ports[i].listener != NULL; i++) {
+        add_port(list, l->ports[i].listener, l->ports[i].certificates, "clients", "tls");
+    }
+    add_peers(list, l);
+    add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (l->warnings == NULL || !is_listed(l->warnings, list->text[i])) {
+            trace_event(TRACE_WARN, "tls.warning", trace_text("warning", list->text[i]));
+        }
+    }
+    add_audit(list, l); /* The audit log reports its errors itself. */
+    free(l->warnings);
+    l->warnings = list;
+}
+
+const char *loop_warning(const struct loop *l, uint32_t at)
+{
+    const uint32_t count = l->warnings != NULL ? l->warnings->count : 0;
+    if (at < count) {
+        return l->warnings->text[at];
+    }
+    uint32_t routes = 0;
+    while (routes_warning(l->routes, routes) != NULL) {
+        routes++;
+    }
+    return at < count + routes ? routes_warning(l->routes, at - count)
+                               : loop_limits_warning(l, at - count - routes);
+}
+
+/* ------------------------------------------------------------- certificates */
+
+/* `address` is where clients are sent, and they compare the certificate with its host. */
+static struct tls_needs needs_of_port(const struct config *config, uint32_t at,
+                                      const char *address, bool to_other_cells)
+{
+    static_assert((int)ADDRESS_MAX <= (int)TLS_NAME_MAX, "a host fits");
+    const struct config_tls *own = &config->listeners[at].tls, *peers = &config->peer_tls;
+    struct tls_needs needs = {.as_server = true,
+                              .as_client = to_other_cells,
+                              .from_ca = peers->on && strcmp(own->cert, peers->cert) == 0 &&
+                                         strcmp(own->ca, peers->ca) == 0};
+    uint16_t number = 0;
+    if (!address_split(address, needs.host, &number) || address_is_wildcard(address)) {
+        needs.host[0] = '\0';
+    }
+    return needs;
+}
+
+/* Only a running replica has the addresses of its ports, and the map of its group. */
+static void update_needs(struct loop *l)
+{
+    for (uint32_t i = 0; i < l->addresses_count; i++) {
+        if (l->ports[i].certificates != NULL) {
+            const struct tls_needs needs = needs_of_port(l->config, i, l->addresses[i].address,
+                                                         loop_port_reaches_cells(l, i));
+            tls_source_set_needs(l->ports[i].certificates, &needs);
+        }
+    }
+}
+
+static void remember(const struct tls_source *c)
+{
+    if (c != NULL && !tls_source_remember(c)) {
+        trace_event(TRACE_WARN, "tls.warning",
+                    trace_text("warning", "no copy of the certificates and lists in data_dir"),
+                    trace_text("reason", strerror(errno)));
+    }
+}
+
+/* True: other certificates are in use now. */
+static bool update(struct tls_source *c, struct certificates_load **load, const char *whom,
+                   bool now)
+{
+    char warning[TLS_ERROR_MAX];
+    if (c == NULL) {
+        return false;
+    }
+    /* The reference keeps a new context from getting the same address. */
+    struct tls_context *before = tls_context_share(tls_source_context(c));
+    if (certificates_update(c, load, now)) {
+        bool troubled = false;
+        for (unsigned kind = 0; kind < CERTIFICATES_WARNINGS && !troubled; kind++) {
+            troubled = certificates_warning(c, kind, clock_wall_ms(), warning);
+        }
+        remember(c);
+        trace_event(TRACE_INFO, "tls.loaded", trace_text("for", whom),
+                    trace_text("problem", troubled ? warning : "none"));
+    }
+    const bool other = tls_source_context(c) != before;
+    tls_context_release(before);
+    return other;
+}
+
+/* Ends the time in which replicas may connect without TLS, once all use it. */
+static void demand_tls(struct loop *l)
+{
+    if (peers_all_use_tls(l->peers)) {
+        const bool remembered = tls_only_write(l->config->data_dir);
+        trace_event(TRACE_INFO, "tls.all_replicas",
+                    trace_text("consequence", "none may connect without it any more"),
+                    trace_text("until", remembered ? "this replica no longer uses it"
+                                                   : strerror(errno)));
+        peers_demand_tls(l->peers);
+    }
+}
+
+static void update_all(struct loop *l, bool now)
+{
+    demand_tls(l);
+    update_needs(l);
+    for (uint32_t i = 0; i < l->ports_count; i++) {
+        struct tls_source *certificates = l->ports[i].certificates;
+        if (update(certificates, &l->files->port_loads[i], l->ports[i].principal, now)) {
+            clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
+        }
+    }
+    update(l->files->peers, &l->files->peers_load, "replicas", now);
+    /* Replicas that are all revoked, perhaps with their CA, stay together until they are
+     * renewed. */
+    if (l->files->peers != NULL && !tls_source_is_revoked(l->files->peers)) {
+        peers_revoke(l->peers, tls_source_context(l->files->peers));
+    }
+    update(l->files->other_cells, &l->files->other_cells_load, "other cells", now);
+    if (!l->stopping) {
+        update_warnings(l);
+    }
+}
+
+static void on_update(struct ev_loop *ev, ev_timer *timer, int events)
+{
+    (void)ev;
+    (void)events;
+    update_all(timer->data, /* now= */ false);
+    loop_check_builds(timer->data);
+}
+
+void loop_reopen_files(struct loop *l)
+{
+    audit_reopen(l->audit);
+    update_all(l, /* now= */ true);
+}
+
+/* "": the port announces the address of a name, which isn't looked up here. */
+static const char *announced_address(const struct config_listener *port)
+{
+    char host[ADDRESS_MAX];
+    uint16_t number = 0;
+    struct in6_addr numeric;
+    if (port->advertise[0] != '\0') {
+        return port->advertise;
+    }
+    return address_split(port->listen, host, &number) &&
+                   (inet_pton(AF_INET, host, &numeric) == 1 ||
+                    inet_pton(AF_INET6, host, &numeric) == 1)
+               ? port->listen
+               : "";
+}
+
+static struct tls_source *open_for_port(const struct config *config, uint32_t at,
+                                        char ret_error[CONFIG_ERROR_MAX])
+{
+    const struct config_listener *port = &config->listeners[at];
+    const struct tls_needs needs =
+        needs_of_port(config, at, announced_address(port), /* to_other_cells= */ false);
+    char memory[64];
+    snprintf(memory, sizeof memory, "tls-port-%u.pem", at + 1);
+    return certificates_open(&port->tls, &needs, config->data_dir, memory, ret_error);
+}
+
+static struct tls_source *open_for_peers(const struct config *config,
+                                         char ret_error[CONFIG_ERROR_MAX])
+{
+    struct tls_needs needs = {.as_server = true, .as_client = true};
+    certificates_uri(config->cell, config->replica, needs.uri);
+    return certificates_open(&config->peer_tls, &needs, config->data_dir, "tls-peers.pem",
+                             ret_error);
+}
+
+static bool open_for_cells(const struct config *config, struct loop_files *files,
+                           char ret_error[CONFIG_ERROR_MAX])
+{
+    static const struct tls_needs needs = {.as_client = true};
+    const struct config_other_cells *cells = &config->other_cells;
+    char credential[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX];
+    if (cells->credential[0] != '\0' &&
+        !credential_read(cells->credential, credential, error)) {
+        snprintf(ret_error, CONFIG_ERROR_MAX, "\"credential\" in \"other_cells\": %s", error);
+        return false;
+    }
+    files->other_cells = cells->tls.on
+                             ? certificates_open(&cells->tls, &needs, config->data_dir,
+                                                 "tls-cells.pem", ret_error)
+                             : NULL;
+    return !cells->tls.on || files->other_cells != NULL;
+}
+
+bool loop_open_certificates(const struct config *config, struct loop_files *files,
+                            char ret_error[CONFIG_ERROR_MAX])
+{
+    for (uint32_t i = 0; i < config->listeners_count; i++) {
+        const bool on = config->listeners[i].tls.on;
+        files->ports[i] = on ? open_for_port(config, i, ret_error) : NULL;
+        if (on && files->ports[i] == NULL) {
+            return false;
+        }
+    }
+    if (!open_for_cells(config, files, ret_error)) {
+        return false;
+    }
+    if (config->peer_tls.on) {
+        files->peers = open_for_peers(config, ret_error);
+        return files->peers != NULL;
+    }
+    return true;
+}
+
+void loop_watch_certificates(struct loop *l)
+{
+    ev_timer_init(&l->certificates_timer, on_update, UPDATE_S, UPDATE_S);
+    l->certificates_timer.data = l;
+    ev_timer_start(l->ev, &l->certificates_timer);
+    for (uint32_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
+        remember(l->files->ports[i]);
+    }
+    remember(l->files->peers);
+    remember(l->files->other_cells);
+    update_needs(l);
+    update_warnings(l);
+}
+
+void loop_close_files(struct loop_files *files)
+{
+    for (uint32_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
+        certificates_close(files->ports[i], files->port_loads[i]);
+    }
+    certificates_close(files->peers, files->peers_load);
+    certificates_close(files->other_cells, files->other_cells_load);
+    audit_free(files->audit);
+}
+
+static void print_warnings(const struct config *config, const struct loop_files *files)
+{
+    struct list list = {.count = 0};
+    for (uint32_t i = 0; i < config->listeners_count; i++) {
+        add_certificates(&list, files->ports[i], config->listeners[i].listen, "clients");
+    }
+    add_certificates(&list, files->peers, config->listen_peer, "replicas");
+    add_certificates(&list, files->other_cells, /* address= */ NULL, "other cells");
+    for (uint32_t i = 0; i < list.count; i++) {
+        fprintf(stderr, "lockd: warning: %s\n", list.text[i]);
+    }
+}
+
+bool loop_check_certificates(const struct config *config, bool warn,
+                             char ret_error[CONFIG_ERROR_MAX])
+{
+    struct loop_files files = {0};
+    const bool good = loop_open_certificates(config, &files, ret_error);
+    if (good && warn) {
+        print_warnings(config, &files);
+    }
+    loop_close_files(&files);
+    return good;
+}

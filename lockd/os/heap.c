@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * heap.c -- see heap.h.
+ */
+#include "lockd/os/heap.h"
+
+#include <malloc.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum {
+    PAGE_BYTES = 2 * 1024 * 1024,
+    LARGE_BYTES = 32 * 1024 * 1024, /* Growth from which a heap counts as large. */
+    STEP_BYTES = 64 * 1024 * 1024,
+    /* Setting the step ends the C library's own adaptation of this value.  Larger blocks come
+     * from the kernel, and return to it. */
+    MMAP_BYTES = 4 * 1024 * 1024,
+};
+
+static bool grow_in_large_steps(void)
+{
+#ifdef __GLIBC__
+    return getenv("GLIBC_TUNABLES") == NULL && mallopt(M_TOP_PAD, STEP_BYTES) == 1 &&
+           mallopt(M_TRIM_THRESHOLD, 2 * STEP_BYTES) == 1 &&
+           mallopt(M_MMAP_THRESHOLD, MMAP_BYTES) == 1;
+#else
+    return false;
+#endif
+}
+
+void heap_trim(void)
+{
+#ifdef __GLIBC__ /* musl returns free memory at once. */
+    (void)malloc_trim(0);
+#endif
+}
+
+void heap_use_large_pages(void)
+{
+    static uintptr_t done; /* End of the part of the heap that has been dealt with. */
+    static bool is_large, refused;
+    const uintptr_t end = (uintptr_t)sbrk(0);
+    if (done == 0 || end < done) {
+        done = end;
+    }
+    if (refused || end - done < (is_large ? PAGE_BYTES : LARGE_BYTES)) {
+        return;
+    }
+    is_large = is_large || grow_in_large_steps();
+    refused = !is_large;
+    const uintptr_t from = (done + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+    const uintptr_t to = end / PAGE_BYTES * PAGE_BYTES;
+    if (is_large && to > from) {
+        /* Where the kernel gives them only on request.  If that fails, small pages will do. */
+        (void)madvise((void *)from, to - from, MADV_HUGEPAGE);
+        done = to;
+    }
+}

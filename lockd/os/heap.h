@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * heap.h -- keeps the state of a large cell in large pages.
+ *
+ * It consists of millions of small allocations.  In pages of 4 KiB, a quarter of the time of a
+ * start goes into page faults and address translation.  The kernel uses pages of 2 MiB only
+ * where 2 MiB exist before they are touched, but the C library extends its heap in steps of
+ * 128 KiB.  So a large heap grows in larger steps here.  A small one doesn't, because large
+ * pages would only double its size.
+ */
+#ifndef LOCKD_OS_HEAP_H
+#define LOCKD_OS_HEAP_H
+
+/* Call this often while the state grows.  It is cheap.  Does nothing if the operator has set
+ * GLIBC_TUNABLES. */
+void heap_use_large_pages(void);
+
+/* Returns free memory to the kernel, which takes long if there is much. */
+void heap_trim(void);
+
+#endif

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * memory.h -- what a replica does when it has no memory left for something that it can't do
+ * without.
+ */
+#ifndef LOCKD_OS_MEMORY_H
+#define LOCKD_OS_MEMORY_H
+
+/* Logs the reason and ends the process.  The other replicas go on. */
+__attribute__((noreturn)) void memory_exhausted(void);
+
+#endif

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * shaker.c -- see shaker.h.
+ */
+#include "lockd/os/shaker.h"
+
+#include "lockd/os/bell.h"
+
+#include <assert.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+struct shaker_step {
+    struct shaker_step *next, *prev;
+    void *owner; /* NULL: it was abandoned.  Only the loop uses this. */
+    struct tls_stream *stream;
+    size_t received_size, content_size;
+    char bytes[]; /* What was received, and behind it the content. */
+};
+
+struct shaker {
+    struct ev_loop *loop;
+    shaker_done *done;
+    struct bell bell; /* Steps have ended. */
+    size_t count;
+    pthread_t thread;
+    bool has_thread;
+
+    pthread_mutex_t lock; /* Protects all fields below. */
+    pthread_cond_t changed;
+    struct shaker_step *begun, *ended;
+    bool stop;
+};
+
+/* -------------------------------------------------------------------- thread */
+
+static void run_step(struct shaker_step *step)
+{
+    step->content_size = tls_stream_receive(step->stream, step->bytes, step->received_size,
+                                            step->bytes + step->received_size);
+}
+
+static void *run(void *argument)
+{
+    struct shaker *s = argument;
+    pthread_setname_np(pthread_self(), "lockd-tls");
+    pthread_mutex_lock(&s->lock);
+    while (!s->stop) {
+        struct shaker_step *step = s->begun;
+        if (step == NULL) {
+            pthread_cond_wait(&s->changed, &s->lock);
+            continue;
+        }
+        DL_DELETE(s->begun, step);
+        pthread_mutex_unlock(&s->lock);
+        run_step(step);
+        pthread_mutex_lock(&s->lock);
+        DL_APPEND(s->ended, step);
+        bell_ring(&s->bell);
+    }
+    pthread_mutex_unlock(&s->lock);
+    return NULL;
+}
+
+static bool start_thread(struct shaker *s)
+{
+    sigset_t all, before;
+    sigfillset(&all); /* The loop's thread handles signals. */
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    s->has_thread = pthread_create(&s->thread, NULL, run, s) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return s->has_thread;
+}
+
+/* ---------------------------------------------------------------------- loop */
+
+static void free_step(struct shaker *s, struct shaker_step *step)
+{
+    if (step->owner == NULL) {
+        tls_stream_free(step->stream);
+    }
+    free(step);
+    s->count--;
+}
+
+static void on_ended(void *context)
+{
+    struct shaker *s = context;
+    pthread_mutex_lock(&s->lock);
+    struct shaker_step *ended = s->ended;
+    s->ended = NULL;
+    pthread_mutex_unlock(&s->lock);
+    while (ended != NULL) {
+        struct shaker_step *step = ended;
+        DL_DELETE(ended, step);
+        if (step->owner != NULL) { /* This may abandon later steps. */
+            s->done(step->owner, step->bytes + step->received_size, step->content_size);
+        }
+        free_step(s, step);
+    }
+}
+
+struct shaker *shaker_new(struct ev_loop *loop, shaker_done *done)
+{
+    struct shaker *s = calloc(1, sizeof *s);
+    if (s == NULL) {
+        return NULL;
+    }
+    s->loop = loop;
+    s->done = done;
+    s->bell.heard = on_ended;
+    s->bell.context = s;
+    if (!bell_open(&s->bell)) {
+        free(s);
+        return NULL;
+    }
+    pthread_mutex_init(&s->lock, NULL);
+    pthread_cond_init(&s->changed, NULL);
+    bell_start(&s->bell, loop);
+    return s;
+}
+
+static void free_all(struct shaker *s, struct shaker_step *steps)
+{
+    while (steps != NULL) {
+        struct shaker_step *step = steps;
+        assert(step->owner == NULL);
+        DL_DELETE(steps, step);
+        free_step(s, step);
+    }
+}
+
+void shaker_free(struct shaker *s)
+{
+    if (s == NULL) {
+        return;
+    }
+    if (s->has_thread) {
+        pthread_mutex_lock(&s->lock);
+        s->stop = true;
+        pthread_cond_signal(&s->changed);
+        pthread_mutex_unlock(&s->lock);
+        pthread_join(s->thread, NULL);
+    }
+    free_all(s, s->begun);
+    free_all(s, s->ended);
+    bell_stop(&s->bell, s->loop);
+    bell_close(&s->bell);
+    pthread_cond_destroy(&s->changed);
+    pthread_mutex_destroy(&s->lock);
+    free(s);
+}
+
+struct shaker_step *shaker_begin(struct shaker *s, struct tls_stream *stream,
+                                 const void *received, size_t size, void *owner)
+{
+    assert(size <= SHAKER_BYTES_MAX);
+    struct shaker_step *step = malloc(sizeof *step + size + size + TLS_HELD_MAX);
+    if (step == NULL) {
+        return NULL;
+    }
+    *step = (struct shaker_step){.owner = owner, .stream = stream, .received_size = size};
+    memcpy(step->bytes, received, size);
+    s->count++;
+    const bool waits = s->has_thread || start_thread(s);
+    if (!waits) {
+        run_step(step); /* Slower, but no client is turned away. */
+    }
+    pthread_mutex_lock(&s->lock);
+    if (waits) {
+        DL_APPEND(s->begun, step);
+        pthread_cond_signal(&s->changed);
+    } else {
+        DL_APPEND(s->ended, step);
+        bell_ring(&s->bell);
+    }
+    pthread_mutex_unlock(&s->lock);
+    return step;
+}
+
+void shaker_abandon(struct shaker_step *step)
+{
+    step->owner = NULL;
+}
+
+size_t shaker_count(const struct shaker *s)
+{
+    return s->count;
+}

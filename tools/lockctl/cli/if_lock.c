@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * if_lock.c -- --if-lock, by which a write depends on a lock.
+ *
+ * The cell checks a sequencer, which stands for one holding.  lockctl itself has no session
+ * that could hold a lock, but may run under `lockctl lock`, which sets LOCKD_SEQUENCERS and
+ * LOCKD_SEQUENCER.  So a name stands for the sequencer that is found there.
+ */
+#include "tools/lockctl/output/text.h"
+#include "tools/lockctl/lockctl.h"
+
+#include <getopt.h>
+#include <stdlib.h>
+
+static bool is_sequencer(struct wire_text text, struct wire_text *ret_name)
+{
+    enum wire_mode mode;
+    uint64_t token;
+    return wire_parse_sequencer(text, ret_name, &mode, &token) && token != 0;
+}
+
+/* Finds the lock among sequencers, one a line.  malloc'ed; NULL: it isn't there. */
+static char *find_sequencer(const char *lines, const char *name)
+{
+    for (const char *at = lines; at != NULL && *at != 0; at += *at == '\n') {
+        const struct wire_text line = {.data = at, .size = strcspn(at, "\n")};
+        struct wire_text found;
+        if (is_sequencer(line, &found) &&
+            text_equals(below_cell(found), below_cell(text_of(name)))) {
+            return strndup(line.data, line.size);
+        }
+        at += line.size;
+    }
+    return NULL;
+}
+
+const char *take_if_lock(struct lockctl *ctl)
+{
+    struct wire_text found;
+    if (is_sequencer(text_of(optarg), &found)) {
+        ctl->if_held = optarg;
+        return optarg;
+    }
+    char *name = full_name(ctl, optarg);
+    if (name == NULL) {
+        return NULL;
+    }
+    free(ctl->found_held); /* The option may be repeated. */
+    ctl->found_held = find_sequencer(getenv("LOCKD_SEQUENCERS"), name);
+    if (ctl->found_held == NULL) {
+        ctl->found_held = find_sequencer(getenv("LOCKD_SEQUENCER"), name);
+    }
+    ctl->if_held = ctl->found_held;
+    if (ctl->if_held == NULL) {
+        usage_error(ctl,
+                    "--if-lock: this doesn't run in the CMD of lockctl lock %s; elsewhere, "
+                    "give the sequencer, which lockctl lock prints",
+                    optarg);
+    }
+    free(name);
+    return ctl->if_held;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * cell_calls.h -- requests of the protocol to a cell's master, or to a chosen replica.
+ *
+ * Operators need the status of every replica, above all when there is no master.  So there is a
+ * raw client of liblockd for each endpoint, and one that finds the master.
+ */
+#ifndef TOOLS_LOCKCTL_CLIENT_CELL_CALLS_H
+#define TOOLS_LOCKCTL_CLIENT_CELL_CALLS_H
+
+#include "libclient/driver/raw.h"
+#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/output/text.h"
+
+enum {
+    CELL_ENDPOINTS_MAX =
+        ENGINE_ENDPOINTS_MAX,             /* Given by the user, or learned from replicas. */
+    CELL_MASTER = CELL_ENDPOINTS_MAX + 1, /* In place of an endpoint: wherever it is. */
+    CELL_ADDRESS_MAX = ENGINE_ADDRESS_MAX,
+    CELL_WHY_MAX = ENGINE_ERROR_TEXT_MAX,
+    CELL_PATIENCE_MS = 1000, /* For a replica's reply, if the command can do without it. */
+};
+
+struct cell;
+
+/* Connects with the options of `ctl`, which is borrowed.  NULL: the endpoints are malformed, or
+ * out of memory. */
+struct cell *cell_new(const struct lockctl *ctl, const char *endpoints, bool with_credential);
+void cell_free(struct cell *c);
+
+/* First those that the user gave, then those that cell_learn() has added. */
+size_t cell_endpoint_count(const struct cell *c);
+const char *cell_endpoint(const struct cell *c, size_t endpoint);
+
+/* Adds the members' addresses to the endpoints. */
+void cell_learn(struct cell *c, const struct wire_status *status);
+
+/* Has the user given a local socket first? */
+bool cell_is_local(const struct cell *c);
+
+enum cell_outcome {
+    CELL_NOT_SENT, /* It was not executed. */
+    CELL_LOST,     /* It was sent, and may have been executed. */
+    CELL_ANSWERED, /* The reply is a result or an error. */
+};
+
+/* Sends a request, and waits for the reply.  A request to CELL_MASTER waits for a master until
+ * the deadline, unless that is hopeless.  The reply is valid until the next one from any
+ * endpoint; if there is none, see cell_trouble(). */
+enum cell_outcome cell_call(struct cell *c, size_t endpoint, const struct wire_request *request,
+                            uint64_t deadline_ms, struct wire_reply *ret_reply);
+
+/* The same in steps, for several endpoints in parallel.  The request is borrowed until
+ * cell_end(), which abandons it if it is still under way.  cell_await() returns an endpoint
+ * whose request is over; CELL_ENDPOINTS_MAX: none by `until_ms`, or none was begun. */
+void cell_begin(struct cell *c, size_t endpoint, const struct wire_request *request,
+                uint64_t deadline_ms);
+size_t cell_await(struct cell *c, uint64_t until_ms);
+enum cell_outcome cell_end(struct cell *c, size_t endpoint, struct wire_reply *ret_reply);
+
+/* The line that the last reply was parsed from, valid as long as the reply. */
+struct wire_text cell_reply_line(const struct cell *c);
+
+/* Why the last request got no reply; empty: it got one.  For CELL_MASTER it begins with the
+ * address that has failed. */
+const char *cell_trouble(const struct cell *c, size_t endpoint);
+
+/* Is the reason one that a retry doesn't remove, such as a certificate? */
+bool cell_is_refused(const struct cell *c, size_t endpoint);
+
+/* If the user has given a follower's local socket, requests to CELL_MASTER go to the master's
+ * port if that lets the client in.  The client has another principal there.  Returns "replica N
+ * at ADDRESS" once that has happened; otherwise "". */
+const char *cell_detour(const struct cell *c);
+
+/* Receives the master's notifications, each borrowed until this returns.  The end of the
+ * connection is a WIRE_WATCH_END. */
+typedef void cell_notified(void *context, const struct wire_notification *notification);
+void cell_set_notified(struct cell *c, cell_notified *notified, void *context);
+
+#endif

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * cell_rows.c -- see cell_rows.h.
+ */
+#include "tools/lockctl/client/cell_rows.h"
+
+#include <stdio.h>
+
+struct wire_text cell_row_role(const struct cell_row *row)
+{
+    const struct wire_status *status = row->status;
+    const bool learner = row->member != NULL && row->member->learner;
+    if (!status->stateless && !learner) {
+        return status->role;
+    }
+    return text_of(status->receiving > 0 ? "receiving"
+                   : status->stateless   ? "stateless"
+                                         : "learner");
+}
+
+static void list_endpoint(const struct cell_status *s, const struct cell *cell, size_t i,
+                          struct cell_row *row)
+{
+    const struct view *view = &s->views[i];
+    const char *endpoint = cell_endpoint(cell, i);
+    *row = (struct cell_row){.replica = 0};
+    snprintf(row->endpoint, sizeof row->endpoint, "%s", endpoint);
+    if (!view->answered) {
+        row->member = cell_status_member_at(s->master, endpoint);
+        row->replica = row->member == NULL ? 0 : row->member->id;
+        snprintf(row->trouble, sizeof row->trouble, "%s", view->trouble);
+    } else if (cell_status_is_foreign(s->master, view->status)) {
+        snprintf(row->trouble, sizeof row->trouble, "belongs to another cell, %.*s",
+                 width(view->status->cell), view->status->cell.data);
+    } else {
+        row->status = view->status;
+        row->replica = view->status->replica;
+        row->member = cell_status_member(s->master, row->replica);
+    }
+}
+
+static bool has_row(const struct cell_row *rows, size_t count, const struct wire_member *member)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (rows[i].member == member) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A member for which lockctl knows no endpoint. */
+static void list_unreachable(const struct wire_member *member, struct cell_row *row)
+{
+    *row = (struct cell_row){.replica = member->id, .member = member};
+    snprintf(row->endpoint, sizeof row->endpoint, "%.*s", width(member->peer),
+             member->peer.data);
+    snprintf(row->trouble, sizeof row->trouble, "%s",
+             member->heard
+                 ? "its client address is not known, but the master has contact with it"
+                 : "the master has no contact with it");
+}
+
+size_t cell_rows_list(const struct cell_status *s, const struct cell *cell,
+                      struct cell_row ret_rows[CELL_ROWS_MAX])
+{
+    size_t count = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        if (!s->views[i].duplicate || cell_status_is_foreign(s->master, s->views[i].status)) {
+            list_endpoint(s, cell, i, &ret_rows[count]);
+            count++;
+        }
+    }
+    const size_t listed = count;
+    for (uint32_t i = 0; s->master != NULL && i < s->master->members_count; i++) {
+        const struct wire_member *member = &s->master->members[i];
+        if (count < CELL_ROWS_MAX && !has_row(ret_rows, listed, member)) {
+            list_unreachable(member, &ret_rows[count]);
+            count++;
+        }
+    }
+    return count;
+}

@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * acl_tree.c -- see acl_tree.h.
+ *
+ * Many nodes are in progress at a time.  Each goes through these steps:
+ *
+ *     GET its names --> SET them if they differ --> LIST a directory, page by page
+ *
+ * A directory is listed only after its names are set.  So a node that is created meanwhile
+ * either inherits the new names or is in the list.  tree/walk.c reads ahead, so it
+ * can't promise that.
+ *
+ * A client that gives a directory a read list without itself can't list it afterwards.  Then
+ * directories are set *late*: when all nodes in them are done, and a further listing shows no
+ * new one.  An interrupted run can still be repeated, because it has closed only finished
+ * directories.
+ *
+ * The writes belong to a session, so a fail-over doesn't interrupt them.
+ */
+#include "tools/lockctl/commands/acl/acl_tree.h"
+
+#include "tools/lockctl/tree/walk.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+enum {
+    ATTEMPTS_MAX = 4, /* To set a node that other clients change. */
+    LISTINGS_MAX = 8, /* Of a late directory in which other clients create nodes. */
+};
+
+enum step { STEP_GET, STEP_SET, STEP_LIST };
+
+struct task {
+    struct task *prev, *next; /* In one of the lists of the run. */
+    struct call call;
+    enum step step;
+    char *name;
+    bool is_directory;   /* And what is below it isn't left out. */
+    uint64_t generation; /* Of its names, before they were read; or LOCKD_ANY. */
+    uint32_t attempts;
+    unsigned marks_above, marks;  /* Of `decide`: its directory's, and its own. */
+    struct lockd_answer *present; /* Of GET. */
+    struct lockd_acl wanted;
+    char *after;         /* The last name that was listed. */
+    struct task *parent; /* A late directory that waits for this task; NULL: none. */
+
+    /* Of a late directory. */
+    bool late;
+    bool found_new;    /* In this listing. */
+    uint32_t listings; /* That are complete. */
+    uint64_t left;     /* Its unfinished nodes, and one while it is being listed. */
+    uint64_t listed;   /* Nodes in this listing. */
+    uint64_t since;    /* The previous listing had all nodes up to this revision... */
+    uint64_t revision; /* ...and this one has them up to here. */
+};
+
+struct run {
+    struct acl_tree *tree;
+    struct calls calls;
+    struct lockd_session *session;
+    struct task *waiting; /* A stack, so that only a few pages are in memory. */
+    struct task *running; /* In the order in which they were sent. */
+    struct task *parked;  /* Late directories that wait for their nodes. */
+    size_t running_count;
+    uint64_t found;
+    enum { READ_UNKNOWN, READ_KEPT, READ_LOST } read; /* This client's, on a changed node. */
+};
+
+/* ----------------------------------------------------------------------- tasks */
+
+static void push(struct run *r, struct task *t, enum step step)
+{
+    t->step = step;
+    DL_PREPEND(r->waiting, t);
+}
+
+/* Takes ownership of `name`. */
+static void add_task(struct run *r, char *name, const struct lockd_entry *entry,
+                     unsigned marks_above, struct task *parent)
+{
+    struct task *t = batch_allocate(sizeof *t);
+    t->name = name;
+    t->is_directory = entry->stat.kind == LOCKD_DIRECTORY;
+    t->generation = entry->denied ? LOCKD_ANY : entry->stat.acl_generation;
+    t->marks_above = marks_above;
+    t->parent = parent;
+    if (parent != NULL) {
+        parent->left++;
+    }
+    r->found++;
+    push(r, t, STEP_GET);
+}
+
+static void free_task(struct task *t)
+{
+    call_clear(&t->call);
+    lockd_answer_free(t->present);
+    free(t->after);
+    free(t->name);
+    free(t);
+}
+
+static void free_tasks(struct task *first)
+{
+    for (struct task *next; first != NULL; first = next) {
+        next = first->next;
+        free_task(first);
+    }
+}
+
+/* One of the things that a late directory waits for is done. */
+static void release(struct run *r, struct task *directory)
+{
+    if (--directory->left > 0) {
+        return;
+    }
+    DL_DELETE(r->parked, directory);
+    const bool again = directory->found_new && ++directory->listings < LISTINGS_MAX;
+    push(r, directory, again ? STEP_LIST : STEP_SET);
+}
+
+static void finish(struct run *r, struct task *t)
+{
+    if (t->parent != NULL) {
+        release(r, t->parent);
+    }
+    free_task(t);
+}
+
+static void fail(struct run *r, const struct task *t)
+{
+    /* A node that is missing was deleted by another client, or was ephemeral. */
+    if (t->call.rc != LOCKD_E_NO_NODE && t->call.rc != LOCKD_E_WRONG_KIND) {
+        batch_failed(&r->tree->batch, t->name, t->call.rc, t->call.answer, /* creates= */ false);
+    }
+}
+
+static struct lockd_op op_of(const struct run *r, const char *name, const struct lockd_acl *acl)
+{
+    return (struct lockd_op){.size = sizeof(struct lockd_op),
+                             .type = LOCKD_SET_ACL,
+                             .name = name,
+                             .acl = acl,
+                             .if_held = r->tree->ctl->if_held};
+}
+
+static enum lockd_rc send_step(const struct run *r, struct task *t)
+{
+    struct lockd_client *client = r->tree->ctl->client;
+    const int timeout_ms = (int)r->tree->ctl->timeout_ms;
+    if (t->step == STEP_GET) {
+        return lockd_get_acl_async(client, t->name, /* options= */ NULL, timeout_ms, call_done,
+                                   &t->call);
+    }
+    if (t->step == STEP_LIST) {
+        return lockd_list_async(client, t->name, t->after, /* limit= */ 0, /* options= */ NULL,
+                                timeout_ms, call_done, &t->call);
+    }
+    struct lockd_op op = op_of(r, t->name, &t->wanted);
+    op.generation_given = t->generation != LOCKD_ANY;
+    op.if_generation = op.generation_given ? t->generation : 0;
+    return lockd_write_async(client, r->session, &op, timeout_ms, call_done, &t->call);
+}
+
+/* ----------------------------------------------------------------------- steps */
+
+/* Finds out by trying whether this client can still read a directory that has the new list:
+ * it may have no right to read the lists themselves. */
+static void try_read_list(struct run *r, struct task *t)
+{
+    struct lockd_client *client = r->tree->ctl->client;
+    const int timeout_ms = (int)r->tree->ctl->timeout_ms;
+    struct lockd_acl acl = {.read = t->wanted.read};
+    const struct lockd_op op = op_of(r, t->name, &acl);
+    if (lockd_write(client, r->session, &op, timeout_ms, /* ret_answer= */ NULL) != LOCKD_OK) {
+        return; /* SET reports the reason. */
+    }
+    t->generation = LOCKD_ANY;
+    if (lockd_stat_node(client, t->name, /* options= */ NULL, timeout_ms,
+                        /* ret_answer= */ NULL) == LOCKD_OK) {
+        r->read = READ_KEPT;
+        return;
+    }
+    r->read = READ_LOST;
+    acl.read = t->present->acl->read;
+    /* If this fails, LIST reports the directory. */
+    (void)lockd_write(client, r->session, &op, timeout_ms, /* ret_answer= */ NULL);
+}
+
+static const char *if_different(const char *wanted, const char *present)
+{
+    return wanted != NULL && strcmp(wanted, present) != 0 ? wanted : NULL;
+}
+
+static void descend(struct run *r, struct task *t)
+{
+    if (t->is_directory && !t->late) {
+        push(r, t, STEP_LIST);
+    } else {
+        finish(r, t);
+    }
+}
+
+static void take_names(struct run *r, struct task *t)
+{
+    if (t->call.rc != LOCKD_OK) {
+        fail(r, t);
+        finish(r, t);
+        return;
+    }
+    lockd_answer_free(t->present);
+    t->present = t->call.answer;
+    t->call.answer = NULL;
+    const struct lockd_acl *present = t->present->acl;
+    struct lockd_acl wanted = {.read = NULL};
+    t->marks = t->marks_above;
+    t->is_directory &= r->tree->decide(r->tree, t->name, present, &t->marks, &wanted);
+    t->wanted = (struct lockd_acl){.read = if_different(wanted.read, present->read),
+                                   .write = if_different(wanted.write, present->write),
+                                   .change = if_different(wanted.change, present->change)};
+    if (t->wanted.read == NULL && t->wanted.write == NULL && t->wanted.change == NULL) {
+        r->tree->unchanged++;
+        descend(r, t);
+        return;
+    }
+    const bool may_close = t->is_directory && t->wanted.read != NULL && !t->late;
+    if (may_close && r->read == READ_UNKNOWN) {
+        try_read_list(r, t);
+    }
+    t->late |= may_close && r->read == READ_LOST;
+    push(r, t, may_close && t->late ? STEP_LIST : STEP_SET);
+}
+
+static void take_outcome(struct run *r, struct task *t)
+{
+    const enum lockd_rc rc = t->call.rc;
+    /* For a node that has vanished, the rights of its directory decide, and may deny. */
+    const bool unclear = rc == LOCKD_E_CONFLICT || (rc == LOCKD_E_DENIED && t->attempts == 0);
+    if (unclear && ++t->attempts < ATTEMPTS_MAX) {
+        t->generation = rc == LOCKD_E_CONFLICT && t->call.answer->has_stat
+                            ? t->call.answer->stat.acl_generation
+                            : t->generation;
+        push(r, t, STEP_GET);
+        return;
+    }
+    if (rc != LOCKD_OK) {
+        fail(r, t);
+    } else {
+        r->tree->changed++;
+    }
+    if (rc == LOCKD_OK && t->late &&
+        (t->found_new || t->call.answer->stat.children > t->listed)) {
+        batch_refuse(&r->tree->batch, t->name, EXIT_CONFLICT,
+                     "nodes that were created in it meanwhile may have the old lists; repeat the "
+                     "command as a principal on the new read list");
+    }
+    descend(r, t);
+}
+
+static void add_entries(struct run *r, struct task *t, const struct lockd_answer *answer)
+{
+    for (size_t i = answer->entries_count; i-- > 0;) {
+        const struct lockd_entry *entry = &answer->entries[i];
+        /* A node that this client has closed meanwhile has no revision. */
+        if (t->listings > 0 && entry->stat.revision <= t->since) {
+            continue;
+        }
+        char *name = batch_join(t->name, entry->name);
+        if (r->tree->omits_acl && name_is_acl(name)) {
+            free(name);
+            continue;
+        }
+        t->found_new = true;
+        add_task(r, name, entry, t->marks, t->late ? t : NULL);
+    }
+}
+
+static void take_page(struct run *r, struct task *t)
+{
+    const struct lockd_answer *answer = t->call.answer;
+    const bool listed = t->call.rc == LOCKD_OK;
+    const bool more = listed && answer->more && answer->entries_count > 0;
+    if (t->after == NULL) {
+        t->left = 1;
+        t->listed = 0;
+        t->found_new = false;
+        t->since = t->revision;
+        t->revision = listed ? answer->revision : 0;
+    }
+    free(t->after);
+    t->after = NULL;
+    if (more) {
+        t->after = batch_join("", answer->entries[answer->entries_count - 1].name);
+        push(r, t, STEP_LIST);
+    }
+    if (listed) {
+        t->listed += answer->entries_count;
+        add_entries(r, t, answer);
+    } else if (t->call.rc == LOCKD_E_DENIED) {
+        batch_refuse(&r->tree->batch, t->name, EXIT_DENIED,
+                     "you may not read this directory, so the nodes in it were not checked");
+        t->listed = UINT64_MAX;
+    } else {
+        fail(r, t);
+    }
+    if (!more && t->late) {
+        DL_APPEND(r->parked, t);
+        release(r, t);
+    } else if (!more) {
+        finish(r, t);
+    }
+}
+
+/* ------------------------------------------------------------------------- run */
+
+static void send_waiting(struct run *r)
+{
+    while (r->waiting != NULL && r->running_count < CALLS_MAX) {
+        struct task *t = r->waiting;
+        DL_DELETE(r->waiting, t);
+        DL_APPEND(r->running, t);
+        r->running_count++;
+        call_clear(&t->call);
+        call_init(&t->call, &r->calls);
+        call_begun(&t->call, send_step(r, t));
+    }
+}
+
+static void take_oldest(struct run *r)
+{
+    struct task *t = r->running;
+    call_wait(&t->call);
+    DL_DELETE(r->running, t);
+    r->running_count--;
+    if (t->step == STEP_GET) {
+        take_names(r, t);
+    } else if (t->step == STEP_SET) {
+        take_outcome(r, t);
+    } else {
+        take_page(r, t);
+    }
+    batch_progress(&r->tree->batch, r->tree->changed + r->tree->unchanged, r->found);
+}
+
+/* Adds the task of the tree's root, or reports why there is none. */
+static void begin(struct run *r, const char *name)
+{
+    struct lockctl *ctl = r->tree->ctl;
+    const int timeout_ms = (int)ctl->timeout_ms;
+    struct lockd_answer *answer = NULL;
+    struct lockd_entry root = {.stat.kind = LOCKD_DIRECTORY, .denied = true};
+    enum lockd_rc rc = lockd_stat_node(ctl->client, name, /* options= */ NULL, timeout_ms, &answer);
+    if (rc == LOCKD_OK) {
+        root = (struct lockd_entry){.stat = answer->stat};
+    } else if (rc == LOCKD_E_DENIED) { /* The right to change it is enough. */
+        lockd_answer_free(answer);
+        rc = lockd_get_acl(ctl->client, name, /* options= */ NULL, timeout_ms, &answer);
+    }
+    if (rc == LOCKD_OK) {
+        rc = opening_result(
+            lockd_session_open(ctl->client, /* options= */ NULL, timeout_ms, &r->session));
+    }
+    if (rc == LOCKD_OK) {
+        add_task(r, batch_join(name, ""), &root, /* marks_above= */ 0, /* parent= */ NULL);
+    } else {
+        batch_failed(&r->tree->batch, name, rc, answer, /* creates= */ false);
+    }
+    lockd_answer_free(answer);
+}
+
+void acl_tree_run(struct acl_tree *tree, const char *name)
+{
+    struct run r = {.tree = tree, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
+    calls_begin(&r.calls, tree->ctl);
+    begin(&r, name);
+    while ((r.waiting != NULL || r.running != NULL) && !tree->batch.stopped) {
+        send_waiting(&r);
+        take_oldest(&r);
+    }
+    if (r.session != NULL && !tree->batch.stopped) {
+        lockd_session_close(r.session, (int)tree->ctl->timeout_ms);
+    }
+    if (tree->batch.stopped) { /* calls_end() may free the client, and its sessions with it. */
+        lockd_session_free(tree->ctl->session);
+        tree->ctl->session = NULL;
+    }
+    calls_end(&r.calls);
+    free_tasks(r.waiting);
+    free_tasks(r.running);
+    free_tasks(r.parked);
+}
+
+/* ---------------------------------------------------------------------- set -r */
+
+/* Credentials and the list of operators count only while one list protects both writes and
+ * changes in acl/.  To separate the two would lock clients out, perhaps this one. */
+static bool separates_protection(const char *name, const struct lockd_acl *present,
+                                 const struct lockd_acl *wanted)
+{
+    return name_is_acl(name) && present->write[0] != 0 &&
+           strcmp(present->write, present->change) == 0 &&
+           strcmp(wanted->write != NULL ? wanted->write : present->write,
+                  wanted->change != NULL ? wanted->change : present->change) != 0;
+}
+
+static bool decide_given(struct acl_tree *tree, const char *name,
+                         const struct lockd_acl *present, unsigned *marks,
+                         struct lockd_acl *ret_wanted)
+{
+    (void)marks;
+    *ret_wanted = *(const struct lockd_acl *)tree->context;
+    if (separates_protection(name, present, ret_wanted)) {
+        ret_wanted->write = ret_wanted->change = NULL;
+        if (strcmp(strrchr(name, '/'), "/acl") == 0) {
+            print_error(tree->ctl, name,
+                        "the nodes here keep their write and change list: credentials count "
+                        "only if both are the same");
+        }
+    }
+    return true;
+}
+
+enum exit_code acl_set_tree(struct lockctl *ctl, const char *name, const struct lockd_acl *acl)
+{
+    struct acl_tree tree = {.ctl = ctl, .decide = decide_given, .context = acl};
+    batch_begin(&tree.batch, ctl);
+    acl_tree_run(&tree, name);
+    const enum exit_code code = batch_end(&tree.batch, /* repeat= */ tree.changed > 0);
+    if (ctl->output == OUTPUT_JSON) {
+        printf("{\"changed\":%" PRIu64 ",\"unchanged\":%" PRIu64 ",\"failed\":%" PRIu64 "}\n",
+               tree.changed, tree.unchanged, tree.batch.failures);
+    } else if (tree.changed + tree.unchanged > 0) {
+        printf("%s: nodes: %" PRIu64 " changed, %" PRIu64 " unchanged\n", name, tree.changed,
+               tree.unchanged);
+    }
+    return code;
+}

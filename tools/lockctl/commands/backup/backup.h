@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup.h -- what lockctl backup requests from a cell.  Each function prints why it fails.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
+#define TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
+
+#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/commands/backup/file.h"
+
+struct backup_fetched {
+    struct backup_facts facts;
+    uint64_t bytes; /* Of the rows. */
+    size_t source;  /* The endpoint that has sent them. */
+};
+
+/* Adds the rows of a snapshot to `file`.  If no master confirms that the snapshot has all
+ * writes acknowledged before the call, this sets `facts.maybe_old`, or with `only_current`
+ * fails. */
+enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
+                            bool only_current, struct backup_fetched *ret_fetched);
+
+/* Reports a good backup to the endpoint that has sent it.  A failure doesn't fail the backup.
+ */
+void backup_report(struct admin_request *a, size_t source, uint64_t age_ms);
+
+/* Reports a good backup of the cell with this id to any of its replicas. */
+enum exit_code backup_report_anywhere(struct admin_request *a, const char *cell_id,
+                                      uint64_t age_ms);
+
+#endif

@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * command.c -- lockctl backup: its options, where the backup goes, and its output.
+ *
+ *     backup.c             fetches a snapshot, and reports a good backup to the cell
+ *     file.c        writes it to a file or to standard output
+ *     file_check.c  --verify
+ *     folder.c      --keep
+ *
+ * A backup is *good* once it is verified, has all writes from before its start, and is on disk.
+ * Only a good one is reported to the cell, and only a good one displaces older ones.
+ */
+#include "tools/lockctl/commands/backup/backup.h"
+#include "tools/lockctl/commands/backup/file_check.h"
+#include "tools/lockctl/commands/backup/folder.h"
+#include "tools/lockctl/os/clock.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { DISK_RESERVE_MIB = 64 }; /* The default of "disk_reserve_mib" in lockd.conf. */
+
+struct options {
+    bool verify, record;
+    uint64_t keep; /* 0: the argument is a file. */
+    uint64_t disk_reserve_mib;
+};
+
+static uint64_t wall_ms(void)
+{
+    return clock_us(CLOCK_REALTIME) / 1000;
+}
+
+static const char *shown_name(const char *file, const char *standard)
+{
+    return strcmp(file, "-") == 0 ? standard : file;
+}
+
+/* ---------------------------------------------------------------------- options */
+
+static json_t *load_config(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return NULL;
+    }
+    (void)!fscanf(file, "\xef\xbb\xbf"); /* lockd skips a byte order mark too. */
+    json_t *config = json_loadf(file, JSON_REJECT_DUPLICATES, /* error= */ NULL);
+    fclose(file);
+    errno = 0;
+    return config;
+}
+
+/* Takes the local socket and the disk's reserve from a replica's configuration. */
+static bool take_config(struct lockctl *ctl, const char *path, struct options *o)
+{
+    static char endpoint[PATH_MAX];
+    json_t *config = load_config(path);
+    const int error = errno;
+    const char *socket = NULL, *data_dir = NULL;
+    json_int_t reserve = DISK_RESERVE_MIB;
+    const bool valid =
+        json_unpack(config, "{s:s, s?s, s?I}", "data_dir", &data_dir, "local_socket", &socket,
+                    "disk_reserve_mib", &reserve) == 0 &&
+        reserve >= 0 && reserve <= UINT32_MAX;
+    const bool usable = valid && (socket == NULL || socket[0] != '\0');
+    if (usable) {
+        snprintf(endpoint, sizeof endpoint, "unix:%s%s", socket != NULL ? socket : data_dir,
+                 socket != NULL ? "" : "/lockd.sock");
+        ctl->endpoints = endpoint;
+        ctl->ca = ctl->cert = ctl->key = ctl->tls_name = ctl->credential = NULL;
+        ctl->has_new_options = true;
+        o->disk_reserve_mib = (uint64_t)reserve;
+    } else if (valid) {
+        usage_error(ctl, "--config: this replica has no local socket; set \"local_socket\"");
+    } else {
+        usage_error(ctl, "--config: %s",
+                    error != 0
+                        ? strerror(error)
+                        : "this isn't a replica's configuration; try lockd --check-config");
+    }
+    json_decref(config);
+    return usable;
+}
+
+/* --verify must work whatever the environment says about a cell. */
+static void use_no_client(struct lockctl *ctl)
+{
+    static struct command command;
+    command = *ctl->command;
+    command.driver = NO_CLIENT;
+    ctl->command = &command;
+}
+
+static bool take_options(struct lockctl *ctl, int argc, char **argv, struct options *o)
+{
+    static const struct option options[] = {OPTIONS_LATER,
+                                            {"verify", no_argument, NULL, 'y'},
+                                            {"record", no_argument, NULL, 'd'},
+                                            {"keep", required_argument, NULL, 'p'},
+                                            {"config", required_argument, NULL, 'g'},
+                                            OPTIONS_END};
+    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
+        if (option == 'y') {
+            o->verify = true;
+            use_no_client(ctl);
+        } else if (option == 'd') {
+            o->record = true;
+        } else if (option == 'p' ? !take_number(ctl, "--keep", /* min= */ 1, &o->keep)
+                                 : !take_config(ctl, optarg, o)) {
+            return false;
+        }
+    }
+    const int count = argc - optind;
+    const char *wrong = NULL;
+    if (o->verify + o->record + (o->keep > 0) > 1) {
+        wrong = "only one of --verify, --record and --keep is possible";
+    } else if (o->keep > 0 && (count != 1 || strcmp(argv[optind], "-") == 0)) {
+        wrong = "one DIRECTORY is expected after --keep N";
+    } else if (count == 0 || (count > 1 && !o->verify) || argv[optind][0] == '\0') {
+        wrong = "one FILE is expected";
+    }
+    if (wrong != NULL) {
+        usage_error(ctl, "%s", wrong);
+    }
+    return wrong == NULL;
+}
+
+/* ------------------------------------------------------------ --verify, --record */
+
+static void print_summary(const struct lockctl *ctl, const char *file,
+                          const struct backup_summary *s)
+{
+    char made[32];
+    time_text(s->head.made_ms, made);
+    if (ctl->output == OUTPUT_JSON) {
+        printf("{\"cell\":\"%s\",\"cell_id\":\"%s\",\"slot\":%" PRIu64 ",\"revision\":%" PRIu64
+               ",\"made_ms\":%" PRIu64 ",\"nodes\":%" PRIu64 ",\"file_bytes\":%" PRIu64
+               ",\"maybe_old\":%s}\n",
+               s->head.cell, s->head.cell_id, s->head.slot, s->revision, s->head.made_ms,
+               s->nodes, s->file_bytes, s->head.maybe_old ? "true" : "false");
+    } else {
+        printf("%s is intact: the cell %s as of revision %" PRIu64 ", made %s, %" PRIu64
+               " nodes, %" PRIu64 " bytes\n",
+               shown_name(file, "standard input"), s->head.cell, s->revision, made, s->nodes,
+               s->file_bytes);
+    }
+    if (s->head.maybe_old) {
+        print_error(ctl, /* name= */ NULL,
+                    "no master served when it was made, so writes before that may be missing");
+    }
+}
+
+static enum exit_code verify(const struct lockctl *ctl, const char *file,
+                             struct backup_summary *ret_summary)
+{
+    static const enum exit_code codes[] = {[BACKUP_GOOD] = EXIT_DONE,
+                                           [BACKUP_BAD] = EXIT_CONFLICT,
+                                           [BACKUP_MISSING] = EXIT_NO_NODE,
+                                           [BACKUP_DENIED] = EXIT_DENIED,
+                                           [BACKUP_UNKNOWN] = EXIT_OTHER};
+    char why[BACKUP_WHY_MAX];
+    const enum backup_verdict verdict = backup_check(file, wall_ms(), ret_summary, why);
+    if (verdict == BACKUP_GOOD) {
+        print_summary(ctl, file, ret_summary);
+    } else {
+        print_error(ctl, /* name= */ NULL, "%s", why);
+    }
+    return codes[verdict];
+}
+
+static enum exit_code verify_all(const struct lockctl *ctl, int count, char **files)
+{
+    enum exit_code first_failure = EXIT_DONE;
+    for (int i = 0; i < count; i++) {
+        struct backup_summary summary;
+        const enum exit_code code = verify(ctl, files[i], &summary);
+        first_failure = first_failure != EXIT_DONE ? first_failure : code;
+    }
+    return first_failure;
+}
+
+static enum exit_code record(const struct lockctl *ctl, const char *file)
+{
+    struct backup_summary summary;
+    struct admin_request a;
+    enum exit_code code = verify(ctl, file, &summary);
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    if (summary.head.maybe_old) {
+        return EXIT_MAYBE_OLD;
+    }
+    if (!admin_request_begin(&a, ctl)) {
+        return EXIT_OTHER;
+    }
+    const uint64_t now_ms = wall_ms(), made_ms = summary.head.made_ms;
+    code = backup_report_anywhere(&a, summary.head.cell_id,
+                                  now_ms > made_ms ? now_ms - made_ms : 0);
+    admin_request_end(&a);
+    return code;
+}
+
+/* -------------------------------------------------------------- making a backup */
+
+static void print_result(const struct lockctl *ctl, const char *path,
+                         const struct backup_fetched *fetched,
+                         const struct backup_result *result)
+{
+    const struct backup_facts *facts = &fetched->facts;
+    FILE *out = strcmp(path, "-") == 0 ? stderr : stdout;
+    if (ctl->output == OUTPUT_JSON) {
+        json_t *file = json_string(path); /* NULL: it isn't UTF-8. */
+        fprintf(out,
+                "{\"cell\":\"%s\",\"cell_id\":\"%s\",\"slot\":%" PRIu64 ",\"revision\":%" PRIu64
+                ",\"rows\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"loaded\":%s,\"file\":",
+                facts->cell, facts->cell_id, facts->slot, result->revision, result->rows,
+                fetched->bytes, result->loaded ? "true" : "false");
+        json_dumpf(file != NULL ? file : json_null(), out, JSON_ENCODE_ANY);
+        fputs("}\n", out);
+        json_decref(file);
+    } else {
+        fprintf(out,
+                "%s has the cell %s as of revision %" PRIu64 ", slot %" PRIu64 ": %" PRIu64
+                " rows, %" PRIu64 " bytes\n",
+                shown_name(path, "standard output"), facts->cell, result->revision, facts->slot,
+                result->rows, fetched->bytes);
+    }
+    if (!result->loaded) {
+        print_error(ctl, /* name= */ NULL,
+                    "the checksums are right, but this lockctl couldn't load the state: "
+                    "the cell has level %" PRIu64 ", and lockctl supports up to %u; restore "
+                    "the backup with a lockd as new as the cell",
+                    facts->level, backup_max_level());
+    }
+}
+
+static enum exit_code fail_folder(const struct lockctl *ctl, const char *what)
+{
+    const bool busy = errno == EWOULDBLOCK;
+    print_error(ctl, /* name= */ NULL, "%s: %s", what,
+                busy ? "another backup is being written to it" : strerror(errno));
+    return busy ? EXIT_AGAIN : EXIT_OTHER;
+}
+
+/* With --keep, `path` is `folder->file`. */
+static enum exit_code fill(struct admin_request *a, const struct options *o, const char *path,
+                           struct backup_file *file, struct backup_folder *folder)
+{
+    const uint64_t start_ms = clock_now_ms();
+    struct backup_fetched fetched;
+    struct backup_result result;
+    char why[BACKUP_WHY_MAX];
+    const enum exit_code code =
+        backup_fetch(a, file, /* only_current= */ o->keep > 0, &fetched);
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    if (o->keep > 0 &&
+        !(backup_folder_name(folder, &fetched.facts) && backup_rename(file, path))) {
+        return fail_folder(a->ctl, "the backup can't be named");
+    }
+    if (!backup_finish(file, &fetched.facts, &result, why)) {
+        print_error(a->ctl, /* name= */ NULL, "%s", why);
+        return EXIT_OTHER;
+    }
+    print_result(a->ctl, path, &fetched, &result);
+    if (fetched.facts.maybe_old) {
+        print_error(
+            a->ctl, /* name= */ NULL,
+            "no master served meanwhile, or the replica is cut off from it, so the newest "
+            "writes may be missing; repeat it when `lockctl health` shows a master");
+        return EXIT_MAYBE_OLD;
+    }
+    if (result.durable) {
+        backup_report(a, fetched.source, clock_now_ms() - start_ms);
+    }
+    if (o->keep > 0 && !backup_folder_trim(folder, &fetched.facts, o->keep)) {
+        return fail_folder(a->ctl, "the backup is written, but older ones can't be deleted");
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_code make(const struct lockctl *ctl, const struct options *o, const char *path,
+                           struct backup_folder *folder)
+{
+    char why[BACKUP_WHY_MAX];
+    struct admin_request a;
+    enum exit_code code = EXIT_OTHER;
+    struct backup_file *file = backup_begin(path, why);
+    if (file == NULL) {
+        print_error(ctl, /* name= */ NULL, "%s", why);
+    } else if (admin_request_begin(&a, ctl)) {
+        /* A store on the same disk accepts writes again a quarter above its reserve. */
+        backup_leave_free(file, o->keep > 0 ? 2 * o->disk_reserve_mib << 20 : 0);
+        code = fill(&a, o, path, file, folder);
+        admin_request_end(&a);
+    }
+    backup_end(file);
+    return code;
+}
+
+static enum exit_code make_in_folder(const struct lockctl *ctl, const struct options *o,
+                                     const char *path)
+{
+    struct backup_folder folder;
+    const enum exit_code code = backup_folder_open(&folder, path)
+                                    ? make(ctl, o, folder.file, &folder)
+                                    : fail_folder(ctl, "DIRECTORY can't be used");
+    backup_folder_close(&folder);
+    return code;
+}
+
+enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
+{
+    struct options o = {.disk_reserve_mib = DISK_RESERVE_MIB};
+    if (!take_options(ctl, argc, argv, &o)) {
+        return EXIT_USAGE;
+    }
+    const char *path = argv[optind];
+    /* These failures get a message, like a full disk. */
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN);
+    if (o.verify) {
+        return verify_all(ctl, argc - optind, argv + optind);
+    }
+    if (o.record) {
+        return record(ctl, path);
+    }
+    if (o.keep > 0) {
+        return make_in_folder(ctl, &o, path);
+    }
+    if (strcmp(path, "-") == 0 && isatty(STDOUT_FILENO)) {
+        return usage_error(ctl,
+                           "standard output is a terminal; redirect it, and don't pass -t to "
+                           "ssh, docker or kubectl");
+    }
+    return make(ctl, &o, path, /* folder= */ NULL);
+}

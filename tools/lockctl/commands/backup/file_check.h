@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * file_check.h -- verifies a backup without a cell.
+ *
+ * First it loads the state as `lockd restore` does.  Then it checks the parts of the file that
+ * a restore ignores.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_CHECK_H
+#define TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_CHECK_H
+
+#include "lockd/store/store.h"
+#include "tools/lockctl/commands/backup/file.h"
+
+enum backup_verdict {
+    BACKUP_GOOD,
+    BACKUP_BAD,     /* It is damaged, or isn't a backup. */
+    BACKUP_MISSING, /* There is no such file. */
+    BACKUP_DENIED,  /* This user may not read it. */
+    BACKUP_UNKNOWN, /* It can't be read, is newer than this build, or the clock is behind it. */
+};
+
+struct backup_summary {
+    struct store_backup head;
+    uint64_t revision;
+    uint64_t nodes;
+    uint64_t file_bytes;
+};
+
+/* `file` "-" is standard input.  `now_ms` is the Unix time.  Sets `ret_summary` if the backup
+ * is good, and otherwise `ret_why`. */
+enum backup_verdict backup_check(const char *file, uint64_t now_ms,
+                                 struct backup_summary *ret_summary,
+                                 char ret_why[BACKUP_WHY_MAX]);
+
+#endif

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * folder.c -- see folder.h.
+ */
+#include "tools/lockctl/commands/backup/folder.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/fsuid.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#define UNFINISHED ".lockctl-unfinished"
+#define D2 "[0-9][0-9]"
+#define TIME_PATTERN D2 D2 D2 D2 "T" D2 D2 D2 "Z"
+
+enum { DIGITS_MIN = 6, DIGITS_MAX = 18, ID_DIGITS = 16 };
+
+struct entry {
+    uint64_t number;
+    char name[NAME_MAX + 1];
+};
+
+/* The number in the name of a backup of this cell; 0: it is another file.  `cell_id` NULL: any.
+ */
+static uint64_t number_of(const char *name, const char *cell, const char *cell_id)
+{
+    const size_t size = strlen(cell);
+    if (strncmp(name, cell, size) != 0 || name[size] != '.') {
+        return 0;
+    }
+    const char *number = name + size + 1;
+    const size_t digits = strspn(number, "0123456789");
+    if (digits < DIGITS_MIN || digits > DIGITS_MAX ||
+        fnmatch("." TIME_PATTERN ".????????????????.backup", number + digits, /* flags= */ 0) !=
+            0) {
+        return 0;
+    }
+    const char *id = strchr(number + digits + 1, '.') + 1;
+    return cell_id == NULL || strncmp(id, cell_id, ID_DIGITS) == 0 ? strtoull(number, NULL, 10)
+                                                                   : 0;
+}
+
+/* NULL with errno 0: there are no more. */
+static const char *next_name(const struct backup_folder *f)
+{
+    errno = 0;
+    const struct dirent *entry = readdir(f->entries);
+    return entry != NULL ? entry->d_name : NULL;
+}
+
+/* Root makes it as the owner of the folder above, or the timer's user couldn't write to it. */
+static bool make_folder(const char *path)
+{
+    char copy[PATH_MAX];
+    struct stat above;
+    snprintf(copy, sizeof copy, "%s", path);
+    if (geteuid() == 0 && stat(dirname(copy), &above) == 0) {
+        (void)setfsuid(above.st_uid);
+        (void)mkdir(path, 0700);
+        (void)setfsuid(0);
+    }
+    return mkdir(path, 0700) == 0 || errno == EEXIST;
+}
+
+bool backup_folder_open(struct backup_folder *ret_folder, const char *path)
+{
+    struct backup_folder *f = ret_folder;
+    *f = (struct backup_folder){.path = path};
+    if (strlen(path) + 1 + NAME_MAX >= sizeof f->file) {
+        errno = ENAMETOOLONG;
+        return false;
+    }
+    if (!make_folder(path)) {
+        return false;
+    }
+    f->entries = opendir(path);
+    if (f->entries == NULL) {
+        return false;
+    }
+    snprintf(f->file, sizeof f->file, "%s/" UNFINISHED, path);
+    if (flock(dirfd(f->entries), LOCK_EX | LOCK_NB) != 0) {
+        return errno != EWOULDBLOCK; /* Some network file systems can't lock a folder. */
+    }
+    for (const char *name; (name = next_name(f)) != NULL;) {
+        if (fnmatch(UNFINISHED ".??????", name, /* flags= */ 0) == 0) {
+            (void)unlinkat(dirfd(f->entries), name, /* flags= */ 0);
+        }
+    }
+    return true;
+}
+
+bool backup_folder_name(struct backup_folder *f, const struct backup_facts *facts)
+{
+    uint64_t last = 0;
+    rewinddir(f->entries);
+    for (const char *name; (name = next_name(f)) != NULL;) {
+        const uint64_t number = number_of(name, facts->cell, /* cell_id= */ NULL);
+        last = number > last ? number : last;
+    }
+    if (errno != 0) {
+        return false;
+    }
+    const time_t seconds = (time_t)(facts->made_ms / 1000);
+    struct tm utc;
+    char time[32] = "", name[NAME_MAX + 1];
+    strftime(time, sizeof time, "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &utc));
+    snprintf(name, sizeof name, "%.63s.%0*" PRIu64 ".%s.%s.backup", facts->cell, DIGITS_MIN,
+             last + 1, time, facts->cell_id);
+    /* The replica has supplied parts of the name. */
+    if (!backup_is_name(facts->cell) || !backup_is_name(facts->cell_id) ||
+        number_of(name, facts->cell, facts->cell_id) != last + 1) {
+        errno = EINVAL;
+        return false;
+    }
+    const bool has_slash = f->path[strlen(f->path) - 1] == '/';
+    snprintf(f->file, sizeof f->file, "%s%s%s", f->path, has_slash ? "" : "/", name);
+    return true;
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    return x->number != y->number ? (x->number < y->number ? 1 : -1) : strcmp(y->name, x->name);
+}
+
+/* Lists the backups of the cell.  The caller frees `ret_list` in any case.  False: see errno.
+ */
+static bool list(struct backup_folder *f, const struct backup_facts *facts,
+                 struct entry **ret_list, size_t *ret_count)
+{
+    size_t capacity = 0;
+    rewinddir(f->entries);
+    for (const char *name; (name = next_name(f)) != NULL;) {
+        const uint64_t number = number_of(name, facts->cell, facts->cell_id);
+        struct stat found;
+        if (number == 0 || fstatat(dirfd(f->entries), name, &found, AT_SYMLINK_NOFOLLOW) != 0 ||
+            !S_ISREG(found.st_mode)) {
+            continue;
+        }
+        if (*ret_count == capacity) {
+            capacity = 2 * capacity + 16;
+            struct entry *grown = reallocarray(*ret_list, capacity, sizeof *grown);
+            if (grown == NULL) {
+                return false;
+            }
+            *ret_list = grown;
+        }
+        struct entry *entry = &(*ret_list)[(*ret_count)++];
+        entry->number = number;
+        snprintf(entry->name, sizeof entry->name, "%s", name);
+    }
+    return errno == 0;
+}
+
+bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *facts,
+                        uint64_t keep)
+{
+    assert(keep > 0);
+    struct entry *entries = NULL;
+    size_t count = 0;
+    /* The new name must be on disk before an old one goes.  Not every file system can do that.
+     */
+    const bool listed =
+        (fsync(dirfd(f->entries)) == 0 || errno == EINVAL) && list(f, facts, &entries, &count);
+    int error = listed ? 0 : errno;
+    if (listed && count > keep) {
+        qsort(entries, count, sizeof *entries, newest_first);
+        for (size_t i = keep; i < count; i++) {
+            if (unlinkat(dirfd(f->entries), entries[i].name, /* flags= */ 0) != 0 &&
+                errno != ENOENT) {
+                error = errno;
+            }
+        }
+    }
+    free(entries);
+    errno = error;
+    return error == 0;
+}
+
+void backup_folder_close(struct backup_folder *f)
+{
+    if (f->entries != NULL) {
+        closedir(f->entries);
+        f->entries = NULL;
+    }
+}

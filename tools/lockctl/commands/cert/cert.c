@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * cert.c -- lockctl cert: a small CA in a folder.
+ *
+ *     ca.pem ca.key crl.pem        the CA, its key, and its revocation list: folder.h
+ *     replica-ID.pem .key          for replicas: issue.h
+ *     client-NAME.pem .key         for clients
+ *
+ * Replicas notice changed files by themselves.
+ */
+#include "tools/lockctl/commands/cert/issue.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+struct maker {
+    struct lockctl *ctl;
+    struct cert_folder folder;
+    int days; /* 0: the default. */
+};
+
+/* Passes `code` on.  If that is EXIT_DONE, prints which files were made. */
+static enum exit_code print_made(const struct maker *m, const char *name, enum exit_code code)
+{
+    char date[32] = "?";
+    struct tm tm;
+    X509 *x509 = NULL;
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    if (cert_folder_read(&m->folder, name, &x509) && x509 != NULL &&
+        ASN1_TIME_to_tm(X509_get0_notAfter(x509), &tm) == 1) {
+        strftime(date, sizeof date, "%Y-%m-%d", &tm);
+    }
+    X509_free(x509);
+    printf("%s/%s.pem and %s.key, valid until %s\n", m->folder.dir, name, name, date);
+    return EXIT_DONE;
+}
+
+static enum exit_code add_ca(struct maker *m)
+{
+    return print_made(m, "ca", cert_issue_ca(&m->folder, m->days));
+}
+
+static enum exit_code make_ca(struct maker *m, char **arguments)
+{
+    static const char *const files[] = {"ca.key", "ca.pem", "crl.pem"};
+    char path[PATH_MAX];
+    struct stat status;
+    if (arguments[0] != NULL) {
+        return usage_error(m->ctl, "ca has no argument");
+    }
+    if (mkdir(m->folder.dir, S_IRWXU) != 0 && errno != EEXIST) {
+        print_error(m->ctl, m->folder.dir, "%s", strerror(errno));
+        return EXIT_OTHER;
+    }
+    if (!cert_folder_lock(&m->folder)) {
+        return EXIT_OTHER;
+    }
+    /* A CA's key is often kept elsewhere, or behind a link to a disk that isn't mounted. */
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (!cert_folder_path(&m->folder, files[i], "", path)) {
+            return EXIT_OTHER;
+        }
+        if (lstat(path, &status) == 0) {
+            print_error(m->ctl, path,
+                        "there is a CA already; to change it: lockctl cert new-ca");
+            return EXIT_CONFLICT;
+        }
+    }
+    return add_ca(m);
+}
+
+static enum exit_code make_new_ca(struct maker *m, char **arguments)
+{
+    if (arguments[0] != NULL) {
+        return usage_error(m->ctl, "new-ca has no argument");
+    }
+    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
+        return EXIT_OTHER;
+    }
+    if (cert_folder_old_ca(&m->folder).x509 != NULL) {
+        print_error(m->ctl, m->folder.dir,
+                    "the last change of the CA isn't finished; replace all certificates, and "
+                    "then: lockctl cert drop-old-ca");
+        return EXIT_CONFLICT;
+    }
+    const enum exit_code code = add_ca(m);
+    if (code == EXIT_DONE) {
+        printf("copy ca.pem and crl.pem to all machines before you replace a certificate\n");
+    }
+    return code;
+}
+
+/* Names the certificates in the folder that are valid only while the CA is trusted.  Returns
+ * how many of them are those of replicas. */
+static int name_dependants(struct maker *m, struct certificate ca)
+{
+    int replicas = 0;
+    for (const struct dirent *entry; (entry = readdir(m->folder.listing)) != NULL;) {
+        char name[sizeof entry->d_name];
+        X509 *x509 = NULL;
+        const bool is_replica = fnmatch("replica-*.pem", entry->d_name, /* flags= */ 0) == 0;
+        if (!is_replica && fnmatch("client-*.pem", entry->d_name, /* flags= */ 0) != 0) {
+            continue;
+        }
+        snprintf(name, sizeof name, "%.*s", (int)(strlen(entry->d_name) - strlen(".pem")),
+                 entry->d_name);
+        if (cert_folder_read(&m->folder, name, &x509) && x509 != NULL &&
+            X509_verify(x509, ca.key) == 1 && !certificate_has_expired(x509) &&
+            !cert_folder_is_revoked(&m->folder, x509)) {
+            print_error(m->ctl, entry->d_name, "it is from the old CA; renew or revoke it");
+            replicas += is_replica;
+        }
+        X509_free(x509);
+    }
+    return replicas;
+}
+
+static enum exit_code drop_old_ca(struct maker *m, char **arguments)
+{
+    if (arguments[0] != NULL) {
+        return usage_error(m->ctl, "drop-old-ca has no argument");
+    }
+    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
+        return EXIT_OTHER;
+    }
+    const struct certificate old = cert_folder_old_ca(&m->folder);
+    if (old.x509 == NULL) {
+        print_error(m->ctl, m->folder.dir,
+                    "there is no old CA; a change begins with: lockctl cert new-ca");
+        return EXIT_CONFLICT;
+    }
+    if (name_dependants(m, old) > 0) {
+        print_error(m->ctl, m->folder.dir, "the old CA stays, because replicas need it");
+        return EXIT_CONFLICT;
+    }
+    if (!cert_folder_drop_ca(&m->folder, old)) {
+        return EXIT_OTHER;
+    }
+    printf("%s/ca.pem and crl.pem no longer have the old CA; copy them to all machines\n",
+           m->folder.dir);
+    return EXIT_DONE;
+}
+
+static enum exit_code make_replica(struct maker *m, char **arguments)
+{
+    uint64_t id = 0;
+    const char *cell = arguments[0];
+    if (cell == NULL || arguments[1] == NULL || arguments[2] == NULL) {
+        return usage_error(m->ctl, "replica needs CELL, ID and at least one HOST");
+    }
+    if (!cert_check_cell(m->ctl, cell)) {
+        return EXIT_USAGE;
+    }
+    if (!parse_number(arguments[1], &id) || id == 0 || id > UINT16_MAX) {
+        return usage_error(m->ctl, "the ID of a replica is a number from 1 to %d", UINT16_MAX);
+    }
+    char file[CERT_FILE_SIZE];
+    return print_made(m, file,
+                      cert_issue_replica(&m->folder, cell, (uint16_t)id,
+                                         (const char *const *)arguments + 2, m->days, file));
+}
+
+static enum exit_code make_client(struct maker *m, char **arguments)
+{
+    char file[CERT_FILE_SIZE];
+    if (arguments[0] == NULL || arguments[1] != NULL || !cert_is_principal(arguments[0])) {
+        return usage_error(m->ctl, "client needs one NAME, of 1 to 64 printable characters "
+                                   "without blanks, # and /");
+    }
+    return print_made(m, file, cert_issue_client(&m->folder, arguments[0], m->days, file));
+}
+
+static enum exit_code revoke_files(struct maker *m, char **arguments)
+{
+    if (arguments[0] == NULL) {
+        return usage_error(m->ctl, "revoke needs the FILE of a certificate");
+    }
+    for (char **path = arguments; *path != NULL; path++) {
+        if (!cert_check_path(m->ctl, "revoke", *path)) {
+            return EXIT_USAGE;
+        }
+    }
+    bool good = cert_folder_load(&m->folder) && cert_folder_load_lists(&m->folder);
+    for (char **path = arguments; good && *path != NULL; path++) {
+        good = cert_folder_revoke(&m->folder, *path);
+    }
+    if (!good || !cert_folder_write_lists(&m->folder)) {
+        return EXIT_OTHER;
+    }
+    const int count = cert_folder_count_revoked(&m->folder);
+    printf("%s/crl.pem lists %d revoked certificate%s; replicas read it by themselves\n",
+           m->folder.dir, count, count == 1 ? "" : "s");
+    return EXIT_DONE;
+}
+
+static bool take_options(struct maker *m, int argc, char **argv)
+{
+    static const struct option options[] = {{"dir", required_argument, NULL, 'd'},
+                                            {"days", required_argument, NULL, 'n'},
+                                            OPTIONS_END};
+    for (;;) {
+        switch (next_option(m->ctl, argc, argv, "h", options)) {
+        case -1:
+            return true;
+        case 'd':
+            m->folder.dir = optarg;
+            if (!cert_check_path(m->ctl, "--dir", optarg)) {
+                return false;
+            }
+            break;
+        case 'n':
+            if (!cert_take_days(m->ctl, &m->days)) {
+                return false;
+            }
+            break;
+        default:
+            return false;
+        }
+    }
+}
+
+enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
+{
+    static const struct {
+        const char *name;
+        enum exit_code (*run)(struct maker *m, char **arguments);
+    } actions[] = {{"ca", make_ca},         {"replica", make_replica},
+                   {"client", make_client}, {"revoke", revoke_files},
+                   {"new-ca", make_new_ca}, {"drop-old-ca", drop_old_ca}};
+    struct maker m = {.ctl = ctl, .folder = {.ctl = ctl, .dir = "."}};
+    if (!take_options(&m, argc, argv)) {
+        return EXIT_USAGE;
+    }
+    for (size_t i = 0; optind < argc && i < sizeof actions / sizeof actions[0]; i++) {
+        if (strcmp(argv[optind], actions[i].name) == 0) {
+            const enum exit_code code = actions[i].run(&m, argv + optind + 1);
+            cert_folder_free(&m.folder);
+            return code;
+        }
+    }
+    return usage_error(ctl, "ca, replica, client, revoke, new-ca or drop-old-ca is expected");
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * certificate.h -- makes certificates for the cell's replicas and clients, and their CA.
+ *
+ * All keys are on the curve P-256.  Random serial numbers make sure that no two certificates of
+ * a CA have the same, without a file that counts them.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_CERT_CERTIFICATE_H
+#define TOOLS_LOCKCTL_COMMANDS_CERT_CERTIFICATE_H
+
+#include <openssl/x509.h>
+#include <stdbool.h>
+
+/* A certificate and its private key.  {NULL, NULL}: none. */
+struct certificate {
+    X509 *x509;
+    EVP_PKEY *key;
+};
+
+void certificate_free(struct certificate *c);
+
+bool certificate_has_expired(const X509 *x509);
+
+/* All return false if OpenSSL fails, which only happens without memory or random numbers. */
+
+bool certificate_make_ca(int days, struct certificate *ret_ca);
+
+/* `name` is its common name, and `names` the value of subjectAltName in OpenSSL's notation, or
+ * NULL.  `serves`: it is for a server, too, and not only for a client. */
+bool certificate_make(const struct certificate *ca, const char *name, const char *names,
+                      bool serves, int days, struct certificate *ret_certificate);
+
+/* The list of revoked certificates.  `before` is the last one, or NULL.  `revoked` joins it,
+ * unless it is NULL. */
+X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
+                             const X509 *revoked);
+
+#endif

@@ -1,0 +1,392 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * folder.c -- see folder.h.
+ */
+#include "tools/lockctl/commands/cert/folder.h"
+
+#include "tools/lockctl/os/new_file.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define NO_CA "; make the CA first: lockctl cert ca"
+
+static const struct {
+    const char *name, *suffix; /* Of the CA's file. */
+    const char *noun;
+} kinds[CERT_ITEMS] = {
+    [CERT_CERTIFICATE] = {"ca", ".pem", "certificate"},
+    [CERT_KEY] = {"ca", ".key", "key"},
+    [CERT_LIST] = {"crl", ".pem", "list of revoked certificates"},
+};
+
+/* ------------------------------------------------------------------------ items */
+
+static void *read_item(FILE *file, enum cert_item kind)
+{
+    return kind == CERT_CERTIFICATE ? (void *)PEM_read_X509(file, NULL, NULL, NULL)
+           : kind == CERT_KEY       ? (void *)PEM_read_PrivateKey(file, NULL, NULL, NULL)
+                                    : (void *)PEM_read_X509_CRL(file, NULL, NULL, NULL);
+}
+
+static bool print_item(FILE *file, enum cert_item kind, const void *item)
+{
+    return (kind == CERT_CERTIFICATE ? PEM_write_X509(file, item)
+            : kind == CERT_KEY
+                ? PEM_write_PKCS8PrivateKey(file, item, /* cipher= */ NULL, NULL, 0, NULL, NULL)
+                : PEM_write_X509_CRL(file, item)) == 1;
+}
+
+static void free_item(enum cert_item kind, void *item)
+{
+    if (kind == CERT_CERTIFICATE) {
+        X509_free(item);
+    } else if (kind == CERT_KEY) {
+        EVP_PKEY_free(item);
+    } else {
+        X509_CRL_free(item);
+    }
+}
+
+static void free_items(enum cert_item kind, OPENSSL_STACK *items)
+{
+    while (OPENSSL_sk_num(items) > 0) {
+        free_item(kind, OPENSSL_sk_pop(items));
+    }
+    OPENSSL_sk_free(items);
+}
+
+/* Takes the item, also if that fails.  `at` -1 is the end. */
+static bool insert(const struct cert_folder *f, OPENSSL_STACK **items, enum cert_item kind,
+                   void *item, int at)
+{
+    *items = *items != NULL ? *items : OPENSSL_sk_new_null();
+    if (*items == NULL || OPENSSL_sk_insert(*items, item, at) <= 0) {
+        free_item(kind, item);
+        print_error(f->ctl, f->dir, "out of memory");
+        return false;
+    }
+    return true;
+}
+
+void cert_folder_free(struct cert_folder *folder)
+{
+    for (enum cert_item kind = 0; kind < CERT_ITEMS; kind++) {
+        free_items(kind, folder->items[kind]);
+    }
+    if (folder->listing != NULL) {
+        closedir(folder->listing);
+    }
+}
+
+/* ------------------------------------------------------------------------ files */
+
+bool cert_folder_path(const struct cert_folder *folder, const char *name, const char *suffix,
+                      char ret_path[PATH_MAX])
+{
+    if (snprintf(ret_path, PATH_MAX, "%s/%s%s", folder->dir, name, suffix) >= PATH_MAX) {
+        print_error(folder->ctl, name, "the path is too long");
+        return false;
+    }
+    return true;
+}
+
+static bool fail(const struct cert_folder *f, const char *path, const char *hint)
+{
+    print_error(f->ctl, path, "%s%s", strerror(errno), errno == ENOENT ? hint : "");
+    return false;
+}
+
+/* Reads at least one item.  `hint` is for a missing file. */
+static bool read_file(const struct cert_folder *f, const char *path, enum cert_item kind,
+                      const char *hint, OPENSSL_STACK **ret_items)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return fail(f, path, hint);
+    }
+    bool good = true;
+    void *item = NULL;
+    while (good && (item = read_item(file, kind)) != NULL) {
+        good = insert(f, ret_items, kind, item, /* at= */ -1);
+    }
+    fclose(file);
+    /* A damaged list must not get lost when the file is written again. */
+    const bool damaged =
+        kind == CERT_LIST && ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE;
+    ERR_clear_error();
+    if (good && (damaged || *ret_items == NULL)) {
+        print_error(f->ctl, path,
+                    damaged ? "a %s is damaged" : "there is no %s in PEM format in it",
+                    kinds[kind].noun);
+        return false;
+    }
+    return good;
+}
+
+/* Writes another file first, and then puts it in the place of the last one.  The content is
+ * `first`, unless it is NULL, and then all of `others`. */
+static bool write_path(const struct cert_folder *f, const char *path, enum cert_item kind,
+                       const void *first, const OPENSSL_STACK *others)
+{
+    struct new_file new_file;
+    const mode_t mode = S_IRUSR | S_IWUSR | (kind == CERT_KEY ? 0 : S_IRGRP | S_IROTH);
+    FILE *file = new_file_begin(&new_file, path, mode) ? fdopen(new_file.fd, "w") : NULL;
+    bool good = file != NULL && (first == NULL || print_item(file, kind, first));
+    for (int i = 0; i < OPENSSL_sk_num(others) && good; i++) {
+        good = print_item(file, kind, OPENSSL_sk_value(others, i));
+    }
+    good = (good && fflush(file) == 0 && new_file_publish(&new_file)) || fail(f, path, "");
+    if (file != NULL) {
+        fclose(file);
+        new_file.fd = -1;
+    }
+    new_file_end(&new_file);
+    return good;
+}
+
+/* Replaces a symbolic link, and not its target, which may belong to another subject. */
+static bool write_file(const struct cert_folder *f, const char *name, enum cert_item kind,
+                       const void *first, const OPENSSL_STACK *others)
+{
+    char path[PATH_MAX];
+    return cert_folder_path(f, name, kinds[kind].suffix, path) &&
+           write_path(f, path, kind, first, others);
+}
+
+static bool load(struct cert_folder *f, enum cert_item kind, const char *hint)
+{
+    char path[PATH_MAX];
+    return cert_folder_path(f, kinds[kind].name, kinds[kind].suffix, path) &&
+           read_file(f, path, kind, hint, &f->items[kind]);
+}
+
+/* Follows a symbolic link: the key may be kept on another disk, or the list be shared. */
+static bool save(const struct cert_folder *f, enum cert_item kind)
+{
+    char path[PATH_MAX], target[PATH_MAX];
+    return cert_folder_path(f, kinds[kind].name, kinds[kind].suffix, path) &&
+           write_path(f, realpath(path, target) != NULL ? target : path, kind,
+                      /* first= */ NULL, f->items[kind]);
+}
+
+bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 **ret_x509)
+{
+    char path[PATH_MAX];
+    *ret_x509 = NULL;
+    if (!cert_folder_path(folder, name, ".pem", path)) {
+        return false;
+    }
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return errno == ENOENT || fail(folder, path, "");
+    }
+    *ret_x509 = read_item(file, CERT_CERTIFICATE);
+    const bool good = !ferror(file) || fail(folder, path, "");
+    fclose(file);
+    ERR_clear_error();
+    return good;
+}
+
+bool cert_folder_write(const struct cert_folder *folder, const char *name,
+                       const struct certificate *certificate)
+{
+    return write_file(folder, name, CERT_KEY, certificate->key, /* others= */ NULL) &&
+           write_file(folder, name, CERT_CERTIFICATE, certificate->x509, /* others= */ NULL);
+}
+
+bool cert_folder_export(const struct cert_folder *folder, const char *name, const char *dir,
+                        const char *new_name)
+{
+    const struct cert_folder to = {.ctl = folder->ctl, .dir = dir};
+    bool good = write_file(&to, "ca", CERT_CERTIFICATE, NULL, folder->items[CERT_CERTIFICATE]) &&
+                write_file(&to, "crl", CERT_LIST, NULL, folder->items[CERT_LIST]);
+    for (enum cert_item kind = CERT_CERTIFICATE; good && kind <= CERT_KEY; kind++) {
+        char path[PATH_MAX];
+        OPENSSL_STACK *items = NULL;
+        good = cert_folder_path(folder, name, kinds[kind].suffix, path) &&
+               read_file(folder, path, kind, "", &items) &&
+               write_file(&to, new_name, kind, OPENSSL_sk_value(items, 0), /* others= */ NULL);
+        free_items(kind, items);
+    }
+    return good;
+}
+
+/* -------------------------------------------------------------------------- CAs */
+
+/* The CA number `at`, from 0, of those whose key is here; {NULL, NULL}: there are no more. */
+static struct certificate own_ca(const struct cert_folder *f, int at)
+{
+    const OPENSSL_STACK *cas = f->items[CERT_CERTIFICATE], *keys = f->items[CERT_KEY];
+    for (int k = 0; k < OPENSSL_sk_num(keys); k++) {
+        struct certificate ca = {.key = OPENSSL_sk_value(keys, k)};
+        for (int c = 0; c < OPENSSL_sk_num(cas) && ca.x509 == NULL; c++) {
+            X509 *x509 = OPENSSL_sk_value(cas, c);
+            ca.x509 = X509_check_private_key(x509, ca.key) == 1 ? x509 : NULL;
+        }
+        if (ca.x509 != NULL && at-- == 0) {
+            return ca;
+        }
+    }
+    return (struct certificate){.x509 = NULL};
+}
+
+/* The position of a CA's list; -1: it has none. */
+static int find_list(const struct cert_folder *f, struct certificate ca)
+{
+    int at = OPENSSL_sk_num(f->items[CERT_LIST]) - 1;
+    while (at >= 0 && X509_CRL_verify(OPENSSL_sk_value(f->items[CERT_LIST], at), ca.key) != 1) {
+        at--;
+    }
+    return at;
+}
+
+bool cert_folder_lock(struct cert_folder *folder)
+{
+    folder->listing = folder->listing != NULL ? folder->listing : opendir(folder->dir);
+    if (folder->listing == NULL) {
+        return fail(folder, folder->dir, NO_CA);
+    }
+    (void)flock(dirfd(folder->listing), LOCK_EX); /* NFS refuses it for a folder. */
+    return true;
+}
+
+bool cert_folder_load(struct cert_folder *folder)
+{
+    char path[PATH_MAX];
+    if (!cert_folder_lock(folder) || !load(folder, CERT_CERTIFICATE, NO_CA) ||
+        !load(folder, CERT_KEY, "; only the holder of this key can make certificates")) {
+        return false;
+    }
+    folder->newest = own_ca(folder, 0);
+    if (folder->newest.x509 == NULL && cert_folder_path(folder, "ca", ".key", path)) {
+        print_error(folder->ctl, path, "this is not the key of the CA beside it");
+    }
+    return folder->newest.x509 != NULL;
+}
+
+bool cert_folder_load_lists(struct cert_folder *folder)
+{
+    return load(folder, CERT_LIST, "");
+}
+
+struct certificate cert_folder_old_ca(const struct cert_folder *folder)
+{
+    return own_ca(folder, 1);
+}
+
+/* The key comes last: without it, the new CA makes no certificate. */
+bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_CRL *list)
+{
+    void *const added[CERT_ITEMS] = {
+        [CERT_CERTIFICATE] = ca.x509, [CERT_KEY] = ca.key, [CERT_LIST] = list};
+    bool good = true;
+    for (enum cert_item kind = 0; kind < CERT_ITEMS; kind++) {
+        good = insert(folder, &folder->items[kind], kind, added[kind], /* at= */ 0) && good;
+    }
+    return good && save(folder, CERT_CERTIFICATE) && save(folder, CERT_LIST) &&
+           save(folder, CERT_KEY);
+}
+
+/* The list goes first: a replica doesn't start with the list of a CA that it lacks. */
+bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca)
+{
+    for (int at = find_list(folder, ca); at >= 0; at = find_list(folder, ca)) {
+        X509_CRL_free(OPENSSL_sk_delete(folder->items[CERT_LIST], at));
+    }
+    X509_free(OPENSSL_sk_delete_ptr(folder->items[CERT_CERTIFICATE], ca.x509));
+    EVP_PKEY_free(OPENSSL_sk_delete_ptr(folder->items[CERT_KEY], ca.key));
+    return save(folder, CERT_LIST) && save(folder, CERT_CERTIFICATE) && save(folder, CERT_KEY);
+}
+
+/* ------------------------------------------------------------------- revocation */
+
+/* {NULL, NULL}: the key of the certificate's CA isn't here. */
+static struct certificate find_issuer(const struct cert_folder *f, X509 *x509)
+{
+    struct certificate ca = f->newest;
+    for (int at = 1; ca.x509 != NULL && X509_verify(x509, ca.key) != 1; at++) {
+        ca = own_ca(f, at);
+    }
+    return ca;
+}
+
+static bool add_revoked(struct cert_folder *f, const char *path, X509 *revoked)
+{
+    const struct certificate ca = find_issuer(f, revoked);
+    if (ca.x509 == NULL) {
+        print_error(f->ctl, path, "the CA in %s has not made this certificate", f->dir);
+        return false;
+    }
+    if (X509_cmp(revoked, ca.x509) == 0) {
+        print_error(f->ctl, path, "this is the CA itself; to change it: lockctl cert new-ca");
+        return false;
+    }
+    const int at = find_list(f, ca);
+    if (at < 0) {
+        print_error(f->ctl, path, "%s/crl.pem lacks the list of its CA; copy it from a replica",
+                    f->dir);
+        return false;
+    }
+    X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
+    if (cert_folder_is_revoked(f, revoked)) {
+        return true;
+    }
+    X509_CRL *longer = certificate_revoke(&ca, list, revoked);
+    if (longer == NULL) {
+        print_error(f->ctl, path, "%s", ERR_reason_error_string(ERR_peek_last_error()));
+        return false;
+    }
+    (void)OPENSSL_sk_set(f->items[CERT_LIST], at, longer);
+    X509_CRL_free(list);
+    return true;
+}
+
+bool cert_folder_revoke(struct cert_folder *folder, const char *path)
+{
+    OPENSSL_STACK *chain = NULL;
+    const bool good = read_file(folder, path, CERT_CERTIFICATE, "", &chain) &&
+                      add_revoked(folder, path, OPENSSL_sk_value(chain, 0));
+    free_items(CERT_CERTIFICATE, chain);
+    return good;
+}
+
+bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked)
+{
+    return find_issuer(folder, revoked).x509 == NULL || add_revoked(folder, folder->dir, revoked);
+}
+
+bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509)
+{
+    const OPENSSL_STACK *lists = folder->items[CERT_LIST];
+    X509_REVOKED *entry = NULL;
+    for (int i = 0; i < OPENSSL_sk_num(lists); i++) {
+        if (X509_CRL_get0_by_cert(OPENSSL_sk_value(lists, i), &entry, x509) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cert_folder_write_lists(const struct cert_folder *folder)
+{
+    return save(folder, CERT_LIST);
+}
+
+int cert_folder_count_revoked(const struct cert_folder *folder)
+{
+    int count = 0;
+    for (int i = 0; i < OPENSSL_sk_num(folder->items[CERT_LIST]); i++) {
+        X509_CRL *list = OPENSSL_sk_value(folder->items[CERT_LIST], i);
+        const int entries = sk_X509_REVOKED_num(X509_CRL_get_REVOKED(list));
+        count += entries > 0 ? entries : 0;
+    }
+    return count;
+}

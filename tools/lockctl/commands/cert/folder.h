@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * folder.h -- the files of `lockctl cert`.
+ *
+ * ca.pem, ca.key and crl.pem each hold one item, and two while the CA changes, the newer one
+ * first.  ca.pem and crl.pem may also have foreign CAs, whose keys are elsewhere; those are
+ * kept.
+ *
+ * Each file appears complete, or not at all.  One lockctl at a time works in a folder.  Functions
+ * that return false have printed why.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_CERT_FOLDER_H
+#define TOOLS_LOCKCTL_COMMANDS_CERT_FOLDER_H
+
+#include "tools/lockctl/commands/cert/certificate.h"
+#include "tools/lockctl/lockctl.h"
+
+#include <dirent.h>
+#include <limits.h>
+
+enum cert_item { CERT_CERTIFICATE, CERT_KEY, CERT_LIST, CERT_ITEMS };
+
+/* Set `ctl` and `dir`, and all else to 0. */
+struct cert_folder {
+    struct lockctl *ctl;
+    const char *dir;
+    DIR *listing;                     /* Holds the lock.  Owned. */
+    OPENSSL_STACK *items[CERT_ITEMS]; /* Of ca.pem, ca.key and crl.pem.  Owned. */
+    struct certificate newest; /* The CA that makes certificates.  Borrowed from `items`. */
+};
+
+void cert_folder_free(struct cert_folder *folder);
+bool cert_folder_path(const struct cert_folder *folder, const char *name, const char *suffix,
+                      char ret_path[PATH_MAX]);
+
+/* Waits until no other lockctl works in the folder, and sets `listing`. */
+bool cert_folder_lock(struct cert_folder *folder);
+/* Locks the folder, reads ca.pem and ca.key, and sets `newest`. */
+bool cert_folder_load(struct cert_folder *folder);
+bool cert_folder_load_lists(struct cert_folder *folder);
+
+/* Sets `ret_x509` to the first certificate of NAME.pem, which the caller frees.  That is NULL
+ * if the file is missing or has none. */
+bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 **ret_x509);
+/* Writes NAME.key and NAME.pem. */
+bool cert_folder_write(const struct cert_folder *folder, const char *name,
+                       const struct certificate *certificate);
+/* Writes what a machine needs to the folder `dir`: ca.pem, crl.pem, and the files of NAME as
+ * NEW_NAME.pem and .key.  Other items in these files, such as a CA's key, are left out. */
+bool cert_folder_export(const struct cert_folder *folder, const char *name, const char *dir,
+                        const char *new_name);
+
+/* The CA that `newest` replaces, borrowed; {NULL, NULL}: none. */
+struct certificate cert_folder_old_ca(const struct cert_folder *folder);
+
+/* Both write the CA's three files.  The folder takes `ca` and `list`, also if that fails. */
+bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_CRL *list);
+bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca);
+
+/* Adds the certificate at `path` to the list of its CA, in memory. */
+bool cert_folder_revoke(struct cert_folder *folder, const char *path);
+/* The same for a certificate in memory.  One whose CA was dropped needs no revocation. */
+bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked);
+bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509);
+bool cert_folder_write_lists(const struct cert_folder *folder);
+int cert_folder_count_revoked(const struct cert_folder *folder);
+
+#endif

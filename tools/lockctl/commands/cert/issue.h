@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * issue.h -- makes and renews the certificates of a folder, for `lockctl cert` and
+ * `setup`.
+ *
+ * A subject's files are replaced only by those of the same subject.  A replica's are named
+ * replica-ID, or replica-ID-CELL if a replica of another cell has that name.  A client's are
+ * named client-NAME.
+ *
+ * Functions that fail have printed why.  `days` 0 means the default.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_CERT_ISSUE_H
+#define TOOLS_LOCKCTL_COMMANDS_CERT_ISSUE_H
+
+#include "tools/lockctl/commands/cert/folder.h"
+
+enum {
+    CERT_CELL_MAX_BYTES = 63,
+    CERT_FILE_SIZE = 96, /* Of a subject's file name without its suffix, with the NUL. */
+};
+
+bool cert_is_principal(const char *name);
+bool cert_check_cell(const struct lockctl *ctl, const char *name);
+/* Refuses a key in the place of a path, without repeating it.  `what` names the argument. */
+bool cert_check_path(const struct lockctl *ctl, const char *what, const char *path);
+/* Parses the argument of --days. */
+bool cert_take_days(const struct lockctl *ctl, int *ret_days);
+
+/* Adds a CA, which makes all further certificates. */
+enum exit_code cert_issue_ca(struct cert_folder *folder, int days);
+
+/* These load the folder if necessary.  `hosts` ends with NULL. */
+enum exit_code cert_issue_replica(struct cert_folder *folder, const char *cell, uint16_t id,
+                                  const char *const *hosts, int days,
+                                  char ret_file[CERT_FILE_SIZE]);
+enum exit_code cert_issue_client(struct cert_folder *folder, const char *name, int days,
+                                 char ret_file[CERT_FILE_SIZE]);
+
+/* The name of a subject's files, and its certificate, which the caller frees; NULL: it has none
+ * yet.  EXIT_CONFLICT: the name belongs to another subject. */
+enum exit_code cert_find_replica(const struct cert_folder *folder, const char *cell,
+                                 uint16_t id, char ret_file[CERT_FILE_SIZE], X509 **ret_x509);
+enum exit_code cert_find_client(const struct cert_folder *folder, const char *name,
+                                char ret_file[CERT_FILE_SIZE], X509 **ret_x509);
+
+#endif

@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * credential.c -- lockctl credential: makes, lists and revokes what clients identify themselves
+ * by; lockctl whoami.
+ *
+ * The cell has a file acl/credentials/ID for each, with the principal and a hash.  The secret
+ * itself is only in what `create` prints.
+ */
+#include "libclient/shared/tls/credential.h"
+#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/commands/read.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define DIRECTORY "/ls/local/acl/credentials"
+
+enum {
+    PRINCIPAL_MAX = 64,
+    NAME_SIZE = sizeof DIRECTORY + 1 + CREDENTIAL_ID,
+    CONTENT_MAX = PRINCIPAL_MAX + sizeof " sha256:" + (size_t)2 * CREDENTIAL_HASH,
+};
+
+static bool is_principal(const char *text)
+{
+    for (const char *c = text; *c != '\0'; c++) {
+        if (*c <= ' ' || *c > '~' || *c == '#') {
+            return false;
+        }
+    }
+    return text[0] != '\0' && strlen(text) <= PRINCIPAL_MAX && strcmp(text, "*") != 0 &&
+           strcmp(text, "root") != 0;
+}
+
+/* ---------------------------------------------------------------------- create */
+
+/* Makes the directory if it is missing, and checks that not everyone can write there.  The cell
+ * doesn't accept what is in it otherwise. */
+static enum exit_code prepare(const struct lockctl *ctl)
+{
+    struct lockd_answer *answer = NULL;
+    enum exit_code code = EXIT_DONE;
+    enum lockd_rc rc = lockd_create(ctl->client, /* session= */ NULL, DIRECTORY,
+                                    LOCKD_DIRECTORY, (int)ctl->timeout_ms, &answer);
+    if (rc == LOCKD_OK || rc == LOCKD_E_EXISTS) {
+        lockd_answer_free(answer);
+        answer = NULL;
+        rc = lockd_get_acl(ctl->client, DIRECTORY, /* options= */ NULL, (int)ctl->timeout_ms,
+                           &answer);
+    }
+    if (rc == LOCKD_E_NO_NODE) {
+        print_error(ctl, /* name= */ NULL,
+                    "there are no access lists yet, so every client could make credentials; make "
+                    "the first list as \"lockctl acl --help\" shows");
+        code = EXIT_CONFLICT;
+    } else if (rc != LOCKD_OK) {
+        code = report_failure(ctl, DIRECTORY, rc, answer, /* creates= */ true);
+    } else if (answer->acl->write[0] == '\0' ||
+               strcmp(answer->acl->write, answer->acl->change) != 0) {
+        print_error(ctl, /* name= */ NULL,
+                    "the same list must say who may write acl/credentials and change its lists, "
+                    "such as: lockctl acl set --write admins --change admins acl/credentials");
+        code = EXIT_CONFLICT;
+    }
+    lockd_answer_free(answer);
+    return code;
+}
+
+static void hex_of(const uint8_t *bytes, size_t count, char *ret_text)
+{
+    for (size_t i = 0; i < count; i++) {
+        snprintf(ret_text + 2 * i, 3, "%02x", bytes[i]);
+    }
+}
+
+/* Writes the file of the cell.  `ret_name` is its name. */
+static enum exit_code store(const struct lockctl *ctl, const char *credential,
+                            const char *principal, char ret_name[NAME_SIZE])
+{
+    struct credential_mark mark;
+    char hash[2 * CREDENTIAL_HASH + 1], content[CONTENT_MAX];
+    struct lockd_answer *answer = NULL;
+    if (!credential_parse(credential, strlen(credential), &mark)) {
+        return EXIT_OTHER;
+    }
+    hex_of(mark.hash, sizeof mark.hash, hash);
+    snprintf(ret_name, NAME_SIZE, DIRECTORY "/%016" PRIx64, mark.id);
+    const int size = snprintf(content, sizeof content, "%s sha256:%s", principal, hash);
+    const enum lockd_rc rc =
+        lockd_put(ctl->client, /* session= */ NULL, ret_name, content, (size_t)size,
+                  /* if_generation= */ 0, (int)ctl->timeout_ms, &answer);
+    const enum exit_code code =
+        rc == LOCKD_OK ? EXIT_DONE
+                       : report_failure(ctl, ret_name, rc, answer, /* creates= */ true);
+    lockd_answer_free(answer);
+    return code;
+}
+
+/* To `path`, which only the user may read, or if that is NULL, to standard output. */
+static FILE *open_output(const struct lockctl *ctl, const char *path)
+{
+    const int fd =
+        path == NULL ? dup(STDOUT_FILENO) : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    FILE *out = fd >= 0 ? fdopen(fd, "we") : NULL;
+    if (out == NULL) {
+        print_error(ctl, /* name= */ NULL, "%s: %s",
+                    path == NULL ? "standard output" : "the file can't be made",
+                    strerror(errno));
+    }
+    return out;
+}
+
+static enum exit_code remove_file(const struct lockctl *ctl, const char *name)
+{
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc = lockd_delete(ctl->client, /* session= */ NULL, name, LOCKD_ANY,
+                                          (int)ctl->timeout_ms, &answer);
+    const enum exit_code code =
+        rc == LOCKD_OK ? EXIT_DONE : report_failure(ctl, name, rc, answer, /* creates= */ false);
+    lockd_answer_free(answer);
+    return code;
+}
+
+static enum exit_code make(const struct lockctl *ctl, const char *principal, FILE *out)
+{
+    char credential[CREDENTIAL_TEXT + 1], name[NAME_SIZE];
+    if (!credential_make(credential)) {
+        print_error(ctl, /* name= */ NULL, "there are no random numbers");
+        return EXIT_OTHER;
+    }
+    enum exit_code code = store(ctl, credential, principal, name);
+    if (code == EXIT_DONE && (fprintf(out, "%s\n", credential) < 0 || fflush(out) != 0)) {
+        print_error(ctl, /* name= */ NULL, "can't write the credential: %s", strerror(errno));
+        remove_file(ctl, name); /* Nobody has its secret. */
+        code = EXIT_OTHER;
+    }
+    return code;
+}
+
+static enum exit_code create_credential(struct lockctl *ctl, int argc, char **argv)
+{
+    static const struct option options[] = {{"file", required_argument, NULL, 'f'},
+                                            OPTIONS_END};
+    const char *path = NULL;
+    while (next_option(ctl, argc, argv, "h", options) != -1) {
+        path = optarg;
+    }
+    if (argc - optind != 1 || !is_principal(argv[optind])) {
+        return usage_error(ctl, "one PRINCIPAL is expected: 1 to %d printable characters without "
+                                "blanks and #, neither \"*\" nor \"root\"",
+                           PRINCIPAL_MAX);
+    }
+    enum exit_code code = prepare(ctl);
+    FILE *out = code == EXIT_DONE ? open_output(ctl, path) : NULL;
+    if (out == NULL) {
+        return code == EXIT_DONE ? EXIT_USAGE : code;
+    }
+    code = make(ctl, argv[optind], out);
+    fclose(out);
+    if (code != EXIT_DONE && path != NULL) {
+        unlink(path);
+    }
+    return code;
+}
+
+/* ----------------------------------------------------------------- list, revoke */
+
+struct walk {
+    const struct lockctl *ctl;
+    const char *principal; /* NULL: of all. */
+    bool revoke;
+    size_t count;
+};
+
+static void print_one(const struct walk *w, const char *id, const char *principal,
+                      uint64_t modified_ms)
+{
+    char time[32];
+    time_text(modified_ms, time);
+    if (w->ctl->output == OUTPUT_JSON) {
+        printf("{\"id\":\"%s\",\"principal\":\"%s\",\"created_ms\":%" PRIu64 "}\n", id, principal,
+               modified_ms);
+        return;
+    }
+    if (w->ctl->output == OUTPUT_TABLE && w->count == 1) {
+        printf("%-*s  %-20s  %s\n", CREDENTIAL_ID, "ID", "CREATED", "PRINCIPAL");
+    }
+    printf("%s  %s  %s\n", id, time, principal);
+}
+
+/* Takes the credential with this id, if it is one of the principal that is asked for. */
+static enum exit_code visit(struct walk *w, const char *id)
+{
+    char name[sizeof DIRECTORY + 256];
+    struct lockd_answer *answer = NULL;
+    enum exit_code code = EXIT_DONE;
+    snprintf(name, sizeof name, DIRECTORY "/%s", id);
+    const enum lockd_rc rc =
+        lockd_get(w->ctl->client, name, /* options= */ NULL, (int)w->ctl->timeout_ms, &answer);
+    if (rc == LOCKD_OK) {
+        char principal[PRINCIPAL_MAX + 1] = "";
+        const char *content = answer->content_size > 0 ? answer->content : "";
+        const size_t size = strcspn(content, " \n");
+        if (size <= PRINCIPAL_MAX) {
+            memcpy(principal, content, size);
+            principal[size] = '\0';
+        }
+        if (is_principal(principal) &&
+            (w->principal == NULL || strcmp(principal, w->principal) == 0)) {
+            code = w->revoke ? remove_file(w->ctl, name) : EXIT_DONE;
+            w->count += code == EXIT_DONE;
+            if (code == EXIT_DONE) {
+                print_one(w, id, principal, answer->stat.modified_ms);
+            }
+        }
+    } else if (rc != LOCKD_E_NO_NODE) { /* Else it was revoked after it was listed. */
+        code = report_failure(w->ctl, name, rc, answer, /* creates= */ false);
+    }
+    lockd_answer_free(answer);
+    return code;
+}
+
+static enum exit_code visit_each(void *context, const struct lockd_entry *entry)
+{
+    return visit(context, entry->name);
+}
+
+static enum exit_code visit_all(struct walk *w)
+{
+    return read_directory(w->ctl, DIRECTORY, /* options= */ NULL,
+                          "there are no credentials yet", visit_each, w);
+}
+
+static enum exit_code list_credentials(struct lockctl *ctl, int argc, char **argv)
+{
+    take_no_options(ctl, argc, argv);
+    if (argc - optind > 1) {
+        return usage_error(ctl, "at most one PRINCIPAL is expected");
+    }
+    struct walk w = {.ctl = ctl, .principal = optind < argc ? argv[optind] : NULL};
+    return visit_all(&w);
+}
+
+/* Writes the id in lower case.  False: it can't be one. */
+static bool take_id(const char *text, char ret_id[CREDENTIAL_ID + 1])
+{
+    if (strlen(text) != CREDENTIAL_ID ||
+        strspn(text, "0123456789abcdefABCDEF") != CREDENTIAL_ID) {
+        return false;
+    }
+    snprintf(ret_id, CREDENTIAL_ID + 1, "%016" PRIx64, (uint64_t)strtoull(text, NULL, 16));
+    return true;
+}
+
+static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **argv)
+{
+    take_no_options(ctl, argc, argv);
+    if (argc - optind != 1) {
+        return usage_error(ctl, "one ID or PRINCIPAL is expected");
+    }
+    const char *whose = argv[optind];
+    char id[CREDENTIAL_ID + 1];
+    struct walk w = {.ctl = ctl, .revoke = true};
+    if (strncmp(whose, CREDENTIAL_PREFIX, strlen(CREDENTIAL_PREFIX)) == 0 &&
+        strlen(whose) == CREDENTIAL_TEXT) {
+        return usage_error(ctl, "give the id of the credential, which is the part between the "
+                                "underscores, and never the whole");
+    }
+    enum exit_code code = take_id(whose, id) ? visit(&w, id) : EXIT_DONE;
+    if (code == EXIT_DONE && w.count == 0) {
+        w.principal = whose;
+        code = visit_all(&w);
+    }
+    if (code == EXIT_DONE && w.count == 0) {
+        print_error(ctl, /* name= */ NULL,
+                    "there is no such credential; see: lockctl credential list");
+        code = EXIT_NO_NODE;
+    }
+    return code;
+}
+
+enum exit_code cmd_credential(struct lockctl *ctl, int argc, char **argv)
+{
+    static const struct verb verbs[] = {{"create", create_credential}, {"list", list_credentials}, {"revoke", revoke_credentials}};
+    return run_verb(ctl, argc, argv, verbs, sizeof verbs / sizeof verbs[0],
+                    "create, list or revoke");
+}
+
+/* ---------------------------------------------------------------------- whoami */
+
+static enum exit_code ask(struct admin_request *a)
+{
+    struct wire_request request = {
+        .method = OP_CLIENT_IDENTIFY, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+    struct wire_reply reply;
+    /* A follower may not know a new credential yet, but a local socket has its own principal. */
+    const bool local = cell_is_local(a->cell) &&
+                       cell_call(a->cell, /* endpoint= */ 0, &request,
+                                 clock_now_ms() + a->ctl->timeout_ms, &reply) == CELL_ANSWERED;
+    const enum exit_code code = local ? EXIT_DONE : admin_request_ask(a, &request, &reply);
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    if (reply.error != WIRE_OK) {
+        (void)admin_request_refused(a, &reply);
+        return reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
+    }
+    if (a->ctl->output == OUTPUT_JSON) {
+        printf("{\"principal\":\"%.*s\",\"identity\":\"%.*s\"%s}\n", width(reply.principal),
+               reply.principal.data, width(reply.identity), reply.identity.data,
+               reply.is_operator ? ",\"operator\":true" : "");
+    } else {
+        printf("%.*s\n", width(reply.principal), reply.principal.data);
+        print_verbose(a->ctl, /* name= */ NULL, "because of the %.*s%s", width(reply.identity),
+                      reply.identity.data, reply.is_operator ? "; an operator" : "");
+    }
+    return EXIT_DONE;
+}
+
+enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv)
+{
+    struct admin_request a;
+    take_no_options(ctl, argc, argv);
+    if (argc > optind) {
+        return usage_error(ctl, "no argument is expected");
+    }
+    if (!admin_request_begin(&a, ctl)) {
+        return EXIT_OTHER;
+    }
+    const enum exit_code code = ask(&a);
+    admin_request_end(&a);
+    return code;
+}

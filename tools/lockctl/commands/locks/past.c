@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * past.c -- see past.h.
+ *
+ * The cell sends all events that a connection lacks before it answers a read there.  So a read
+ * after watch.add marks the end of the past.  If that are too many events at once, a gap takes
+ * the place of the rest; a cell of version 0.3.0 also merges events.  Then another watch goes
+ * on from the last event that came by itself.
+ *
+ * In a group, the history of a name is that of its present cell, since it came there.
+ */
+#include "tools/lockctl/commands/locks/past.h"
+
+#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/tree/batch.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    PAUSE_MS_MIN = 20,
+    PAUSE_MS_MAX = 9000,
+    SESSION_SIZE = 17,
+};
+
+struct search {
+    const struct lockctl *ctl;
+    struct admin_request request;
+    struct past *past;
+    uint64_t watch;                /* The number of the present watch. */
+    uint64_t from;                 /* All events up to this revision have come. */
+    uint64_t watch_from;           /* Where the present watch has begun. */
+    bool incomplete;               /* The present watch has left something out after that. */
+    char cell[GROUP_NAME_MAX + 1]; /* Where the events are from, as in `request.followed`. */
+    bool ended;                    /* The cell has lost the present watch. */
+    bool in_group;
+    bool merges;     /* The master doesn't know "each". */
+    bool wants_time; /* The present watch only finds the time of the oldest event. */
+};
+
+void past_free(struct past *past)
+{
+    for (size_t i = 0; i < past->count; i++) {
+        free(past->events[i]);
+    }
+    free((void *)past->events);
+}
+
+/* ------------------------------------------------------------------- events */
+
+static const char *copy_text(char **at, struct wire_text text)
+{
+    char *copy = *at;
+    if (text.size > 0) {
+        memcpy(copy, text.data, text.size);
+    }
+    *at += text.size + 1; /* The memory is zero. */
+    return copy;
+}
+
+static enum lockd_change change_of(enum wire_change change)
+{
+    return change == WIRE_CREATED       ? LOCKD_CREATED
+           : change == WIRE_WRITTEN     ? LOCKD_WRITTEN
+           : change == WIRE_DELETED     ? LOCKD_DELETED
+           : change == WIRE_ACL_CHANGED ? LOCKD_ACL_CHANGED
+           : change == WIRE_GRANTED     ? LOCKD_GRANTED
+           : change == WIRE_RELEASED    ? LOCKD_RELEASED
+                                        : LOCKD_CONTENDED;
+}
+
+/* Its texts are in the same block. */
+static struct lockd_event *copy_event(const struct wire_event *event)
+{
+    struct lockd_event *copy = batch_allocate(sizeof *copy + event->name.size + 1 +
+                                              event->principal.size + 1 + SESSION_SIZE);
+    char *session = (char *)(copy + 1), *at = session + SESSION_SIZE;
+    *copy = (struct lockd_event){
+        .change = change_of(event->change),
+        .revision = event->revision,
+        .first_revision = event->revision,
+        .count = 1,
+        .name = copy_text(&at, event->name),
+        .kind = event->kind == WIRE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE,
+        .ephemeral = event->ephemeral,
+        .instance = event->instance,
+        .modified_ms = event->modified_ms,
+        .generation = event->generation,
+        .size = event->size,
+        .mode = event->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
+        .token = event->token,
+        .failed = event->failed,
+        .delay_ms = event->delay_ms,
+        .principal = copy_text(&at, event->principal),
+        .session = session};
+    if (event->session != 0) {
+        snprintf(session, SESSION_SIZE, "%016" PRIx64, event->session);
+    }
+    return copy;
+}
+
+static void add_event(struct search *s, const struct wire_event *event)
+{
+    struct past *past = s->past;
+    if (past->count == past->capacity) {
+        const size_t capacity = past->capacity == 0 ? 256 : 2 * past->capacity;
+        struct lockd_event **events = batch_allocate(capacity * sizeof *events);
+        if (past->count > 0) {
+            memcpy((void *)events, (void *)past->events, past->count * sizeof *events);
+        }
+        free((void *)past->events);
+        past->events = events;
+        past->capacity = capacity;
+    }
+    past->events[past->count++] = copy_event(event);
+    s->from = event->revision;
+}
+
+/* Forgets all events.  The search goes on after `floor`. */
+static void begin_at(struct search *s, uint64_t floor)
+{
+    past_free(s->past);
+    *s->past = (struct past){.floor = floor};
+    s->from = floor;
+}
+
+/* A watch may break off between two events of one revision, so its last revision has to be read
+ * again.  The cell never merges the events of a watch's first revision. */
+static void forget_last_revision(struct search *s)
+{
+    struct past *past = s->past;
+    if (s->from == s->watch_from || s->from == past->floor) {
+        return;
+    }
+    while (past->count > 0 && past->events[past->count - 1]->revision == s->from) {
+        free(past->events[--past->count]);
+    }
+    s->from--;
+}
+
+static void on_event(void *context, const struct wire_notification *notification)
+{
+    struct search *s = context;
+    const struct wire_event *event = &notification->event;
+    s->ended = s->ended || notification->notice == WIRE_WATCH_END;
+    if (notification->notice != WIRE_WATCH_EVENT || notification->watch != s->watch ||
+        s->incomplete) {
+        return;
+    }
+    if (s->wants_time) {
+        s->past->begins_ms = event->change == WIRE_GAP ? 0 : event->modified_ms;
+        s->incomplete = true;
+    } else if (event->change == WIRE_GAP && event->name.size > 0) {
+        begin_at(s, event->revision);
+        s->past->moved = true;
+    } else if (event->change == WIRE_GAP || event->change == WIRE_MOVED_AWAY ||
+               event->count > 1) {
+        s->incomplete = true;
+        if (event->count <= 1 || event->first_revision == s->from) {
+            forget_last_revision(s);
+        } else {
+            s->from = event->first_revision - 1;
+        }
+    } else {
+        add_event(s, event);
+    }
+}
+
+/* ------------------------------------------------------------------ requests */
+
+static bool call(struct search *s, struct wire_request *request, struct wire_reply *ret_reply)
+{
+    struct admin_request *a = &s->request;
+    request->if_generation = request->if_instance = WIRE_ANY;
+    return cell_call(a->cell, CELL_MASTER, request, clock_now_ms() + s->ctl->timeout_ms,
+                     ret_reply) == CELL_ANSWERED &&
+           !s->ended;
+}
+
+/* Sets a watch, and removes it after `pause_ms` and, if `reads`, a read.  False: the master or
+ * the connection was lost meanwhile. */
+static bool run_watch(struct search *s, const char *name, enum wire_scope scope, bool reads,
+                      long pause_ms, struct wire_reply *ret_reply)
+{
+    /* What is created and deleted in a directory is no change of the directory itself. */
+    const uint32_t watched = scope == WIRE_SCOPE_NODE
+                                 ? WIRE_WATCHED_ALL & ~(uint32_t)WIRE_WATCH_CHILD
+                                 : WIRE_WATCHED_ALL;
+    const struct wire_watch watch = {.watch = ++s->watch,
+                                     .name = text_of(name),
+                                     .scope = scope,
+                                     .watched = watched,
+                                     .from = s->from,
+                                     .if_instance = WIRE_ANY,
+                                     .each = !s->merges && !s->wants_time};
+    struct wire_request add = {.method = OP_WATCH_ADD, .watches = &watch, .watches_count = 1};
+    struct wire_request read = {.method = OP_NODE_STAT, .name = text_of(name)};
+    struct wire_request drop = {
+        .method = OP_WATCH_REMOVE, .removed_watches = &s->watch, .unwatch_count = 1};
+    struct wire_reply reply;
+    s->incomplete = s->ended = false;
+    s->watch_from = s->from;
+    if (!call(s, &add, ret_reply)) {
+        return false;
+    }
+    if (ret_reply->error != WIRE_OK) {
+        return true;
+    }
+    if (pause_ms > 0) {
+        clock_sleep_ms(pause_ms);
+    }
+    return (!reads || call(s, &read, &reply)) && call(s, &drop, &reply);
+}
+
+/* Finds the time of the oldest change in history, if the user may read that one. */
+static void find_time(struct search *s)
+{
+    struct wire_reply reply;
+    s->wants_time = true;
+    (void)run_watch(s, "/ls/local", WIRE_SCOPE_SUBTREE, /* reads= */ false, /* pause_ms= */ 0,
+                    &reply);
+    s->wants_time = false;
+}
+
+/* Finds the master.  If its history begins later than where the search is, so does the search.
+ */
+static bool begin(struct search *s)
+{
+    const struct wire_status *master = admin_request_find_master(&s->request);
+    if (master == NULL) {
+        return false;
+    }
+    cell_set_notified(s->request.cell, on_event, s);
+    s->in_group = master->group.size > 0;
+    if (strcmp(s->cell, s->request.followed) != 0) {
+        memcpy(s->cell, s->request.followed, sizeof s->cell);
+        begin_at(s, /* floor= */ 0);
+    }
+    if (master->history_floor > s->from) {
+        begin_at(s, master->history_floor);
+        find_time(s);
+    }
+    return true;
+}
+
+static enum exit_code search(struct search *s, const char *name, enum wire_scope scope)
+{
+    const uint64_t deadline_ms = clock_now_ms() + s->ctl->timeout_ms;
+    long pause_ms = 0;
+    if (!begin(s)) {
+        return admin_request_no_master(&s->request);
+    }
+    if (s->in_group && scope == WIRE_SCOPE_SUBTREE && below_cell(text_of(name)).size == 0) {
+        return usage_error(s->ctl, "each cell of a group has a history of its own; name one "
+                                   "top-level directory, which lockctl ls shows");
+    }
+    for (;;) {
+        struct wire_reply reply;
+        if (!run_watch(s, name, scope, /* reads= */ true, pause_ms, &reply)) {
+            forget_last_revision(s);
+            if (clock_now_ms() >= deadline_ms || !begin(s)) {
+                return admin_request_no_master(&s->request);
+            }
+        } else if (reply.error == WIRE_INVALID_PARAMS && !s->merges) {
+            s->merges = true;
+        } else if (reply.error != WIRE_OK) {
+            print_error(s->ctl, name, "%.*s", width(reply.message), reply.message.data);
+            return reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
+        } else if (!s->incomplete) {
+            return EXIT_DONE;
+        } else if (s->from > s->watch_from) {
+            pause_ms = 0;
+        } else {
+            /* None of the events that the cell has looked at concern the node.  It looks at
+             * more if it has time. */
+            pause_ms = pause_ms == 0 ? PAUSE_MS_MIN : 3 * pause_ms;
+            pause_ms = pause_ms > PAUSE_MS_MAX ? PAUSE_MS_MAX : pause_ms;
+            if (!begin(s)) {
+                return admin_request_no_master(&s->request);
+            }
+        }
+    }
+}
+
+enum exit_code past_read(const struct lockctl *ctl, const char *name, bool tree,
+                         struct past *ret_past)
+{
+    struct search s = {.ctl = ctl, .past = ret_past};
+    *ret_past = (struct past){.count = 0};
+    if (!admin_request_begin(&s.request, ctl)) {
+        return EXIT_OTHER;
+    }
+    s.request.name = name;
+    const enum exit_code code = search(&s, name, tree ? WIRE_SCOPE_SUBTREE : WIRE_SCOPE_NODE);
+    admin_request_end(&s.request);
+    return code;
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * stuck.h -- finds the sessions that wait forever, in time proportional to the claims.
+ *
+ * A session is *stuck* if it waits for a claim of a stuck session:
+ *
+ *   - of a holder, if they exclude each other, or of an earlier waiter, because queues are
+ * FIFO;
+ *   - of all holders, if the lock has places, because any of them can make room.
+ *
+ * So is a `lockctl lock` if another one is stuck in its CMD, because it holds the lock until
+ * CMD ends.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_LOCKS_STUCK_H
+#define TOOLS_LOCKCTL_COMMANDS_LOCKS_STUCK_H
+
+#include "tools/lockctl/lockctl.h"
+
+/* A session that holds or awaits something. */
+struct party {
+    const char *id, *label;
+    struct party *outer; /* The session in whose CMD it is; NULL: none. */
+    bool stuck;
+    /* Why it is stuck: the wait, and the claim for which it waits.  Or, if both are NULL, the
+     * session in its CMD. */
+    const struct claim_row *wait, *blocker;
+    struct party *inner;
+    size_t seen; /* For the caller. */
+    /* In stuck.c: */
+    size_t reasons; /* Its waits and inner sessions that may still be stuck. */
+    struct claim_row *rows;
+    struct party *next_freed;
+};
+
+struct claim_row {
+    const char *name; /* Of the lock. */
+    const struct lockd_claim *claim;
+    size_t lock; /* Numbers the locks, from 0. */
+    struct party *party;
+    /* In stuck.c: */
+    struct claim_row *next_of_party;
+    bool blocked;
+};
+
+static inline bool claim_waits(const struct lockd_claim *claim)
+{
+    return !claim->held && !claim->delayed;
+}
+
+/* Sets `stuck` and its reason in all parties, and returns how many are stuck.  The rows are in
+ * the order of their locks and, for each lock, of the cell's list.  Members that this function
+ * sets must be zero. */
+size_t stuck_find(struct claim_row *rows, size_t rows_count, struct party *parties,
+                  size_t parties_count);
+
+#endif

@@ -1,0 +1,373 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * member.c -- lockctl member and transfer: show and change a cell's members and master.
+ */
+#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/os/clock.h"
+
+#include <getopt.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { ALIVE_MS = 2000 }; /* A member that sends nothing for so long is down or cut off. */
+
+/* ------------------------------------------------------------------ arguments */
+
+/* `what` is the argument's name in the usage. */
+static bool take_id(const struct lockctl *ctl, const char *what, const char *text,
+                    uint64_t *ret_id)
+{
+    if (!parse_number(text, ret_id) || *ret_id == 0 || *ret_id > WIRE_REPLICA_MAX) {
+        usage_error(ctl, "%s must be the id of a replica, a number from 1 to %d", what,
+                    WIRE_REPLICA_MAX);
+        return false;
+    }
+    return true;
+}
+
+/* Finds the usual mistakes, such as a URL, because the cell would keep such an address, and try
+ * to connect to it. */
+static bool take_address(const struct lockctl *ctl, const char *text)
+{
+    const char *colon = strrchr(text, ':');
+    const bool has_port = colon != NULL && colon != text;
+    const size_t host = has_port ? (size_t)(colon - text) : 0;
+    const bool has_brackets = has_port && text[0] == '[' && colon[-1] == ']';
+    uint64_t port;
+    if (!has_port || strcspn(text, has_brackets ? "/,; \"'" : "/,; \"'[]:") < host ||
+        !parse_number(colon + 1, &port) || port == 0 || port > UINT16_MAX) {
+        usage_error(ctl,
+                    "HOST:PORT must be the address where the other replicas find it, as in "
+                    "\"peers\", such as 10.0.0.4:7500");
+        return false;
+    }
+    return true;
+}
+
+static struct wire_request request_of(enum operation method, uint64_t id, const char *address)
+{
+    return (struct wire_request){.method = method,
+                                 .replica = id,
+                                 .address = text_of(address),
+                                 .if_generation = WIRE_ANY,
+                                 .if_instance = WIRE_ANY};
+}
+
+/* ----------------------------------------------------------------------- list */
+
+static void print_member_json(const struct wire_member *m)
+{
+    json_t *object =
+        json_pack("{s:I, s:s%, s:b, s:b}", "id", (json_int_t)m->id, "peer", m->peer.data,
+                  m->peer.size, "learner", m->learner, "heard", m->heard);
+    if (m->client.size > 0) {
+        json_object_set_new(object, "client", json_stringn(m->client.data, m->client.size));
+    }
+    if (m->heard) {
+        json_object_set_new(object, "heard_ms_ago", json_integer((json_int_t)m->heard_ms_ago));
+    }
+    if (m->durable_slot > 0) {
+        json_object_set_new(object, "durable_slot", json_integer((json_int_t)m->durable_slot));
+        json_object_set_new(object, "behind", json_integer((json_int_t)m->behind));
+    }
+    json_dumpf(object, stdout, JSON_COMPACT);
+    putchar('\n');
+    json_decref(object);
+}
+
+static void print_member(const struct wire_member *m)
+{
+    char behind[24] = "-", heard[24] = "never";
+    if (m->durable_slot > 0) {
+        snprintf(behind, sizeof behind, "%" PRIu64, m->behind);
+    }
+    if (m->heard) {
+        snprintf(heard, sizeof heard, "%.1f", (double)m->heard_ms_ago / 1000);
+    }
+    printf("%7" PRIu64 "  %-7s  %-21.*s  %-21.*s  %10s  %7s\n", m->id,
+           m->learner ? "learner" : "voter", width(m->peer), m->peer.data,
+           m->client.size > 0 ? width(m->client) : 1, m->client.size > 0 ? m->client.data : "-",
+           behind, heard);
+}
+
+static enum exit_code list(const struct lockctl *ctl, struct admin_request *a)
+{
+    const struct wire_status *master = admin_request_find_master(a);
+    if (master == NULL) {
+        return admin_request_no_master(a);
+    }
+    if (ctl->output != OUTPUT_JSON) {
+        printf("%7s  %-7s  %-21s  %-21s  %10s  %7s\n", "REPLICA", "IS", "PEER", "CLIENT",
+               "BEHIND", "HEARD s");
+    }
+    for (uint32_t i = 0; i < master->members_count; i++) {
+        if (ctl->output == OUTPUT_JSON) {
+            print_member_json(&master->members[i]);
+        } else {
+            print_member(&master->members[i]);
+        }
+    }
+    return EXIT_DONE;
+}
+
+/* --------------------------------------------------------------- add and remove */
+
+static bool is_added(const struct admin_request *a, const struct wire_request *request)
+{
+    const struct wire_member *member =
+        cell_status_member(a->cell_status.master, request->replica);
+    return member != NULL && text_equals(member->peer, request->address);
+}
+
+static bool is_removed(const struct admin_request *a, const struct wire_request *request)
+{
+    return cell_status_member(a->cell_status.master, request->replica) == NULL;
+}
+
+static void print_added(const struct lockctl *ctl, uint64_t id, const char *address)
+{
+    if (ctl->output == OUTPUT_JSON) {
+        printf("{\"replica\":%" PRIu64 ",\"member\":true}\n", id);
+        return;
+    }
+    printf("replica %" PRIu64 " at %s is a member.  If it doesn't run yet, run lockd-install\n"
+           "on its machine, or with a configuration of your own:\n\n"
+           "  lockd init --join --config FILE    # \"replica\": %" PRIu64
+           ", and the others among \"peers\"\n"
+           "  lockd --config FILE\n\n"
+           "It gets a vote by itself when it has caught up; see: lockctl health\n",
+           id, address, id);
+}
+
+/* Does the master receive messages of this voter?  Waits until the next one, because the last
+ * one may have come just before the replica died. */
+static bool is_alive(struct admin_request *a, uint64_t id)
+{
+    const uint64_t start_ms = clock_now_ms();
+    for (;;) {
+        const uint64_t asked_ms = clock_now_ms();
+        const struct wire_status *master = admin_request_find_master(a);
+        const struct wire_member *member = cell_status_member(master, id);
+        if (member != NULL && member->heard && asked_ms >= start_ms + member->heard_ms_ago) {
+            return true;
+        }
+        if (member == NULL || asked_ms >= start_ms + ALIVE_MS) {
+            return false;
+        }
+        clock_sleep_ms(ALIVE_MS / 20);
+    }
+}
+
+/* An operator may replace a replica in two steps, so another member with the address of the new
+ * one is no error. */
+static void warn_of_address(const struct lockctl *ctl, const struct admin_request *a,
+                            uint64_t id, const char *address)
+{
+    const struct wire_status *master = a->cell_status.master;
+    for (uint32_t i = 0; master != NULL && i < master->members_count; i++) {
+        const struct wire_member *m = &master->members[i];
+        if (m->id != id && text_equals(m->peer, text_of(address))) {
+            print_error(ctl, /* name= */ NULL,
+                        "replica %" PRIu64 " has the same address; if it is gone for good: "
+                        "lockctl member remove %" PRIu64,
+                        m->id, m->id);
+        }
+    }
+}
+
+/* If the replica is a member already, an interrupted call has added it.  Then this prints only
+ * the instructions.  But they don't help if a store under this id was lost. */
+static enum exit_code add(const struct lockctl *ctl, struct admin_request *a, uint64_t id,
+                          const char *address)
+{
+    struct wire_request request = request_of(OP_MEMBER_ADD, id, address);
+    enum exit_code code = EXIT_DONE;
+    if (admin_request_find_master(a) == NULL) {
+        return admin_request_no_master(a);
+    }
+    if (!is_added(a, &request)) {
+        code = admin_request_run(a, &request, is_added);
+    } else if (!cell_status_member(a->cell_status.master, id)->learner && !is_alive(a, id)) {
+        print_error(
+            ctl, /* name= */ NULL,
+            "replica %" PRIu64 " has a vote already, but the master has no contact with "
+            "it.  Start it.  If its store is lost, it can't return under this id.  Give "
+            "it one that the cell has never had: lockctl member replace %" PRIu64
+            " NEW HOST:PORT",
+            id, id);
+        return EXIT_CONFLICT;
+    }
+    if (code == EXIT_DONE) {
+        print_added(ctl, id, address);
+        fflush(stdout);
+        warn_of_address(ctl, a, id, address);
+    }
+    return code;
+}
+
+static enum exit_code remove_member(const struct lockctl *ctl, struct admin_request *a,
+                                    uint64_t id)
+{
+    struct wire_request request = request_of(OP_MEMBER_REMOVE, id, "");
+    const enum exit_code code = admin_request_run(a, &request, is_removed);
+    if (code == EXIT_DONE && ctl->output == OUTPUT_JSON) {
+        printf("{\"replica\":%" PRIu64 ",\"member\":false}\n", id);
+    } else if (code == EXIT_DONE) {
+        printf("replica %" PRIu64 " is no member any more, and its id is never used again\n",
+               id);
+    }
+    return code;
+}
+
+/* Is there another replica of this id? */
+static bool has_other(const struct wire_status *master, uint64_t id, const char *address)
+{
+    const struct wire_member *member = cell_status_member(master, id);
+    return member != NULL && !text_equals(member->peer, text_of(address));
+}
+
+/* Removes the dead replica before it adds the new one.  In the other order the new one's vote
+ * could raise the majority that the running replicas must reach without the dead one. */
+static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a, uint64_t old,
+                              uint64_t new, const char *address)
+{
+    const struct wire_status *master = admin_request_find_master(a);
+    if (master == NULL) {
+        return admin_request_no_master(a);
+    }
+    if (cell_status_member(master, old) == NULL) {
+        /* If the user mistyped the id, the dead replica is still a member. */
+        print_error(ctl, /* name= */ NULL,
+                    "replica %" PRIu64 " is no member: it was removed before, or never was "
+                    "one; see: lockctl member list",
+                    old);
+    } else if (has_other(master, new, address)) {
+        print_error(ctl, /* name= */ NULL,
+                    "replica %" PRIu64
+                    " is a member already, at another address, so nothing was "
+                    "changed; see: lockctl member list",
+                    new);
+        return EXIT_CONFLICT;
+    } else {
+        const enum exit_code code = remove_member(ctl, a, old);
+        if (code != EXIT_DONE) {
+            return code;
+        }
+        fflush(stdout);
+    }
+    return add(ctl, a, new, address);
+}
+
+/* -------------------------------------------------------------------- commands */
+
+/* Says what the verb lacks, if there is such a verb. */
+static enum exit_code refuse_arguments(const struct lockctl *ctl, const char *verb)
+{
+    static const struct {
+        const char *verb, *arguments;
+    } verbs[] = {{"list", "no argument is"},
+                 {"add", "ID HOST:PORT are"},
+                 {"remove", "one ID is"},
+                 {"replace", "OLD NEW HOST:PORT are"}};
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+        if (strcmp(verb, verbs[i].verb) == 0) {
+            return usage_error(ctl, "%s expected after %s", verbs[i].arguments, verb);
+        }
+    }
+    return usage_error(ctl, "list, add, remove or replace is expected");
+}
+
+static enum exit_code run_member(const struct lockctl *ctl, struct admin_request *a, int count,
+                                 char **arguments)
+{
+    const char *verb = count > 0 ? arguments[0] : "";
+    uint64_t id, new;
+    if (strcmp(verb, "list") == 0 && count == 1) {
+        return list(ctl, a);
+    }
+    if (strcmp(verb, "add") == 0 && count == 3) {
+        return take_id(ctl, "ID", arguments[1], &id) && take_address(ctl, arguments[2])
+                   ? add(ctl, a, id, arguments[2])
+                   : EXIT_USAGE;
+    }
+    if (strcmp(verb, "remove") == 0 && count == 2) {
+        return take_id(ctl, "ID", arguments[1], &id) ? remove_member(ctl, a, id) : EXIT_USAGE;
+    }
+    if (strcmp(verb, "replace") == 0 && count == 4) {
+        if (!take_id(ctl, "OLD", arguments[1], &id) ||
+            !take_id(ctl, "NEW", arguments[2], &new) || !take_address(ctl, arguments[3])) {
+            return EXIT_USAGE;
+        }
+        return new > id ? replace(ctl, a, id, new, arguments[3])
+                        : usage_error(ctl, "the new id must be higher than any before");
+    }
+    return refuse_arguments(ctl, verb);
+}
+
+enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
+{
+    struct admin_request a;
+    take_no_options(ctl, argc, argv);
+    if (!admin_request_begin(&a, ctl)) {
+        return EXIT_OTHER;
+    }
+    const enum exit_code code = run_member(ctl, &a, argc - optind, argv + optind);
+    admin_request_end(&a);
+    return code;
+}
+
+/* -------------------------------------------------------------------- transfer */
+
+static bool is_successor(const struct admin_request *a, uint64_t to, uint64_t master)
+{
+    return to != 0 ? master == to : master != a->first_master;
+}
+
+static bool is_transferred(const struct admin_request *a, const struct wire_request *request)
+{
+    return is_successor(a, request->replica, a->cell_status.master->replica);
+}
+
+static enum exit_code transfer(const struct lockctl *ctl, struct admin_request *a, uint64_t to)
+{
+    struct wire_request request = request_of(OP_CELL_TRANSFER, to, "");
+    const struct wire_status *status = admin_request_find_master(a);
+    if (status != NULL && !is_transferred(a, &request)) {
+        const enum exit_code code = admin_request_run(a, &request, is_transferred);
+        if (code != EXIT_DONE) {
+            return code;
+        }
+        status = admin_request_find_successor(a);
+    }
+    if (status == NULL) {
+        return admin_request_no_master(a);
+    }
+    const uint64_t master = status->serving ? status->replica : status->master;
+    if (ctl->output == OUTPUT_JSON) {
+        printf("{\"master_id\":%" PRIu64 ",\"epoch\":%" PRIu64 "}\n", master, status->epoch);
+    } else {
+        printf("replica %" PRIu64 " is the master, epoch %" PRIu64 "\n", master, status->epoch);
+    }
+    return is_successor(a, to, master) ? EXIT_DONE : EXIT_AGAIN;
+}
+
+enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
+{
+    struct admin_request a;
+    uint64_t to = 0;
+    take_no_options(ctl, argc, argv);
+    if (argc - optind > 1) {
+        return usage_error(ctl, "more than one ID is given");
+    }
+    if (argc > optind && !take_id(ctl, "ID", argv[optind], &to)) {
+        return EXIT_USAGE;
+    }
+    if (!admin_request_begin(&a, ctl)) {
+        return EXIT_OTHER;
+    }
+    const enum exit_code code = transfer(ctl, &a, to);
+    admin_request_end(&a);
+    return code;
+}

@@ -1,0 +1,324 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quota.c -- lockctl quota: shows and sets how much a directory or a principal may have.
+ */
+#include "tools/lockctl/client/admin_request.h"
+
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/client/follow.h"
+
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct quota {
+    const struct lockctl *ctl;
+    struct admin_request request;
+    char *name;            /* Of the directory, in full; malloc'ed; NULL: none. */
+    const char *principal; /* NULL: none. */
+    bool sets_nodes, sets_bytes;
+    uint64_t nodes, bytes;         /* LOCKD_ANY: no limit. */
+    char cell[GROUP_NAME_MAX + 1]; /* In a group, the cell whose quotas are shown; else "". */
+    bool omits_cells;              /* The other cells of the group aren't asked. */
+    size_t found;
+    bool is_set; /* The cell has accepted the new limits. */
+};
+
+typedef void quota_visit(struct quota *q, const struct wire_quota *quota);
+
+/* ------------------------------------------------------------------- reading */
+
+static bool is_wanted(const struct quota *q, const struct wire_quota *quota)
+{
+    if (q->principal != NULL) {
+        return text_equals(quota->principal, text_of(q->principal));
+    }
+    return q->name == NULL ||
+           (quota->principal.size == 0 &&
+            text_equals(below_cell(quota->name), below_cell(text_of(q->name))));
+}
+
+static bool is_single(const struct quota *q)
+{
+    return q->name != NULL || q->principal != NULL;
+}
+
+/* Follows the master until --timeout.  Prints why if it fails. */
+static enum exit_code ask(struct quota *q, struct wire_request request,
+                          struct wire_reply *ret_reply)
+{
+    request.if_generation = request.if_instance = WIRE_ANY;
+    const enum exit_code code = admin_request_ask(&q->request, &request, ret_reply);
+    if (code != EXIT_DONE || ret_reply->error == WIRE_OK || ret_reply->error == WIRE_NO_NODE) {
+        return code;
+    }
+    (void)admin_request_refused(&q->request, ret_reply);
+    return ret_reply->error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
+}
+
+/* A master of version 0.3.0 lists only its first quotas.  A directory's stat has its own. */
+static enum exit_code read_unlisted(struct quota *q, quota_visit *visit)
+{
+    if (q->name == NULL) {
+        print_error(q->ctl, q->principal,
+                    "the answer is incomplete: this cell lists only its first %d quotas; "
+                    "upgrade its replicas%s",
+                    WIRE_OVERVIEW_MAX,
+                    q->sets_nodes != q->sets_bytes ? ", or set both --nodes and --bytes" : "");
+        /* A quota that was just set isn't undone by this. */
+        return q->is_set ? EXIT_DONE : EXIT_OTHER;
+    }
+    struct wire_reply reply;
+    const enum exit_code code =
+        ask(q, (struct wire_request){.method = OP_NODE_STAT, .name = text_of(q->name)}, &reply);
+    if (code == EXIT_DONE && reply.error == WIRE_OK && reply.quota != NULL) {
+        q->found++;
+        visit(q, reply.quota);
+    }
+    return code;
+}
+
+/* Visits the wanted quotas of one cell.  Prints why if it fails. */
+static enum exit_code read_quotas(struct quota *q, quota_visit *visit)
+{
+    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = WIRE_OVERVIEW_MAX};
+    for (;;) {
+        struct wire_reply reply;
+        const enum exit_code code = ask(q, request, &reply);
+        if (code != EXIT_DONE || reply.overview == NULL) {
+            return code;
+        }
+        const struct wire_overview *page = reply.overview;
+        for (size_t i = 0; i < page->quotas_count; i++) {
+            if (is_wanted(q, &page->quotas[i])) {
+                q->found++;
+                visit(q, &page->quotas[i]);
+            }
+        }
+        if (page->quotas_count < WIRE_OVERVIEW_MAX || (is_single(q) && q->found > 0)) {
+            return EXIT_DONE;
+        }
+        if (page->quotas_next <= request.after_instance) {
+            return read_unlisted(q, visit);
+        }
+        request.after_instance = page->quotas_next;
+    }
+}
+
+/* ------------------------------------------------------------------- showing */
+
+static void print_one(struct quota *q, const struct wire_quota *quota)
+{
+    char *name = strndup(quota->name.size > 0 ? quota->name.data : "", quota->name.size);
+    char *principal =
+        strndup(quota->principal.size > 0 ? quota->principal.data : "", quota->principal.size);
+    const struct lockd_quota shown = {.name = name != NULL ? name : "",
+                                      .principal = principal != NULL ? principal : "",
+                                      .nodes = quota->nodes,
+                                      .bytes = quota->bytes,
+                                      .used_nodes = quota->used_nodes,
+                                      .used_bytes = quota->used_bytes};
+    if (q->ctl->output == OUTPUT_JSON) {
+        print_json_quota(&shown, q->cell, q->omits_cells);
+    } else {
+        if (shown.principal[0] != 0) {
+            printf("principal %s%s%s  ", shown.principal, q->cell[0] != 0 ? " in " : "",
+                   q->cell);
+        } else {
+            printf("%s  ", shown.name);
+        }
+        print_quota(&shown);
+        putchar('\n');
+    }
+    free(name);
+    free(principal);
+}
+
+/* Shows the quotas of each cell in the map, and continues after a cell that fails. */
+static enum exit_code show_group(struct quota *q)
+{
+    struct admin_request *a = &q->request;
+    struct group_map map;
+    if (!follow_read_map(a, clock_now_ms() + q->ctl->timeout_ms, &map)) {
+        return admin_request_no_master(a);
+    }
+    struct {
+        char name[GROUP_NAME_MAX + 1], endpoints[GROUP_ENDPOINTS_MAX + 1];
+    } cells[GROUP_CELLS_MAX] = {{.name = ""}}; /* The next request overwrites the map. */
+    for (uint32_t i = 0; i < map.cells_count; i++) {
+        memcpy(cells[i].name, map.cells[i].name.data, map.cells[i].name.size);
+        memcpy(cells[i].endpoints, map.cells[i].endpoints.data, map.cells[i].endpoints.size);
+    }
+    /* First the cell of --endpoints, which the map may have with other addresses. */
+    char first[GROUP_NAME_MAX + 1];
+    memcpy(first, q->cell, sizeof first);
+    enum exit_code code = read_quotas(q, print_one);
+    for (uint32_t i = 0; i < map.cells_count; i++) {
+        if (strcmp(cells[i].name, first) == 0) {
+            continue;
+        }
+        memcpy(q->cell, cells[i].name, sizeof q->cell);
+        const enum exit_code next = admin_request_use_endpoints(a, cells[i].endpoints)
+                                        ? read_quotas(q, print_one)
+                                        : EXIT_OTHER;
+        if (next != EXIT_DONE) {
+            print_error(q->ctl, /* name= */ NULL,
+                        "the answer is incomplete: quotas of the cell %s are missing; see: "
+                        "lockctl group show",
+                        q->cell);
+        }
+        code = code == EXIT_DONE ? next : code;
+    }
+    return code;
+}
+
+static enum exit_code show(struct quota *q)
+{
+    const struct wire_status *master = admin_request_find_master(&q->request);
+    if (master == NULL) {
+        return admin_request_no_master(&q->request);
+    }
+    const bool of_group = q->name == NULL && master->group.size > 0;
+    /* The rights of a local socket don't reach other cells. */
+    const bool local = strncmp(q->ctl->endpoints, "unix:", strlen("unix:")) == 0;
+    if (of_group) {
+        snprintf(q->cell, sizeof q->cell, "%.*s", width(master->cell), master->cell.data);
+    }
+    q->omits_cells = of_group && (local || q->principal != NULL);
+    q->found = 0;
+    const enum exit_code code =
+        of_group && !q->omits_cells ? show_group(q) : read_quotas(q, print_one);
+    if (code != EXIT_DONE && q->found > 0 && q->ctl->output == OUTPUT_JSON) {
+        puts("{\"more\":true}");
+    } else if (code == EXIT_DONE && q->omits_cells && !q->is_set) {
+        print_error(q->ctl, /* name= */ NULL,
+                    "the answer is incomplete: it has the quotas of the cell %s only; repeat "
+                    "this in the other cells of: lockctl group show",
+                    q->cell);
+    }
+    if (code == EXIT_DONE && q->found == 0 && !q->is_set) {
+        print_error(q->ctl, q->name != NULL ? q->name : q->principal,
+                    "there is no quota that you may see; operators see all that exist, and so "
+                    "does root on the machine of the master%s%s: lockctl --endpoints "
+                    "unix:DATA_DIR/lockd.sock quota",
+                    q->request.followed[0] != 0 ? " of the cell " : "", q->request.followed);
+        admin_request_note_detour(&q->request);
+    }
+    return code;
+}
+
+/* ------------------------------------------------------------------- setting */
+
+/* The status of the cell doesn't show it.  The same request again does no harm. */
+static bool is_executed(const struct admin_request *a, const struct wire_request *request)
+{
+    (void)a;
+    (void)request;
+    return false;
+}
+
+/* A limit that isn't given stays as it is. */
+static void keep_limits(struct quota *q, const struct wire_quota *quota)
+{
+    q->nodes = q->sets_nodes ? q->nodes : quota->nodes;
+    q->bytes = q->sets_bytes ? q->bytes : quota->bytes;
+}
+
+static enum exit_code set(struct quota *q)
+{
+    const enum exit_code code =
+        q->sets_nodes && q->sets_bytes ? EXIT_DONE : read_quotas(q, keep_limits);
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    struct wire_request request = {.method = OP_CELL_CONFIGURE,
+                                   .if_generation = WIRE_ANY,
+                                   .if_instance = WIRE_ANY,
+                                   .sets_quota = true,
+                                   .quota_nodes = q->nodes,
+                                   .quota_bytes = q->bytes};
+    if (q->name != NULL) {
+        request.name = text_of(q->name);
+    } else {
+        request.principal = text_of(q->principal);
+    }
+    return admin_request_run(&q->request, &request, is_executed);
+}
+
+/* ------------------------------------------------------------------- command */
+
+static bool take_limit(struct quota *q, int option)
+{
+    uint64_t *limit = option == 'n' ? &q->nodes : &q->bytes;
+    *(option == 'n' ? &q->sets_nodes : &q->sets_bytes) = true;
+    if (strcmp(optarg, "none") == 0) {
+        *limit = LOCKD_ANY;
+        return true;
+    }
+    if (option == 'n' ? parse_number(optarg, limit) : parse_size(optarg, limit)) {
+        return true;
+    }
+    usage_error(q->ctl, option == 'n' ? "--nodes takes a number, or none"
+                                      : "--bytes takes a size such as 64MiB, or none");
+    return false;
+}
+
+static bool take_line(struct quota *q, int argc, char **argv)
+{
+    static const struct option options[] = {{"principal", required_argument, NULL, 'p'},
+                                            {"nodes", required_argument, NULL, 'n'},
+                                            {"bytes", required_argument, NULL, 'b'},
+                                            {"remove", no_argument, NULL, 'r'},
+                                            OPTIONS_END};
+    struct lockctl *ctl = (struct lockctl *)q->ctl;
+    bool removes = false;
+    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
+        if (option == 'p') {
+            q->principal = optarg;
+        } else if (option == 'r') {
+            removes = true;
+        } else if (!take_limit(q, option)) {
+            return false;
+        }
+    }
+    if (removes && (q->sets_nodes || q->sets_bytes)) {
+        usage_error(ctl, "--remove goes with neither --nodes nor --bytes");
+        return false;
+    }
+    q->sets_nodes |= removes;
+    q->sets_bytes |= removes;
+    if (argc > optind && q->principal != NULL) {
+        usage_error(ctl, "a quota is that of a NAME or a --principal, not of both");
+        return false;
+    }
+    if (argc > optind) {
+        q->name = take_name(ctl, argc, argv);
+        return q->name != NULL;
+    }
+    if (q->sets_nodes && q->principal == NULL) {
+        usage_error(ctl, "name the directory or the --principal that this limits");
+        return false;
+    }
+    return true;
+}
+
+enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
+{
+    struct quota q = {.ctl = ctl, .nodes = LOCKD_ANY, .bytes = LOCKD_ANY};
+    enum exit_code code = EXIT_USAGE;
+    if (take_line(&q, argc, argv)) {
+        code = EXIT_OTHER;
+        if (admin_request_begin(&q.request, ctl)) {
+            q.request.name = q.name;
+            const bool sets = q.sets_nodes || q.sets_bytes;
+            const bool removes = sets && q.nodes == LOCKD_ANY && q.bytes == LOCKD_ANY;
+            code = sets ? set(&q) : EXIT_DONE;
+            q.is_set = sets;
+            code = code == EXIT_DONE && !removes ? show(&q) : code;
+            admin_request_end(&q.request);
+        }
+    }
+    free(q.name);
+    return code;
+}

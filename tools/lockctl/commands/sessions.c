@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * sessions.c -- lockctl sessions: its command line, and the list.
+ */
+#include "tools/lockctl/commands/sessions.h"
+
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/client/follow.h"
+#include "tools/lockctl/output/json_parts.h"
+
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { IDS_MAX = 1000 };
+
+/* --------------------------------------------------------------------- cells */
+
+static void add_cells(struct sessions *s, const struct group_map *map)
+{
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        const struct group_cell *other = &map->cells[i];
+        if (!group_is_word(other->name, s->cells[0].name)) {
+            struct sessions_cell *cell = &s->cells[s->cells_count++];
+            memcpy(cell->name, other->name.data, other->name.size);
+            memcpy(cell->endpoints, other->endpoints.data, other->endpoints.size);
+        }
+    }
+}
+
+static enum exit_code find_cells(struct sessions *s)
+{
+    const struct wire_status *master = admin_request_find_master(&s->request);
+    if (master == NULL) {
+        return admin_request_no_master(&s->request);
+    }
+    s->cells_count = 1;
+    if (master->group.size == 0) {
+        return EXIT_DONE;
+    }
+    snprintf(s->cells[0].name, sizeof s->cells[0].name, "%.*s", width(master->cell),
+             master->cell.data);
+    if (cell_is_local(s->request.cell)) {
+        print_error(s->ctl, /* name= */ NULL,
+                    "a local socket reaches only the cell %s; for the others, see: lockctl "
+                    "group show",
+                    s->cells[0].name);
+        return EXIT_DONE;
+    }
+    struct group_map map;
+    if (!follow_read_map(&s->request, clock_now_ms() + s->ctl->timeout_ms, &map)) {
+        return admin_request_no_master(&s->request);
+    }
+    add_cells(s, &map);
+    return EXIT_DONE;
+}
+
+bool sessions_go_to(struct sessions *s, uint32_t cell)
+{
+    const char *endpoints = cell == 0 ? s->ctl->endpoints : s->cells[cell].endpoints;
+    if (cell != s->at && !admin_request_use_endpoints(&s->request, endpoints)) {
+        print_error(s->ctl, /* name= */ NULL, "the endpoints %s can't be used", endpoints);
+        return false;
+    }
+    s->at = cell;
+    return true;
+}
+
+static enum exit_code read_pages(struct sessions *s, struct wire_request *request,
+                                 sessions_visit *visit, void *context)
+{
+    for (;;) {
+        struct wire_reply reply;
+        const enum exit_code code = admin_request_ask(&s->request, request, &reply);
+        if (code != EXIT_DONE) {
+            return code;
+        }
+        if (reply.error == WIRE_METHOD_NOT_FOUND) {
+            print_error(s->ctl, /* name= */ NULL,
+                        "some replicas run an older build; upgrade them first");
+            return EXIT_CONFLICT;
+        }
+        if (reply.error == WIRE_DENIED && request->name.size > 0) {
+            print_error(s->ctl, request->name.data, "you may not read this lock");
+            return EXIT_DENIED;
+        }
+        if (reply.error == WIRE_BAD_NAME) {
+            usage_error(s->ctl, "--lock isn't a valid name in this cell; see: lockctl locks");
+            return EXIT_USAGE;
+        }
+        if (reply.error != WIRE_OK) {
+            return admin_request_refused(&s->request, &reply);
+        }
+        for (uint32_t i = 0; i < reply.sessions->count; i++) {
+            visit(s, &reply.sessions->sessions[i], context);
+        }
+        if (reply.sessions->next <= request->after_instance) {
+            return EXIT_DONE;
+        }
+        request->after_instance = reply.sessions->next;
+    }
+}
+
+/* Has the cell refused a filter?  Then no cell is missing, and no other one would list more. */
+static bool is_bad_filter(const struct wire_request *filter, enum exit_code code)
+{
+    return code == EXIT_USAGE || (code == EXIT_DENIED && filter->name.size > 0);
+}
+
+enum exit_code sessions_read(struct sessions *s, uint32_t cell, struct wire_request filter,
+                             sessions_visit *visit, void *context)
+{
+    filter.method = OP_SESSION_LIST;
+    const enum exit_code code =
+        sessions_go_to(s, cell) ? read_pages(s, &filter, visit, context) : EXIT_OTHER;
+    s->cells[cell].failed = code != EXIT_DONE;
+    if (code != EXIT_DONE && s->cells_count > 1 && !is_bad_filter(&filter, code)) {
+        print_error(s->ctl, /* name= */ NULL,
+                    "the sessions of the cell %s are missing; see: lockctl group show",
+                    s->cells[cell].name);
+    }
+    return code;
+}
+
+/* ------------------------------------------------------------------ printing */
+
+static const char *mode_of(const struct wire_session_lock *lock)
+{
+    return mode_text(lock->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE);
+}
+
+static json_t *string_of(struct wire_text text)
+{
+    return json_stringn(text.data, text.size);
+}
+
+void sessions_print_json(const struct sessions *s, const struct wire_session *session)
+{
+    char id[WIRE_SESSION_ID + 1];
+    snprintf(id, sizeof id, "%016" PRIx64, session->session);
+    json_t *object = json_object(), *locks = json_array();
+    set_text(object, "session", id);
+    if (s->cells[s->at].name[0] != 0) {
+        set_text(object, "cell", s->cells[s->at].name);
+    }
+    json_object_set_new(object, "label", string_of(session->label));
+    json_object_set_new(object, "principal", string_of(session->principal));
+    set_number(object, "opened_ms", session->opened_ms);
+    set_number(object, "lease_ms", session->lease_ms);
+    set_number(object, "left_ms", session->left_ms);
+    if (session->renewed_ms_ago != WIRE_ANY) {
+        set_number(object, "renewed_ms_ago", session->renewed_ms_ago);
+    }
+    json_object_set_new(object, "ending", json_boolean(session->ending));
+    set_number(object, "held", session->held);
+    set_number(object, "waiting", session->waiting);
+    set_number(object, "opens", session->opens);
+    for (uint32_t i = 0; i < session->locks_count; i++) {
+        const struct wire_session_lock *lock = &session->locks[i];
+        json_t *one = json_object();
+        json_object_set_new(one, "name", string_of(lock->name));
+        json_object_set_new(one, "held", json_boolean(lock->held));
+        set_text(one, "mode", mode_of(lock));
+        if (lock->delay_ms != 0) {
+            set_number(one, "lock_delay_ms", lock->delay_ms);
+        }
+        json_array_append_new(locks, one);
+    }
+    json_object_set_new(object, "locks", locks);
+    print_line(object);
+}
+
+/* The label comes last, so that it can't pass for one of the other facts. */
+void sessions_print_label(const struct sessions *s, const struct wire_session *session)
+{
+    if (s->cells[s->at].name[0] != 0) {
+        printf(", cell %s", s->cells[s->at].name);
+    }
+    fputs(session->label.size > 0 ? ": " : "", stdout);
+    print_escaped(session->label.data, session->label.size);
+    putchar('\n');
+}
+
+static void print_locks(const struct wire_session *session)
+{
+    uint64_t held = session->held, waiting = session->waiting;
+    for (uint32_t i = 0; i < session->locks_count; i++) {
+        const struct wire_session_lock *lock = &session->locks[i];
+        *(lock->held ? &held : &waiting) -= 1;
+        fputs(lock->held ? "  holds " : "  waits for ", stdout);
+        print_escaped(lock->name.data, lock->name.size);
+        printf(", %s", mode_of(lock));
+        if (lock->delay_ms != 0) {
+            printf(", lock-delay %g s", seconds_of(lock->delay_ms));
+        }
+        putchar('\n');
+    }
+    if (held + waiting > 0) {
+        printf("  not shown: %" PRIu64 " held, %" PRIu64 " awaited\n", held, waiting);
+    }
+}
+
+static void print_session(const struct sessions *s, const struct wire_session *session)
+{
+    printf("%016" PRIx64 "  principal ", session->session);
+    print_escaped(session->principal.data, session->principal.size);
+    printf(", lease %g s, ", seconds_of(session->lease_ms));
+    if (session->renewed_ms_ago == WIRE_ANY) {
+        printf("not renewed by this master");
+    } else {
+        printf("renewed %.1f s ago", seconds_of(session->renewed_ms_ago));
+    }
+    if (session->ending) {
+        printf(", ending in %.1f s", seconds_of(session->left_ms));
+    }
+    sessions_print_label(s, session);
+    print_locks(session);
+}
+
+/* ------------------------------------------------------------------- listing */
+
+struct line {
+    const char *principal, *label; /* NULL: any. */
+    char *lock;                    /* In full; malloc'ed; NULL: any. */
+    bool ends, waits;
+    uint64_t ids[IDS_MAX];
+    size_t ids_count;
+    size_t found;
+};
+
+static void show(struct sessions *s, const struct wire_session *session, void *context)
+{
+    struct line *line = context;
+    if (line->label != NULL && memmem(session->label.data, session->label.size, line->label,
+                                      strlen(line->label)) == NULL) {
+        return;
+    }
+    line->found++;
+    if (s->ctl->output == OUTPUT_JSON) {
+        sessions_print_json(s, session);
+    } else {
+        print_session(s, session);
+    }
+}
+
+/* Continues after a cell that fails. */
+static enum exit_code list(struct sessions *s, struct line *line)
+{
+    struct wire_request filter = {.subject = line->ids[0]};
+    if (line->principal != NULL) {
+        filter.principal = text_of(line->principal);
+    }
+    if (line->lock != NULL) {
+        filter.name = text_of(line->lock);
+    }
+    enum exit_code code = EXIT_DONE;
+    for (uint32_t cell = 0; cell < s->cells_count; cell++) {
+        const enum exit_code next = sessions_read(s, cell, filter, show, line);
+        if (is_bad_filter(&filter, next) && line->found == 0) {
+            return next;
+        }
+        code = code == EXIT_DONE ? next : code;
+    }
+    if (code != EXIT_DONE && line->found > 0 && s->ctl->output == OUTPUT_JSON) {
+        puts("{\"more\":true}");
+    }
+    if (code != EXIT_DONE || line->found > 0) {
+        return code;
+    }
+    print_error(s->ctl, /* name= */ NULL,
+                "no session found; operators see all, and others those of their principal");
+    return line->ids_count > 0 ? EXIT_NO_NODE : EXIT_DONE;
+}
+
+/* ------------------------------------------------------------------- command */
+
+/* The message doesn't repeat the text, which may be a session's key with its secret. */
+static bool take_id(const struct lockctl *ctl, const char *text, uint64_t *ret_id)
+{
+    const bool is_hex = strlen(text) == WIRE_SESSION_ID &&
+                        strspn(text, "0123456789abcdefABCDEF") == WIRE_SESSION_ID;
+    *ret_id = is_hex ? strtoull(text, NULL, 16) : 0;
+    if (*ret_id == 0) {
+        usage_error(ctl, "end, or the ID of a session is expected: 16 hexadecimal digits, as "
+                         "lockctl sessions and lockctl locks show them");
+    }
+    return *ret_id != 0;
+}
+
+static const char *check_line(const struct line *line, int operands)
+{
+    if (!line->ends) {
+        return line->waits    ? "--wait goes only with end"
+               : operands > 1 ? "give one ID at most"
+                              : NULL;
+    }
+    return line->principal != NULL || line->label != NULL || line->lock != NULL
+               ? "end takes only IDs; list the sessions first"
+           : operands == 0      ? "the ID of a session is missing; see: lockctl sessions"
+           : operands > IDS_MAX ? "give 1000 IDs at most"
+                                : NULL;
+}
+
+static bool take_line(struct lockctl *ctl, int argc, char **argv, struct line *line)
+{
+    static const struct option options[] = {{"principal", required_argument, NULL, 'p'},
+                                            {"label", required_argument, NULL, 'l'},
+                                            {"lock", required_argument, NULL, 'k'},
+                                            {"wait", no_argument, NULL, 'w'},
+                                            OPTIONS_END};
+    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
+        line->principal = option == 'p' ? optarg : line->principal;
+        line->label = option == 'l' ? optarg : line->label;
+        line->waits |= option == 'w';
+        if (option == 'k') {
+            free(line->lock);
+            line->lock = full_name(ctl, optarg);
+            if (line->lock == NULL) {
+                return false;
+            }
+        }
+    }
+    line->ends = optind < argc && strcmp(argv[optind], "end") == 0;
+    optind += line->ends;
+    const char *wrong = check_line(line, argc - optind);
+    if (wrong != NULL) {
+        usage_error(ctl, "%s", wrong);
+        return false;
+    }
+    while (optind < argc) {
+        if (!take_id(ctl, argv[optind++], &line->ids[line->ids_count++])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv)
+{
+    struct line line = {.principal = NULL};
+    struct sessions s = {.ctl = ctl};
+    enum exit_code code = EXIT_USAGE;
+    if (take_line(ctl, argc, argv, &line)) {
+        code = EXIT_OTHER;
+        if (admin_request_begin(&s.request, ctl)) {
+            code = find_cells(&s);
+            if (code == EXIT_DONE) {
+                code = line.ends ? sessions_end(&s, line.ids, line.ids_count, line.waits)
+                                 : list(&s, &line);
+            }
+            admin_request_end(&s.request);
+        }
+    }
+    free(line.lock);
+    return code;
+}

@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * sessions_end.c -- lockctl sessions end: ends sessions, and reports when their locks pass on.
+ */
+#include "tools/lockctl/commands/sessions.h"
+
+#include "tools/lockctl/os/clock.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { POLL_MS = 100 };
+
+struct target {
+    uint64_t id;
+    char id_text[WIRE_SESSION_ID + 1];
+    uint32_t cell;
+    bool exists;   /* When it was last looked for. */
+    bool is_ended; /* The cell has accepted the command. */
+    char label[WIRE_LABEL_MAX + 1], principal[WIRE_PRINCIPAL_MAX + 1];
+    json_t *delayed;    /* The names of its locks with a lock-delay. */
+    uint64_t delay_ms;  /* The longest of these. */
+    uint64_t closed_ms; /* When that is over at the earliest, once the session has expired. */
+};
+
+/* -------------------------------------------------------------------- ending */
+
+/* Each look records the lock-delays: the session may expire before the next one, and a move may
+ * still bring it locks. */
+static void note(struct sessions *s, const struct wire_session *session, void *context)
+{
+    struct target *t = context;
+    t->exists = true;
+    t->cell = s->at;
+    snprintf(t->label, sizeof t->label, "%.*s", width(session->label), session->label.data);
+    snprintf(t->principal, sizeof t->principal, "%.*s", width(session->principal),
+             session->principal.data);
+    json_array_clear(t->delayed);
+    t->delay_ms = 0;
+    for (uint32_t i = 0; i < session->locks_count; i++) {
+        const struct wire_session_lock *lock = &session->locks[i];
+        if (lock->held && lock->delay_ms != 0) {
+            json_array_append_new(t->delayed, json_stringn(lock->name.data, lock->name.size));
+            t->delay_ms = lock->delay_ms > t->delay_ms ? lock->delay_ms : t->delay_ms;
+        }
+    }
+}
+
+static enum exit_code look(struct sessions *s, struct target *t, uint32_t cell,
+                           sessions_visit *visit)
+{
+    t->exists = false;
+    return sessions_read(s, cell, (struct wire_request){.subject = t->id}, visit, t);
+}
+
+/* A client that isn't an operator sees no session of others, so only session.end itself shows
+ * whether that is the reason.  Each cell of a group has its own operators. */
+static enum exit_code report_missing(struct sessions *s, const struct target *t,
+                                     const struct wire_request *request)
+{
+    for (uint32_t cell = 0; cell < s->cells_count; cell++) {
+        struct wire_reply reply;
+        const enum exit_code code = sessions_go_to(s, cell)
+                                        ? admin_request_ask(&s->request, request, &reply)
+                                        : EXIT_OTHER;
+        if (code != EXIT_DONE) {
+            return code;
+        }
+        if (reply.error != WIRE_OK && reply.error != WIRE_SESSION_EXPIRED) {
+            if (s->cells_count > 1) {
+                print_error(s->ctl, t->id_text, "not ended; the cell %s refuses the request",
+                            s->cells[cell].name);
+            }
+            return admin_request_refused(&s->request, &reply);
+        }
+    }
+    print_error(s->ctl, t->id_text,
+                "there is no such session; it may have ended; see: lockctl sessions");
+    return EXIT_NO_NODE;
+}
+
+/* The status of the cell doesn't show it.  The same request again does no harm. */
+static bool is_executed(const struct admin_request *a, const struct wire_request *request)
+{
+    (void)a;
+    (void)request;
+    return false;
+}
+
+static void print_forecast(const struct sessions *s, const struct wire_session *session)
+{
+    uint64_t unnamed = session->held;
+    printf("%016" PRIx64 " expires in %.1f s", session->session, seconds_of(session->left_ms));
+    sessions_print_label(s, session);
+    for (uint32_t i = 0; i < session->locks_count; i++) {
+        const struct wire_session_lock *lock = &session->locks[i];
+        if (lock->held) {
+            unnamed--;
+            fputs("  gives up ", stdout);
+            print_escaped(lock->name.data, lock->name.size);
+            printf(" in %.1f s%s\n", seconds_of(session->left_ms + lock->delay_ms),
+                   lock->delay_ms != 0 ? ", after its lock-delay" : "");
+        }
+    }
+    if (unnamed > 0) {
+        printf("  gives up %" PRIu64 " more, each after its lock-delay\n", unnamed);
+    }
+}
+
+static void report(struct sessions *s, const struct wire_session *session, void *context)
+{
+    note(s, session, context);
+    if (s->ctl->output == OUTPUT_JSON) {
+        sessions_print_json(s, session);
+    } else {
+        print_forecast(s, session);
+    }
+}
+
+static enum exit_code end(struct sessions *s, struct target *t)
+{
+    struct wire_request request = {.method = OP_SESSION_END, .subject = t->id};
+    enum exit_code code = EXIT_DONE;
+    for (uint32_t cell = 0; cell < s->cells_count && !t->exists; cell++) {
+        const enum exit_code next =
+            s->cells[cell].failed ? EXIT_UNAVAILABLE : look(s, t, cell, note);
+        code = code == EXIT_DONE ? next : code;
+    }
+    if (!t->exists && code != EXIT_DONE) {
+        print_error(s->ctl, t->id_text, "not ended; a cell that may have it gave no list");
+        return code;
+    }
+    if (!t->exists) {
+        return report_missing(s, t, &request);
+    }
+    code = admin_request_run(&s->request, &request, is_executed);
+    t->is_ended = code == EXIT_DONE;
+    if (t->is_ended && look(s, t, t->cell, report) != EXIT_DONE) {
+        print_error(s->ctl, t->id_text, "the session is ending, but its times are unknown");
+    }
+    return code;
+}
+
+/* -------------------------------------------------------------- other cells */
+
+/* No cell records which sessions of a group belong together, so the label has to show it. */
+static void name_sibling(struct sessions *s, const struct wire_session *session, void *context)
+{
+    const struct target *t = context;
+    if (!session->ending && session->held + session->waiting > 0 &&
+        text_equals(session->label, text_of(t->label))) {
+        print_error(s->ctl, t->id_text,
+                    "a session with the same label has locks in the cell %s; if it is of the "
+                    "same program and stays, run: lockctl sessions end %016" PRIx64,
+                    s->cells[s->at].name, session->session);
+    }
+}
+
+static void name_siblings(struct sessions *s, struct target *t)
+{
+    const struct wire_request filter = {.principal = text_of(t->principal)};
+    for (uint32_t cell = 0; cell < s->cells_count; cell++) {
+        if (cell != t->cell && !s->cells[cell].failed) {
+            (void)sessions_read(s, cell, filter, name_sibling, t); /* It prints why it fails. */
+        }
+    }
+}
+
+/* ------------------------------------------------------------------- waiting */
+
+static enum exit_code await_expiry(struct sessions *s, struct target *t)
+{
+    enum exit_code code;
+    while ((code = look(s, t, t->cell, note)) == EXIT_DONE && t->exists) {
+        clock_sleep_ms(POLL_MS);
+    }
+    t->closed_ms = clock_now_ms() + t->delay_ms;
+    return code;
+}
+
+static bool shows_claim(const struct wire_reply *reply, uint64_t session)
+{
+    for (uint32_t i = 0; reply->locks_count > 0 && i < reply->locks[0].claims_count; i++) {
+        if (reply->locks[0].claims[i].session == session) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A fail-over makes a lock-delay longer, which only the lock shows.  If the operator may not
+ * read the lock, or it has moved, the plain time must do. */
+static enum exit_code await_delays(struct sessions *s, const struct target *t)
+{
+    while (clock_until_ms(t->closed_ms) > 0) {
+        clock_sleep_ms(POLL_MS);
+    }
+    enum exit_code code = sessions_go_to(s, t->cell) ? EXIT_DONE : EXIT_OTHER;
+    for (size_t i = 0; code == EXIT_DONE && i < json_array_size(t->delayed); i++) {
+        const struct wire_request request = {
+            .method = OP_LOCK_LIST,
+            .name = text_of(json_string_value(json_array_get(t->delayed, i))),
+            .if_instance = WIRE_ANY};
+        struct wire_reply reply;
+        while ((code = admin_request_ask(&s->request, &request, &reply)) == EXIT_DONE &&
+               shows_claim(&reply, t->id)) {
+            clock_sleep_ms(POLL_MS);
+        }
+    }
+    if (code == EXIT_DONE && s->ctl->output != OUTPUT_JSON) {
+        printf("%s has expired%s\n", t->id_text,
+               t->delay_ms != 0 ? ", and its lock-delays are over" : "");
+    }
+    return code;
+}
+
+static enum exit_code await_all(struct sessions *s, struct target *targets, size_t count)
+{
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = 0; code == EXIT_DONE && i < count; i++) {
+        code = targets[i].is_ended ? await_expiry(s, &targets[i]) : EXIT_DONE;
+    }
+    for (size_t i = 0; code == EXIT_DONE && i < count; i++) {
+        code = targets[i].is_ended ? await_delays(s, &targets[i]) : EXIT_DONE;
+    }
+    if (code != EXIT_DONE) {
+        print_error(s->ctl, /* name= */ NULL, "the wait has failed, but the ending goes on");
+    }
+    return code;
+}
+
+enum exit_code sessions_end(struct sessions *s, const uint64_t *ids, size_t count, bool waits)
+{
+    struct target *targets = calloc(count, sizeof *targets);
+    if (targets == NULL) {
+        print_error(s->ctl, /* name= */ NULL, "out of memory");
+        return EXIT_OTHER;
+    }
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = 0; i < count; i++) {
+        struct target *t = &targets[i];
+        *t = (struct target){.id = ids[i], .delayed = json_array()};
+        snprintf(t->id_text, sizeof t->id_text, "%016" PRIx64, t->id);
+        const enum exit_code next = end(s, t);
+        code = code == EXIT_DONE ? next : code;
+    }
+    fflush(stdout);
+    for (size_t i = 0; i < count; i++) {
+        if (targets[i].is_ended) {
+            name_siblings(s, &targets[i]);
+        }
+    }
+    const enum exit_code waited = waits ? await_all(s, targets, count) : EXIT_DONE;
+    for (size_t i = 0; i < count; i++) {
+        json_decref(targets[i].delayed);
+    }
+    free(targets);
+    return code == EXIT_DONE ? waited : code;
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * settings.c -- lockctl settings: shows and changes what holds for the whole cell.
+ */
+#include "tools/lockctl/client/admin_request.h"
+
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static bool is_configured(const struct admin_request *a, const struct wire_request *request)
+{
+    return a->cell_status.master->history_max == request->history_bytes;
+}
+
+static enum exit_code change(const struct lockctl *ctl, struct admin_request *a,
+                             const char *setting)
+{
+    static const char name[] = "history=";
+    struct wire_request request = {
+        .method = OP_CELL_CONFIGURE, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+    if (strncmp(setting, name, strlen(name)) != 0) {
+        return usage_error(ctl, "the only setting is history=SIZE");
+    }
+    if (!parse_size(setting + strlen(name), &request.history_bytes) ||
+        request.history_bytes < WIRE_HISTORY_MIN || request.history_bytes > WIRE_HISTORY_MAX) {
+        return usage_error(ctl, "SIZE must be from 1MiB to 1GiB, such as 64MiB");
+    }
+    return admin_request_run(a, &request, is_configured);
+}
+
+static enum exit_code show(const struct lockctl *ctl, struct admin_request *a)
+{
+    const struct wire_status *master = admin_request_find_master(a);
+    if (master == NULL) {
+        return admin_request_no_master(a);
+    }
+    if (health_is_withheld(master)) {
+        const char *why = a->cell_status.of_master.trouble;
+        return admin_request_refused(
+            a, &(struct wire_reply){.error = WIRE_DENIED, .message = text_of(why)});
+    }
+    if (master->history_max == 0) { /* Version 0.1.0 doesn't report it. */
+        puts(ctl->output == OUTPUT_JSON ? "{\"history\":null}" : "history=unknown");
+    } else if (ctl->output == OUTPUT_JSON) {
+        printf("{\"history\":%" PRIu64 "}\n", master->history_max);
+    } else {
+        printf("history=%" PRIu64 "\n", master->history_max);
+    }
+    return EXIT_DONE;
+}
+
+enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv)
+{
+    struct admin_request a;
+    take_no_options(ctl, argc, argv);
+    if (argc - optind > 1) {
+        return usage_error(ctl, "more than one setting is given");
+    }
+    if (!admin_request_begin(&a, ctl)) {
+        return EXIT_OTHER;
+    }
+    const enum exit_code code = argc > optind ? change(ctl, &a, argv[optind]) : EXIT_DONE;
+    const enum exit_code shown = code == EXIT_DONE ? show(ctl, &a) : code;
+    admin_request_end(&a);
+    return shown;
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * plan.h -- the cell that `lockctl setup` describes: its name, and its replicas with their
+ * hosts.
+ *
+ * The plan is stored as cell.json in the cell's folder.  Functions that return false have
+ * printed why.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_SETUP_PLAN_H
+#define TOOLS_LOCKCTL_COMMANDS_SETUP_PLAN_H
+
+#include "tools/lockctl/commands/cert/issue.h"
+
+#include <jansson.h>
+
+enum {
+    PLAN_REPLICAS_MAX = 7,
+    PLAN_HOST_SIZE = 122,    /* With its port, a host must fit into a member's address. */
+    PLAN_ADDRESS_SIZE = 132, /* Of a host with brackets and a port. */
+    PLAN_NAME_SIZE = 72,     /* Of a cell, a principal or an instance. */
+    PLAN_PEER_OFFSET = 100,  /* From the port for clients to that for peers. */
+    PLAN_HTTP_OFFSET = 200,
+};
+
+enum host_kind { HOST_NAME, HOST_ADDRESS, HOST_LOOPBACK };
+
+struct plan_host {
+    char name[PLAN_HOST_SIZE]; /* In lower case, or an address in its shortest form. */
+    uint16_t port;             /* For clients. */
+    enum host_kind kind;
+};
+
+struct plan_replica {
+    struct plan_host host;
+    uint16_t id;
+    bool joins;                    /* It isn't a founder. */
+    char instance[PLAN_NAME_SIZE]; /* Its unit is lockd@INSTANCE.  "": not chosen yet. */
+    /* All its unexpired certificates as PEM strings, because its host may still have one that
+     * was renewed since.  Owned. */
+    json_t *issued;
+};
+
+struct plan {
+    struct lockctl *ctl;
+    char cell[PLAN_NAME_SIZE];
+    char admin[PLAN_NAME_SIZE];
+    char id[PLAN_NAME_SIZE]; /* Random; tells two cells of the same name apart. */
+    char ca[PLAN_NAME_SIZE]; /* The serial number of the newest CA in the hosts' folders. */
+    json_int_t version;      /* Of the hosts' folders; grows whenever they are written. */
+    uint16_t last_id;        /* The highest that a replica has ever had. */
+    struct plan_replica replicas[PLAN_REPLICAS_MAX];
+    size_t count;
+};
+
+/* Parses HOST, HOST:PORT or [IPV6]:PORT. */
+bool plan_parse_host(const struct lockctl *ctl, const char *text, struct plan_host *ret_host);
+/* The host with brackets if it needs them, and with the port that is `offset` above its own.
+ * Returns `ret_text`. */
+const char *plan_address(const struct plan_host *host, int offset,
+                         char ret_text[PLAN_ADDRESS_SIZE]);
+/* The name of the host's folder.  Returns `ret_name`. */
+const char *plan_folder(const struct plan_host *host, char ret_name[PLAN_ADDRESS_SIZE]);
+bool plan_same_host(const struct plan_host *one, const struct plan_host *other);
+
+/* Adds a replica with the next id, as the last of `replicas`. */
+bool plan_add(struct plan *plan, const struct plan_host *host, bool joins);
+/* Moves the replica of this host to `ret_replica`. */
+bool plan_remove(struct plan *plan, const struct plan_host *host,
+                 struct plan_replica *ret_replica);
+/* Chooses the instances that are still empty. */
+void plan_name_instances(struct plan *plan);
+
+bool plan_read(struct plan *plan, const char *path);
+/* NULL: out of memory. */
+json_t *plan_to_json(const struct plan *plan);
+void plan_free(struct plan *plan);
+
+#endif

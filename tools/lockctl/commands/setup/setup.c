@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * setup.c -- lockctl setup: all files of a protected cell, in one folder.
+ *
+ * A new cell's folder is built under a temporary name.  Later commands change the plan or the
+ * certificates, and then write all that folders.h derives from them again.
+ */
+#include "tools/lockctl/commands/setup/issue.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <ftw.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+struct hosts {
+    struct plan_host items[PLAN_REPLICAS_MAX];
+    size_t count;
+};
+
+struct setup {
+    struct lockctl *ctl;
+    const char *dir, *admin, *ca_from; /* NULL: not given. */
+    int days;                          /* 0: the default. */
+    struct hosts to_add, to_remove;
+    bool renew, update;
+
+    struct folders folders;
+    char tls_dir[PATH_MAX];
+    struct plan_replica removed[PLAN_REPLICAS_MAX]; /* In the order of `to_remove`. */
+    size_t founders;                                /* Whose certificates are written. */
+};
+
+static enum exit_code fail(const struct setup *s, const char *path)
+{
+    print_error(s->ctl, path, "%s", strerror(errno));
+    return EXIT_OTHER;
+}
+
+/* From here on, the command finishes or cleans up. */
+static void block_signals(void)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGXFSZ);
+    sigprocmask(SIG_BLOCK, &signals, /* oldset= */ NULL);
+}
+
+/* ------------------------------------------------------------------------ output */
+
+static enum exit_code write_folders(struct setup *s, const char *home)
+{
+    struct plan *plan = &s->folders.plan;
+    /* By the clock, the version also grows if the folder was restored from an older copy. */
+    const json_int_t now = time(NULL);
+    plan->version = now > plan->version ? now : plan->version + 1;
+    issue_name_ca(&s->folders, plan->ca);
+    plan_name_instances(plan);
+    return folders_write(&s->folders, home) ? EXIT_DONE : EXIT_OTHER;
+}
+
+static void print_member_changes(const struct setup *s)
+{
+    const struct plan *plan = &s->folders.plan;
+    const struct plan_replica *added = plan->replicas + plan->count - s->to_add.count;
+    for (size_t i = 0; i < s->to_add.count || i < s->to_remove.count; i++) {
+        char address[PLAN_ADDRESS_SIZE];
+        printf("%s  lockctl member %s", i == 0 ? "Change the cell's members:\n" : "",
+               i >= s->to_add.count      ? "remove"
+               : i >= s->to_remove.count ? "add"
+                                         : "replace");
+        if (i < s->to_remove.count) {
+            printf(" %u", s->removed[i].id);
+        }
+        if (i < s->to_add.count) {
+            printf(" %u ", added[i].id);
+            put_shell_word(stdout, plan_address(&added[i].host, PLAN_PEER_OFFSET, address));
+        }
+        putchar('\n');
+    }
+}
+
+static void print_next_steps(const struct setup *s)
+{
+    const struct plan *plan = &s->folders.plan;
+    printf("Copy each folder to its host, and run there as root:\n");
+    for (size_t i = 0; i < plan->count; i++) {
+        char folder[PLAN_ADDRESS_SIZE];
+        printf("  lockd-install %s\n", plan_folder(&plan->replicas[i].host, folder));
+    }
+    printf("Then, here:\n  . ");
+    put_shell_word(stdout, s->dir);
+    printf("%sadmin.env\n  lockctl health\n", s->dir[strlen(s->dir) - 1] == '/' ? "" : "/");
+    if (plan->count % 2 == 0 && (s->founders > 0 || s->to_add.count != s->to_remove.count)) {
+        fflush(stdout);
+        print_error(s->ctl, "warning", "%zu replicas survive no more failures than %zu",
+                    plan->count, plan->count - 1);
+    }
+}
+
+/* ---------------------------------------------------------------------- new cell */
+
+static enum exit_code plan_cell(struct setup *s, char **arguments)
+{
+    struct plan *plan = &s->folders.plan;
+    const char *admin = s->admin != NULL ? s->admin : "admin";
+    if (arguments[0] == NULL || arguments[1] == NULL) {
+        return usage_error(s->ctl, "a new cell needs CELL and at least one HOST");
+    }
+    if (!cert_check_cell(s->ctl, arguments[0])) {
+        return EXIT_USAGE;
+    }
+    /* The name becomes that of files and of a unit, and "local" stands for any cell. */
+    struct plan_host host;
+    if (strchr(".-", arguments[0][0]) != NULL || strcmp(arguments[0], "local") == 0 ||
+        inet_pton(AF_INET, arguments[0], &(struct in_addr){0}) == 1) {
+        return usage_error(s->ctl, "the cell's name comes first, and can't be an address or "
+                                   "\"local\", or begin with . or -");
+    }
+    if (!cert_is_principal(admin) || strcmp(admin, "root") == 0 || strcmp(admin, "*") == 0) {
+        return usage_error(s->ctl, "--admin takes 1 to 64 printable characters without blanks, "
+                                   "# and /, but not root or *");
+    }
+    snprintf(plan->cell, sizeof plan->cell, "%s", arguments[0]);
+    snprintf(plan->admin, sizeof plan->admin, "%s", admin);
+    for (char **text = arguments + 1; *text != NULL; text++) {
+        if (!plan_parse_host(s->ctl, *text, &host) ||
+            !plan_add(plan, &host, /* joins= */ false)) {
+            return EXIT_USAGE;
+        }
+    }
+    uint64_t id = 0;
+    if (getentropy(&id, sizeof id) != 0) {
+        return fail(s, "random numbers");
+    }
+    snprintf(plan->id, sizeof plan->id, "%016llx", (unsigned long long)id);
+    return EXIT_DONE;
+}
+
+/* Loads the CA of another cell's folder, or of a folder of `lockctl cert`. */
+static enum exit_code load_shared_ca(struct setup *s)
+{
+    struct folders *f = &s->folders;
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/tls", s->ca_from);
+    if (realpath(access(path, F_OK) == 0 ? path : s->ca_from, s->tls_dir) == NULL) {
+        return fail(s, s->ca_from);
+    }
+    if (!cert_folder_load(&f->tls) || !cert_folder_load_lists(&f->tls)) {
+        return EXIT_OTHER;
+    }
+    for (size_t i = 0; i < f->plan.count; i++) {
+        if (issue_is_id_used(&s->folders, f->plan.replicas[i].id)) {
+            print_error(s->ctl, s->ca_from,
+                        "this CA has certificates for a cell %s already; choose another name",
+                        f->plan.cell);
+            return EXIT_CONFLICT;
+        }
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_code fill(struct setup *s, const char *home)
+{
+    struct folders *f = &s->folders;
+    char tls[PATH_MAX];
+    enum exit_code code = EXIT_DONE;
+    if (!folders_path(f, "tls", tls)) {
+        return EXIT_OTHER;
+    }
+    if ((s->ca_from != NULL ? symlink(s->tls_dir, tls) : mkdir(tls, S_IRWXU)) != 0) {
+        return fail(s, tls);
+    }
+    if (s->ca_from == NULL) {
+        memcpy(s->tls_dir, tls, sizeof tls);
+        code = cert_issue_ca(&f->tls, /* days= */ 0);
+    }
+    code = code != EXIT_DONE ? code : issue_admin(f, s->days, /* renew= */ false);
+    while (code == EXIT_DONE && s->founders < f->plan.count) {
+        code = issue_replica(f, s->founders, s->days);
+        s->founders += code == EXIT_DONE;
+    }
+    return code != EXIT_DONE ? code : write_folders(s, home);
+}
+
+static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *walk)
+{
+    (void)status, (void)type, (void)walk;
+    (void)remove(path);
+    return 0;
+}
+
+static void undo(const struct setup *s)
+{
+    static const char *const suffixes[] = {".pem", ".key"};
+    for (size_t i = 0; i < 2 * s->founders; i++) { /* They may be in a shared folder. */
+        char path[PATH_MAX];
+        if (cert_folder_path(&s->folders.tls, s->folders.files[i / 2], suffixes[i % 2], path)) {
+            (void)unlink(path);
+        }
+    }
+    (void)nftw(s->folders.dir, remove_entry, /* nopenfd= */ 4, FTW_DEPTH | FTW_PHYS);
+}
+
+/* Builds the folder beside `home`, an empty folder that it then replaces. */
+static enum exit_code build(struct setup *s, const char *home)
+{
+    char temporary[PATH_MAX + sizeof ".XXXXXX"];
+    snprintf(temporary, sizeof temporary, "%s.XXXXXX", home);
+    if (mkdtemp(temporary) == NULL) {
+        return fail(s, temporary);
+    }
+    s->folders.dir = temporary;
+    enum exit_code code = fill(s, home);
+    code = code != EXIT_DONE || rename(temporary, home) == 0 ? code : fail(s, s->dir);
+    if (code != EXIT_DONE) {
+        undo(s);
+    }
+    s->folders.dir = s->dir;
+    return code;
+}
+
+static bool is_empty_folder(const char *path)
+{
+    DIR *folder = opendir(path);
+    size_t entries = 0;
+    while (folder != NULL && entries <= 2 && readdir(folder) != NULL) {
+        entries++;
+    }
+    return folder != NULL && closedir(folder) == 0 && entries <= 2;
+}
+
+static enum exit_code create(struct setup *s, char **arguments)
+{
+    char home[PATH_MAX], here[PATH_MAX];
+    enum exit_code code = plan_cell(s, arguments);
+    code = code != EXIT_DONE || s->ca_from == NULL ? code : load_shared_ca(s);
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    s->dir = s->dir != NULL ? s->dir : s->folders.plan.cell;
+    block_signals();
+    const bool made = mkdir(s->dir, S_IRWXU) == 0;
+    if ((!made && errno != EEXIST) || realpath(s->dir, home) == NULL) {
+        return fail(s, s->dir);
+    }
+    /* A shell would stay behind in the folder that is replaced. */
+    if (!is_empty_folder(home) || (realpath(".", here) != NULL && strcmp(here, home) == 0)) {
+        print_error(s->ctl, s->dir,
+                    "it exists; name a new folder with --dir, or change its cell with --add, "
+                    "--remove, --renew or --update");
+        return EXIT_CONFLICT;
+    }
+    code = build(s, home);
+    if (code == EXIT_DONE) {
+        printf("%s has the cell %s: its CA, the administrator %s, and a folder for each host\n",
+               s->dir, s->folders.plan.cell, s->folders.plan.admin);
+        print_next_steps(s);
+    } else if (made) {
+        (void)rmdir(home);
+    }
+    return code;
+}
+
+/* ----------------------------------------------------------------- existing cell */
+
+static enum exit_code load(struct setup *s)
+{
+    struct folders *f = &s->folders;
+    char path[PATH_MAX], ca[PLAN_NAME_SIZE];
+    f->dir = s->dir;
+    if (!folders_path(f, "cell.json", path) || !folders_path(f, "tls", s->tls_dir)) {
+        return EXIT_OTHER;
+    }
+    if (access(path, R_OK) != 0) {
+        print_error(s->ctl, path, "%s; --dir must name a folder that lockctl setup has made",
+                    strerror(errno));
+        return EXIT_OTHER;
+    }
+    /* The lock on the certificates protects the plan, too. */
+    if (!cert_folder_load(&f->tls) || !cert_folder_load_lists(&f->tls) ||
+        !plan_read(&f->plan, path) || !folders_read_settings(f)) {
+        return EXIT_OTHER;
+    }
+    issue_name_ca(&s->folders, ca);
+    if ((s->renew || s->to_add.count > 0) && strcmp(ca, f->plan.ca) != 0) {
+        print_error(s->ctl, s->dir,
+                    "the hosts don't trust the new CA yet; first use --update, and install the "
+                    "folders on all of them");
+        return EXIT_CONFLICT;
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_code change_plan(struct setup *s)
+{
+    struct plan *plan = &s->folders.plan;
+    for (size_t i = 0; i < s->to_remove.count; i++) {
+        if (!plan_remove(plan, &s->to_remove.items[i], &s->removed[i])) {
+            return EXIT_USAGE;
+        }
+    }
+    for (size_t i = 0; i < s->to_add.count; i++) {
+        /* `lockctl cert` may have made a certificate for a replica that isn't in the plan. */
+        while (plan->last_id < UINT16_MAX &&
+               issue_is_id_used(&s->folders, (uint16_t)(plan->last_id + 1))) {
+            plan->last_id++;
+        }
+        if (!plan_add(plan, &s->to_add.items[i], /* joins= */ true)) {
+            return EXIT_USAGE;
+        }
+        /* In the place of the old replica, lockd-install makes sure that its store is gone. */
+        for (size_t k = 0; k < s->to_remove.count; k++) {
+            if (plan_same_host(&s->removed[k].host, &s->to_add.items[i])) {
+                memcpy(plan->replicas[plan->count - 1].instance, s->removed[k].instance,
+                       PLAN_NAME_SIZE);
+            }
+        }
+    }
+    return plan->count > 0 ? EXIT_DONE : usage_error(s->ctl, "a cell needs at least one host");
+}
+
+static enum exit_code change(struct setup *s)
+{
+    char home[PATH_MAX];
+    s->dir = s->dir != NULL ? s->dir : ".";
+    enum exit_code code = load(s);
+    code = code != EXIT_DONE ? code : change_plan(s);
+    code = code != EXIT_DONE || realpath(s->dir, home) != NULL ? code : fail(s, s->dir);
+    const size_t count = s->folders.plan.count, kept = count - s->to_add.count;
+    for (size_t i = 0; code == EXIT_DONE && i < kept; i++) {
+        code = issue_find_replica(&s->folders, i, s->renew);
+    }
+    if (code != EXIT_DONE) {
+        return code;
+    }
+    block_signals();
+    code = s->renew ? issue_admin(&s->folders, s->days, /* renew= */ true) : EXIT_DONE;
+    for (size_t i = s->renew ? 0 : kept; code == EXIT_DONE && i < count; i++) {
+        code = issue_replica(&s->folders, i, s->days);
+    }
+    if (code != EXIT_DONE || !issue_revoke(&s->folders, s->removed, s->to_remove.count)) {
+        return code != EXIT_DONE ? code : EXIT_OTHER;
+    }
+    for (size_t i = 0; i < s->to_remove.count; i++) {
+        folders_remove(&s->folders, &s->removed[i].host);
+    }
+    if (write_folders(s, home) != EXIT_DONE) {
+        print_error(s->ctl, s->dir,
+                    "not all folders are written; correct that, and use --update");
+        return EXIT_OTHER;
+    }
+    printf("the folders in %s are up to date\n", s->dir);
+    print_member_changes(s);
+    print_next_steps(s);
+    return EXIT_DONE;
+}
+
+/* ----------------------------------------------------------------------- command */
+
+static bool take_host(const struct setup *s, struct hosts *hosts)
+{
+    if (hosts->count == PLAN_REPLICAS_MAX) {
+        usage_error(s->ctl, "a cell has at most %d replicas", PLAN_REPLICAS_MAX);
+        return false;
+    }
+    return plan_parse_host(s->ctl, optarg, &hosts->items[hosts->count++]);
+}
+
+static bool take_option(struct setup *s, int option)
+{
+    switch (option) {
+    case 'd':
+        s->dir = optarg;
+        return cert_check_path(s->ctl, "--dir", optarg);
+    case 'c':
+        s->ca_from = optarg;
+        return cert_check_path(s->ctl, "--ca-from", optarg);
+    case 'A':
+        s->admin = optarg;
+        return true;
+    case 'n':
+        return cert_take_days(s->ctl, &s->days);
+    case 'a':
+        return take_host(s, &s->to_add);
+    case 'r':
+        return take_host(s, &s->to_remove);
+    case 'R':
+        s->renew = true;
+        return true;
+    default:
+        s->update = true;
+        return true;
+    }
+}
+
+static enum exit_code run(struct setup *s, int argc, char **argv)
+{
+    static const struct option options[] = {{"dir", required_argument, NULL, 'd'},
+                                            {"admin", required_argument, NULL, 'A'},
+                                            {"ca-from", required_argument, NULL, 'c'},
+                                            {"days", required_argument, NULL, 'n'},
+                                            {"add", required_argument, NULL, 'a'},
+                                            {"remove", required_argument, NULL, 'r'},
+                                            {"renew", no_argument, NULL, 'R'},
+                                            {"update", no_argument, NULL, 'u'},
+                                            OPTIONS_END};
+    for (int option; (option = next_option(s->ctl, argc, argv, "h", options)) != -1;) {
+        if (!take_option(s, option)) {
+            return EXIT_USAGE;
+        }
+    }
+    if (!s->renew && !s->update && s->to_add.count + s->to_remove.count == 0) {
+        return create(s, argv + optind);
+    }
+    if (optind < argc || s->admin != NULL || s->ca_from != NULL) {
+        return usage_error(s->ctl,
+                           "CELL, HOST, --admin and --ca-from are for a new cell; name an "
+                           "existing one with --dir, and repeat --add or --remove for "
+                           "each host");
+    }
+    if (s->days > 0 && !s->renew && s->to_add.count == 0) {
+        return usage_error(s->ctl, "--days goes with a new cell, --add or --renew");
+    }
+    return change(s);
+}
+
+enum exit_code cmd_setup(struct lockctl *ctl, int argc, char **argv)
+{
+    struct setup s = {.ctl = ctl, .folders = {.plan = {.ctl = ctl}, .tls = {.ctl = ctl}}};
+    s.folders.tls.dir = s.tls_dir;
+    const enum exit_code code = run(&s, argc, argv);
+    for (size_t i = 0; i < s.to_remove.count; i++) {
+        json_decref(s.removed[i].issued);
+    }
+    json_decref(s.folders.settings);
+    plan_free(&s.folders.plan);
+    cert_folder_free(&s.folders.tls);
+    return code;
+}

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * data.c -- see data.h.
+ */
+#include "tools/lockctl/commands/top/data.h"
+
+#include "tools/lockctl/os/clock.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* The master's endpoint.  Without a master, that of a replica that answers and has a state.
+ * CELL_ENDPOINTS_MAX: there is none. */
+static size_t choose_endpoint(const struct cell_status *s)
+{
+    if (s->master != NULL) {
+        return s->master_endpoint;
+    }
+    for (size_t i = 0; i < s->count; i++) {
+        if (s->views[i].answered && !s->views[i].status->stateless) {
+            return i;
+        }
+    }
+    return CELL_ENDPOINTS_MAX;
+}
+
+/* Copies the reply, because the next request overwrites it. */
+static bool store_overview(struct top_data *data, struct wire_text line)
+{
+    struct wire_reply reply;
+    wire_append(&data->line, line.data, line.size);
+    if (data->line.failed ||
+        !wire_parse_reply(&data->memory, OP_CELL_OVERVIEW,
+                          (struct wire_text){.data = data->line.data, .size = data->line.size},
+                          &reply, data->trouble)) {
+        return false;
+    }
+    data->overview = reply.overview;
+    return true;
+}
+
+static void take_overview(struct top_data *data, struct cell *cell, uint64_t deadline_ms)
+{
+    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = TOP_LIST_SIZE + 1};
+    struct wire_reply reply;
+    const size_t endpoint = choose_endpoint(&data->status);
+    if (endpoint == CELL_ENDPOINTS_MAX) {
+        snprintf(data->trouble, sizeof data->trouble, "no replica with a state has answered");
+    } else if (cell_call(cell, endpoint, &request, deadline_ms, &reply) != CELL_ANSWERED) {
+        snprintf(data->trouble, sizeof data->trouble, "%s: %s", cell_endpoint(cell, endpoint),
+                 cell_trouble(cell, endpoint));
+    } else if (reply.error == WIRE_METHOD_NOT_FOUND) {
+        snprintf(data->trouble, sizeof data->trouble,
+                 "replica %llu runs an older version, which has no overview of locks",
+                 (unsigned long long)data->status.views[endpoint].status->replica);
+    } else if (reply.error != WIRE_OK) {
+        snprintf(data->trouble, sizeof data->trouble, "%.*s", width(reply.message),
+                 reply.message.data);
+    } else {
+        store_overview(data, cell_reply_line(cell));
+    }
+}
+
+static struct top_totals totals_of(const struct wire_overview *o)
+{
+    if (o == NULL || !o->has_totals) {
+        return (struct top_totals){.replica = 0};
+    }
+    return (struct top_totals){.replica = o->replica,
+                               .counted_ms = o->counted_ms,
+                               .reads = o->reads,
+                               .writes = o->writes,
+                               .keepalives = o->keepalives,
+                               .events = o->events};
+}
+
+/* A replica that has restarted counts from 0 again. */
+static struct top_rates rates_of(const struct top_totals *now, const struct top_totals *before)
+{
+    if (now->replica == 0 || now->replica != before->replica ||
+        now->counted_ms <= before->counted_ms || now->reads < before->reads ||
+        now->writes < before->writes || now->keepalives < before->keepalives ||
+        now->events < before->events) {
+        return (struct top_rates){.known = false};
+    }
+    const double seconds = (double)(now->counted_ms - before->counted_ms) / 1000;
+    return (struct top_rates){
+        .known = true,
+        .reads = (double)(now->reads - before->reads) / seconds,
+        .writes = (double)(now->writes - before->writes) / seconds,
+        .keepalives = (double)(now->keepalives - before->keepalives) / seconds,
+        .events = (double)(now->events - before->events) / seconds,
+    };
+}
+
+struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell,
+                               struct top_totals *totals)
+{
+    struct top_data *data = calloc(1, sizeof *data);
+    if (data == NULL) {
+        return NULL;
+    }
+    cell_status_take(cell, clock_now_ms() + ctl->timeout_ms, &data->status);
+    cell_status_judge(&data->status, cell, ctl, &data->health);
+    data->rows_count = cell_rows_list(&data->status, cell, data->rows);
+    take_overview(data, cell, clock_now_ms() + ctl->timeout_ms);
+    const struct top_totals before = *totals;
+    *totals = totals_of(data->overview);
+    data->rates = rates_of(totals, &before);
+    data->taken_ms = clock_now_ms();
+    data->taken_wall_ms = clock_us(CLOCK_REALTIME) / 1000;
+    return data;
+}
+
+void top_data_free(struct top_data *data)
+{
+    if (data != NULL) {
+        cell_status_free(&data->status);
+        health_free(&data->health);
+        wire_memory_free(&data->memory);
+        wire_buffer_free(&data->line);
+        free(data);
+    }
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * data.h -- what `lockctl top` shows, as it was at one time.
+ */
+#ifndef TOOLS_LOCKCTL_COMMANDS_TOP_DATA_H
+#define TOOLS_LOCKCTL_COMMANDS_TOP_DATA_H
+
+#include "libclient/shared/health/health.h"
+#include "tools/lockctl/client/cell_rows.h"
+
+/* Elements of each list that are shown: as many as fit into a tall terminal.  The overview has
+ * one more if there are more. */
+enum { TOP_LIST_SIZE = 50 };
+
+/* What a replica has done since its start. */
+struct top_totals {
+    uint64_t replica; /* 0: not known. */
+    uint64_t counted_ms;
+    uint64_t reads, writes, keepalives, events;
+};
+
+/* What it did in each second since the last data. */
+struct top_rates {
+    bool known;
+    double reads, writes, keepalives, events;
+};
+
+struct top_data {
+    uint64_t taken_ms; /* clock_now_ms() when all of it had come. */
+    uint64_t taken_wall_ms;
+    struct cell_status status;
+    struct health health;
+    struct cell_row rows[CELL_ROWS_MAX]; /* Borrow from `status`. */
+    size_t rows_count;
+
+    /* The overview of the master or, if none serves, of another replica.  NULL: there is none,
+     * for the reason in `trouble`. */
+    const struct wire_overview *overview;
+    struct wire_memory memory;
+    struct wire_buffer line; /* The reply that has it. */
+    char trouble[CELL_ADDRESS_MAX + CELL_WHY_MAX + 2];
+    struct top_rates rates;
+};
+
+/* Asks all replicas for their status, and one for its overview.  `totals` has those of the last
+ * overview, for the rates, and gets the new ones.  Zero it before the first call.  malloc'ed;
+ * NULL: out of memory. */
+struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell,
+                               struct top_totals *totals);
+void top_data_free(struct top_data *data);
+
+#endif

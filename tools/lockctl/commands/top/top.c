@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * top.c -- lockctl top: shows live what an operator looks at first.
+ *
+ * On a terminal it takes the whole window.  Otherwise it prints pages or JSON objects, one
+ * after the other.
+ */
+#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/client/loop.h"
+#include "tools/lockctl/commands/top/screen.h"
+#include "tools/lockctl/commands/top/feed.h"
+#include "tools/lockctl/commands/top/view.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    INTERVAL_MS = 2000,
+    INTERVAL_MS_MIN = 100,
+    PLAIN_COLUMNS = 120, /* Without a terminal. */
+};
+
+struct top {
+    struct lockctl *ctl;
+    struct loop loop;
+    struct screen screen;
+    struct top_feed feed;
+    struct frame frame;
+    struct top_data *data; /* NULL: none yet. */
+};
+
+/* ----------------------------------------------------------------- terminal */
+
+/* How long the next data are overdue, because a replica doesn't answer. */
+static uint64_t late_ms(const struct top *t)
+{
+    enum { USUAL_MS = 2000 };
+    const uint64_t due_ms = t->data->taken_ms + t->feed.interval_ms;
+    const uint64_t now_ms = clock_now_ms();
+    return now_ms > due_ms + USUAL_MS ? now_ms - due_ms : 0;
+}
+
+static bool draw(struct top *t)
+{
+    unsigned columns, rows;
+    screen_size(&columns, &rows);
+    frame_begin(&t->frame, columns, rows, /* terminal= */ true);
+    if (t->data != NULL) {
+        top_draw(&t->frame, t->data, late_ms(t));
+    } else {
+        frame_addf(&t->frame, "asking %s ...", t->ctl->endpoints);
+        frame_end_row(&t->frame);
+        frame_end(&t->frame);
+    }
+    return screen_write(t->frame.out.data, t->frame.out.size);
+}
+
+/* Lets the shell have the terminal until the user continues this process. */
+static void suspend(const struct top *t)
+{
+    screen_leave(&t->screen);
+    loop_suspend(SIGTSTP);
+    screen_enter(&t->screen);
+}
+
+/* False: the signal ends the program. */
+static bool on_signal(const struct top *t, int number)
+{
+    switch (number) {
+    case SIGTSTP:
+        suspend(t);
+        return true;
+    case SIGCONT: /* Also after a SIGSTOP, before which nothing could be restored. */
+        screen_enter(&t->screen);
+        return true;
+    case SIGWINCH:
+    case SIGCHLD:
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* False: the user wants to leave, or the terminal is gone. */
+static bool on_keys(void)
+{
+    char keys[64];
+    const ssize_t size = read(STDIN_FILENO, keys, sizeof keys);
+    for (ssize_t i = 0; i < size; i++) {
+        if (keys[i] == 'q' || keys[i] == 'Q') {
+            return false;
+        }
+    }
+    return size > 0 || (size < 0 && errno == EINTR);
+}
+
+/* Waits for something, and handles it.  False: the program ends. */
+static bool handle_events(struct top *t)
+{
+    enum { REDRAW_MS = 1000 /* To show the age of old data. */ };
+    struct pollfd ready[] = {
+        {.fd = t->loop.signals, .events = POLLIN},
+        {.fd = t->feed.fd, .events = POLLIN},
+        {.fd = t->screen.has_keys ? STDIN_FILENO : -1, .events = POLLIN},
+        {.fd = STDOUT_FILENO}, /* Reports only errors. */
+    };
+    poll(ready, sizeof ready / sizeof ready[0], REDRAW_MS);
+    for (int number; (number = loop_next_signal(&t->loop)) != 0;) {
+        if (!on_signal(t, number)) {
+            return false;
+        }
+    }
+    if ((ready[2].revents != 0 && !on_keys()) || ready[3].revents != 0) {
+        return false;
+    }
+    for (struct top_data *data; (data = top_feed_next(&t->feed)) != NULL;) {
+        top_data_free(t->data);
+        t->data = data;
+    }
+    return true;
+}
+
+static enum exit_code run_on_screen(struct top *t)
+{
+    if (!loop_begin(&t->loop, t->ctl, /* command= */ true)) {
+        return EXIT_OTHER;
+    }
+    if (!top_feed_start(&t->feed)) {
+        print_error(t->ctl, /* name= */ NULL, "can't start a thread: %s", strerror(errno));
+        return EXIT_OTHER;
+    }
+    screen_begin(&t->screen);
+    screen_enter(&t->screen);
+    while (draw(t) && handle_events(t)) {
+    }
+    screen_leave(&t->screen);
+    if (!top_feed_end(&t->feed)) {
+        _exit(EXIT_DONE); /* What exit() cleans up may be in use by the thread. */
+    }
+    loop_end(&t->loop);
+    top_data_free(t->data);
+    return EXIT_DONE;
+}
+
+/* ------------------------------------------------------------- one by one */
+
+/* Cuts the lists to their size, and names those that are incomplete in the member `more`. */
+static void cut_lists(json_t *result, const struct top_data *data)
+{
+    static const char *const lists[] = {"awaited", "held", "sessions", "quotas"};
+    const struct wire_status *master = data->status.master;
+    json_t *more = json_array();
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        if (json_array_remove(json_object_get(result, lists[i]), TOP_LIST_SIZE) == 0) {
+            json_array_append_new(more, json_string(lists[i]));
+        }
+    }
+    if (master != NULL && master->reservations > data->overview->reservations_count) {
+        json_array_append_new(more, json_string("reservations"));
+    }
+    if (master != NULL && master->group.size > 0) {
+        json_array_append_new(more, json_string("cells"));
+    }
+    json_object_del(result, "quotas_next");
+    if (json_array_size(more) > 0) {
+        json_object_set(result, "more", more);
+    }
+    json_decref(more);
+}
+
+static void print_json(const struct top *t, const struct top_data *data)
+{
+    const bool unknown = data->health.verdict == HEALTH_UNKNOWN;
+    if (unknown || data->overview == NULL) {
+        print_error(t->ctl, /* name= */ NULL, "%s",
+                    unknown ? data->health.summary : data->trouble);
+    }
+    if (data->overview == NULL) {
+        return;
+    }
+    json_t *root = json_loadb(data->line.data, data->line.size, 0, NULL);
+    cut_lists(json_object_get(root, "result"), data);
+    json_dumpf(json_object_get(root, "result"), stdout, JSON_COMPACT);
+    json_decref(root);
+    putchar('\n');
+}
+
+static void print_page(struct top *t, const struct top_data *data)
+{
+    unsigned columns = PLAIN_COLUMNS, rows;
+    if (isatty(STDOUT_FILENO)) {
+        screen_size(&columns, &rows);
+    }
+    frame_begin(&t->frame, columns, FRAME_UNLIMITED, /* terminal= */ false);
+    top_draw(&t->frame, data, /* late_ms= */ 0);
+    fwrite(t->frame.out.data, 1, t->frame.out.size, stdout);
+}
+
+/* Prints what the cell says now, and if not `once`, again after each interval. */
+static enum exit_code run_plain(struct top *t, bool once)
+{
+    struct top_totals totals = {.replica = 0};
+    for (;;) {
+        const uint64_t next_ms = clock_now_ms() + t->feed.interval_ms;
+        struct top_data *data = top_data_take(t->ctl, t->feed.cell, &totals);
+        if (data == NULL) {
+            print_error(t->ctl, /* name= */ NULL, "out of memory");
+            return EXIT_OTHER;
+        }
+        if (t->ctl->output == OUTPUT_JSON) {
+            print_json(t, data);
+        } else {
+            print_page(t, data);
+        }
+        const struct wire_status *master = data->status.master;
+        const bool empty = t->ctl->output == OUTPUT_JSON && data->overview == NULL;
+        const enum exit_code code = master == NULL                        ? EXIT_UNAVAILABLE
+                                    : empty && health_is_withheld(master) ? EXIT_DENIED
+                                                                          : EXIT_DONE;
+        top_data_free(data);
+        if (once || fflush(stdout) != 0) {
+            return code;
+        }
+        if (t->ctl->output != OUTPUT_JSON) {
+            putchar('\n');
+        }
+        for (uint64_t left_ms; (left_ms = clock_until_ms(next_ms)) > 0;) {
+            clock_sleep_ms(left_ms < 500 ? (long)left_ms : 500);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ command */
+
+static bool take_options(struct lockctl *ctl, int argc, char **argv, uint64_t *ret_interval_ms,
+                         bool *ret_once)
+{
+    static const struct option options[] = {{"interval", required_argument, NULL, 'i'},
+                                            {"once", no_argument, NULL, '1'},
+                                            OPTIONS_END};
+    int option;
+    while ((option = next_option(ctl, argc, argv, "h", options)) != -1) {
+        if (option == '1') {
+            *ret_once = true;
+        } else if (!take_duration(ctl, "--interval", optarg, INTERVAL_MS_MIN,
+                                  ret_interval_ms)) {
+            return false;
+        }
+    }
+    if (optind != argc) {
+        usage_error(ctl, "no argument is expected");
+        return false;
+    }
+    return true;
+}
+
+enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
+{
+    uint64_t interval_ms = INTERVAL_MS;
+    bool once = false;
+    struct admin_request a;
+    if (!take_options(ctl, argc, argv, &interval_ms, &once)) {
+        return EXIT_USAGE;
+    }
+    if (!admin_request_begin(&a, ctl)) {
+        return EXIT_OTHER;
+    }
+    struct top t = {.ctl = ctl, .feed = {.ctl = ctl, .cell = a.cell, .interval_ms = interval_ms}};
+    frame_new(&t.frame);
+    const bool live = !once && ctl->output != OUTPUT_JSON && screen_is_possible();
+    const enum exit_code code = live ? run_on_screen(&t) : run_plain(&t, once);
+    frame_free(&t.frame);
+    admin_request_end(&a);
+    return code;
+}

@@ -1,0 +1,382 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * view.c -- see view.h.
+ *
+ * From the top: how the cell is and what is wrong, its replicas, and what they do.  Then the
+ * lists, of which the first are the ones that show trouble.
+ */
+#include "tools/lockctl/commands/top/view.h"
+
+#include "tools/lockctl/lockctl.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    FINDINGS_PART = 4, /* Findings take at most this part of the rows: a quarter. */
+    WIDE = 100,        /* With so many columns, a row has room for another name. */
+};
+
+/* ------------------------------------------------------------------- pieces */
+
+/* At most 7 characters. */
+static void print_span(struct frame *f, uint64_t ms)
+{
+    enum { MINUTE = 60, HOUR = 3600, DAY = 86400 };
+    const uint64_t seconds = ms / 1000;
+    if (ms < 1000) {
+        frame_number(f, 7, "%" PRIu64 " ms", ms);
+    } else if (seconds < 10) {
+        frame_number(f, 7, "%" PRIu64 ".%" PRIu64 " s", seconds, ms / 100 % 10);
+    } else if (seconds < UINT64_C(2) * MINUTE) {
+        frame_number(f, 7, "%" PRIu64 " s", seconds);
+    } else if (seconds < UINT64_C(2) * HOUR) {
+        frame_number(f, 7, "%" PRIu64 " min", seconds / MINUTE);
+    } else if (seconds < UINT64_C(2) * DAY) {
+        frame_number(f, 7, "%" PRIu64 " h", seconds / HOUR);
+    } else {
+        frame_number(f, 7, "%" PRIu64 " d", seconds / DAY);
+    }
+}
+
+enum { OWNER_SIZE = WIRE_LABEL_MAX + 64 };
+
+/* A session by its label or, if it has none, by its id. */
+static void format_owner(uint64_t session, struct wire_text label, char ret_text[OWNER_SIZE])
+{
+    if (label.size > 0) {
+        snprintf(ret_text, OWNER_SIZE, "%.*s", width(label), label.data);
+    } else {
+        snprintf(ret_text, OWNER_SIZE, "session %016" PRIx64, session);
+    }
+}
+
+/* ------------------------------------------------------------------- health */
+
+static void draw_title(struct frame *f, const struct top_data *data, uint64_t late_ms)
+{
+    char time[32];
+    const struct wire_status *status = data->status.master;
+    for (size_t i = 0; i < data->rows_count && status == NULL; i++) {
+        status = data->rows[i].status;
+    }
+    time_text(data->taken_wall_ms, time);
+    frame_bold(f);
+    frame_addf(f, "%s  ", time);
+    if (late_ms > 0) {
+        frame_addf(f, "waiting for answers for %" PRIu64 " s  ", late_ms / 1000);
+    }
+    if (status != NULL) {
+        frame_addf(f, "cell ");
+        frame_add(f, status->cell);
+        if (status->group.size > 0) {
+            frame_addf(f, " only, of the group ");
+            frame_add(f, status->group);
+        }
+    }
+    frame_addf(f, "%s", f->terminal ? "  (q: quit)" : "");
+    frame_end_row(f);
+}
+
+static void draw_health(struct frame *f, const struct health *health)
+{
+    char text[HEALTH_TEXT_MAX + 64];
+    snprintf(text, sizeof text, "%s: %s", health_word(health->verdict), health->summary);
+    frame_wrap(f, text_of(text));
+    const unsigned last = f->rows / FINDINGS_PART + f->row;
+    for (uint32_t i = 0; i < health->count; i++) {
+        const struct health_finding *finding = &health->findings[i];
+        if (f->rows != FRAME_UNLIMITED && f->row >= last) {
+            frame_addf(f, "and %" PRIu32 " more: see lockctl health", health->count - i);
+            frame_end_row(f);
+            return;
+        }
+        if (finding->replica != 0) {
+            frame_addf(f, "replica %" PRIu64 " ", finding->replica);
+        }
+        frame_wrap(f, text_of(finding->text));
+    }
+}
+
+/* ----------------------------------------------------------------- replicas */
+
+/* Without a master, only the replica itself knows about its log and disk. */
+static const struct wire_member *member_of(const struct cell_row *row)
+{
+    return row->member != NULL || row->status == NULL
+               ? row->member
+               : cell_status_member(row->status, row->replica);
+}
+
+static const char *state_of(const struct cell_row *row, const struct wire_member *member)
+{
+    if (row->status == NULL) {
+        return row->trouble;
+    }
+    if (row->status->stateless) {
+        return row->status->receiving > 0 ? "fetches the state" : "has no state yet";
+    }
+    if (member != NULL && (member->low_space || member->low_memory)) {
+        return member->low_space ? "its disk is nearly full" : "has little memory left";
+    }
+    if (member != NULL && member->learner) {
+        return "catches up, and has no vote yet";
+    }
+    if (row->status->serving) {
+        return "serves";
+    }
+    return row->status->master != 0 ? "follows the master" : "knows no master";
+}
+
+/* Wide enough for all endpoints, but at most a third of the row. */
+static unsigned endpoint_width(const struct frame *f, const struct top_data *data)
+{
+    size_t width = strlen("255.255.255.255:65535");
+    for (size_t i = 0; i < data->rows_count; i++) {
+        const size_t size = strlen(data->rows[i].endpoint);
+        width = size > width && size <= f->columns / 3 ? size : width;
+    }
+    return (unsigned)width;
+}
+
+static void draw_replicas(struct frame *f, const struct top_data *data)
+{
+    const unsigned endpoint = endpoint_width(f, data);
+    frame_end_row(f);
+    frame_bold(f);
+    frame_number(f, 7, "REPLICA");
+    frame_text(f, 9, text_of("ROLE"));
+    frame_number(f, 7, "BEHIND");
+    frame_number(f, 7, "DISK");
+    frame_text(f, endpoint, text_of("ENDPOINT"));
+    frame_addf(f, "STATE");
+    frame_end_row(f);
+    for (size_t i = 0; i < data->rows_count; i++) {
+        const struct cell_row *row = &data->rows[i];
+        const struct wire_member *member = member_of(row);
+        if (row->replica != 0) {
+            frame_number(f, 7, "%" PRIu64, row->replica);
+        } else {
+            frame_number(f, 7, "?");
+        }
+        frame_text(f, 9, row->status == NULL ? text_of("-") : cell_row_role(row));
+        if (member != NULL && member->durable_slot > 0) {
+            frame_number(f, 7, "%" PRIu64, member->behind);
+            print_span(f, member->disk_ms);
+        } else {
+            frame_number(f, 7, "-");
+            frame_number(f, 7, "-");
+        }
+        frame_text(f, endpoint, text_of(row->endpoint));
+        frame_add(f, text_of(state_of(row, member)));
+        frame_end_row(f);
+    }
+}
+
+/* ------------------------------------------------------------------- totals */
+
+/* What the cell does, and under which masters. */
+static void draw_totals(struct frame *f, const struct top_data *data)
+{
+    const struct wire_overview *o = data->overview;
+    const struct top_rates *rates = &data->rates;
+    const struct wire_status *status = data->status.master;
+    frame_end_row(f);
+    if (rates->known) {
+        frame_addf(f,
+                   "replica %" PRIu64 ": %.0f reads, %.0f writes, %.0f KeepAlives and %.0f "
+                   "events a second",
+                   o->replica, rates->reads, rates->writes, rates->keepalives, rates->events);
+        frame_end_row(f);
+    }
+    if (status != NULL && !health_is_withheld(status)) {
+        frame_addf(f,
+                   "%" PRIu64 " sessions, %" PRIu64 " locks held, %" PRIu64 " awaited, %" PRIu64
+                   " in lock-delay",
+                   status->sessions, status->locks_held, status->locks_waiting,
+                   status->locks_delayed);
+        frame_end_row(f);
+    }
+    for (uint32_t i = 0; o != NULL && i < o->masters_count; i++) {
+        char since[32];
+        time_text(o->masters[i].since_ms, since);
+        frame_addf(f, "%sreplica %" PRIu64 "%s%s", i == 0 ? "masters: " : ", before ",
+                   o->masters[i].replica, o->masters[i].since_ms == 0 ? "" : " since ",
+                   o->masters[i].since_ms == 0 ? "" : since);
+    }
+    if (o != NULL && o->masters_count > 0) {
+        frame_end_row(f);
+    }
+    if (o == NULL) {
+        frame_wrap(f, text_of(data->trouble));
+    } else if (o->partial || (o->held_count == 0 && status != NULL && status->locks_held > 0)) {
+        frame_wrap(f, text_of("Access lists hide locks and sessions from you. lockctl whoami "
+                              "prints your principal."));
+    }
+}
+
+/* -------------------------------------------------------------------- lists */
+
+/* The lists, in the order in which they are shown. */
+enum list { AWAITED, HELD, SESSIONS, LISTS };
+
+static uint32_t list_size(const struct wire_overview *o, enum list list)
+{
+    return list == AWAITED ? o->awaited_count
+           : list == HELD  ? o->held_count
+                           : o->sessions_count;
+}
+
+/* What is left of a row after the numbers: for a name, its owner and, in a wide frame, another
+ * one. */
+struct widths {
+    unsigned name, owner;
+};
+
+static struct widths widths_of(const struct frame *f)
+{
+    const unsigned room = frame_room(f);
+    return f->columns < WIDE ? (struct widths){.name = room * 3 / 5, .owner = room}
+                             : (struct widths){.name = room * 2 / 5, .owner = room * 3 / 10};
+}
+
+static void draw_list_heading(struct frame *f, enum list list)
+{
+    static const char *const headings[LISTS][6] = {
+        [AWAITED] = {"WAIT", "HELD", "WAITERS", "LOCK, LONGEST WAIT FIRST", "HELD BY",
+                     "FIRST WAITER"},
+        [HELD] = {"HELD", "MODE", "WAITERS", "LOCK, LONGEST-HELD FIRST", "HELD BY",
+                  "PRINCIPAL"},
+        [SESSIONS] = {"LEFT", "HOLDS", "AWAITS", "SESSION, NEXT TO EXPIRE FIRST", "PRINCIPAL",
+                      ""},
+    };
+    frame_bold(f);
+    for (int i = 0; i < 3; i++) {
+        frame_number(f, 7, "%s", headings[list][i]);
+    }
+    const struct widths widths = widths_of(f);
+    frame_text(f, widths.name, text_of(headings[list][3]));
+    frame_text(f, widths.owner, text_of(headings[list][4]));
+    frame_add(f, text_of(headings[list][5]));
+    frame_end_row(f);
+}
+
+/* Who holds the lock, how many others do, or why none does. */
+static void print_holder(struct frame *f, unsigned columns,
+                         const struct wire_overview_lock *lock)
+{
+    char owner[OWNER_SIZE], text[OWNER_SIZE + 64];
+    format_owner(lock->holder.session, lock->holder.label, owner);
+    if (!lock->has_holder) {
+        snprintf(text, sizeof text, "none: all locks are closed");
+    } else if (lock->holder.delayed) {
+        snprintf(text, sizeof text, "none: lock-delay of %s", owner);
+    } else if (lock->holders > 1) {
+        snprintf(text, sizeof text, "%s and %" PRIu64 " more", owner, lock->holders - 1);
+    } else {
+        snprintf(text, sizeof text, "%s", owner);
+    }
+    frame_text(f, columns, text_of(text));
+}
+
+static void draw_lock(struct frame *f, const struct wire_overview_lock *lock, enum list list)
+{
+    const bool held = lock->has_holder && !lock->holder.delayed;
+    const struct wire_overview_claim *waiter = lock->queue_count > 0 ? &lock->queue[0] : NULL;
+    if (list == AWAITED) {
+        print_span(f, waiter == NULL ? 0 : waiter->for_ms);
+    }
+    if (held) {
+        print_span(f, lock->holder.for_ms);
+    } else {
+        frame_number(f, 7, "-");
+    }
+    if (list == HELD) {
+        frame_number(f, 7, "%s", lock->holder.mode == WIRE_SHARED ? "shared" : "excl");
+    }
+    frame_number(f, 7, "%" PRIu64, lock->waiters);
+    const struct widths widths = widths_of(f);
+    frame_text(f, widths.name, lock->name);
+    print_holder(f, widths.owner, lock);
+    if (list == HELD) {
+        frame_add(f, lock->holder.principal);
+    } else if (waiter != NULL) {
+        char owner[OWNER_SIZE];
+        format_owner(waiter->session, waiter->label, owner);
+        frame_add(f, text_of(owner));
+    }
+    frame_end_row(f);
+}
+
+static void draw_session(struct frame *f, const struct wire_overview_session *session)
+{
+    char owner[OWNER_SIZE];
+    format_owner(session->session, session->label, owner);
+    print_span(f, session->left_ms);
+    frame_number(f, 7, "%" PRIu64, session->held);
+    frame_number(f, 7, "%" PRIu64, session->waiting);
+    const struct widths widths = widths_of(f);
+    frame_text(f, widths.name, text_of(owner));
+    frame_text(f, widths.owner, session->principal);
+    frame_end_row(f);
+}
+
+/* Gives each list a row in turn, until all are complete or no row is left. */
+static void share_rows(const struct frame *f, const struct wire_overview *o,
+                       uint32_t ret_rows[LISTS])
+{
+    enum { AROUND = 2 /* A blank row and the heading. */ };
+    unsigned left = f->rows == FRAME_UNLIMITED ? UINT32_MAX : f->rows - f->row;
+    bool given = true;
+    for (int i = 0; i < LISTS; i++) {
+        ret_rows[i] = 0;
+    }
+    while (given) {
+        given = false;
+        for (int i = 0; i < LISTS; i++) {
+            const unsigned needed = ret_rows[i] == 0 ? 1 + AROUND : 1;
+            if (ret_rows[i] < list_size(o, (enum list)i) && left >= needed) {
+                ret_rows[i]++;
+                left -= needed;
+                given = true;
+            }
+        }
+    }
+}
+
+static void draw_lists(struct frame *f, const struct wire_overview *o)
+{
+    uint32_t rows[LISTS];
+    share_rows(f, o, rows);
+    for (int i = 0; i < LISTS; i++) {
+        if (rows[i] == 0) {
+            continue;
+        }
+        frame_end_row(f);
+        draw_list_heading(f, (enum list)i);
+        const bool cut = rows[i] < list_size(o, (enum list)i) || rows[i] > TOP_LIST_SIZE;
+        for (uint32_t k = 0; k < rows[i]; k++) {
+            if (cut && k > 0 && k + 1 == rows[i]) {
+                frame_add(f,
+                          text_of(i == SESSIONS ? "and more" : "and more; see: lockctl locks"));
+                frame_end_row(f);
+            } else if (i == SESSIONS) {
+                draw_session(f, &o->sessions[k]);
+            } else {
+                draw_lock(f, i == HELD ? &o->held[k] : &o->awaited[k], (enum list)i);
+            }
+        }
+    }
+}
+
+void top_draw(struct frame *f, const struct top_data *data, uint64_t late_ms)
+{
+    draw_title(f, data, late_ms);
+    draw_health(f, &data->health);
+    draw_replicas(f, data);
+    draw_totals(f, data);
+    if (data->overview != NULL) {
+        draw_lists(f, data->overview);
+    }
+    frame_end(f);
+}

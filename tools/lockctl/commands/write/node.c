@@ -1,0 +1,465 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * node.c -- lockctl put, create and mkdir.
+ */
+#include "tools/lockctl/client/acl_list.h"
+#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/client/once.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum {
+    CONTENT_MAX = 768 * 1024, /* More than a request can have. */
+    TTL_MS_MIN = 1000,
+};
+
+/* The options and operands of put and create. */
+struct writing {
+    struct lockctl *ctl;
+    struct lockd_op op; /* Without name and content. */
+    char **words;       /* NAME VALUE, ...; a single NAME may have no VALUE. */
+    int count;
+};
+
+static bool take_ttl(struct writing *w)
+{
+    uint64_t ms = 0;
+    if (strcmp(optarg, "none") == 0) {
+        w->op.ttl_ms = LOCKD_FOR_EVER;
+        return true;
+    }
+    if (!parse_long_duration(optarg, &ms) || ms < TTL_MS_MIN) {
+        usage_error(w->ctl, "--ttl takes a duration from 1s to 3650d (10 years), such as 30m "
+                            "or 7d, or none");
+        return false;
+    }
+    w->op.ttl_ms = (int64_t)ms;
+    return true;
+}
+
+/* False: refused with a message. */
+static bool take_option(struct writing *w, int option)
+{
+    switch (option) {
+    case 'g':
+        w->op.generation_given = true;
+        return take_number(w->ctl, "--if-generation", /* min= */ 0, &w->op.if_generation);
+    case 't':
+        return take_ttl(w);
+    case 'l':
+        w->op.if_held = take_if_lock(w->ctl);
+        return w->op.if_held != NULL;
+    case 's':
+        w->op.sequential = true;
+        return true;
+    default:
+        w->op.kind = LOCKD_DIRECTORY;
+        return true;
+    }
+}
+
+/* A directory doesn't expire.  Only its name may end with a slash, and the beginning of a
+ * numbered one. */
+static bool check_line(const struct writing *w)
+{
+    if (w->count < 1) {
+        usage_error(w->ctl, "no NAME is given");
+        return false;
+    }
+    if (w->op.kind == LOCKD_DIRECTORY && w->op.ttl_ms != 0) {
+        usage_error(w->ctl, "--dir and --ttl exclude each other: directories don't expire");
+        return false;
+    }
+    for (int i = 0; i < w->count && w->op.kind != LOCKD_DIRECTORY && !w->op.sequential;
+         i += 2) {
+        const char *typed = w->words[i];
+        if (*typed != 0 && typed[strlen(typed) - 1] == '/') {
+            usage_error(w->ctl, "only the name of a directory ends with /; %s",
+                        w->op.type == LOCKD_PUT
+                            ? "--dir writes the content of one"
+                            : "--dir creates one, and --sequential a numbered file in it");
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool take_line(struct writing *w, struct lockctl *ctl, enum lockd_op_type type,
+                      const struct option *options, int argc, char **argv)
+{
+    *w = (struct writing){.ctl = ctl, .op = {.size = sizeof w->op, .type = type}};
+    for (int option; (option = next_option(ctl, argc, argv, type == LOCKD_CREATE ? "sh" : "h",
+                                           options)) != -1;) {
+        if (!take_option(w, option)) {
+            return false;
+        }
+    }
+    w->words = argv + optind;
+    w->count = argc - optind;
+    return check_line(w);
+}
+
+/* Prints the result of a call, or why it failed, and frees `answer`. */
+static enum exit_code print_outcome(const struct lockctl *ctl, const char *name,
+                                    enum lockd_rc rc, struct lockd_answer *answer,
+                                    enum result result, bool creates)
+{
+    enum exit_code code = EXIT_DONE;
+    if (rc != LOCKD_OK) {
+        code = report_failure(ctl, name, rc, answer, creates);
+    } else if (ctl->output == OUTPUT_JSON) {
+        print_json_result(answer, result);
+    } else {
+        print_change(ctl, answer, name);
+    }
+    lockd_answer_free(answer);
+    return code;
+}
+
+/* Reads a stream to its end, or CONTENT_MAX bytes, which the cell refuses as too large.
+ * malloc'ed; NULL: see errno. */
+static char *read_all(FILE *in, size_t *ret_size)
+{
+    char *content = malloc(CONTENT_MAX);
+    if (content == NULL) {
+        return NULL;
+    }
+    *ret_size = fread(content, 1, CONTENT_MAX, in);
+    if (ferror(in)) {
+        free(content);
+        return NULL;
+    }
+    return content;
+}
+
+/* A VALUE such as a password may begin with @ by chance, so this repeats only what has a /. */
+static void report_unreadable(const struct lockctl *ctl, const char *path)
+{
+    const char *reason = strerror(errno);
+    if (path == NULL) {
+        print_error(ctl, /* name= */ NULL, "standard input: %s", reason);
+    } else {
+        print_error(ctl, /* name= */ NULL,
+                    "%s: %s; if it isn't a file, but the VALUE, begin it with @@",
+                    strchr(path, '/') != NULL ? path : "the file after @", reason);
+    }
+}
+
+char *read_value(const struct lockctl *ctl, const char *value, size_t *ret_size)
+{
+    const bool use_stdin = value == NULL || strcmp(value, "-") == 0;
+    if (!use_stdin && (value[0] != '@' || value[1] == '@')) {
+        value += value[0] == '@';
+        *ret_size = strlen(value);
+        return strdup(value);
+    }
+    FILE *file = use_stdin ? stdin : fopen(value + 1, "rbe");
+    char *content = file != NULL ? read_all(file, ret_size) : NULL;
+    if (content == NULL) {
+        report_unreadable(ctl, use_stdin ? NULL : value + 1);
+    }
+    if (file != NULL && !use_stdin) {
+        fclose(file);
+    }
+    return content;
+}
+
+/* Writes one node. */
+static enum exit_code write_one(const struct writing *w, const char *name, const char *content,
+                                size_t size)
+{
+    struct lockd_answer *answer = NULL;
+    struct lockd_op op = w->op;
+    op.name = name;
+    op.content = content;
+    op.content_size = size;
+    acl_warn_of_content(w->ctl, name, content, size);
+    const enum lockd_rc rc = once_write(w->ctl, &op, &answer);
+    /* A put creates a missing file, so LOCKD_E_NO_NODE means that its directory is missing.
+     * Only if the put requires a generation, it means that the file itself is missing. */
+    const bool creates = !op.generation_given || op.if_generation == 0;
+    const char *whole = rc == LOCKD_OK && answer->name[0] != 0 ? answer->name : name;
+    return print_outcome(w->ctl, whole, rc, answer,
+                         op.type == LOCKD_PUT ? RESULT_PUT : RESULT_CREATE, creates);
+}
+
+/* Neither a VALUE nor any standard input was given, perhaps because a variable of the script is
+ * empty.  So this writes only if that loses nothing: to a new or an empty file. */
+static enum exit_code put_nothing(struct writing *w, const char *name)
+{
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc = lockd_stat_node(w->ctl->client, name, /* options= */ NULL,
+                                             (int)w->ctl->timeout_ms, &answer);
+    const bool has_content = rc == LOCKD_OK ? answer->stat.size > 0 : rc == LOCKD_E_DENIED;
+    if ((rc == LOCKD_OK || rc == LOCKD_E_NO_NODE) && !w->op.generation_given) {
+        w->op.generation_given = true;
+        w->op.if_generation = rc == LOCKD_OK ? answer->stat.generation : 0;
+    }
+    lockd_answer_free(answer);
+    if (has_content) {
+        return usage_error(w->ctl,
+                           "there is no VALUE, and standard input is empty, so the file "
+                           "keeps its content; to empty it, give '' or - as VALUE");
+    }
+    return write_one(w, name, "", 0);
+}
+
+/* Reads the content, and writes it.  `value` is NULL if there is none on the command line. */
+static enum exit_code put_value(struct writing *w, const char *name, const char *value)
+{
+    size_t size = 0;
+    if (value == NULL && isatty(STDIN_FILENO)) {
+        fputs("lockctl: type the content, then Ctrl-D on a line of its own\n", stderr);
+    }
+    char *content = read_value(w->ctl, value, &size);
+    if (content == NULL) {
+        return EXIT_USAGE;
+    }
+    const enum exit_code code =
+        value == NULL && size == 0 ? put_nothing(w, name) : write_one(w, name, content, size);
+    free(content);
+    return code;
+}
+
+/* ------------------------------------------------------------ several at once */
+
+/* `put motd back at noon`, without quotes, must not write a file "at".  So several files need
+ * names that no sentence has by chance. */
+static bool check_pairs(const struct writing *w)
+{
+    for (int i = 0; i < w->count; i += 2) {
+        if (strncmp(w->words[i], "/ls/", strlen("/ls/")) != 0) {
+            usage_error(w->ctl,
+                        "there is more than one VALUE; put quotes around a VALUE with blanks, "
+                        "or write several files under whole names such as /ls/local/motd");
+            return false;
+        }
+    }
+    if (w->count % 2 != 0) {
+        usage_error(w->ctl, "a VALUE is missing, or there is one too many; put quotes around "
+                            "a VALUE with blanks");
+    } else if (w->op.generation_given) {
+        usage_error(w->ctl, "--if-generation is for one file; lockctl txn has conditions for "
+                            "several");
+    } else if (w->count > 2 * TXN_MAX) {
+        usage_error(w->ctl, "at most %d files can be written at once", TXN_MAX);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* The second VALUE would replace the first at once. */
+static bool is_new_name(const struct writing *w, const struct lockd_op *operations, size_t at)
+{
+    for (size_t i = 0; i < at; i++) {
+        if (strcmp(operations[i].name, operations[at].name) == 0) {
+            usage_error(w->ctl, "%s is given twice", operations[at].name);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Fills in the operations.  False: refused with a message. */
+static bool take_pairs(const struct writing *w, struct lockd_op *operations, size_t count)
+{
+    bool uses_stdin = false;
+    for (size_t i = 0; i < count; i++) {
+        const char *value = w->words[2 * i + 1];
+        struct lockd_op *op = &operations[i];
+        *op = w->op;
+        op->name = full_name(w->ctl, w->words[2 * i]);
+        if (op->name == NULL || !is_new_name(w, operations, i)) {
+            return false;
+        }
+        if (strcmp(value, "-") == 0 && uses_stdin) {
+            usage_error(w->ctl, "only one VALUE can be -, for standard input");
+            return false;
+        }
+        uses_stdin |= strcmp(value, "-") == 0;
+        op->content = read_value(w->ctl, value, &op->content_size);
+        if (op->content == NULL) {
+            return false;
+        }
+        acl_warn_of_content(w->ctl, op->name, op->content, op->content_size);
+    }
+    return true;
+}
+
+static enum exit_code put_several(const struct writing *w)
+{
+    const size_t count = (size_t)w->count / 2;
+    struct lockd_op *operations = batch_allocate(count * sizeof *operations);
+    const struct lockd_txn txn = {.size = sizeof txn, .then = operations, .then_count = count};
+    enum exit_code code = EXIT_USAGE;
+    if (take_pairs(w, operations, count)) {
+        struct lockd_answer *answer = NULL;
+        const enum lockd_rc rc = once_commit(w->ctl, &txn, &answer);
+        code = rc == LOCKD_OK ? EXIT_DONE : report_refused(w->ctl, &txn, rc, answer);
+        if (rc == LOCKD_OK) {
+            print_results(w->ctl, &txn, answer);
+        }
+        lockd_answer_free(answer);
+    }
+    for (size_t i = 0; i < count; i++) {
+        free((char *)operations[i].name);
+        free((char *)operations[i].content);
+    }
+    free(operations);
+    return code;
+}
+
+enum exit_code cmd_put(struct lockctl *ctl, int argc, char **argv)
+{
+    static const struct option options[] = {{"if-generation", required_argument, NULL, 'g'},
+                                            {"ttl", required_argument, NULL, 't'},
+                                            {"dir", no_argument, NULL, 'd'},
+                                            OPTIONS_LATER,
+                                            {"if-lock", required_argument, NULL, 'l'},
+                                            OPTIONS_END};
+    struct writing w;
+    if (!take_line(&w, ctl, LOCKD_PUT, options, argc, argv)) {
+        return EXIT_USAGE;
+    }
+    if (w.count > 2) {
+        return check_pairs(&w) ? put_several(&w) : EXIT_USAGE;
+    }
+    char *name = full_name(ctl, w.words[0]);
+    if (name == NULL) {
+        return EXIT_USAGE;
+    }
+    const enum exit_code code = put_value(&w, name, w.count == 2 ? w.words[1] : NULL);
+    free(name);
+    return code;
+}
+
+/* --------------------------------------------------------------------- create */
+
+enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
+{
+    static const struct option options[] = {{"sequential", no_argument, NULL, 's'},
+                                            {"if-lock", required_argument, NULL, 'l'},
+                                            {"ttl", required_argument, NULL, 't'},
+                                            {"dir", no_argument, NULL, 'd'},
+                                            OPTIONS_END};
+    struct writing w;
+    if (!take_line(&w, ctl, LOCKD_CREATE, options, argc, argv)) {
+        return EXIT_USAGE;
+    }
+    if (w.count > 2) {
+        return usage_error(ctl, "there is more than one VALUE; put quotes around a VALUE with "
+                                "blanks");
+    }
+    size_t size = 0;
+    char *name = full_new_name(ctl, w.words[0], w.op.sequential);
+    char *content =
+        name != NULL ? read_value(ctl, w.count == 2 ? w.words[1] : "", &size) : NULL;
+    if (size == 0 && content != NULL) {
+        free(content); /* Without any content, an older cell can do it, too. */
+        content = NULL;
+    }
+    const bool ok = name != NULL && (content != NULL || size == 0);
+    const enum exit_code code = ok ? write_one(&w, name, content, size) : EXIT_USAGE;
+    free(content);
+    free(name);
+    return code;
+}
+
+/* ---------------------------------------------------------------------- mkdir */
+
+static enum lockd_rc create_directory(struct lockctl *ctl, const char *name,
+                                      struct lockd_answer **ret_answer)
+{
+    const struct lockd_op op = {.size = sizeof op,
+                                .type = LOCKD_CREATE,
+                                .name = name,
+                                .kind = LOCKD_DIRECTORY,
+                                .if_held = ctl->if_held};
+    *ret_answer = NULL;
+    return once_write(ctl, &op, ret_answer);
+}
+
+/* Is there a node of this name, as far as this user may know? */
+static bool has_node(const struct lockctl *ctl, const char *name)
+{
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc =
+        lockd_stat_node(ctl->client, name, /* options= */ NULL, (int)ctl->timeout_ms, &answer);
+    lockd_answer_free(answer);
+    return rc == LOCKD_OK || rc == LOCKD_E_DENIED;
+}
+
+/* Creates one directory of a path unless a node exists there, which may even be a file. */
+static enum exit_code create_component(struct lockctl *ctl, const char *path)
+{
+    struct lockd_answer *answer;
+    enum exit_code code = EXIT_DONE;
+    const enum lockd_rc rc = create_directory(ctl, path, &answer);
+    /* It can exist where this user may not create any. */
+    const bool exists = rc == LOCKD_E_EXISTS || (rc == LOCKD_E_DENIED && has_node(ctl, path));
+    if (rc != LOCKD_OK && !exists) {
+        code = report_failure(ctl, path, rc, answer, /* creates= */ true);
+    }
+    lockd_answer_free(answer);
+    return code;
+}
+
+/* Creates the missing directories from the top down.  The stat at the end shows whether `name`
+ * is a directory or an older file. */
+static enum exit_code create_path(struct lockctl *ctl, char *name)
+{
+    size_t size = strcspn(name + strlen("/ls/"), "/") + strlen("/ls/");
+    while (name[size] != 0) {
+        size += 1 + strcspn(name + size + 1, "/");
+        const char end = name[size];
+        name[size] = 0;
+        const enum exit_code code = create_component(ctl, name);
+        name[size] = end;
+        if (code != EXIT_DONE) {
+            return code;
+        }
+    }
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc =
+        lockd_stat_node(ctl->client, name, /* options= */ NULL, (int)ctl->timeout_ms, &answer);
+    if (rc == LOCKD_OK && answer->stat.kind != LOCKD_DIRECTORY) {
+        print_error(ctl, name, "a file of that name exists");
+        lockd_answer_free(answer);
+        return EXIT_CONFLICT;
+    }
+    return print_outcome(ctl, name, rc, answer, RESULT_STAT, /* creates= */ false);
+}
+
+enum exit_code cmd_mkdir(struct lockctl *ctl, int argc, char **argv)
+{
+    static const struct option options[] = {{"parents", no_argument, NULL, 'p'},
+                                            {"if-lock", required_argument, NULL, 'l'},
+                                            OPTIONS_END};
+    bool parents = false;
+    for (int option; (option = next_option(ctl, argc, argv, "ph", options)) != -1;) {
+        parents |= option == 'p';
+        if (option == 'l' && take_if_lock(ctl) == NULL) {
+            return EXIT_USAGE;
+        }
+    }
+    char *name = take_name(ctl, argc, argv);
+    if (name == NULL) {
+        return EXIT_USAGE;
+    }
+    enum exit_code code;
+    if (parents) {
+        code = create_path(ctl, name);
+    } else {
+        struct lockd_answer *answer;
+        const enum lockd_rc rc = create_directory(ctl, name, &answer);
+        code = print_outcome(ctl, name, rc, answer, RESULT_CREATE, /* creates= */ true);
+    }
+    free(name);
+    return code;
+}

@@ -1,0 +1,379 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * txn_file.c -- see txn_file.h.
+ *
+ * The JSON is first completed to a request of the protocol, and then parsed as the cell does
+ * it. So both refuse the same, with the same words.
+ */
+#include "tools/lockctl/commands/write/txn_file.h"
+
+#include "tools/lockctl/output/json_memory.h"
+#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/tree/batch.h"
+
+#include <errno.h>
+#include <iconv.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { INPUT_MAX = 4 * 1024 * 1024 /* More than a request can have, in any encoding. */ };
+
+static const char *const parts[] = {"if", "then", "else"};
+
+/* -------------------------------------------------------------------- input */
+
+/* The file's name for messages. */
+static const char *shown(const char *path)
+{
+    return path != NULL ? path : "standard input";
+}
+
+static bool refuse_file(const struct lockctl *ctl, const char *path, const char *why)
+{
+    print_error(ctl, /* name= */ NULL, "%s: %s", shown(path), why);
+    return false;
+}
+
+/* Reads all of a file.  malloc'ed; NULL: see errno. */
+static char *read_file(const char *path, size_t size_max, size_t *ret_size)
+{
+    FILE *file = path != NULL ? fopen(path, "rbe") : stdin;
+    if (file == NULL) {
+        return NULL;
+    }
+    char *data = batch_allocate(size_max + 1);
+    *ret_size = fread(data, 1, size_max + 1, file);
+    int error = ferror(file) ? errno : *ret_size > size_max ? EFBIG : 0;
+    if (path != NULL) {
+        fclose(file);
+    }
+    if (error != 0) {
+        free(data);
+        errno = error;
+        return NULL;
+    }
+    return data;
+}
+
+/* Windows and its PowerShell save texts as UTF-16 with a byte order mark, and editors put one
+ * before UTF-8.  Converts the text to UTF-8 without a mark. */
+static bool decode(char **text, size_t *size)
+{
+    const unsigned char *bytes = (const unsigned char *)*text;
+    if (*size >= 3 && memcmp(bytes, "\xef\xbb\xbf", 3) == 0) {
+        memmove(*text, *text + 3, *size - 3);
+        *size -= 3;
+        return true;
+    }
+    if (*size < 2 || (memcmp(bytes, "\xff\xfe", 2) != 0 && memcmp(bytes, "\xfe\xff", 2) != 0)) {
+        return true;
+    }
+    const size_t capacity = 2 * *size;
+    char *utf8 = batch_allocate(capacity), *to = utf8, *from = *text;
+    size_t from_left = *size, to_left = capacity;
+    iconv_t converter = iconv_open("UTF-8", "UTF-16");
+    const bool ok = converter != (iconv_t)-1 &&
+                    iconv(converter, &from, &from_left, &to, &to_left) != (size_t)-1;
+    if (converter != (iconv_t)-1) {
+        iconv_close(converter);
+    }
+    free(*text);
+    *text = utf8;
+    *size = capacity - to_left;
+    return ok;
+}
+
+/* What a person probably did who wrote something else than JSON at this place. */
+static const char *advice_for(const char *text, size_t size, const json_error_t *error)
+{
+    const size_t at =
+        error->position > 0 && (size_t)error->position <= size ? (size_t)error->position : 0;
+    const char *near = strstr(error->text, "near '");
+    const int next = near != NULL ? near[strlen("near '")] : '\0';
+    if (size == 0 || strspn(text, " \t\r\n") >= size) {
+        return "; it is empty";
+    }
+    if (next == '`') {
+        return "; leave out the line ``` before and after the JSON";
+    }
+    if (next == '/' || next == '#') {
+        return "; JSON has no comments";
+    }
+    if (strstr(error->text, "UTF-8") != NULL || strstr(error->text, "decode byte") != NULL) {
+        return "; save the file as UTF-8";
+    }
+    if (next == '\'' || (at > 0 && memmem(text, at, "\xe2\x80\x9c", 3) != NULL)) {
+        return "; texts are in plain double quotes";
+    }
+    if ((next == ']' || next == '}') && at > 0) {
+        return "; there may be a comma too many before it";
+    }
+    return "";
+}
+
+static json_t *parse(const struct lockctl *ctl, const char *path, const char *text, size_t size)
+{
+    json_error_t error;
+    json_t *root = json_loadb(text, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+    if (root == NULL) {
+        print_error(ctl, /* name= */ NULL, "%s, line %d, column %d: %s%s", shown(path),
+                    error.line, error.column, error.text, advice_for(text, size, &error));
+    }
+    return root;
+}
+
+/* ------------------------------------------------------------------- members */
+
+/* Replaces the name by the full one.  What is created is a file unless it says otherwise.
+ * False: refused with a message. */
+static bool complete_item(const struct lockctl *ctl, json_t *item)
+{
+    const char *op = json_string_value(json_object_get(item, "op"));
+    if (op != NULL && strcmp(op, "create") == 0 && json_object_get(item, "kind") == NULL) {
+        set_text(item, "kind", kind_text(LOCKD_FILE));
+    }
+    const json_t *member = json_object_get(item, "name");
+    const char *name = json_string_value(member);
+    if (name == NULL || strlen(name) != json_string_length(member)) {
+        return true; /* The parser refuses it. */
+    }
+    char *full = full_new_name(ctl, name, json_is_true(json_object_get(item, "sequential")));
+    if (full != NULL) {
+        json_object_set_new(item, "name", json_string(full));
+        free(full);
+    }
+    return full != NULL;
+}
+
+/* Replaces `content_file` by the content. */
+static bool take_content(const struct lockctl *ctl, const char *path, const char *part,
+                         size_t at, json_t *item)
+{
+    const json_t *member = json_object_get(item, "content_file");
+    if (member == NULL) {
+        return true;
+    }
+    const char *name = json_string_value(member),
+               *slash = path != NULL ? strrchr(path, '/') : NULL;
+    char *file = NULL;
+    size_t size = 0;
+    if (name == NULL || json_object_get(item, "content") != NULL ||
+        json_object_get(item, "content_base64") != NULL) {
+        print_error(
+            ctl, /* name= */ NULL,
+            "%s: %s[%zu]: \"content_file\" is the name of a file, and takes the place of "
+            "\"content\"",
+            shown(path), part, at);
+        return false;
+    }
+    if (asprintf(&file, "%.*s%s", name[0] == '/' || slash == NULL ? 0 : (int)(slash - path + 1),
+                 path, name) < 0) {
+        return refuse_file(ctl, path, "out of memory");
+    }
+    char *content = read_file(file, WIRE_LINE_MAX, &size);
+    if (content == NULL) {
+        print_error(ctl, /* name= */ NULL, "%s: %s[%zu]: %s: %s", shown(path), part, at, file,
+                    errno == EFBIG ? "a file holds at most 256 KiB" : strerror(errno));
+    } else {
+        json_object_del(item, "content_file");
+        set_bytes(item, "content", content, size);
+    }
+    free(content);
+    free(file);
+    return content != NULL;
+}
+
+/* Completes the members of all parts.  What has another type than it should, the parser of the
+ * protocol refuses. */
+static bool complete(const struct lockctl *ctl, const char *path, json_t *params)
+{
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        json_t *list = json_object_get(params, parts[i]);
+        for (size_t at = 0; at < json_array_size(list); at++) {
+            json_t *item = json_array_get(list, at);
+            if (!complete_item(ctl, item) || !take_content(ctl, path, parts[i], at, item)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* -------------------------------------------------------------------- result */
+
+/* Copies a text, with a NUL at its end.  NULL stays NULL. */
+static const char *keep_text(struct txn_file *file, struct wire_text text)
+{
+    if (text.data == NULL) {
+        return NULL;
+    }
+    char *copy = batch_allocate(text.size + 1);
+    memcpy(copy, text.data, text.size);
+    file->texts[file->texts_count++] = copy;
+    return copy;
+}
+
+static const char *keep_sequencer(struct txn_file *file, const struct wire_guard *guard)
+{
+    char *text = NULL;
+    if (guard->name.data == NULL ||
+        asprintf(&text, "%.*s:%s:%llu", (int)guard->name.size, guard->name.data,
+                 mode_text(guard->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE),
+                 (unsigned long long)guard->token) < 0) {
+        return NULL;
+    }
+    file->texts[file->texts_count++] = text;
+    return text;
+}
+
+static struct lockd_condition condition_of(struct txn_file *file,
+                                           const struct wire_condition *c)
+{
+    static const enum lockd_test tests[] = {[WIRE_IF_EXISTS] = LOCKD_IF_EXISTS,
+                                            [WIRE_IF_MISSING] = LOCKD_IF_MISSING,
+                                            [WIRE_IF_GENERATION] = LOCKD_IF_GENERATION,
+                                            [WIRE_IF_INSTANCE] = LOCKD_IF_INSTANCE,
+                                            [WIRE_IF_CONTENT] = LOCKD_IF_CONTENT,
+                                            [WIRE_IF_LOCKED] = LOCKD_IF_LOCKED,
+                                            [WIRE_IF_FREE] = LOCKD_IF_FREE,
+                                            [WIRE_IF_HELD] = LOCKD_IF_HELD};
+    return (struct lockd_condition){.size = sizeof(struct lockd_condition),
+                                    .test = tests[c->test],
+                                    .name = c->test == WIRE_IF_HELD
+                                                ? keep_sequencer(file, &c->guard)
+                                                : keep_text(file, c->name),
+                                    .number = c->number,
+                                    .content = c->content.data,
+                                    .content_size = c->content.size};
+}
+
+static struct lockd_op operation_of(struct txn_file *file, const struct wire_request *r)
+{
+    struct lockd_op op = {.size = sizeof op,
+                          .type = r->method == OP_NODE_PUT       ? LOCKD_PUT
+                                  : r->method == OP_NODE_CREATE  ? LOCKD_CREATE
+                                  : r->method == OP_NODE_DELETE  ? LOCKD_DELETE
+                                  : r->method == OP_NODE_SET_ACL ? LOCKD_SET_ACL
+                                                                 : LOCKD_GET,
+                          .name = keep_text(file, r->name),
+                          .content = r->has_content ? r->content.data : NULL,
+                          .content_size = r->has_content ? r->content.size : 0,
+                          .generation_given = r->if_generation != WIRE_ANY,
+                          .if_generation = r->if_generation != WIRE_ANY ? r->if_generation : 0,
+                          .if_instance = r->if_instance != WIRE_ANY ? r->if_instance : 0,
+                          .if_held = keep_sequencer(file, &r->guard),
+                          .ttl_ms =
+                              r->ttl_ms == WIRE_NO_TTL ? LOCKD_FOR_EVER : (int64_t)r->ttl_ms,
+                          .sequential = r->sequential};
+    if (r->method == OP_NODE_PUT || r->method == OP_NODE_CREATE) {
+        op.kind = r->kind == WIRE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE;
+    }
+    if (r->method == OP_NODE_SET_ACL) {
+        struct lockd_acl *acl = batch_allocate(sizeof *acl);
+        file->texts[file->texts_count++] = (char *)acl;
+        *acl = (struct lockd_acl){.read = keep_text(file, r->acl[0]),
+                                  .write = keep_text(file, r->acl[1]),
+                                  .change = keep_text(file, r->acl[2])};
+        op.acl = acl;
+    }
+    return op;
+}
+
+static const struct lockd_op *operations_of(struct txn_file *file,
+                                            const struct wire_request *requests, size_t count)
+{
+    struct lockd_op *operations = batch_allocate((count + 1) * sizeof *operations);
+    file->texts[file->texts_count++] = (char *)operations;
+    for (size_t i = 0; i < count; i++) {
+        operations[i] = operation_of(file, &requests[i]);
+    }
+    return operations;
+}
+
+static void translate(struct txn_file *file, const struct wire_request *request)
+{
+    enum { TEXTS = 6 }; /* Of an operation. */
+    struct lockd_condition *conditions =
+        batch_allocate((request->conditions_count + 1) * sizeof *conditions);
+    file->texts = batch_allocate((size_t)(WIRE_TXN_MAX + 1) * TEXTS * sizeof *file->texts);
+    file->texts[file->texts_count++] = (char *)conditions;
+    for (size_t i = 0; i < request->conditions_count; i++) {
+        conditions[i] = condition_of(file, &request->conditions[i]);
+    }
+    file->txn = (struct lockd_txn){
+        .size = sizeof file->txn,
+        .conditions = conditions,
+        .conditions_count = request->conditions_count,
+        .then = operations_of(file, request->then, request->then_count),
+        .then_count = request->then_count,
+        .otherwise = operations_of(file, request->otherwise, request->otherwise_count),
+        .otherwise_count = request->otherwise_count};
+}
+
+/* Wraps the parameters in a request, which can be parsed. */
+static bool parse_request(const struct lockctl *ctl, const char *path, json_t *params,
+                          struct txn_file *file)
+{
+    struct wire_request request;
+    struct wire_refusal refusal;
+    json_t *object = json_object();
+    set_text(object, "jsonrpc", "2.0");
+    set_number(object, "id", 1);
+    set_text(object, "method", "node.txn");
+    json_object_set(object, "params", params);
+    file->line = json_dumps(object, JSON_COMPACT);
+    json_decref(object);
+    if (!wire_parse_request(&file->memory, text_of(file->line), &request, &refusal)) {
+        const bool own = strstr(refusal.detail, "request's own session") != NULL;
+        print_error(ctl, /* name= */ NULL, "%s: %s%s", shown(path), refusal.detail,
+                    own ? " with the sequencer; in the CMD of lockctl lock that is "
+                          "$LOCKD_SEQUENCER"
+                        : "");
+        return false;
+    }
+    translate(file, &request);
+    return true;
+}
+
+/* The parameters, also if the file has a whole request. */
+static json_t *params_of(json_t *root)
+{
+    json_t *params = json_object_get(root, "params");
+    return json_object_get(root, "method") != NULL && params != NULL ? params : root;
+}
+
+bool txn_file_read(const struct lockctl *ctl, const char *path, struct txn_file *ret_file)
+{
+    size_t size = 0;
+    *ret_file = (struct txn_file){.line = NULL};
+    char *text = read_file(path, INPUT_MAX, &size);
+    if (text == NULL) {
+        return refuse_file(ctl, path,
+                           errno == EFBIG ? "it has more than 4 MiB, and a request at most 768 "
+                                            "KiB; split the transaction"
+                                          : strerror(errno));
+    }
+    const bool decoded = decode(&text, &size) || refuse_file(ctl, path, "it is damaged UTF-16");
+    json_t *root = decoded ? parse(ctl, path, text, size) : NULL;
+    json_t *params = params_of(root);
+    const bool is_object = json_is_object(params);
+    if (root != NULL && !is_object) {
+        refuse_file(ctl, path, "it must be an object with \"if\", \"then\" and \"else\"");
+    }
+    const bool ok =
+        is_object && complete(ctl, path, params) && parse_request(ctl, path, params, ret_file);
+    json_decref(root);
+    free(text);
+    return ok;
+}
+
+void txn_file_free(struct txn_file *file)
+{
+    for (size_t i = 0; i < file->texts_count; i++) {
+        free(file->texts[i]);
+    }
+    free((void *)file->texts);
+    free(file->line);
+    wire_memory_free(&file->memory);
+}

@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * change.c -- one change of the map: seal all, decide which cell has each name, open all.
+ *
+ * Every order waits for the one before it, and the first refusal ends the change.  So if a
+ * joining cell has opened a map, the old members have too.  A change that has ended early is
+ * never continued: the next round makes a new one, whose seals void these.
+ */
+#include "tools/lockctl/group/mover/internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Months of writes at full speed.  The numbers have room for some thousand such steps. */
+#define LOST_LEAD_MAX (UINT64_C(1) << 40)
+
+static void seal_next(struct mover *m);
+static void assign_next(struct mover *m);
+static void open_next(struct mover *m);
+
+static bool stays(const struct mover *m, const struct peer *peer)
+{
+    return group_cell_by_id(&m->change.target.map, peer->cell.id) != NULL;
+}
+
+/* The cell can't join.  The next round takes it out of the target. */
+static void abandon(struct mover *m, const struct peer *peer)
+{
+    if (m->memory.abandoned == peer->cell.id) {
+        mover_end(m, MOVER_REFUSED, "%s", m->memory.refusal);
+        return;
+    }
+    m->memory.abandoned = peer->cell.id;
+    if (peer->cell.id != m->given.id) {
+        mover_note(m, "%s", m->memory.refusal);
+    }
+    mover_survey(m);
+}
+
+/* ------------------------------------------------------------------ copies */
+
+static bool takes_part(const struct mover *m, uint64_t cell)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i]->cell.id == cell) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Is this a whole directory that may be nowhere else?  A cell that merely leaves isn't lost. */
+static bool is_orphan(const struct mover *m, const struct peer *peer,
+                      const struct group_move *move)
+{
+    return move->phase == GROUP_COMMITTED &&
+           (!takes_part(m, move->peer) || peer->cell.report.standing == GROUP_RESTORED);
+}
+
+/* One of the members that this change does without; another for each attempt.  0: none. */
+static uint64_t a_lost_cell(const struct mover *m)
+{
+    uint64_t lost[GROUP_CELLS_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        const uint64_t id = m->in_force.map.cells[i].id;
+        if (!takes_part(m, id)) {
+            lost[count++] = id;
+        }
+    }
+    return count == 0 ? 0 : lost[m->reserved_waits % count];
+}
+
+static uint8_t orphans_of(const struct mover *m, const struct peer *peer)
+{
+    const struct group_report *report = &peer->cell.report;
+    return (uint8_t)((is_orphan(m, peer, &report->outgoing) ? GROUP_ADOPT_OUTGOING : 0) |
+                     (is_orphan(m, peer, &report->incoming) ? GROUP_ADOPT_INCOMING : 0));
+}
+
+static void add_orphans(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->listing.count; i++) {
+        struct peer *peer = m->listing.peers[i];
+        const struct group_report *report = &peer->cell.report;
+        const struct copy outgoing = {
+            .name = report->outgoing.name, .rank = COPY_OUTGOING, .at = peer};
+        const struct copy incoming = {
+            .name = report->incoming.name, .rank = COPY_INCOMING, .at = peer};
+        if ((is_orphan(m, peer, &report->outgoing) && !copy_list_add(&m->names, outgoing)) ||
+            (is_orphan(m, peer, &report->incoming) && !copy_list_add(&m->names, incoming))) {
+            mover_out_of_memory(m);
+            return;
+        }
+    }
+    copy_list_sort(&m->names);
+    m->change.on_copies(m);
+}
+
+void mover_list_copies(struct mover *m, mover_step *then)
+{
+    m->listing.count = 0;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        /* The names of a cell that doesn't join after all are its own. */
+        struct peer *peer = m->change.peers[i];
+        if (stays(m, peer) || !mover_is_joining(peer)) {
+            m->listing.peers[m->listing.count++] = peer;
+        }
+    }
+    m->change.on_copies = then;
+    mover_list(m, /* only= */ bytes_of(NULL, 0), add_orphans);
+}
+
+static bool is_first_copy(const struct mover *m, size_t i)
+{
+    return i == 0 || !bytes_equal(m->names.copies[i - 1].name, m->names.copies[i].name);
+}
+
+bool mover_abandon_clashing(struct mover *m)
+{
+    const struct copy *first = NULL;
+    uint64_t count = 0;
+    for (size_t i = 0; i < m->names.count; i++) {
+        const struct copy *copy = &m->names.copies[i];
+        if (copy->rank == COPY_JOINING && !is_first_copy(m, i) &&
+            (first == NULL || first->at == copy->at)) {
+            first = first == NULL ? copy : first;
+            count++;
+        }
+    }
+    if (first == NULL) {
+        return false;
+    }
+    char more[48] = "";
+    if (count > 1) {
+        snprintf(more, sizeof more, " (and %" PRIu64 " more)", count - 1);
+    }
+    snprintf(m->memory.refusal, sizeof m->memory.refusal,
+             "the cell %.*s can't join: both it and the group have the top-level name %.*s%s; "
+             "remove it from one of them",
+             SHOWN(first->at->cell.name), SHOWN(first->name), more);
+    abandon(m, first->at);
+    return true;
+}
+
+/* -------------------------------------------------------------------- seal */
+
+void mover_change(struct mover *m)
+{
+    m->change.next = 0;
+    seal_next(m);
+}
+
+static void on_sealed(struct mover *m)
+{
+    const enum group_verdict verdict = m->report.verdict;
+    struct peer *peer = m->asked;
+    if (verdict == GROUP_DONE && m->report.seal != 0 &&
+        m->report.sealed_epoch == m->change.target.map.epoch) {
+        peer->seal = m->report.seal;
+        m->reserved_waits = 0;
+        m->change.next++;
+        seal_next(m);
+    } else if (mover_is_joining(peer) && stays(m, peer) &&
+               (verdict == GROUP_FILE_EXISTS || verdict == GROUP_OTHER_GROUP ||
+                verdict == GROUP_NO_ROOM)) {
+        snprintf(m->memory.refusal, sizeof m->memory.refusal, "the cell %.*s can't join: %s",
+                 SHOWN(peer->cell.name), group_verdict_text(verdict));
+        abandon(m, peer);
+    } else if (!mover_await_spans(m, verdict, seal_next)) {
+        mover_retry_refused(m);
+    }
+}
+
+/* A cell that was to leave has a name after all.  The next round keeps it. */
+static void keep(struct mover *m, const struct peer *peer)
+{
+    if (m->memory.kept_count < GROUP_CELLS_MAX) {
+        m->memory.kept[m->memory.kept_count++] = peer->cell.id;
+    }
+    mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
+}
+
+/* No cell has issued a revision or an instance above the floor.
+ *
+ * A lost cell can't be asked.  The wall clock bounds its numbers, unless the group's have
+ * overtaken the clock, as they do when many names move soon after a restore.  Then the lost
+ * cell had the same start as the others and as its own backup, and hasn't gone further than
+ * LOST_LEAD_MAX. */
+static uint64_t choose_floor(const struct mover *m)
+{
+    bool lost = m->goal.lost;
+    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        lost = lost || peer->lost;
+    }
+    uint64_t floor = m->goal.lost || m->memory.leases_end_ms != 0 ? m->goal.floor : 0;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const uint64_t highest =
+            m->change.peers[i]->cell.report.highest + (lost ? LOST_LEAD_MAX : 0);
+        floor = highest > floor ? highest : floor;
+    }
+    return floor;
+}
+
+/* Decides which copy of each name stays.  `to` of every copy becomes the cell with that one. */
+static void on_copies(struct mover *m)
+{
+    if (mover_abandon_clashing(m)) {
+        return;
+    }
+    for (size_t i = 0; i < m->names.count; i++) {
+        struct copy *copy = &m->names.copies[i];
+        const bool first = is_first_copy(m, i);
+        copy->to = first ? copy->at : copy[-1].to;
+        copy->place = group_place(&m->change.target.map, copy->name)->id;
+        if (first && !stays(m, copy->at)) {
+            keep(m, copy->at);
+            return;
+        }
+        if (!first && copy->rank == COPY_LIVE) {
+            mover_end(
+                m, MOVER_REFUSED,
+                "both %.*s and %.*s serve %.*s; remove it from one of them, and repeat the "
+                "command",
+                SHOWN(copy->to->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
+            return;
+        }
+        /* A cell that has several copies chooses among them itself. */
+        if (copy->to == copy->at &&
+            (copy->rank == COPY_OUTGOING || copy->rank == COPY_INCOMING)) {
+            copy->at->adopt |=
+                copy->rank == COPY_OUTGOING ? GROUP_ADOPT_OUTGOING : GROUP_ADOPT_INCOMING;
+        }
+    }
+    m->change.floor = choose_floor(m);
+    m->change.next = 0;
+    m->change.next_copy = 0;
+    assign_next(m);
+}
+
+static void seal_next(struct mover *m)
+{
+    if (m->change.next == m->change.count) {
+        mover_list_copies(m, on_copies);
+        return;
+    }
+    struct peer *peer = m->change.peers[m->change.next];
+    const struct group_order seal = {
+        .step = GROUP_SEAL,
+        .data = bytes_of(m->change.target.text, m->change.target.size),
+        .amount = m->in_force.map.epoch,
+        .number = m->random | 1,
+        .adopt = orphans_of(m, peer),
+        .peer = a_lost_cell(m),
+    };
+    mover_send(m, peer, seal, on_sealed);
+}
+
+/* ------------------------------------------------------------------ assign */
+
+/* Must this peer learn which cell has the name of the copy? */
+static bool concerns(const struct mover *m, size_t i, const struct peer *peer)
+{
+    const struct copy *copy = &m->names.copies[i];
+    if (!is_first_copy(m, i)) {
+        return copy->at == peer && copy->to != peer;
+    }
+    return copy->place != copy->at->cell.id &&
+           (peer == copy->at || peer->cell.id == copy->place);
+}
+
+static void on_assigned(struct mover *m)
+{
+    (m->report.verdict == GROUP_DONE ? assign_next : mover_retry_refused)(m);
+}
+
+static void assign_next(struct mover *m)
+{
+    enum { ASSIGNMENT_MAX = 8 + 1 + GROUP_TOP_MAX };
+    for (; m->change.next < m->change.count; m->change.next++, m->change.next_copy = 0) {
+        struct peer *peer = m->change.peers[m->change.next];
+        struct writer w = writer_over(m->change.assignments, sizeof m->change.assignments);
+        for (; m->change.next_copy < m->names.count && w.capacity - w.size >= ASSIGNMENT_MAX;
+             m->change.next_copy++) {
+            const struct copy *copy = &m->names.copies[m->change.next_copy];
+            if (concerns(m, m->change.next_copy, peer)) {
+                write_u64(&w, copy->to->cell.id);
+                write_u8(&w, (uint8_t)copy->name.size);
+                write_raw(&w, copy->name.data, copy->name.size);
+            }
+        }
+        if (w.size > 0) {
+            const struct group_order assign = {.step = GROUP_ASSIGN,
+                                               .number = peer->seal,
+                                               .amount = peer->succeeds,
+                                               .data = bytes_of(w.data, w.size)};
+            mover_send(m, peer, assign, on_assigned);
+            return;
+        }
+    }
+    m->change.next = 0;
+    open_next(m);
+}
+
+/* -------------------------------------------------------------------- open */
+
+/* The verdict on a repeated OPEN doesn't tell whether the first was executed. */
+static void on_opened(struct mover *m)
+{
+    if (m->report.seal == 0 && m->report.sealed_epoch == m->change.target.map.epoch) {
+        m->change.next++;
+        open_next(m);
+    } else {
+        mover_retry_refused(m);
+    }
+}
+
+/* A member that stays opens first, and so takes over the floor of the cells that leave. */
+enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
+
+static enum open_turn turn_of(const struct mover *m, const struct peer *peer)
+{
+    if (!stays(m, peer)) {
+        return OPEN_LEAVING;
+    }
+    return peer->member ? OPEN_STAYING : OPEN_NEW;
+}
+
+static void open_next(struct mover *m)
+{
+    const uint32_t count = m->change.count;
+    for (; m->change.next < OPEN_TURNS * count; m->change.next++) {
+        struct peer *peer = m->change.peers[m->change.next % count];
+        if (turn_of(m, peer) == m->change.next / count) {
+            const struct group_order open = {.step = GROUP_OPEN,
+                                             .number = peer->seal,
+                                             .amount = m->change.floor,
+                                             .adopt = peer->adopt};
+            mover_send(m, peer, open, on_opened);
+            return;
+        }
+    }
+    mover_note(m, "the map of epoch %" PRIu64 " is in force", m->change.target.map.epoch);
+    m->totals.changes++;
+    m->memory.kept_count = 0;
+    mover_progress(m);
+    mover_survey(m);
+}

@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * decide.c -- what a round does: it changes the map, copies ACLs, moves names, or ends.
+ */
+#include "tools/lockctl/group/mover/internal.h"
+
+#include <inttypes.h>
+
+enum {
+    ACL_COPIES_MAX = 3, /* To one cell in a row.  Clients may change ACLs meanwhile. */
+    MISSES_MAX = 2,     /* A name that moves while the cells are listed is in no list. */
+};
+
+static void show(struct mover *m);
+static void plan_moves(struct mover *m);
+
+bool mover_is_joining(const struct peer *peer)
+{
+    const enum group_standing standing = peer->cell.report.standing;
+    return !peer->member &&
+           ((standing == GROUP_ALONE && !peer->succeeds) || standing == GROUP_FORMER);
+}
+
+/* A cell that no map names any more, but that an interrupted change has left sealed.  A member
+ * with names is not one: it was removed as lost. */
+bool mover_is_left_sealed(const struct peer *peer)
+{
+    const struct group_report *report = &peer->cell.report;
+    return peer->cell.presence == MOVER_PRESENT && report->seal != 0 &&
+           (mover_is_joining(peer) || (report->standing == GROUP_MEMBER && report->names == 0));
+}
+
+static bool change_is_under_way(struct mover *m)
+{
+    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        if (mover_is_left_sealed(peer) ||
+            (peer->member && peer->cell.presence == MOVER_PRESENT &&
+             peer->cell.report.seal != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_about_one_name(const struct mover *m)
+{
+    return m->goal.aim == MOVER_PIN || m->goal.aim == MOVER_UNPIN || m->goal.aim == MOVER_MOVE;
+}
+
+/* Fills `listing.peers` with the members that can take part in moves. */
+static void choose_live_members(struct mover *m, const struct group_map *map)
+{
+    m->listing.count = 0;
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        struct peer *peer = mover_live_peer(m, map->cells[i].id);
+        if (peer != NULL) {
+            m->listing.peers[m->listing.count++] = peer;
+        }
+    }
+}
+
+static void end_removal(struct mover *m)
+{
+    if (m->memory.cell_seen || m->memory.cell_lost || m->totals.changes > 0) {
+        mover_done(m);
+    } else {
+        mover_end(
+            m, MOVER_NOT_FOUND,
+            "the group %.*s has no cell %.*s; 'lockctl group show' lists them.  If its removal "
+            "was interrupted at the very end, repeat the command with its --endpoints",
+            SHOWN(m->in_force.map.name), SHOWN(m->goal.cell));
+    }
+}
+
+/* The target is in force. */
+static void go_on_after_change(struct mover *m)
+{
+    const struct group_map *map = &m->in_force.map;
+    if (m->memory.abandoned != 0 && m->memory.abandoned == m->given.id) {
+        mover_end(m, MOVER_REFUSED, "%s", m->memory.refusal);
+        return;
+    }
+    if (m->goal.aim == MOVER_CREATE) {
+        mover_done(m);
+        return;
+    }
+    if (m->goal.aim == MOVER_REMOVE && group_cell_by_name(map, m->goal.cell) == NULL) {
+        end_removal(m);
+        return;
+    }
+    choose_live_members(m, map);
+    for (uint32_t i = 0; i < m->listing.count; i++) {
+        if (m->listing.peers[i]->cell.report.epoch != map->epoch) {
+            mover_retry(m, "the map keeps changing");
+            return;
+        }
+        if (mover_align_acls(m, m->listing.peers[i])) {
+            return;
+        }
+    }
+    mover_list(m, is_about_one_name(m) ? m->goal.name : bytes_of(NULL, 0), plan_moves);
+}
+
+void mover_decide(struct mover *m)
+{
+    if (mover_newest_map(m) == NULL && m->goal.aim != MOVER_CREATE) {
+        mover_end(
+            m, MOVER_NOT_FOUND,
+            "the cell at %.*s is in no group; 'lockctl group create NAME' makes one of it",
+            SHOWN(m->goal.entry));
+    } else if (m->goal.aim == MOVER_SHOW) {
+        show(m);
+    } else if (!mover_make_target(m)) {
+        return;
+    } else if (!mover_target_in_force(m) || change_is_under_way(m)) {
+        mover_prepare_change(m);
+    } else {
+        go_on_after_change(m);
+    }
+}
+
+void mover_miss(struct mover *m, struct peer *peer)
+{
+    const struct mover_cell *cell = &peer->cell;
+    assert(cell->presence != MOVER_PRESENT && cell->presence != MOVER_UNASKED);
+    if (cell->presence == MOVER_SILENT) {
+        mover_await(m, peer);
+    } else if (cell->presence == MOVER_FOREIGN) {
+        mover_end(m, MOVER_REFUSED, "the cell %.*s belongs to another group, or once did",
+                  SHOWN(cell->name));
+    } else if (cell->report.standing == GROUP_RESTORED) {
+        mover_end(m, MOVER_REFUSED,
+                  "the cell %.*s was restored; readmit it first: lockctl group add %.*s",
+                  SHOWN(cell->name), SHOWN(cell->endpoints));
+    } else {
+        mover_end(
+            m, MOVER_REFUSED,
+            "another cell than %.*s answers at %.*s; if %.*s has other endpoints: lockctl "
+            "group add ENDPOINTS; if it is lost for good: lockctl group remove %.*s --lost",
+            SHOWN(cell->name), SHOWN(cell->endpoints), SHOWN(cell->name), SHOWN(cell->name));
+    }
+}
+
+/* -------------------------------------------------------------------- ACLs */
+
+/* The root cell.  If that is restored or lost, the first live member; if there is none, the
+ * next root.  NULL: the root is down, and its ACLs may be the newest. */
+static const struct peer *source_of_acls(struct mover *m)
+{
+    const struct group_map *map = &m->in_force.map;
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        const struct peer *peer = mover_peer(m, map->cells[i].id);
+        if (!peer->lost) {
+            return mover_live_peer(m, peer->cell.id);
+        }
+    }
+    return mover_peer(m, m->change.target.map.cells[0].id);
+}
+
+bool mover_align_acls(struct mover *m, const struct peer *peer)
+{
+    const struct peer *source = source_of_acls(m);
+    if (source == NULL || source->cell.report.acls == peer->cell.report.acls) {
+        return false;
+    }
+    m->memory.copies = m->memory.copied_to == peer->cell.id ? m->memory.copies + 1 : 1;
+    m->memory.copied_to = peer->cell.id;
+    if (m->memory.copies > ACL_COPIES_MAX) {
+        mover_end(m, MOVER_REFUSED,
+                  "the ACLs of %.*s still differ from those of %.*s after they were copied; "
+                  "repeat the command when no client changes them",
+                  SHOWN(peer->cell.name), SHOWN(source->cell.name));
+    } else {
+        mover_note(m, "copying the ACLs of %.*s to %.*s", SHOWN(source->cell.name),
+                   SHOWN(peer->cell.name));
+        mover_copy_acls(m, source, peer);
+    }
+    return true;
+}
+
+/* ------------------------------------------------------------------- moves */
+
+/* The cell to which the goal sends this copy; it may be the one that has it. */
+static struct peer *destination(struct mover *m, const struct copy *copy)
+{
+    const struct group_map *map = &m->in_force.map;
+    if (m->goal.aim == MOVER_MOVE) {
+        const struct group_cell *cell = group_cell_by_name(map, m->goal.cell);
+        assert(cell != NULL);
+        return mover_peer(m, cell->id);
+    }
+    if (m->goal.aim == MOVER_REMOVE && !bytes_equal(copy->at->cell.name, m->goal.cell)) {
+        return copy->at;
+    }
+    return mover_peer(m, group_place(map, copy->name)->id);
+}
+
+/* The absent cell without which this move can't end; NULL: there is none. */
+static struct peer *absent_partner(struct mover *m, const struct group_move *move)
+{
+    struct peer *peer = move->phase == GROUP_IDLE ? NULL : mover_peer(m, move->peer);
+    return peer != NULL && peer->cell.presence != MOVER_PRESENT ? peer : NULL;
+}
+
+/* The absent cell without which the copy can't move; NULL: there is none. */
+static struct peer *obstacle(struct mover *m, const struct copy *copy)
+{
+    if (copy->to->cell.presence != MOVER_PRESENT) {
+        return copy->to;
+    }
+    struct peer *absent = absent_partner(m, &copy->at->cell.report.outgoing);
+    if (absent == NULL) {
+        absent = absent_partner(m, &copy->to->cell.report.incoming);
+    }
+    /* Only the root can tell which ACLs are right. */
+    struct peer *root = mover_peer(m, m->in_force.map.cells[0].id);
+    if (absent == NULL && copy->at->cell.report.acls != copy->to->cell.report.acls &&
+        root->cell.presence != MOVER_PRESENT) {
+        absent = root;
+    }
+    return absent;
+}
+
+static struct peer *first_absent_member(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        struct peer *peer = mover_peer(m, m->in_force.map.cells[i].id);
+        if (peer->cell.presence != MOVER_PRESENT) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
+static void end_without_name(struct mover *m)
+{
+    if (++m->memory.misses < MISSES_MAX) {
+        mover_survey(m);
+    } else if (m->goal.aim == MOVER_MOVE) {
+        mover_end(m, MOVER_NOT_FOUND, "the group %.*s has no top-level name %.*s",
+                  SHOWN(m->in_force.map.name), SHOWN(m->goal.name));
+    } else {
+        mover_done(m);
+    }
+}
+
+/* Nothing can move in this round.  `found`: the lists had a name. */
+static void end_moves(struct mover *m, struct peer *absent, bool found)
+{
+    const uint64_t skipped = m->totals.skipped;
+    if (absent == NULL && !(is_about_one_name(m) && found)) {
+        absent = first_absent_member(m);
+    }
+    if (absent != NULL) {
+        mover_miss(m, absent);
+    } else if (skipped > 0) {
+        mover_end(m, MOVER_INCOMPLETE,
+                  "%" PRIu64 " %s could not move, and %s served where %s; repeat the command "
+                  "when the cause is gone",
+                  skipped, skipped == 1 ? "name" : "names", skipped == 1 ? "is" : "are",
+                  skipped == 1 ? "it is" : "they are");
+    } else if (m->goal.aim == MOVER_REMOVE) {
+        mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(m->goal.cell));
+    } else if (is_about_one_name(m) && !found) {
+        end_without_name(m);
+    } else {
+        mover_done(m);
+    }
+}
+
+static void plan_moves(struct mover *m)
+{
+    struct copy_list *names = &m->names;
+    const bool found = names->count > 0;
+    struct peer *absent = NULL;
+    size_t count = 0;
+    copy_list_sort(&m->memory.skipped);
+    for (size_t i = 0; i < names->count; i++) {
+        struct copy copy = names->copies[i];
+        copy.to = destination(m, &copy);
+        if (copy.to == copy.at || copy_list_has(&m->memory.skipped, copy.name)) {
+            continue;
+        }
+        struct peer *missing = obstacle(m, &copy);
+        if (missing != NULL) {
+            absent = missing;
+        } else {
+            names->copies[count++] = copy;
+        }
+    }
+    names->count = count;
+    if (count > 0) {
+        mover_move_all(m);
+    } else {
+        end_moves(m, absent, found);
+    }
+}
+
+/* -------------------------------------------------------------------- show */
+
+static void count_misplaced(struct mover *m)
+{
+    const struct group_map *map = mover_map_in_force(m);
+    for (size_t i = 0; i < m->names.count; i++) {
+        const struct copy *copy = &m->names.copies[i];
+        struct mover_cell *cell = &copy->at->cell;
+        cell->misplaced += map != NULL && group_place(map, copy->name)->id != cell->id;
+        cell->has_name = cell->has_name || bytes_equal(copy->name, m->goal.name);
+    }
+    mover_done(m);
+}
+
+static void show(struct mover *m)
+{
+    choose_live_members(m, &m->in_force.map);
+    mover_list(m, m->goal.name, count_misplaced);
+}

@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * mover.c -- runs the mover's steps: repeats orders, backs off, and queues notes.
+ */
+#include "tools/lockctl/group/mover/internal.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    REPEAT_MS = 10, /* Before an order is sent for the third time; it doubles. */
+    REPEAT_DOUBLINGS_MAX = 5,
+    RETRY_MS = 40, /* Before a new round; it doubles. */
+    RETRY_DOUBLINGS_MAX = 6,
+};
+
+static void take_answer(struct mover *m);
+static void remember_report(struct peer *peer, const struct group_report *report, bool is_look);
+static void set_action(struct mover *m, enum mover_deed deed, mover_step *then);
+static void give_up(struct mover *m);
+static void finish(struct mover *m);
+
+static uint32_t or_default(uint32_t given, uint32_t otherwise)
+{
+    return given != 0 ? given : otherwise;
+}
+
+struct mover *mover_create(const struct mover_goal *goal)
+{
+    assert(goal->others_count <= GROUP_CELLS_MAX);
+    struct mover *m = calloc(1, sizeof *m);
+    if (m == NULL) {
+        return NULL;
+    }
+    m->goal = *goal;
+    m->goal.lost_ms = or_default(goal->lost_ms, MOVER_LOST_MS);
+    m->goal.freeze_ms = or_default(goal->freeze_ms, GROUP_FREEZE_MS_DEFAULT);
+    m->goal.bind_ms = or_default(goal->bind_ms, MOVER_BIND_MS_DEFAULT);
+    m->goal.patience_ms = or_default(goal->patience_ms, MOVER_PATIENCE_MS_DEFAULT);
+    m->then = mover_check_goal;
+    return m;
+}
+
+const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t random)
+{
+    assert(!m->awaited);
+    m->now_ms = now_ms + 1;
+    m->random = random;
+    if (!m->has_action && m->action.deed == MOVER_SEND && m->asked != NULL) {
+        take_answer(m);
+    } else if (!m->has_action && m->action.deed == MOVER_WAIT && now_ms < m->action.until_ms) {
+        m->has_action = true;
+    } else if (!m->has_action) {
+        m->then(m);
+    }
+    assert(m->has_action);
+
+    if (m->notes_read < m->notes_size) {
+        m->note = (struct mover_action){.deed = MOVER_NOTE, .text = m->notes + m->notes_read};
+        m->notes_read += strlen(m->note.text) + 1;
+        return &m->note;
+    }
+    m->notes_read = m->notes_size = 0;
+    m->has_action = m->action.deed == MOVER_END;
+    m->awaited = m->action.deed == MOVER_SEND;
+    return &m->action;
+}
+
+void mover_receive(struct mover *m, uint64_t now_ms, const struct group_report *report)
+{
+    assert(m->awaited);
+    m->awaited = false;
+    m->now_ms = now_ms + 1;
+    m->answered = report != NULL && report->data.size <= sizeof m->data;
+    if (!m->answered) {
+        return;
+    }
+    remember_report(m->asked, report, m->order.step == GROUP_LOOK);
+    m->report = m->asked->cell.report;
+    if (report->data.size > 0) {
+        memcpy(m->data, report->data.data, report->data.size);
+    }
+    m->report.data = bytes_of(m->data, report->data.size);
+}
+
+struct mover_totals mover_totals(const struct mover *m)
+{
+    return m->totals;
+}
+
+void mover_destroy(struct mover *m)
+{
+    if (m != NULL) {
+        copy_list_clear(&m->names);
+        copy_list_clear(&m->memory.skipped);
+        free(m->notes);
+        free(m);
+    }
+}
+
+/* ------------------------------------------------------------------ orders */
+
+static void send_again(struct mover *m)
+{
+    set_action(m, MOVER_SEND, /* then= */ NULL);
+    m->action.endpoints = m->asked->cell.endpoints;
+    m->action.cell = m->asked->cell.name;
+    m->action.id = m->asked->cell.id;
+    m->action.order = m->order;
+}
+
+void mover_try(struct mover *m, struct peer *to, struct group_order order, mover_step *then)
+{
+    m->asked = to;
+    m->order = order;
+    m->order.cell = order.step == GROUP_LOOK ? 0 : to->cell.id;
+    m->on_answer = then;
+    m->patient = false;
+    m->sent_ms = m->now_ms;
+    m->repeats = 0;
+    send_again(m);
+}
+
+void mover_send(struct mover *m, struct peer *to, struct group_order order, mover_step *then)
+{
+    mover_try(m, to, order, then);
+    m->patient = true;
+}
+
+static void take_silence(struct mover *m)
+{
+    const struct mover_cell *cell = &m->asked->cell;
+    if (m->now_ms - m->sent_ms < m->goal.patience_ms) {
+        const unsigned doublings =
+            m->repeats < REPEAT_DOUBLINGS_MAX ? m->repeats : REPEAT_DOUBLINGS_MAX;
+        if (m->repeats++ == 0) {
+            send_again(m);
+        } else {
+            mover_wait(m, (uint64_t)REPEAT_MS << (doublings - 1), send_again);
+        }
+    } else if (cell->name.size == 0) {
+        mover_end(m, MOVER_UNREACHABLE, "no master answers at %.*s", SHOWN(cell->endpoints));
+    } else {
+        mover_end(m, MOVER_UNREACHABLE,
+                  "the cell %.*s doesn't answer at %.*s; repeat the command when it is back, "
+                  "or see: lockctl group show",
+                  SHOWN(cell->name), SHOWN(cell->endpoints));
+    }
+}
+
+static void take_answer(struct mover *m)
+{
+    if (m->patient && !m->answered) {
+        take_silence(m);
+    } else if (m->patient && m->order.cell != 0 && m->report.cell != m->order.cell) {
+        mover_retry(m, "another cell answers in place of %.*s", SHOWN(m->asked->cell.name));
+    } else {
+        m->on_answer(m);
+    }
+}
+
+static struct bytes remember_name(struct top_name *room, struct bytes name)
+{
+    assert(name.size <= sizeof room->data);
+    if (name.size > 0) {
+        memcpy(room->data, name.data, name.size);
+    }
+    return bytes_of(room->data, name.size);
+}
+
+static void remember_report(struct peer *peer, const struct group_report *report, bool is_look)
+{
+    struct group_report *kept = &peer->cell.report;
+    const uint64_t acls = is_look ? report->acls : kept->acls;
+    *kept = *report;
+    kept->acls = acls;
+    kept->data = bytes_of(NULL, 0);
+    kept->outgoing.name = remember_name(&peer->outgoing, report->outgoing.name);
+    kept->incoming.name = remember_name(&peer->incoming, report->incoming.name);
+}
+
+/* ----------------------------------------------------------- other actions */
+
+static void set_action(struct mover *m, enum mover_deed deed, mover_step *then)
+{
+    assert(!m->has_action);
+    m->action = (struct mover_action){.deed = deed};
+    m->has_action = true;
+    m->then = then;
+}
+
+void mover_wait(struct mover *m, uint64_t wait_ms, mover_step *then)
+{
+    set_action(m, MOVER_WAIT, then);
+    m->action.until_ms = m->now_ms - 1 + wait_ms;
+}
+
+void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer *to)
+{
+    set_action(m, MOVER_COPY_ACLS, mover_survey);
+    m->action.source = from->cell.endpoints;
+    m->action.endpoints = to->cell.endpoints;
+    m->action.cell = to->cell.name;
+    m->action.id = to->cell.id;
+    m->action.source_id = from->cell.id;
+    m->action.joining = mover_is_joining(to);
+}
+
+/* The backoff is random, so that one of two movers gets through. */
+void mover_retry(struct mover *m, const char *format, ...)
+{
+    if (m->blocked_ms == 0) {
+        m->blocked_ms = m->now_ms;
+    }
+    if (m->now_ms - m->blocked_ms >= m->goal.patience_ms) {
+        char reason[MOVER_TEXT_MAX];
+        va_list arguments;
+        va_start(arguments, format);
+        vsnprintf(reason, sizeof reason, format, arguments);
+        va_end(arguments);
+        mover_end(m, MOVER_CONTENDED,
+                  "%s; if another 'lockctl group' runs, let it end, and repeat the command",
+                  reason);
+        return;
+    }
+    const unsigned doublings =
+        m->retries < RETRY_DOUBLINGS_MAX ? m->retries++ : RETRY_DOUBLINGS_MAX;
+    mover_wait(m, 1 + group_mix(m->random) % ((uint64_t)RETRY_MS << doublings), mover_survey);
+}
+
+bool mover_await_spans(struct mover *m, enum group_verdict verdict, mover_step *again)
+{
+    enum { WAITS_MAX = 64, WAIT_MS = 10 };
+    if (verdict != GROUP_RESERVED || ++m->reserved_waits % WAITS_MAX == 0) {
+        return false;
+    }
+    mover_wait(m, WAIT_MS, again);
+    return true;
+}
+
+void mover_retry_refused(struct mover *m)
+{
+    const enum group_verdict verdict =
+        m->report.verdict == GROUP_DONE ? GROUP_OUTDATED : m->report.verdict;
+    mover_retry(m, "the cell %.*s refuses: %s", SHOWN(m->asked->cell.name),
+                group_verdict_text(verdict));
+}
+
+void mover_progress(struct mover *m)
+{
+    m->blocked_ms = 0;
+    m->retries = 0;
+}
+
+/* ----------------------------------------------------------------- the end */
+
+void mover_end(struct mover *m, enum mover_outcome outcome, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(m->text, sizeof m->text, format, arguments);
+    va_end(arguments);
+    m->outcome = outcome;
+    give_up(m);
+}
+
+void mover_done(struct mover *m)
+{
+    m->outcome = MOVER_DONE;
+    finish(m);
+}
+
+void mover_out_of_memory(struct mover *m)
+{
+    mover_end(m, MOVER_NO_MEMORY, "out of memory");
+}
+
+/* Announcements make clients wait for a cell that may be down, so they don't stay. */
+static void give_up(struct mover *m)
+{
+    if (m->window.from != NULL && m->window.from != m->asked) {
+        mover_try(m, m->window.from, (struct group_order){.step = GROUP_WITHDRAW}, finish);
+    } else {
+        finish(m);
+    }
+}
+
+static void finish(struct mover *m)
+{
+    set_action(m, MOVER_END, /* then= */ NULL);
+    m->action.outcome = m->outcome;
+    m->action.text = m->text;
+}
+
+/* ------------------------------------------------------------------- notes */
+
+/* Without memory the note is dropped. */
+void mover_note(struct mover *m, const char *format, ...)
+{
+    if (m->notes_capacity - m->notes_size < MOVER_TEXT_MAX) {
+        const size_t capacity = 2 * m->notes_capacity + MOVER_TEXT_MAX;
+        char *notes = realloc(m->notes, capacity);
+        if (notes == NULL) {
+            return;
+        }
+        m->notes = notes;
+        m->notes_capacity = capacity;
+    }
+    char *note = m->notes + m->notes_size;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(note, MOVER_TEXT_MAX, format, arguments);
+    va_end(arguments);
+    m->notes_size += strlen(note) + 1;
+    m->noted_ms = m->now_ms;
+}
+
+bool mover_note_due(const struct mover *m, uint64_t interval_ms)
+{
+    return m->noted_ms == 0 || m->now_ms - m->noted_ms >= interval_ms;
+}

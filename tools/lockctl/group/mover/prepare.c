@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * prepare.c -- all that must hold before a change of the map seals its first cell.
+ *
+ * A sealed cell creates no top-level names, so a change that can't end must not begin.
+ */
+#include "tools/lockctl/group/mover/internal.h"
+
+#include <inttypes.h>
+
+enum {
+    CHANGES_MAX =
+        16, /* A goal needs a few.  More mean that another mover has a contrary one. */
+    CLOSED_POLL_MS = 500,
+    CLOSED_MS_MAX = 5 * 60 * 1000,
+    WAIT_NOTE_MS = 10000,
+};
+
+static void add_peer(struct mover *m, struct peer *peer)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i] == peer) {
+            return;
+        }
+    }
+    if (!peer->lost) {
+        m->change.peers[m->change.count++] = peer;
+    }
+}
+
+/* The old members come first, in the order of the map, so that the first decides between two
+ * movers.  A joining cell is sealed only after the members know of it. */
+static void choose_peers(struct mover *m)
+{
+    const struct group_map *maps[] = {&m->in_force.map, &m->change.target.map};
+    m->change.count = 0;
+    for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++) {
+        for (uint32_t j = 0; j < maps[i]->cells_count; j++) {
+            add_peer(m, mover_peer(m, maps[i]->cells[j].id));
+        }
+    }
+    for (struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        if (mover_is_left_sealed(peer)) {
+            add_peer(m, peer);
+        }
+    }
+}
+
+/* Each of these returns true if it has ended the step. */
+
+static bool miss_a_cell(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i]->cell.presence != MOVER_PRESENT) {
+            mover_miss(m, m->change.peers[i]);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool wait_for_closed_locks(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const struct mover_cell *cell = &m->change.peers[i]->cell;
+        if (!cell->report.locks_closed) {
+            continue;
+        }
+        const bool first = m->memory.closed_ms == 0;
+        m->memory.closed_ms = first ? m->now_ms : m->memory.closed_ms;
+        const uint64_t waited_ms = m->now_ms - m->memory.closed_ms;
+        if (waited_ms >= CLOSED_MS_MAX) {
+            mover_end(m, MOVER_REFUSED,
+                      "the locks of %.*s stay closed; see 'lockctl status' for that cell",
+                      SHOWN(cell->name));
+            return true;
+        }
+        if (first || mover_note_due(m, WAIT_NOTE_MS)) {
+            mover_note(m,
+                       "waiting for the locks of %.*s, which stay closed for a minute after a "
+                       "restore (%" PRIu64 " s so far)",
+                       SHOWN(cell->name), waited_ms / 1000);
+        }
+        mover_wait(m, CLOSED_POLL_MS, mover_survey);
+        return true;
+    }
+    m->memory.closed_ms = 0;
+    return false;
+}
+
+static void count_down(struct mover *m)
+{
+    if (m->now_ms >= m->memory.leases_end_ms) {
+        mover_survey(m);
+        return;
+    }
+    const uint64_t left_ms = m->memory.leases_end_ms - m->now_ms;
+    mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell",
+               (left_ms + 999) / 1000);
+    mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
+}
+
+/* A restored member waits for its predecessor's leases itself.  Of a cell that is in no group
+ * only the operator says that it is restored. */
+static bool wait_for_lost_leases(struct mover *m)
+{
+    bool lost = m->memory.cell_lost;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const struct peer *peer = m->change.peers[i];
+        lost = lost || (peer->succeeds && peer->cell.report.standing == GROUP_ALONE);
+    }
+    if (!lost || m->memory.leases_end_ms != 0) {
+        return false;
+    }
+    m->memory.leases_end_ms = m->now_ms + m->goal.lost_ms;
+    count_down(m);
+    return true;
+}
+
+/* A cell gets the ACLs before it serves anything.  All get them before the root changes. */
+static void align_acls_and_change(struct mover *m)
+{
+    const struct group_map *old = &m->in_force.map, *target = &m->change.target.map;
+    const bool root_leaves = old->cells_count > 0 && old->cells[0].id != target->cells[0].id;
+    for (uint32_t i = 0; i < target->cells_count; i++) {
+        const uint64_t id = target->cells[i].id;
+        if ((root_leaves || group_cell_by_id(old, id) == NULL) &&
+            mover_align_acls(m, mover_peer(m, id))) {
+            return;
+        }
+    }
+    mover_change(m);
+}
+
+static void on_copies(struct mover *m)
+{
+    if (!mover_abandon_clashing(m)) {
+        align_acls_and_change(m);
+    }
+}
+
+static bool a_cell_brings_names(struct mover *m)
+{
+    const struct group_map *target = &m->change.target.map;
+    for (uint32_t i = 0; i < target->cells_count; i++) {
+        const struct peer *peer = mover_peer(m, target->cells[i].id);
+        if (mover_is_joining(peer) && peer->cell.report.names > 0) {
+            return target->cells_count > 1;
+        }
+    }
+    return false;
+}
+
+void mover_prepare_change(struct mover *m)
+{
+    if (m->totals.changes >= CHANGES_MAX) {
+        mover_end(m, MOVER_CONTENDED,
+                  "another 'lockctl group' keeps changing the map back; let it end, and repeat "
+                  "the command");
+        return;
+    }
+    choose_peers(m);
+    if (miss_a_cell(m) || wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
+        return;
+    }
+    if (a_cell_brings_names(m)) {
+        mover_list_copies(m, on_copies);
+    } else {
+        align_acls_and_change(m);
+    }
+}

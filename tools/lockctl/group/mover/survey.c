@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * survey.c -- the start of a round: finds the cells of the group, and its newest maps.
+ *
+ * Any cell's map may be out of date, so the survey asks every cell of the newest maps that it
+ * has seen so far.  It asks a cell once.  Only when a later step needs a silent cell does it
+ * wait, so a cell that is down hinders nothing that can be done without it.
+ */
+#include "tools/lockctl/group/mover/internal.h"
+
+static void ask_next(struct mover *m);
+static void on_look(struct mover *m);
+static void on_map(struct mover *m);
+
+static struct bytes copy_into(uint8_t *room, size_t capacity, struct bytes bytes)
+{
+    const size_t size = bytes.size < capacity ? bytes.size : capacity;
+    if (size > 0) {
+        memcpy(room, bytes.data, size);
+    }
+    return bytes_of(room, size);
+}
+
+/* The peer gets this name and these endpoints.  If it was missed at others, it is asked again.
+ */
+static bool learn_cell(struct mover *m, const struct group_cell *cell)
+{
+    struct peer *peer = mover_peer(m, cell->id);
+    if (peer == NULL && m->peers_count == MOVER_PEERS_MAX) {
+        return false;
+    }
+    if (peer == NULL) {
+        peer = &m->peers[m->peers_count++];
+        *peer = (struct peer){.cell.id = cell->id};
+    }
+    if (!bytes_equal(peer->cell.endpoints, cell->endpoints) &&
+        (peer->cell.presence == MOVER_SILENT || peer->cell.presence == MOVER_REPLACED)) {
+        peer->cell.presence = MOVER_UNASKED;
+    }
+    peer->cell.name = copy_into(peer->name, sizeof peer->name, cell->name);
+    peer->cell.endpoints = copy_into(peer->endpoints, sizeof peer->endpoints, cell->endpoints);
+    return true;
+}
+
+/* The newest word on a cell: the goal's, the sealed map's, or that of the map in force. */
+static const struct group_cell *describe(const struct mover *m, const struct group_cell *cell)
+{
+    if (cell->id == m->given.id) {
+        return &m->given;
+    }
+    const struct group_map *sealed = mover_map_sealed(m);
+    const struct group_cell *newer = sealed == NULL ? NULL : group_cell_by_id(sealed, cell->id);
+    newer = newer != NULL ? newer : group_cell_by_id(&m->in_force.map, cell->id);
+    return newer != NULL ? newer : cell;
+}
+
+static bool learn_cells(struct mover *m, const struct group_cell *cells, uint32_t count)
+{
+    bool fits = true;
+    for (uint32_t i = 0; i < count && fits; i++) {
+        fits = cells[i].id == 0 || learn_cell(m, describe(m, &cells[i]));
+    }
+    return fits;
+}
+
+void mover_survey(struct mover *m)
+{
+    m->in_force.map.epoch = m->sealed.map.epoch = m->highest_epoch = 0;
+    m->in_force.map.cells_count = m->sealed.map.cells_count = 0;
+    m->window.from = m->window.to = NULL;
+    copy_list_clear(&m->names);
+
+    /* The entry's id comes with its answer. */
+    m->peers[0] = (struct peer){.cell.endpoints = m->goal.entry, .needed = true};
+    m->peers_count = 1;
+    mover_send(m, &m->peers[0], (struct group_order){.step = GROUP_LOOK}, on_look);
+}
+
+void mover_await(struct mover *m, struct peer *peer)
+{
+    assert(peer->cell.presence == MOVER_SILENT && !peer->needed);
+    mover_note(m, "waiting for the cell %.*s", SHOWN(peer->cell.name));
+    peer->cell.presence = MOVER_UNASKED;
+    peer->needed = true;
+    ask_next(m);
+}
+
+void mover_survey_also(struct mover *m, const struct group_cell *cell)
+{
+    if (learn_cell(m, cell)) {
+        ask_next(m);
+    } else {
+        mover_retry(m, "the map keeps changing");
+    }
+}
+
+static void ask(struct mover *m, struct peer *peer, struct group_order order, mover_step *then)
+{
+    (peer->needed ? mover_send : mover_try)(m, peer, order, then);
+}
+
+static void ask_next(struct mover *m)
+{
+    const struct group_map *sealed = mover_map_sealed(m);
+    if (!learn_cells(m, m->in_force.map.cells, m->in_force.map.cells_count) ||
+        (sealed != NULL && !learn_cells(m, sealed->cells, sealed->cells_count))) {
+        mover_retry(m, "the map keeps changing");
+        return;
+    }
+    for (int turn = 0; turn < 2; turn++) {
+        for (struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+            if (peer->cell.presence == MOVER_UNASKED) {
+                ask(m, peer, (struct group_order){.step = GROUP_LOOK}, on_look);
+                return;
+            }
+        }
+        /* The goal's cells come last: their maps count only if they fit the group's. */
+        if (!learn_cells(m, &m->given, 1) ||
+            !learn_cells(m, m->goal.others, m->goal.others_count)) {
+            mover_retry(m, "the map keeps changing");
+            return;
+        }
+    }
+    (m->goal.aim == MOVER_SHOW ? mover_decide : mover_settle)(m);
+}
+
+static void conclude(struct mover *m, enum mover_presence presence)
+{
+    const struct group_report *looked = &m->looked;
+    m->asked->cell.presence = presence;
+    /* Only the survey counts epochs: a seal that shows later has a map that wasn't read. */
+    if (presence == MOVER_PRESENT) {
+        const uint64_t epoch =
+            looked->epoch > looked->sealed_epoch ? looked->epoch : looked->sealed_epoch;
+        m->highest_epoch = epoch > m->highest_epoch ? epoch : m->highest_epoch;
+    }
+    ask_next(m);
+}
+
+static void ask_for_map(struct mover *m, bool sealed)
+{
+    if (!sealed && m->looked.epoch == 0) {
+        sealed = true;
+    }
+    if (sealed && m->looked.seal == 0) {
+        conclude(m, MOVER_PRESENT);
+    } else {
+        ask(m, m->asked, (struct group_order){.step = GROUP_MAPS, .amount = sealed}, on_map);
+    }
+}
+
+static void on_look(struct mover *m)
+{
+    struct mover_cell *cell = &m->asked->cell;
+    m->looked = m->report;
+    if (!m->answered) {
+        conclude(m, MOVER_SILENT);
+    } else if (cell->id != 0 && cell->id != m->report.cell) {
+        conclude(m, MOVER_REPLACED);
+    } else {
+        cell->id = m->report.cell;
+        ask_for_map(m, /* sealed= */ false);
+    }
+}
+
+static bool shares_a_cell(const struct group_map *a, const struct group_map *b)
+{
+    for (uint32_t i = 0; i < a->cells_count; i++) {
+        if (group_cell_by_id(b, a->cells[i].id) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Two groups may have the same name.  All ids in the map of a restored cell may be gone. */
+static bool is_of_this_group(const struct mover *m, const struct group_map *map)
+{
+    const struct group_map *known = mover_newest_map(m);
+    return known == NULL ||
+           (bytes_equal(map->name, known->name) &&
+            (m->looked.standing == GROUP_RESTORED || m->asked == m->peers ||
+             shares_a_cell(map, known) || shares_a_cell(map, &m->in_force.map)));
+}
+
+static void on_map(struct mover *m)
+{
+    const bool sealed = m->order.amount == 1;
+    const struct group_report *report = &m->report;
+    if (!m->answered) {
+        conclude(m, MOVER_SILENT);
+        return;
+    }
+    if (report->cell != m->looked.cell || report->epoch != m->looked.epoch ||
+        report->seal != m->looked.seal) {
+        mover_retry(m, "the map keeps changing");
+        return;
+    }
+    if (!group_map_parse(report->data, &m->parsed)) {
+        mover_end(m, MOVER_REFUSED,
+                  "the cell at %.*s has a map that this lockctl can't read; use a newer one",
+                  SHOWN(m->asked->cell.endpoints));
+        return;
+    }
+    if (!is_of_this_group(m, &m->parsed)) {
+        conclude(m, MOVER_FOREIGN);
+        return;
+    }
+    /* A change that was opened only in part may have left a cell of the older map sealed. */
+    if (m->looked.seal != 0 && m->parsed.epoch < m->in_force.map.epoch &&
+        !learn_cells(m, m->parsed.cells, m->parsed.cells_count)) {
+        mover_retry(m, "the map keeps changing");
+        return;
+    }
+    struct held_map *held = sealed ? &m->sealed : &m->in_force;
+    if (m->parsed.epoch > held->map.epoch) {
+        held->size = report->data.size;
+        const bool valid =
+            group_map_parse(copy_into(held->text, sizeof held->text, report->data), &held->map);
+        assert(valid);
+    }
+    if (sealed) {
+        conclude(m, MOVER_PRESENT);
+    } else {
+        ask_for_map(m, /* sealed= */ true);
+    }
+}
+
+/* ------------------------------------------------------- what it has found */
+
+const struct group_map *mover_map_in_force(const struct mover *m)
+{
+    return m->in_force.map.epoch > 0 ? &m->in_force.map : NULL;
+}
+
+const struct group_map *mover_map_sealed(const struct mover *m)
+{
+    return m->sealed.map.epoch > m->in_force.map.epoch ? &m->sealed.map : NULL;
+}
+
+const struct group_map *mover_newest_map(const struct mover *m)
+{
+    const struct group_map *sealed = mover_map_sealed(m);
+    return sealed != NULL ? sealed : mover_map_in_force(m);
+}
+
+static uint32_t index_of(const struct mover *m, uint64_t id)
+{
+    uint32_t i = 0;
+    while (i < m->peers_count && m->peers[i].cell.id != id) {
+        i++;
+    }
+    return i;
+}
+
+const struct mover_cell *mover_cell(const struct mover *m, uint64_t id)
+{
+    const uint32_t i = index_of(m, id);
+    return i < m->peers_count ? &m->peers[i].cell : NULL;
+}
+
+struct peer *mover_peer(struct mover *m, uint64_t id)
+{
+    const uint32_t i = index_of(m, id);
+    return i < m->peers_count ? &m->peers[i] : NULL;
+}
+
+struct peer *mover_live_peer(struct mover *m, uint64_t id)
+{
+    struct peer *peer = mover_peer(m, id);
+    return peer != NULL && peer->cell.presence == MOVER_PRESENT &&
+                   peer->cell.report.standing != GROUP_RESTORED
+               ? peer
+               : NULL;
+}

@@ -1,0 +1,551 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * target.c -- the map that the goal requires next, and the goals that are refused.
+ *
+ * The target is the newest map with the goal applied to it.  That may be the map of a change
+ * that was interrupted, so the next change finishes that one too.
+ */
+#include "tools/lockctl/group/mover/internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Ends the mover.  Its value is false. */
+#define REFUSE(m, ...) (mover_end(m, MOVER_REFUSED, __VA_ARGS__), false)
+#define UNKNOWN(m, ...) (mover_end(m, MOVER_NOT_FOUND, __VA_ARGS__), false)
+
+/* ---------------------------------------------------------- the goal alone */
+
+static bool has_any(struct bytes text, const char *bytes, size_t count)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (memchr(bytes, text.data[i], count) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool check_name(struct mover *m, const char *kind, struct bytes name)
+{
+    if (group_is_word(name, "local")) {
+        return REFUSE(
+            m, "a %s can't be named \"local\" here, since /ls/local is the whole group", kind);
+    }
+    if (group_is_word(name, ".") || group_is_word(name, "..")) {
+        return REFUSE(m, "a %s can't be named . or .., since no name may have such a part",
+                      kind);
+    }
+    return group_name_valid(name) ||
+           REFUSE(m, "the name of a %s has 1 to %d printable characters, and no space or slash",
+                  kind, GROUP_NAME_MAX);
+}
+
+static bool check_cell(struct mover *m, const struct group_cell *cell)
+{
+    assert(cell->id != 0);
+    if (cell->endpoints.size == 0 || cell->endpoints.size > GROUP_ENDPOINTS_MAX ||
+        has_any(cell->endpoints, "\n", sizeof "\n")) {
+        return REFUSE(m, "a cell's endpoints are one line of at most %d bytes",
+                      GROUP_ENDPOINTS_MAX);
+    }
+    if (cell->weight > GROUP_WEIGHT_MAX) {
+        return REFUSE(m, "a weight is at most %d", GROUP_WEIGHT_MAX);
+    }
+    return check_name(m, "cell", cell->name);
+}
+
+static bool check_top(struct mover *m, struct bytes name)
+{
+    if (name.size == 0 || name.size > GROUP_TOP_MAX || has_any(name, "/\n", sizeof "/\n")) {
+        return REFUSE(m, "only a top-level name has a cell, and all below it is there too");
+    }
+    return group_is_placed(name) || m->goal.aim == MOVER_SHOW ||
+           REFUSE(m, "every cell has a copy of %.*s, so it can't be moved or pinned",
+                  SHOWN(name));
+}
+
+void mover_check_goal(struct mover *m)
+{
+    const struct mover_goal *goal = &m->goal;
+    const enum mover_aim aim = goal->aim;
+    if (aim == MOVER_CREATE || aim == MOVER_ADD) {
+        m->given = (struct group_cell){.name = goal->cell,
+                                       .id = goal->id,
+                                       .weight = goal->has_weight ? goal->weight : 1,
+                                       .endpoints = goal->endpoints};
+    }
+    const bool has_top = aim == MOVER_PIN || aim == MOVER_UNPIN || aim == MOVER_MOVE ||
+                         (aim == MOVER_SHOW && goal->name.size > 0);
+    if ((aim != MOVER_CREATE || check_name(m, "group", goal->name)) &&
+        (m->given.id == 0 || check_cell(m, &m->given)) &&
+        (!has_top || check_top(m, goal->name))) {
+        mover_survey(m);
+    }
+}
+
+/* ----------------------------------------------------------- editing a map */
+
+static struct group_cell *cell_named(struct group_map *map, struct bytes name)
+{
+    const struct group_cell *cell = group_cell_by_name(map, name);
+    return cell == NULL ? NULL : &map->cells[cell - map->cells];
+}
+
+static void remove_pins(struct group_map *map, const struct group_cell *cell, struct bytes name)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < map->pins_count; i++) {
+        if (&map->cells[map->pins[i].cell] != cell && !bytes_equal(map->pins[i].name, name)) {
+            map->pins[count++] = map->pins[i];
+        }
+    }
+    map->pins_count = count;
+}
+
+static void remove_cell(struct group_map *map, const struct group_cell *cell)
+{
+    const uint32_t index = (uint32_t)(cell - map->cells);
+    remove_pins(map, cell, bytes_of(NULL, 0));
+    for (uint32_t i = 0; i < map->pins_count; i++) {
+        map->pins[i].cell -= map->pins[i].cell > index;
+    }
+    map->cells_count--;
+    memmove(&map->cells[index], &map->cells[index + 1],
+            (map->cells_count - index) * sizeof map->cells[0]);
+}
+
+static bool has_weight(const struct group_map *map)
+{
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        if (map->cells[i].weight > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The cell goes whatever the weights are. */
+static void drop_cell(struct group_map *map, const struct group_cell *cell)
+{
+    remove_cell(map, cell);
+    if (map->cells_count > 0 && !has_weight(map)) {
+        map->cells[0].weight = 1;
+    }
+}
+
+static void write_text(struct writer *w, const char *before, struct bytes text)
+{
+    write_raw(w, before, strlen(before));
+    write_raw(w, text.data, text.size);
+}
+
+static void print_map(const struct group_map *map, struct writer *w)
+{
+    char numbers[64];
+    write_text(w, "group ", map->name);
+    snprintf(numbers, sizeof numbers, "\nepoch %" PRIu64, map->epoch);
+    write_raw(w, numbers, strlen(numbers));
+    for (const struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
+        write_text(w, "\ncell ", c->name);
+        snprintf(numbers, sizeof numbers, " %016" PRIx64 " %" PRIu32 " ", c->id, c->weight);
+        write_text(w, numbers, c->endpoints);
+    }
+    for (const struct group_pin *pin = map->pins; pin < map->pins + map->pins_count; pin++) {
+        write_text(w, "\npin ", map->cells[pin->cell].name);
+        write_text(w, " ", pin->name);
+    }
+    write_u8(w, '\n');
+}
+
+/* ---------------------------------------------------------------- the aims */
+
+static bool apply_create(struct mover *m, struct group_map *map)
+{
+    if (map->cells_count > 0 && !bytes_equal(map->name, m->goal.name)) {
+        return REFUSE(m, "the cell %.*s belongs to the group %.*s already",
+                      SHOWN(m->given.name), SHOWN(map->name));
+    }
+    if (bytes_equal(m->goal.name, m->given.name)) {
+        return REFUSE(m, "the group needs another name than its cell %.*s",
+                      SHOWN(m->given.name));
+    }
+    if (m->peers[0].cell.id != m->given.id) {
+        return REFUSE(m, "another cell than %.*s answers at %.*s", SHOWN(m->given.name),
+                      SHOWN(m->goal.entry));
+    }
+    if (map->cells_count == 0) {
+        map->name = m->goal.name;
+        map->cells[map->cells_count++] = m->given;
+    }
+    return group_cell_by_id(map, m->given.id) != NULL ||
+           REFUSE(m, "the group %.*s exists; 'lockctl group add' brings the cell into it",
+                  SHOWN(map->name));
+}
+
+/* The restored cell `to` takes the place of `cell`. */
+static bool readmit(struct mover *m, struct group_cell *cell, const struct group_cell *to)
+{
+    if (mover_peer(m, cell->id)->cell.presence == MOVER_PRESENT) {
+        return REFUSE(m,
+                      "the cell %.*s still answers at %.*s; stop its replicas for good before "
+                      "a restored one takes its place",
+                      SHOWN(cell->name), SHOWN(cell->endpoints));
+    }
+    cell->id = to->id;
+    cell->endpoints = to->endpoints;
+    return true;
+}
+
+static bool join(struct mover *m, struct group_map *map, const struct peer *peer)
+{
+    const struct bytes name = m->given.name;
+    const enum group_standing standing = peer->cell.report.standing;
+    const struct group_cell *member = group_cell_by_name(&m->in_force.map, name);
+    if (group_cell_by_name(map, name) != NULL ||
+        (member != NULL && member->id != m->given.id)) {
+        return REFUSE(
+            m,
+            "the group has another cell named %.*s; a new cell needs another name, and one "
+            "that was restored from a backup from before %.*s joined needs --restored",
+            SHOWN(name), SHOWN(name));
+    }
+    if (bytes_equal(name, map->name)) {
+        return REFUSE(m, "the cell needs another name than the group %.*s", SHOWN(name));
+    }
+    if (standing == GROUP_MEMBER && member == NULL && !mover_is_left_sealed(peer)) {
+        return REFUSE(m,
+                      "the cell %.*s was removed as lost, so its names may be stale; stop it, "
+                      "and add a new cell, or one restored from its backup",
+                      SHOWN(name));
+    }
+    if (map->cells_count == GROUP_CELLS_MAX) {
+        return REFUSE(m, "a group has at most %d cells", GROUP_CELLS_MAX);
+    }
+    map->cells[map->cells_count++] = m->given;
+    return true;
+}
+
+static bool apply_add(struct mover *m, struct group_map *map)
+{
+    struct peer *peer = mover_peer(m, m->given.id);
+    if (peer->cell.presence != MOVER_PRESENT) {
+        mover_miss(m, peer);
+        return false;
+    }
+    const struct group_cell *same = group_cell_by_id(map, m->given.id);
+    struct group_cell *cell = cell_named(map, m->given.name);
+    if (same != NULL && same != cell) {
+        return REFUSE(m, "the group knows this cell as %.*s; its name can't change to %.*s",
+                      SHOWN(same->name), SHOWN(m->given.name));
+    }
+    const enum group_standing standing = peer->cell.report.standing;
+    const bool restored =
+        standing == GROUP_RESTORED || (standing == GROUP_ALONE && m->goal.restored);
+    /* The cell was lost while an unfinished change was to remove it. */
+    const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->given.name);
+    if (cell == NULL && restored && leaver != NULL && leaver->id != m->given.id &&
+        map->cells_count < GROUP_CELLS_MAX) {
+        cell = &map->cells[map->cells_count++];
+        *cell = *leaver;
+    }
+    if (same == NULL && (cell == NULL || !restored)) {
+        return join(m, map, peer);
+    }
+    if (same == NULL && !readmit(m, cell, &m->given)) {
+        return false;
+    }
+    cell->endpoints = m->given.endpoints;
+    cell->weight = m->goal.has_weight ? m->goal.weight : cell->weight;
+    return true;
+}
+
+/* A cell that the change of an earlier mover was to remove is only in the map in force. */
+static bool lose(struct mover *m, struct group_map *map, struct bytes name)
+{
+    const struct group_map *maps[] = {&m->in_force.map, map};
+    for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++) {
+        const struct group_cell *cell = group_cell_by_name(maps[i], name);
+        struct peer *peer = cell == NULL ? NULL : mover_peer(m, cell->id);
+        if (peer != NULL && peer->cell.presence == MOVER_PRESENT) {
+            return REFUSE(m,
+                          "the cell %.*s answers, so it isn't lost; remove it without --lost",
+                          SHOWN(name));
+        }
+        if (peer != NULL) {
+            peer->lost = m->memory.cell_lost = true;
+        }
+    }
+    const struct group_cell *cell = group_cell_by_name(map, name);
+    if (cell != NULL) {
+        drop_cell(map, cell);
+    }
+    return true;
+}
+
+static bool is_kept(const struct mover *m, uint64_t id)
+{
+    for (uint32_t i = 0; i < m->memory.kept_count; i++) {
+        if (m->memory.kept[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_pin(const struct group_map *map, const struct group_cell *cell)
+{
+    for (uint32_t i = 0; i < map->pins_count; i++) {
+        if (&map->cells[map->pins[i].cell] == cell) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* First the cell gets no names, then it is emptied, and then it leaves. */
+static bool apply_remove(struct mover *m, struct group_map *map)
+{
+    struct group_cell *cell = cell_named(map, m->goal.cell);
+    if (cell == NULL) {
+        return true;
+    }
+    m->memory.cell_seen = true;
+    if (map->cells_count == 1) {
+        return REFUSE(m, "%.*s is the group's last cell", SHOWN(cell->name));
+    }
+    const struct peer *peer = mover_peer(m, cell->id);
+    const bool present = peer->cell.presence == MOVER_PRESENT;
+    if (present && mover_is_joining(peer)) {
+        drop_cell(map, cell);
+    } else if (present && cell->weight == 0 && !has_pin(map, cell) &&
+               peer->cell.report.names == 0 && !is_kept(m, cell->id)) {
+        remove_cell(map, cell);
+    } else {
+        cell->weight = 0;
+        remove_pins(map, cell, bytes_of(NULL, 0));
+    }
+    return true;
+}
+
+static bool apply_pin(struct mover *m, struct group_map *map)
+{
+    const struct bytes name = m->goal.name;
+    remove_pins(map, /* cell= */ NULL, name);
+    if (map->pins_count == GROUP_PINS_MAX) {
+        return REFUSE(m, "a group has at most %d pins; 'lockctl group pin --remove' frees one",
+                      GROUP_PINS_MAX);
+    }
+    uint32_t at = map->pins_count++;
+    for (; at > 0 && bytes_compare(map->pins[at - 1].name, name) > 0; at--) {
+        map->pins[at] = map->pins[at - 1];
+    }
+    map->pins[at] =
+        (struct group_pin){name, (uint32_t)(cell_named(map, m->goal.cell) - map->cells)};
+    return true;
+}
+
+static bool apply_goal(struct mover *m, struct group_map *map)
+{
+    const enum mover_aim aim = m->goal.aim;
+    if ((aim == MOVER_PIN || aim == MOVER_MOVE) && cell_named(map, m->goal.cell) == NULL) {
+        return UNKNOWN(m, "the group %.*s has no cell %.*s; 'lockctl group show' lists them",
+                       SHOWN(map->name), SHOWN(m->goal.cell));
+    }
+    if (aim == MOVER_UNPIN) {
+        remove_pins(map, /* cell= */ NULL, m->goal.name);
+    }
+    if (aim == MOVER_REMOVE) {
+        return m->goal.lost ? lose(m, map, m->goal.cell) : apply_remove(m, map);
+    }
+    if (aim == MOVER_CREATE) {
+        return apply_create(m, map);
+    }
+    return aim == MOVER_ADD ? apply_add(m, map) : aim != MOVER_PIN || apply_pin(m, map);
+}
+
+/* ---------------------------------------------------------- the other cells */
+
+static bool is_restored(const struct mover_cell *cell, enum mover_presence presence)
+{
+    return cell->presence == presence && cell->report.standing == GROUP_RESTORED;
+}
+
+/* Adds the restored cells that answer at a member's endpoints to the goal, and surveys them.
+ * False: there was one. */
+static bool find_restored(struct mover *m, const struct group_map *map)
+{
+    for (const struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
+        const struct mover_cell *found = mover_cell(m, c->id);
+        if (is_restored(found, MOVER_REPLACED) && mover_peer(m, found->report.cell) == NULL) {
+            const struct group_cell restored = {
+                .name = c->name, .id = found->report.cell, .endpoints = c->endpoints};
+            mover_survey_also(m, &restored);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_readmitted_too(const struct mover *m, const struct group_cell *cell)
+{
+    for (uint32_t i = 0; i < m->goal.others_count; i++) {
+        const struct group_cell *other = &m->goal.others[i];
+        if (other->id != 0 && other->id != cell->id && bytes_equal(other->name, cell->name)) {
+            return true;
+        }
+    }
+    return is_restored(mover_cell(m, cell->id), MOVER_REPLACED);
+}
+
+/* A cell that an unfinished change was to remove is only in the map in force.  If it was restored
+ * since, it returns to the map, so that it is readmitted with the others. */
+static void keep_restored_leavers(struct mover *m, struct group_map *map)
+{
+    const struct group_map *old = &m->in_force.map;
+    for (const struct group_cell *c = old->cells; c < old->cells + old->cells_count; c++) {
+        if (group_cell_by_name(map, c->name) == NULL && !mover_peer(m, c->id)->lost &&
+            is_readmitted_too(m, c) && map->cells_count < GROUP_CELLS_MAX) {
+            map->cells[map->cells_count++] = *c;
+        }
+    }
+}
+
+/* No change is possible while a cell is missing, so all that have failed go into one. */
+static bool apply_failures(struct mover *m, struct group_map *map)
+{
+    for (uint32_t i = 0; i < m->goal.others_count; i++) {
+        if (m->goal.others[i].id == 0 && !lose(m, map, m->goal.others[i].name)) {
+            return false;
+        }
+    }
+    keep_restored_leavers(m, map);
+    if (!find_restored(m, map)) {
+        return false;
+    }
+    for (struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
+        for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
+            /* The entry has no name unless a map or the goal has its id. */
+            const bool in_its_place = is_restored(mover_cell(m, c->id), MOVER_REPLACED) &&
+                                      mover_cell(m, c->id)->report.cell == p->cell.id &&
+                                      p->cell.name.size == 0;
+            const struct group_cell restored = {
+                .id = p->cell.id, .endpoints = in_its_place ? c->endpoints : p->cell.endpoints};
+            if (is_restored(&p->cell, MOVER_PRESENT) &&
+                group_cell_by_id(map, p->cell.id) == NULL &&
+                !is_restored(mover_cell(m, c->id), MOVER_PRESENT) &&
+                (in_its_place || bytes_equal(p->cell.name, c->name)) &&
+                !readmit(m, c, &restored)) {
+                return false;
+            }
+        }
+    }
+    for (uint32_t i = 0; i < m->goal.others_count; i++) {
+        const struct group_cell *c = &m->goal.others[i];
+        if (c->id != 0 && c->id != m->peers[0].cell.id &&
+            group_cell_by_id(map, c->id) == NULL) {
+            return REFUSE(
+                m, "%.*s is no restored member of the group; add new cells one at a time",
+                SHOWN(c->name));
+        }
+    }
+    return true;
+}
+
+/* A member that the map doesn't name is lost if another cell has its name.  Else it is to
+ * leave, which it can't while it has names. */
+static bool keep_or_lose_members(struct mover *m, struct group_map *map)
+{
+    const struct group_map *old = &m->in_force.map;
+    for (const struct group_cell *c = old->cells; c < old->cells + old->cells_count; c++) {
+        struct peer *peer = mover_peer(m, c->id);
+        if (group_cell_by_id(map, c->id) != NULL || peer->lost) {
+            continue;
+        }
+        const struct group_cell *successor = group_cell_by_name(map, c->name);
+        if (successor != NULL) {
+            peer->lost = mover_peer(m, successor->id)->succeeds = true;
+        } else if (peer->cell.presence == MOVER_PRESENT &&
+                   (peer->cell.report.names > 0 || is_kept(m, c->id))) {
+            if (map->cells_count == GROUP_CELLS_MAX) {
+                return REFUSE(m, "a group has at most %d cells", GROUP_CELLS_MAX);
+            }
+            map->cells[map->cells_count] = *c;
+            map->cells[map->cells_count++].weight = 0;
+        }
+    }
+    return true;
+}
+
+/* Only a member that has survived is certain to know all cells. */
+static bool check_survivor(struct mover *m, const struct group_map *map)
+{
+    bool readmits = false, has_survivor = m->goal.no_survivor;
+    for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
+        const bool present = p->cell.presence == MOVER_PRESENT;
+        readmits = readmits || (is_restored(&p->cell, MOVER_PRESENT) &&
+                                group_cell_by_id(map, p->cell.id) != NULL);
+        has_survivor = has_survivor || (present && p->cell.report.standing == GROUP_MEMBER);
+    }
+    return !readmits || has_survivor ||
+           REFUSE(m, "only restored cells answer, and their map may lack cells that joined "
+                     "after the backup; give a cell that has survived as --endpoints or, if "
+                     "there is none, add --no-survivor");
+}
+
+/* -------------------------------------------------------------- the target */
+
+bool mover_make_target(struct mover *m)
+{
+    const struct group_map *newest = mover_newest_map(m);
+    struct group_map *map = &m->parsed;
+    if (newest != NULL) {
+        *map = *newest;
+    } else {
+        map->cells_count = map->pins_count = 0;
+    }
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        mover_peer(m, m->in_force.map.cells[i].id)->member = true;
+    }
+    const bool abandons_own = m->memory.abandoned != 0 && m->memory.abandoned == m->given.id;
+    if ((!abandons_own && !apply_goal(m, map)) ||
+        ((m->goal.aim == MOVER_ADD || m->goal.lost) && !apply_failures(m, map))) {
+        return false;
+    }
+    const struct group_cell *abandoned = group_cell_by_id(map, m->memory.abandoned);
+    if (abandoned != NULL && group_cell_by_id(&m->in_force.map, abandoned->id) == NULL) {
+        drop_cell(map, abandoned);
+    }
+    if (!keep_or_lose_members(m, map) || !check_survivor(m, map)) {
+        return false;
+    }
+    if (map->cells_count == 0) {
+        return REFUSE(m, "%s", abandons_own ? m->memory.refusal : "no cell would be left");
+    }
+    if (!has_weight(map)) {
+        return REFUSE(m, "no cell would have a weight above 0; give one a weight first: "
+                         "lockctl group add ENDPOINTS --weight 1");
+    }
+    struct held_map *target = &m->change.target;
+    struct writer w = writer_over(target->text, sizeof target->text);
+    map->epoch = m->highest_epoch + 1;
+    print_map(map, &w);
+    target->size = w.size;
+    return (!w.failed && group_map_parse(bytes_of(w.data, w.size), &target->map)) ||
+           REFUSE(m, "the next map would be malformed");
+}
+
+/* All lines after the epoch. */
+static struct bytes cells_and_pins(const struct held_map *held)
+{
+    struct bytes rest = bytes_of(held->text, held->size);
+    group_cut(&rest, '\n');
+    group_cut(&rest, '\n');
+    return rest;
+}
+
+bool mover_target_in_force(const struct mover *m)
+{
+    return m->in_force.map.epoch > 0 &&
+           bytes_equal(cells_and_pins(&m->in_force), cells_and_pins(&m->change.target));
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * clock.h -- the time, and pauses.
+ */
+#ifndef TOOLS_LOCKCTL_OS_CLOCK_H
+#define TOOLS_LOCKCTL_OS_CLOCK_H
+
+#include "libclient/shared/clock/steady.h"
+
+#include <stdint.h>
+#include <time.h>
+
+static inline uint64_t clock_us(clockid_t clock)
+{
+    struct timespec now;
+    clock_gettime(clock, &now);
+    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+}
+
+/* For deadlines, by the clock that measures leases. */
+static inline uint64_t clock_now_ms(void)
+{
+    return (uint64_t)steady_ns() / 1000000;
+}
+
+/* Sleeps for `ms`, less than a second, or until a signal is handled. */
+static inline void clock_sleep_ms(long ms)
+{
+    nanosleep(&(struct timespec){.tv_nsec = ms * 1000000}, NULL);
+}
+
+/* The earlier of two times, or the shorter of two waits; UINT64_MAX: none. */
+static inline uint64_t earlier_ms(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* How long it is until a time; 0: it has come.  UINT64_MAX: never. */
+static inline uint64_t clock_until_ms(uint64_t at_ms)
+{
+    const uint64_t now_ms = clock_now_ms();
+    return at_ms == UINT64_MAX ? UINT64_MAX : at_ms > now_ms ? at_ms - now_ms : 0;
+}
+
+#endif

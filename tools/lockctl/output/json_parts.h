@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * json_parts.h -- for the files that print JSON: members that occur in several results.
+ */
+#ifndef TOOLS_LOCKCTL_OUTPUT_JSON_PARTS_H
+#define TOOLS_LOCKCTL_OUTPUT_JSON_PARTS_H
+
+#include "tools/lockctl/lockctl.h"
+
+#include <jansson.h>
+
+/* All numbers of a cell are below 2^53, so json_int_t has room. */
+void set_number(json_t *object, const char *key, uint64_t number);
+void set_text(json_t *object, const char *key, const char *text);
+void set_true(json_t *object, const char *key);
+/* Adds the bytes as member `key` if they are text, else as `key`_base64. */
+void set_bytes(json_t *object, const char *key, const void *bytes, size_t size);
+
+json_t *stat_of(const struct lockd_stat *stat);
+
+/* For json_dump_callback().  JSON may have the control characters from U+0080 to U+009F as they
+ * are.  But a terminal might interpret them, so they are escaped. */
+int put_json(const char *text, size_t size, void *file);
+
+/* Prints and frees an object.  main() reports a failed write. */
+void print_line(json_t *object);
+
+#endif

@@ -1,0 +1,536 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * output.c -- prints results and errors.
+ *
+ * Results go to standard output, everything else to standard error.  A message names the
+ * subcommand, the node, what is wrong, and what to do about it.
+ */
+#include "tools/lockctl/lockctl.h"
+
+#include "lease/api/group_map.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { TROUBLE_SIZE = 512 };
+
+/* ------------------------------------------------------------------- errors */
+
+/* Might a terminal interpret byte `i`?  Control characters are the bytes below 0x20, 0x7f, and
+ * in UTF-8 also 0xc2 with a byte below 0xa0. */
+static bool is_control(const char *bytes, size_t size, size_t i, bool utf8)
+{
+    const unsigned char c = (unsigned char)bytes[i];
+    const unsigned char last = i > 0 ? (unsigned char)bytes[i - 1] : 0;
+    const unsigned char next = i + 1 < size ? (unsigned char)bytes[i + 1] : 0;
+    return c < 0x20 || c == 0x7f ||
+           (c >= 0x80 && (!utf8 || (c == 0xc2 && next < 0xa0) || (last == 0xc2 && c < 0xa0)));
+}
+
+/* Prints a text to standard error, with its control characters escaped. */
+static void put_clean(const char *text)
+{
+    const size_t size = strlen(text);
+    const bool utf8 = is_utf8(text, size);
+    for (size_t i = 0; i < size; i++) {
+        if (is_control(text, size, i, utf8)) {
+            fprintf(stderr, "\\x%02x", (unsigned char)text[i]);
+        } else {
+            fputc(text[i], stderr);
+        }
+    }
+}
+
+void put_message(const char *format, va_list arguments)
+{
+    char *text = NULL;
+    if (vasprintf(&text, format, arguments) >= 0) {
+        put_clean(text);
+        free(text);
+    } else {
+        fputs("out of memory", stderr);
+    }
+}
+
+static void put_subject(const struct lockctl *ctl, const char *name)
+{
+    fprintf(stderr, "lockctl: %s%s%s: ", ctl->command->name, name != NULL ? " " : "",
+            name != NULL ? name : "");
+}
+
+/* May a message be printed?  While lockctl holds something, only if that doesn't block.  If
+ * nothing reads standard error, the lease could end during the wait. */
+static bool can_print(const struct lockctl *ctl)
+{
+    struct pollfd errors = {.fd = STDERR_FILENO, .events = POLLOUT};
+    return !ctl->holds || poll(&errors, 1, /* timeout= */ 0) != 0;
+}
+
+static void print_message(const struct lockctl *ctl, const char *name, const char *format,
+                          va_list arguments)
+{
+    put_subject(ctl, name);
+    put_message(format, arguments);
+    fputc('\n', stderr);
+}
+
+void print_error(const struct lockctl *ctl, const char *name, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    if (can_print(ctl)) {
+        print_message(ctl, name, format, arguments);
+    }
+    va_end(arguments);
+}
+
+void print_verbose(const struct lockctl *ctl, const char *name, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    if (ctl->verbose) {
+        print_message(ctl, name, format, arguments);
+    }
+    va_end(arguments);
+}
+
+void forget_log(struct lockctl *ctl)
+{
+    for (size_t i = 0; i < LOGGED_MAX; i++) {
+        free(ctl->logged[i]);
+        ctl->logged[i] = NULL;
+    }
+}
+
+/* Was this text not printed lately?  While there is no master, the client retries many times a
+ * second, and logs the reason each time. */
+static bool is_new(struct lockctl *ctl, const char *text)
+{
+    for (size_t i = 0; i < LOGGED_MAX; i++) {
+        if (ctl->logged[i] != NULL && strcmp(ctl->logged[i], text) == 0) {
+            return false;
+        }
+    }
+    free(ctl->logged[ctl->logged_next]);
+    ctl->logged[ctl->logged_next] = strdup(text);
+    ctl->logged_next = (ctl->logged_next + 1) % LOGGED_MAX;
+    return true;
+}
+
+void print_log(void *context, enum lockd_severity severity, const char *text)
+{
+    struct lockctl *ctl = context;
+    if (!can_print(ctl)) {
+        return;
+    }
+    if (severity != LOCKD_DEBUG) {
+        forget_log(ctl);
+    } else if (!is_new(ctl, text)) {
+        return;
+    }
+    fputs("lockctl: ", stderr);
+    put_clean(text);
+    fputc('\n', stderr);
+}
+
+static enum exit_code exit_code_of(enum lockd_rc rc)
+{
+    switch (rc) {
+    case LOCKD_OK:
+        return EXIT_DONE;
+    case LOCKD_E_BAD_NAME:
+    case LOCKD_E_TOO_LARGE:
+    case LOCKD_E_INVALID:
+        return EXIT_USAGE;
+    case LOCKD_E_CONFLICT:
+    case LOCKD_E_LOCKED:
+    case LOCKD_E_EXISTS:
+    case LOCKD_E_NOT_EMPTY:
+    case LOCKD_E_WRONG_KIND:
+    case LOCKD_E_STALE:
+        return EXIT_CONFLICT;
+    case LOCKD_E_NO_NODE:
+    case LOCKD_E_NO_ACL:
+        return EXIT_NO_NODE;
+    case LOCKD_E_UNAVAILABLE:
+        return EXIT_UNAVAILABLE;
+    case LOCKD_E_UNKNOWN:
+        return EXIT_UNKNOWN;
+    case LOCKD_E_TIMEOUT:
+    case LOCKD_E_OVERLOADED:
+    case LOCKD_E_LOCK_DELAY:
+    case LOCKD_E_TOO_OLD:
+        return EXIT_AGAIN;
+    case LOCKD_E_DENIED:
+        return EXIT_DENIED;
+    case LOCKD_E_EXPIRED:
+    case LOCKD_E_NOT_HELD:
+        return EXIT_LOST;
+    case LOCKD_E_CANCELLED:
+    case LOCKD_E_CLOSED:
+    case LOCKD_E_NO_MEMORY:
+    case LOCKD_E_SYSTEM:
+    case LOCKD_E_PROTOCOL:
+    case LOCKD_E_FORKED:
+        return EXIT_OTHER;
+    }
+    return EXIT_OTHER;
+}
+
+const char *identity_advice(const char *trouble)
+{
+    static const struct {
+        const char *trouble, *advice;
+    } table[] = {
+        {"demands a certificate",
+         "; give your certificate with --cert and --key, or LOCKD_CERT and LOCKD_KEY"},
+        {"identify themselves",
+         "; give your certificate with --cert and --key, or a credential with --credential"},
+        {"compare the clocks", ""},
+        {"refuses the certificate", "; ask an administrator for a new certificate"},
+        {"this credential", "; check --credential, or ask an administrator for a new one"},
+        {"no CA that is trusted here", "; check --ca or LOCKD_CA"},
+        {"its certificate is for", "; use such a name as the endpoint, or give --tls-name"},
+        {"doesn't speak TLS", "; check the port, or leave out --ca and LOCKD_CA"},
+    };
+    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+        if (strstr(trouble, table[i].trouble) != NULL) {
+            return table[i].advice;
+        }
+    }
+    return "";
+}
+
+const char *option_advice(const struct lockctl *ctl, const char *trouble)
+{
+    const char *advice = identity_advice(trouble);
+    return advice[0] == 0 && strcmp(ctl->endpoints, DEFAULT_ENDPOINTS) == 0
+               ? "; name the cell with --endpoints or LOCKD_ENDPOINTS"
+               : advice;
+}
+
+static void put_unreached(const struct lockctl *ctl, const char *trouble)
+{
+    fputs("no master has answered, so nothing was done", stderr);
+    if (trouble[0] != 0) {
+        fputs("; ", stderr);
+        put_clean(trouble);
+    }
+    /* The trouble is that of one endpoint, and may have no next step of its own. */
+    const char *advice = option_advice(ctl, trouble);
+    fputs(advice[0] != 0 || strchr(trouble, ';') != NULL ? advice : "; see: lockctl health",
+          stderr);
+}
+
+enum exit_code report_no_master(const struct lockctl *ctl, const char *name, const char *trouble)
+{
+    put_subject(ctl, name);
+    put_unreached(ctl, trouble);
+    fputc('\n', stderr);
+    return EXIT_UNAVAILABLE;
+}
+
+static void put_no_master(const struct lockctl *ctl, const struct lockd_answer *answer)
+{
+    if (answer != NULL && answer->detail != NULL &&
+        strstr(answer->detail, "not executed") != NULL) {
+        put_clean(answer->detail); /* A master of a group has answered, with `paused`. */
+        return;
+    }
+    char trouble[TROUBLE_SIZE];
+    lockd_client_trouble(ctl->client, trouble, sizeof trouble);
+    if (answer != NULL && answer->detail != NULL && answer->detail[0] != 0 &&
+        strncmp(trouble, answer->detail, strlen(answer->detail)) != 0) {
+        snprintf(trouble, sizeof trouble, "%s",
+                 answer->detail); /* In a group it has the cell. */
+    }
+    put_unreached(ctl, trouble);
+}
+
+/* Prints a name for a command that the user can paste into a shell. */
+static void put_quoted(const char *name, size_t size)
+{
+    const bool plain = strcspn(name, " !\"#$&'()*;<>?[\\]`{|}~") >= size;
+    fputs(plain ? "" : "'", stderr);
+    for (size_t i = 0; i < size; i++) {
+        if (name[i] == '\'') {
+            fputs("'\\''", stderr);
+        } else {
+            fputc(name[i], stderr);
+        }
+    }
+    fputs(plain ? "" : "'", stderr);
+}
+
+static void put_unknown(const char *name, const struct lockd_answer *answer)
+{
+    fputs("the outcome is unknown: no answer came, and it may or may not have been done",
+          stderr);
+    if (answer != NULL && answer->detail != NULL && answer->detail[0] != 0) {
+        fputs(" (", stderr);
+        put_clean(answer->detail);
+        fputs(")", stderr);
+    }
+    if (name != NULL) {
+        fputs("; look with: lockctl stat ", stderr);
+        put_quoted(name, strlen(name));
+    }
+}
+
+/* Prints what the answer says.  A directory on the way to the node may be a file instead, but
+ * the cell calls that one the node. */
+static void put_detail(const char *name, enum lockd_rc rc, const char *detail)
+{
+    const bool nested = name != NULL && strncmp(name, "/ls/", 4) == 0 &&
+                        strchr(name + 4, '/') != strrchr(name, '/');
+    if (rc == LOCKD_E_WRONG_KIND && strcmp(detail, "the node is a file") == 0 && nested) {
+        fputs("the node, or one above it, is a file", stderr);
+    } else {
+        put_clean(detail);
+    }
+    if (rc == LOCKD_E_WRONG_KIND && strcmp(detail, "the node is a directory") == 0) {
+        fputs("; lockctl ls shows what is in it", stderr);
+    }
+}
+
+static bool is_group_file(const char *name)
+{
+    const char *path = strncmp(name, "/ls/", 4) == 0 ? strchr(name + 4, '/') : NULL;
+    return path != NULL && strcmp(path + 1, GROUP_FILE) == 0;
+}
+
+/* Prints why a call failed, and adds what the user can do. */
+static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_answer *answer,
+                        bool creates)
+{
+    const bool has_detail = answer != NULL && answer->detail != NULL && answer->detail[0] != 0;
+    const char *reason = has_detail ? answer->detail : lockd_strerror(rc);
+    const bool names_limit = strstr(reason, "at most") != NULL;
+    put_detail(name, rc, reason);
+    if (rc == LOCKD_E_NO_NODE && creates) {
+        const char *slash = strrchr(name, '/');
+        fputs("; create the directory with: lockctl mkdir -p ", stderr);
+        put_quoted(name, slash != NULL ? (size_t)(slash - name) : 0);
+    } else if (rc == LOCKD_E_CONFLICT && answer != NULL && answer->has_stat) {
+        fprintf(stderr, ": it is %llu, at revision %llu",
+                (unsigned long long)answer->stat.generation,
+                (unsigned long long)answer->stat.revision);
+    } else if (rc == LOCKD_E_LOCKED && name != NULL) {
+        fputs("; see: lockctl locks ", stderr);
+        put_quoted(name, strlen(name));
+    } else if (rc == LOCKD_E_NOT_EMPTY) {
+        fputs("; lockctl rm -r deletes it with everything in it", stderr);
+    } else if (rc == LOCKD_E_DENIED && name != NULL && is_group_file(name)) {
+        fputs("; in a group this file is the map, which only lockctl group changes", stderr);
+    } else if (rc == LOCKD_E_DENIED && name != NULL &&
+               (!has_detail || strcmp(answer->detail, lockd_strerror(rc)) == 0)) {
+        fprintf(
+            stderr,
+            " for your principal, which lockctl whoami prints; an administrator can list the "
+            "rights with: lockctl acl get %s%s",
+            name, creates ? ", or of its directory if it doesn't exist" : "");
+    } else if (rc == LOCKD_E_DENIED && has_detail) {
+        fputs(identity_advice(answer->detail), stderr);
+    } else if (rc == LOCKD_E_NO_ACL) {
+        fputs("; create it first, with a principal on each line; see lockctl acl --help",
+              stderr);
+    } else if (rc == LOCKD_E_TOO_OLD) {
+        fputs("; allow a larger --max-age, or ask the master with --level linearizable",
+              stderr);
+    } else if (rc == LOCKD_E_BAD_NAME && !names_limit &&
+               !(has_detail && strstr(answer->detail, "top-level") != NULL)) {
+        /* Otherwise the name is valid, and a group has said what it doesn't allow. */
+        fputs("; after /ls/ comes local, or this cell's own name, which lockctl status shows, "
+              "or that of its group",
+              stderr);
+    } else if (rc == LOCKD_E_TOO_LARGE && !has_detail) {
+        fputs("; split it", stderr);
+    } else if (rc == LOCKD_E_TOO_LARGE && !names_limit) {
+        /* A cell of version 0.3.0 doesn't name the limit. */
+        fputs("; a transaction reads at most 256 KiB, and in a group each cell's share of it "
+              "has at most 272 KiB",
+              stderr);
+    } else if (rc == LOCKD_E_OVERLOADED && answer != NULL && answer->quota != NULL) {
+        fputs("; delete something, or ask an operator to raise it with lockctl quota", stderr);
+    }
+}
+
+/* lockd_strerror() refers programmers to errno. */
+static void put_system_error(int error)
+{
+    fprintf(stderr, "%s%s", error != 0 ? strerror(error) : "the operating system refused",
+            error == EMFILE ? "; the limit is that of ulimit -n" : "");
+}
+
+enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum lockd_rc rc,
+                              const struct lockd_answer *answer, bool creates)
+{
+    const int error = errno;
+    put_subject(ctl, rc == LOCKD_E_BAD_NAME ? NULL : name); /* It may be a misplaced secret. */
+    if (rc == LOCKD_E_SYSTEM) {
+        put_system_error(error);
+    } else if (rc == LOCKD_E_UNAVAILABLE) {
+        put_no_master(ctl, answer);
+    } else if (rc == LOCKD_E_UNKNOWN && answer != NULL && answer->revision != 0 &&
+               answer->detail[0] != 0) {
+        put_clean(answer->detail); /* One cell of a group has executed it. */
+    } else if (rc == LOCKD_E_UNKNOWN) {
+        put_unknown(name, answer);
+    } else {
+        put_refusal(name, rc, answer, creates);
+    }
+    fputc('\n', stderr);
+    return exit_code_of(rc);
+}
+
+/* ------------------------------------------------------------------ results */
+
+void time_text(uint64_t unix_ms, char ret_text[32])
+{
+    const time_t seconds = (time_t)(unix_ms / 1000);
+    struct tm utc;
+    if (gmtime_r(&seconds, &utc) == NULL || strftime(ret_text, 32, "%FT%TZ", &utc) == 0) {
+        snprintf(ret_text, 32, "-");
+    }
+}
+
+void print_row_header(void)
+{
+    printf("%-9s %-9s %10s %8s %10s  %-20s  %10s  %s\n", "KIND", "LIFE", "GENERATION", "SIZE",
+           "REVISION", "MODIFIED", "LOCK", "NAME");
+}
+
+void print_row(const struct lockd_stat *stat, const char *name)
+{
+    char modified[32], token[24];
+    time_text(stat->modified_ms, modified);
+    snprintf(token, sizeof token, stat->lock_token > 0 ? "%llu" : "-",
+             (unsigned long long)stat->lock_token);
+    printf("%-9s %-9s %10llu %8llu %10llu  %-20s  %10s  %s\n", kind_text(stat->kind),
+           stat->ephemeral ? "ephemeral" : "permanent", (unsigned long long)stat->generation,
+           (unsigned long long)stat->size, (unsigned long long)stat->revision, modified, token,
+           name);
+}
+
+void print_denied_row(enum lockd_kind kind, const char *name)
+{
+    printf("%-9s %-9s %10s %8s %10s  %-20s  %10s  %s\n", kind_text(kind), "denied", "-", "-",
+           "-", "-", "-", name);
+}
+
+void print_escaped(const char *bytes, size_t size)
+{
+    const bool utf8 = is_utf8(bytes, size);
+    for (size_t i = 0; i < size; i++) {
+        const unsigned char c = (unsigned char)bytes[i];
+        if (c == '\n') {
+            fputs("\\n", stdout);
+        } else if (c == '\\') {
+            fputs("\\\\", stdout);
+        } else if (is_control(bytes, size, i, utf8)) {
+            printf("\\x%02x", c);
+        } else {
+            putchar(c);
+        }
+    }
+}
+
+static void put_limit(uint64_t used, uint64_t limit, const char *what)
+{
+    printf("%llu ", (unsigned long long)used);
+    if (limit != LOCKD_ANY) {
+        printf("of %llu ", (unsigned long long)limit);
+    }
+    fputs(what, stdout);
+}
+
+void print_quota(const struct lockd_quota *quota)
+{
+    put_limit(quota->used_nodes, quota->nodes, "nodes");
+    fputs(", ", stdout);
+    put_limit(quota->used_bytes, quota->bytes, "bytes");
+}
+
+/* As an option takes it, in the largest unit that fits. */
+static void duration_text(uint64_t ms, char ret_text[32])
+{
+    static const struct {
+        const char *unit;
+        uint64_t ms;
+    } units[] = {
+        {"d", UINT64_C(24) * 3600000}, {"h", 3600000}, {"m", 60000}, {"s", 1000}, {"ms", 1}};
+    size_t i = 0;
+    while (ms % units[i].ms != 0) {
+        i++;
+    }
+    snprintf(ret_text, 32, "%llu%s", (unsigned long long)(ms / units[i].ms), units[i].unit);
+}
+
+/* What only some nodes have. */
+static void print_more_stat(const struct lockd_answer *answer)
+{
+    if (answer->owner[0] != 0) {
+        printf("owner            %s\n", answer->owner);
+    }
+    if (answer->owner_quota != NULL) {
+        printf("owner_quota      ");
+        print_quota(answer->owner_quota);
+        putchar('\n');
+    }
+    if (answer->quota != NULL) {
+        printf("quota            ");
+        print_quota(answer->quota);
+        putchar('\n');
+    }
+    if (answer->ttl_ms > 0) {
+        char text[32];
+        duration_text(answer->ttl_ms, text);
+        printf("ttl              %s after the last write\n", text);
+    }
+}
+
+void print_stat(const struct lockd_answer *answer, const char *name)
+{
+    const struct lockd_stat *stat = &answer->stat;
+    char modified[32];
+    time_text(stat->modified_ms, modified);
+    printf("name             %s\nkind             %s%s\n", name,
+           stat->ephemeral ? "ephemeral " : "", kind_text(stat->kind));
+    if (stat->kind == LOCKD_DIRECTORY) {
+        printf("children         %llu\n", (unsigned long long)stat->children);
+    }
+    if (stat->kind == LOCKD_FILE || stat->size > 0) {
+        printf("size             %llu\n", (unsigned long long)stat->size);
+        printf("checksum         %016llx\n", (unsigned long long)stat->checksum);
+    }
+    printf("generation       %llu\ninstance         %llu\nlock_generation  %llu\n"
+           "acl_generation   %llu\nrevision         %llu\nmodified         %s\n",
+           (unsigned long long)stat->generation, (unsigned long long)stat->instance,
+           (unsigned long long)stat->lock_generation, (unsigned long long)stat->acl_generation,
+           (unsigned long long)stat->revision, modified);
+    if (stat->lock_token > 0) {
+        printf("lock_token       %llu\n", (unsigned long long)stat->lock_token);
+    }
+    print_more_stat(answer);
+}
+
+void print_change(const struct lockctl *ctl, const struct lockd_answer *answer,
+                  const char *name)
+{
+    if (ctl->output == OUTPUT_TABLE && answer->has_stat) {
+        print_row_header();
+        print_row(&answer->stat, name);
+    } else if (answer->has_stat) {
+        printf("%s generation %llu revision %llu\n", name,
+               (unsigned long long)answer->stat.generation,
+               (unsigned long long)answer->stat.revision);
+    } else {
+        printf("%s deleted revision %llu\n", name, (unsigned long long)answer->revision);
+    }
+}
