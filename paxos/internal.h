@@ -29,6 +29,7 @@
 
 #include <assert.h>
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/rng.h"
 #include "paxos/paxos.h"
 
@@ -603,16 +604,6 @@ static inline bool ballot_equal(struct paxos_ballot a, struct paxos_ballot b)
 static inline bool ballot_below(struct paxos_ballot a, struct paxos_ballot b)
 {
     return paxos_ballot_compare(a, b) < 0;
-}
-
-static inline uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static inline uint64_t max_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 #endif

@@ -8,6 +8,7 @@
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
 #include "lease/twophase/internal.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* -------------------------------------------------------------------- seal */
@@ -236,11 +237,6 @@ static void settle_orphan(struct lease_state *l, const struct lease_at *at, stru
     move_end(l, move);
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static void put_in_force(struct lease_state *l, const struct lease_at *at,
                          const struct group_order *order, bool is_named)
 {
@@ -250,7 +246,7 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
     const uint64_t incoming = adopted_revision(
         l, &g->incoming, is_named && (order->adopt & GROUP_ADOPT_INCOMING) != 0);
     const uint64_t floor =
-        larger(order->amount + GROUP_REVISIONS_SPARED, larger(outgoing, incoming));
+        max_of(order->amount + GROUP_REVISIONS_SPARED, max_of(outgoing, incoming));
 
     /* Watchers may have received changes that are lost.  If the group's numbers were ahead of
      * the clock, the restore has not raised the floor of history above those. */

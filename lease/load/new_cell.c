@@ -25,12 +25,8 @@
 #include "lease/machine/machine.h"
 #include "lease/twophase/internal.h"
 #include "lease/state/timer.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* Ends each session as if its client had closed it. This also deletes its ephemeral nodes. No
  * lock is granted to a waiter, because all locks are closed. */
@@ -63,10 +59,10 @@ static void raise_generations(struct lease_state *l)
     for (; record != NULL; record = record_next(record)) {
         struct node *node = node_of(record);
         if (node_has_content(node)) {
-            node->content_generation = larger(node->content_generation, least);
+            node->content_generation = max_of(node->content_generation, least);
         }
-        node->lock_generation = larger(node->lock_generation, least);
-        node->acl_generation = larger(node->acl_generation, least);
+        node->lock_generation = max_of(node->lock_generation, least);
+        node->acl_generation = max_of(node->acl_generation, least);
         record_changed(l, record);
     }
 }
@@ -78,9 +74,9 @@ void lease_convert_to_new_cell(struct lease_state *l, uint64_t floor, uint64_t e
     assert(epoch + 1 < LEASE_NUMBER_MAX);
     assert(closed_ms >= 1 && closed_ms <= LEASE_DELAY_MS_MAX);
     struct counters *counters = &l->counters;
-    counters->revision = larger(counters->revision, floor);
-    counters->instances = larger(counters->instances, floor);
-    counters->epoch = larger(counters->epoch, epoch + 1);
+    counters->revision = max_of(counters->revision, floor);
+    counters->instances = max_of(counters->instances, floor);
+    counters->epoch = max_of(counters->epoch, epoch + 1);
     counters->stretch_ms = 0;
     counters->closed_ms = closed_ms;
 

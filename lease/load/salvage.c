@@ -11,6 +11,7 @@
 
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 struct lease_salvage *lease_salvage_new(struct lease_state *l, lease_loss_report *report,
@@ -131,11 +132,6 @@ static void ensure_directory(struct lease_salvage *s, uint64_t instance)
 
 /* --------------------------------------------------------------------- rows */
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Even intact counters may be older than other rows, if a checkpoint was interrupted. */
 static void ensure_counters(struct lease_salvage *s)
 {
@@ -148,11 +144,11 @@ static void ensure_counters(struct lease_salvage *s)
         salvage_report(s, LEASE_LOST_COUNTERS, /* node= */ NULL);
         record_loaded(s->l, &counters->record);
     }
-    counters->revision = larger(counters->revision, s->least.revision);
-    counters->instances = larger(counters->instances, s->least.instances);
-    counters->claims = larger(counters->claims, s->least.claims);
-    counters->openers = larger(counters->openers, s->least.openers);
-    counters->clock_ms = larger(counters->clock_ms, s->least.clock_ms);
+    counters->revision = max_of(counters->revision, s->least.revision);
+    counters->instances = max_of(counters->instances, s->least.instances);
+    counters->claims = max_of(counters->claims, s->least.claims);
+    counters->openers = max_of(counters->openers, s->least.openers);
+    counters->clock_ms = max_of(counters->clock_ms, s->least.clock_ms);
     record_changed(s->l, &counters->record);
 }
 

@@ -4,6 +4,8 @@
  */
 #include "libclient/driver/driver.h"
 
+#include "paxos/base/min_max.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -140,16 +142,11 @@ static void arm(struct driver *d, uint64_t wake_at_ms)
     d->armed_ms = wake_at_ms;
 }
 
-static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
-{
-    return a_ms < b_ms ? a_ms : b_ms;
-}
-
 uint64_t driver_wake_at_ms(struct engine *e)
 {
     uint64_t at_ms = engine_request(e)->wake_at_ms;
     for (uint32_t i = 0; i < engine_siblings_count(e); i++) {
-        at_ms = earlier(at_ms, engine_request(engine_sibling(e, i))->wake_at_ms);
+        at_ms = min_of(at_ms, engine_request(engine_sibling(e, i))->wake_at_ms);
     }
     return at_ms;
 }
@@ -182,7 +179,7 @@ static void apply_group(struct driver *d, struct engine *e)
     }
     uint64_t at_ms = driver_wake_at_ms(e);
     for (uint32_t i = 0; i < d->siblings_count; i++) {
-        at_ms = earlier(at_ms, d->siblings[i]->spare_ms);
+        at_ms = min_of(at_ms, d->siblings[i]->spare_ms);
     }
     arm(d, at_ms);
 }
@@ -193,7 +190,7 @@ void driver_apply(struct driver *d, struct engine *e)
     if (engine_siblings_count(e) > 0) {
         apply_group(d, e);
     }
-    arm(d, earlier(d->home.spare_ms, engine_request(e)->wake_at_ms));
+    arm(d, min_of(d->home.spare_ms, engine_request(e)->wake_at_ms));
 }
 
 static void drain(int fd)

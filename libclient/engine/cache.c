@@ -29,6 +29,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "paxos/base/min_max.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -169,17 +171,12 @@ void cache_paused(struct lockd_session *s, uint64_t now_ms, uint64_t paused_ms)
     }
 }
 
-static uint64_t greater(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static void on_begun(struct lockd_session *s, const struct wire_reply *reply)
 {
     struct cache *cache = &s->cache;
     cache->bound = true;
-    cache->received = greater(cache->received, reply->cache_number);
-    cache->acknowledged = greater(cache->acknowledged, reply->cache_number);
+    cache->received = max_of(cache->received, reply->cache_number);
+    cache->acknowledged = max_of(cache->acknowledged, reply->cache_number);
     if (is_cache_lease(reply->cache_ms)) {
         extend(s, cache->begin->sent_ms, reply->cache_ms);
         session_keepalive_sooner(s, cache->begin->sent_ms);
@@ -270,7 +267,7 @@ void caches_invalidated(struct engine *e, const struct wire_notification *n)
     if (n->names_count == 0) {
         cache_table_clear(&s->cache.table);
     }
-    s->cache.received = greater(s->cache.received, n->number);
+    s->cache.received = max_of(s->cache.received, n->number);
     acknowledge(s);
 }
 

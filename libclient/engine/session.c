@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "libclient/engine/block.h"
+#include "paxos/base/min_max.h"
 
 enum {
     LEASE_MS_DEFAULT = 12000,
@@ -135,11 +136,6 @@ static uint64_t keepalive_timer_ms(const struct lockd_session *s)
     return TIMER_NEVER;
 }
 
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 void session_set_timer(struct lockd_session *s)
 {
     uint64_t at_ms = TIMER_NEVER;
@@ -147,7 +143,7 @@ void session_set_timer(struct lockd_session *s)
         whole_touch(s->part.whole);
     }
     if (is_open(s)) {
-        at_ms = lesser(next_change_ms(s), lesser(keepalive_timer_ms(s), s->doubted_ms));
+        at_ms = min_of(next_change_ms(s), min_of(keepalive_timer_ms(s), s->doubted_ms));
     }
     timers_set(&s->engine->timers, &s->timer, at_ms);
 }
@@ -184,7 +180,7 @@ void session_tick(struct lockd_session *s, uint64_t now_ms)
     }
     assert(is_open(s));
     if (now_ms >= s->doubted_ms) {
-        s->valid_until_ms = lesser(s->valid_until_ms, s->doubted_until_ms);
+        s->valid_until_ms = min_of(s->valid_until_ms, s->doubted_until_ms);
         s->doubted_ms = TIMER_NEVER;
     }
     spend_lease(s, now_ms);
@@ -301,7 +297,7 @@ static void on_keepalive(struct call *c, uint64_t now_ms, const struct wire_repl
 static void doubt(struct lockd_session *s, uint64_t now_ms, uint64_t until_ms)
 {
     const bool already = s->doubted_ms != TIMER_NEVER;
-    s->doubted_until_ms = already ? lesser(s->doubted_until_ms, until_ms) : until_ms;
+    s->doubted_until_ms = already ? min_of(s->doubted_until_ms, until_ms) : until_ms;
     s->doubted_ms = already ? s->doubted_ms : now_ms + s->lease_ms / DOUBTS_PER_LEASE;
 }
 

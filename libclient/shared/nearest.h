@@ -12,6 +12,8 @@
 #ifndef LIBCLIENT_SHARED_NEAREST_H
 #define LIBCLIENT_SHARED_NEAREST_H
 
+#include "paxos/base/min_max.h"
+
 #include <stdint.h>
 #include <string.h>
 
@@ -28,11 +30,6 @@ static inline char nearest_fold(char c)
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c == '_' ? '-' : c;
 }
 
-static inline uint32_t nearest_smaller(uint32_t a, uint32_t b)
-{
-    return a < b ? a : b;
-}
-
 /* The words have at most NEAREST_SIZE_MAX bytes. */
 static inline uint32_t nearest_distance(const char *a, size_t a_size, const char *b,
                                         size_t b_size)
@@ -47,11 +44,11 @@ static inline uint32_t nearest_distance(const char *a, size_t a_size, const char
         row[0] = (uint32_t)i;
         for (size_t j = 1; j <= b_size; j++) {
             const char x = nearest_fold(a[i - 1]), y = nearest_fold(b[j - 1]);
-            row[j] = nearest_smaller(above[j - 1] + (x != y),
-                                     nearest_smaller(above[j], row[j - 1]) + 1);
+            row[j] =
+                (uint32_t)min_of(above[j - 1] + (x != y), min_of(above[j], row[j - 1]) + 1);
             if (i > 1 && j > 1 && x == nearest_fold(b[j - 2]) &&
                 nearest_fold(a[i - 2]) == y) {
-                row[j] = nearest_smaller(row[j], swapped[j - 2] + 1);
+                row[j] = (uint32_t)min_of(row[j], swapped[j - 2] + 1);
             }
         }
     }

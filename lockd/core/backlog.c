@@ -18,6 +18,7 @@
 
 #include "paxos/base/heap.h"
 #include "paxos/base/list.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -148,11 +149,6 @@ static uint16_t cost_of(const struct pending *pending, const struct lease_comman
     }
     assert(cost <= UINT16_MAX);
     return (uint16_t)cost;
-}
-
-static uint64_t max_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 /* The budget grows with the light commands, so that a crowd of them can't starve bulk. */

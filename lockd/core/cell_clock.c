@@ -6,6 +6,7 @@
 
 #include "lockd/core/core.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -26,7 +27,7 @@ void clock_begin(struct service *s)
 
 static uint64_t limit_step(uint64_t step_ms)
 {
-    return step_ms < LEASE_CLOCK_STEP_MS ? step_ms : LEASE_CLOCK_STEP_MS;
+    return min_of(step_ms, LEASE_CLOCK_STEP_MS);
 }
 
 /* The time after a master's last step is lost.  So a new master takes short steps, and the

@@ -13,6 +13,7 @@
 #include "paxos/base/hash.h"
 #include "paxos/base/list.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -162,16 +163,6 @@ struct limits *limits_init(void *memory, const struct limits_rule *rules, uint32
 
 /* ------------------------------------------------------------------ buckets */
 
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t sooner(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* How long the limit takes to allow so much; 0: there is no limit. */
 static uint64_t cost_ns(const struct account *a, enum limits_kind kind, uint64_t amount)
 {
@@ -180,7 +171,7 @@ static uint64_t cost_ns(const struct account *a, enum limits_kind kind, uint64_t
 
 static void use(struct account *a, enum limits_kind kind, uint64_t amount, uint64_t now_ns)
 {
-    a->full_ns[kind] = later(a->full_ns[kind], now_ns) + cost_ns(a, kind, amount);
+    a->full_ns[kind] = max_of(a->full_ns[kind], now_ns) + cost_ns(a, kind, amount);
     a->mean_ns[kind] += cost_ns(a, kind, amount) / MEAN_PART;
 }
 
@@ -189,12 +180,12 @@ static void use(struct account *a, enum limits_kind kind, uint64_t amount, uint6
 static void use_for_upkeep(struct account *a, enum limits_kind kind, uint64_t amount,
                            uint64_t now_ns)
 {
-    const uint64_t upkeep_ns = later(a->upkeep_ns[kind], now_ns) + 2 * cost_ns(a, kind, amount);
+    const uint64_t upkeep_ns = max_of(a->upkeep_ns[kind], now_ns) + 2 * cost_ns(a, kind, amount);
     if (upkeep_ns <= now_ns + BURST_NS) {
         const uint64_t mean_ns = a->mean_ns[kind];
         a->upkeep_ns[kind] = upkeep_ns;
         use(a, kind, amount, now_ns);
-        a->mean_ns[kind] = sooner(a->mean_ns[kind], later(mean_ns, 2 * cost_ns(a, kind, 1)));
+        a->mean_ns[kind] = min_of(a->mean_ns[kind], max_of(mean_ns, 2 * cost_ns(a, kind, 1)));
     }
 }
 
@@ -202,8 +193,8 @@ static void use_for_upkeep(struct account *a, enum limits_kind kind, uint64_t am
 static uint64_t enough_at_ns(const struct account *a, enum limits_kind kind, uint64_t amount,
                              uint64_t now_ns)
 {
-    const uint64_t needed_ns = sooner(cost_ns(a, kind, amount), BURST_NS);
-    const uint64_t at_ns = later(a->full_ns[kind], now_ns) + needed_ns;
+    const uint64_t needed_ns = min_of(cost_ns(a, kind, amount), BURST_NS);
+    const uint64_t at_ns = max_of(a->full_ns[kind], now_ns) + needed_ns;
     return at_ns > BURST_NS ? at_ns - BURST_NS : 0;
 }
 
@@ -238,7 +229,7 @@ static struct place *place_of(struct limits *l, uint64_t client)
  * may be late, so half of their time is enough. */
 static uint64_t reserved_ns(const struct account *a, uint64_t now_ns)
 {
-    return a->queue_ns > now_ns ? sooner((a->queue_ns - now_ns) / 2, BURST_NS / 2) : 0;
+    return a->queue_ns > now_ns ? min_of((a->queue_ns - now_ns) / 2, BURST_NS / 2) : 0;
 }
 
 /* Returns when a refused client should come back.  It gets a place at the end of the queue, or
@@ -247,21 +238,21 @@ static uint64_t reserved_ns(const struct account *a, uint64_t now_ns)
 static uint64_t retry_after_ms(struct account *a, struct place *place, uint64_t enough_ns,
                                uint64_t now_ns)
 {
-    const uint64_t mean_ns = later(a->mean_ns[LIMITS_REQUESTS], a->mean_ns[LIMITS_BYTES]);
-    const uint64_t step_ns = later(mean_ns, cost_ns(a, LIMITS_REQUESTS, 1));
-    const uint64_t from_ns = later(enough_ns, now_ns);
+    const uint64_t mean_ns = max_of(a->mean_ns[LIMITS_REQUESTS], a->mean_ns[LIMITS_BYTES]);
+    const uint64_t step_ns = max_of(mean_ns, cost_ns(a, LIMITS_REQUESTS, 1));
+    const uint64_t from_ns = max_of(enough_ns, now_ns);
     if (place->due_ns <= now_ns) {
         a->queue_ns =
-            sooner(later(a->queue_ns + step_ns, from_ns), from_ns + LIMITS_PLACE_MS * MS_NS);
+            min_of(max_of(a->queue_ns + step_ns, from_ns), from_ns + LIMITS_PLACE_MS * MS_NS);
         place->due_ns = place->told_ns = a->queue_ns;
     } else {
-        const uint64_t first_ns = later(place->due_ns, from_ns);
-        const uint64_t next_ns = later(place->told_ns + step_ns, first_ns);
+        const uint64_t first_ns = max_of(place->due_ns, from_ns);
+        const uint64_t next_ns = max_of(place->told_ns + step_ns, first_ns);
         place->told_ns = next_ns > first_ns + LIMITS_RETRY_MS * MS_NS ? first_ns : next_ns;
     }
-    const uint64_t longest_ns = later(from_ns - now_ns, LIMITS_RETRY_MS * MS_NS);
-    const uint64_t wait_ns = sooner(place->told_ns - now_ns, longest_ns);
-    return later((wait_ns + MS_NS - 1) / MS_NS, 1);
+    const uint64_t longest_ns = max_of(from_ns - now_ns, LIMITS_RETRY_MS * MS_NS);
+    const uint64_t wait_ns = min_of(place->told_ns - now_ns, longest_ns);
+    return max_of((wait_ns + MS_NS - 1) / MS_NS, 1);
 }
 
 static void update_period(struct limits *l, uint64_t now_ms)
@@ -345,7 +336,7 @@ bool limits_admit(struct limits *l, uint64_t now_ms, const struct limits_request
     }
     const uint64_t requests_ns = enough_at_ns(a, LIMITS_REQUESTS, 1, now_ns);
     const uint64_t bytes_ns = enough_at_ns(a, LIMITS_BYTES, request->bytes, now_ns);
-    const uint64_t enough_ns = later(requests_ns, bytes_ns);
+    const uint64_t enough_ns = max_of(requests_ns, bytes_ns);
     if (may_accept(l, a, request->client, enough_ns, now_ns)) {
         accept(a, request->bytes, now_ns);
         return true;

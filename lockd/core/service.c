@@ -31,6 +31,7 @@
 #include "lockd/core/waiting.h"
 #include "lockd/core/watch/watches.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* --------------------------------------------------------------- mastership */
@@ -478,23 +479,18 @@ static const struct paxos_members *new_members(struct service *s, enum paxos_end
     return status.members;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t wake_at(const struct service *s)
 {
     uint64_t at_ms = s->paxos_wake_ms;
-    at_ms = earlier(at_ms, tables_wake_ms(s));
-    at_ms = earlier(at_ms, shutdown_wake_ms(s));
-    at_ms = earlier(at_ms, commands_wake_ms(s));
-    at_ms = earlier(at_ms, backlog_wake_ms(s));
-    at_ms = earlier(at_ms, sessions_wake_ms(s));
-    at_ms = earlier(at_ms, events_wake_ms(s));
-    at_ms = earlier(at_ms, caches_wake_ms(s));
-    at_ms = earlier(at_ms, levels_wake_ms(s));
-    at_ms = s->in_group ? earlier(at_ms, spans_wake_ms(s)) : at_ms;
+    at_ms = min_of(at_ms, tables_wake_ms(s));
+    at_ms = min_of(at_ms, shutdown_wake_ms(s));
+    at_ms = min_of(at_ms, commands_wake_ms(s));
+    at_ms = min_of(at_ms, backlog_wake_ms(s));
+    at_ms = min_of(at_ms, sessions_wake_ms(s));
+    at_ms = min_of(at_ms, events_wake_ms(s));
+    at_ms = min_of(at_ms, caches_wake_ms(s));
+    at_ms = min_of(at_ms, levels_wake_ms(s));
+    at_ms = s->in_group ? min_of(at_ms, spans_wake_ms(s)) : at_ms;
     /* An earlier time than now would make the next turn count as late. */
     return at_ms > s->now_ms ? at_ms : s->now_ms;
 }

@@ -8,6 +8,7 @@
  */
 #include "tools/check/application_files.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/check/alloc.h"
 #include "tools/check/order_search.h"
 #include "tools/check/value_rows.h"
@@ -54,11 +55,6 @@ struct group {
     struct value_rows *rows;
     uint32_t *row; /* The value of each name, while a step is made. */
 };
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 static bool is_unknown(const struct call *call)
 {
@@ -156,8 +152,8 @@ static void merge_values(struct group *group)
         if (last == NULL || by_name_and_value(last, value) != 0) {
             group->values[kept++] = *value;
         } else {
-            last->found_until = later(last->found_until, value->found_until);
-            last->missed_until = later(last->missed_until, value->missed_until);
+            last->found_until = max_of(last->found_until, value->found_until);
+            last->missed_until = max_of(last->missed_until, value->missed_until);
         }
     }
     group->values_count = kept;
@@ -179,7 +175,7 @@ static void list_values(struct group *group)
             const bool missed = touch->touch == APPLICATION_EXPECTS &&
                                 call->op->outcome == APPLICATION_MISMATCH;
             uint64_t *missed_until = &group->missed_until[touch->name];
-            *missed_until = missed ? later(*missed_until, call->op->end) : *missed_until;
+            *missed_until = missed ? max_of(*missed_until, call->op->end) : *missed_until;
             group->values[group->values_count++] = (struct value){
                 .name = touch->name,
                 .value = touch->value,
@@ -200,10 +196,10 @@ static uint64_t matters_until(const struct group *group, const struct call *call
         const struct touch *touch = &call->touches[i];
         if (touch->touch == APPLICATION_LEAVES) {
             const struct touch *replaced = expectation(call, touch->name);
-            until = later(until, group->values[touch->value].found_until);
+            until = max_of(until, group->values[touch->value].found_until);
             until =
-                later(until, replaced == NULL ? group->missed_until[touch->name]
-                                              : group->values[replaced->value].missed_until);
+                max_of(until, replaced == NULL ? group->missed_until[touch->name]
+                                               : group->values[replaced->value].missed_until);
         }
     }
     return until;

@@ -6,6 +6,8 @@
  */
 #include "tools/check/model.h"
 
+#include "paxos/base/min_max.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -297,11 +299,6 @@ void model_command(struct model *m, const struct history_entry *entry,
     m->version = LEASE_COMMAND_VERSION;
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Removes the ephemeral nodes that have no children.  There must be no claims or openers. */
 static void remove_ephemerals(struct model_step *step)
 {
@@ -315,7 +312,7 @@ static void remove_ephemerals(struct model_step *step)
 
 void model_new_cell(struct model *m, uint64_t floor, uint32_t closed_ms)
 {
-    const uint64_t revision = larger(m->revision, floor);
+    const uint64_t revision = max_of(m->revision, floor);
     const uint32_t events = m->events_count;
     for (uint32_t i = 0; i < m->sessions_count; i++) {
         m->sessions[i].over = true;
@@ -328,16 +325,16 @@ void model_new_cell(struct model *m, uint64_t floor, uint32_t closed_ms)
     remove_ephemerals(&(struct model_step){.m = m});
     m->events_count = events; /* No watch reports these removals. */
     m->revision = revision;
-    m->instances = larger(m->instances, floor);
+    m->instances = max_of(m->instances, floor);
     m->stretch_ms = 0;
     m->closed_ms = closed_ms;
     for (uint32_t i = 0; i < m->count; i++) {
         struct model_node *node = &m->nodes[i];
         if (node->content_generation > 0) {
-            node->content_generation = larger(node->content_generation, revision);
+            node->content_generation = max_of(node->content_generation, revision);
         }
-        node->lock_generation = larger(node->lock_generation, revision);
-        node->acl_generation = larger(node->acl_generation, revision);
+        node->lock_generation = max_of(node->lock_generation, revision);
+        node->acl_generation = max_of(node->acl_generation, revision);
     }
 }
 

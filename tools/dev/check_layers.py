@@ -43,6 +43,9 @@ SHELL = Except({"sqlite3.h", "jansson.h", "xxhash.h", "liburing.h"})
 # What every module of the daemon's shell may use.
 DAEMON = ("lockd/os/*", "lockd/config/config.h", "lockd/config/address.h")
 
+# Every file may use the containers and helpers of paxos/base, except these, which users compile.
+INSTALLED = ("libclient/lockd*.h", "docs/examples/*")
+
 # Only these files use OpenSSL.
 OPENSSL = ("libclient/shared/tls/*", "tools/lockctl/commands/cert/*",
            "tools/lockctl/commands/setup/issue.c", "tests/*")
@@ -241,6 +244,7 @@ def sources(root):
 def judge(root, path, includes, row):
     """Yields the includes of one file that its row doesn't allow."""
     _, ours, system = row
+    ours = ours if matches(path, INSTALLED) else [*ours, "paxos/base/*"]
     for is_ours, header in includes:
         if is_ours and not (root / header).is_file():
             yield f"{path}: \"{header}\" is not a path from the root of the tree"

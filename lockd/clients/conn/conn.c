@@ -8,12 +8,12 @@
 #include "lockd/os/memory.h"
 #include "lockd/os/shaker.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/min_max.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -180,7 +180,8 @@ static uint32_t clients_max(const struct config *config)
         return config->clients_max;
     }
     const uint64_t all = limit.rlim_cur;
-    const uint64_t own = MIN(MAX(all / 8, CONN_RESERVED_MIN), MIN(all / 2, CONN_RESERVED_MAX));
+    const uint64_t own =
+        min_of(max_of(all / 8, CONN_RESERVED_MIN), min_of(all / 2, CONN_RESERVED_MAX));
     const uint64_t reserved = own + (uint64_t)config->io_threads * CONN_RESERVED_THREAD;
     const uint64_t left = all > reserved ? all - reserved : 1;
     return left < config->clients_max ? (uint32_t)left : config->clients_max;

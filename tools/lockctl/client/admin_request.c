@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/client/admin_request.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/client/follow.h"
 #include "tools/lockctl/output/json_memory.h"
@@ -201,7 +202,7 @@ static bool is_ambiguous(const struct admin_request *a)
     bool ambiguous = false;
     if (a->followed[0] == 0 && strchr(a->ctl->endpoints, ',') != NULL) {
         cell_status_take(
-            a->cell, clock_now_ms() + earlier_ms(CELL_PATIENCE_MS, a->ctl->timeout_ms / 4), &s);
+            a->cell, clock_now_ms() + min_of(CELL_PATIENCE_MS, a->ctl->timeout_ms / 4), &s);
     }
     for (size_t i = 0; i < s.count && !ambiguous; i++) {
         const struct wire_status *status = s.views[i].status;
@@ -237,7 +238,7 @@ enum exit_code admin_request_run(struct admin_request *a, struct wire_request *r
         /* A request that is sent just before the deadline needs time for its reply, too.
          * Otherwise a series of refusals would end with an unknown outcome. */
         const uint64_t least_ms =
-            clock_now_ms() + earlier_ms(CELL_PATIENCE_MS, a->ctl->timeout_ms);
+            clock_now_ms() + min_of(CELL_PATIENCE_MS, a->ctl->timeout_ms);
         struct wire_reply reply;
         const enum cell_outcome outcome =
             cell_call(a->cell, CELL_MASTER, request,

@@ -6,6 +6,7 @@
 
 #include "libclient/engine/address.h"
 #include "libclient/shared/health/health.h"
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
@@ -176,7 +177,7 @@ static enum lockd_rc make_client(struct cell *c, size_t endpoint)
     options.endpoints = master ? c->endpoints : t->address;
     options.credential = c->with_credential ? options.credential : NULL;
     /* A short --timeout must suffice to get past replicas that hang. */
-    options.connect_ms = (uint32_t)earlier_ms(
+    options.connect_ms = (uint32_t)min_of(
         c->ctl->timeout_ms / (c->count + 1) + CONNECT_MS_MIN, CELL_PATIENCE_MS);
     if (!master) { /* Only the deadline of a request limits it. */
         options.connect_ms = INT_MAX;
@@ -203,7 +204,7 @@ void cell_begin(struct cell *c, size_t endpoint, const struct wire_request *requ
     if (rc == LOCKD_OK) {
         lockd_process(t->client); /* The replica may have closed an idle connection. */
         rc = client_send_raw(t->client, request,
-                             (int)earlier_ms(clock_until_ms(deadline_ms), INT_MAX), on_done, t);
+                             (int)min_of(clock_until_ms(deadline_ms), INT_MAX), on_done, t);
     }
     if (rc != LOCKD_OK && t->trouble[0] == 0) {
         snprintf(t->trouble, sizeof t->trouble, "%s",
@@ -232,7 +233,7 @@ size_t cell_await(struct cell *c, uint64_t until_ms)
         if (count == 0 || late) {
             return CELL_ENDPOINTS_MAX;
         }
-        late = poll(ready, count, (int)earlier_ms(clock_until_ms(until_ms), INT_MAX)) == 0;
+        late = poll(ready, count, (int)min_of(clock_until_ms(until_ms), INT_MAX)) == 0;
     }
 }
 
@@ -269,7 +270,7 @@ static const struct wire_status *ask_status(struct cell *c, size_t endpoint,
 {
     const struct wire_request request = {.method = OP_CELL_STATUS};
     struct wire_reply reply;
-    deadline_ms = earlier_ms(deadline_ms, clock_now_ms() + CELL_PATIENCE_MS);
+    deadline_ms = min_of(deadline_ms, clock_now_ms() + CELL_PATIENCE_MS);
     return endpoint != CELL_ENDPOINTS_MAX &&
                    call(c, endpoint, &request, deadline_ms, &reply) == CELL_ANSWERED
                ? reply.status

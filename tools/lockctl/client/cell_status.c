@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/client/cell_status.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <stdio.h>
@@ -184,7 +185,7 @@ static bool ask_master_again(struct cell *cell, uint64_t timeout_ms, struct cell
 {
     struct view *view = &s->views[s->master_endpoint];
     struct wire_reply reply;
-    const uint64_t deadline_ms = clock_now_ms() + earlier_ms(timeout_ms, CELL_PATIENCE_MS);
+    const uint64_t deadline_ms = clock_now_ms() + min_of(timeout_ms, CELL_PATIENCE_MS);
     const bool serves =
         store(view, cell, s->master_endpoint,
               cell_call(cell, s->master_endpoint, &status_request, deadline_ms, &reply)) &&
@@ -197,7 +198,7 @@ void cell_status_confirm(struct cell *cell, uint64_t timeout_ms, struct cell_sta
 {
     const uint64_t since_ms = clock_now_ms();
     uint64_t silent_ms = 0;
-    while (clock_now_ms() < since_ms + earlier_ms(CONFIRM_MS, timeout_ms) &&
+    while (clock_now_ms() < since_ms + min_of(CONFIRM_MS, timeout_ms) &&
            (s->master == NULL
                 ? doubts_master(s, silent_ms)
                 : !health_is_withheld(s->master) && doubts_member(s, cell, silent_ms))) {

@@ -10,6 +10,7 @@
  */
 #include "tools/lockctl/client/once.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 
 enum { CLOSE_MS = 1000 };
@@ -77,7 +78,7 @@ enum lockd_rc once_commit(struct lockctl *ctl, const struct lockd_txn *txn,
 void once_end(struct lockctl *ctl)
 {
     if (ctl->session != NULL) {
-        (void)lockd_session_close(ctl->session, (int)earlier_ms(ctl->timeout_ms, CLOSE_MS));
+        (void)lockd_session_close(ctl->session, (int)min_of(ctl->timeout_ms, CLOSE_MS));
         forget_session(ctl);
     }
 }

@@ -5,6 +5,7 @@
 #include "tools/lockctl/group/parts.h"
 
 #include "libclient/shared/nearest.h"
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_parts.h"
 
@@ -55,7 +56,7 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
     struct wire_reply reply;
     struct group_report report;
     const bool answered =
-        remote_call(r, &request, earlier_ms(d->ctl->timeout_ms, FAIL_OVER_MS), &reply);
+        remote_call(r, &request, min_of(d->ctl->timeout_ms, FAIL_OVER_MS), &reply);
     if (answered && reply.error != WIRE_OK) {
         return remote_refused(r, &reply);
     }
@@ -88,7 +89,7 @@ static enum exit_code act(struct drive *d, const struct mover_action *action)
         return to == NULL ? EXIT_OTHER : copy_acls(d->ctl, from, to, action->joining);
     }
     if (action->deed == MOVER_WAIT) {
-        clock_sleep_ms((long)earlier_ms(clock_until_ms(action->until_ms), SLEEP_MS_MAX));
+        clock_sleep_ms((long)min_of(clock_until_ms(action->until_ms), SLEEP_MS_MAX));
     } else {
         print_error(d->ctl, /* name= */ NULL, "%s", action->text);
     }

@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/group/remote.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/types.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_memory.h"
@@ -141,7 +142,7 @@ static bool call_master(struct remote *r, const struct wire_request *request,
     r->reached = outcome == CELL_ANSWERED;
     if (!r->reached) {
         const bool slow = outcome == CELL_LOST && clock_now_ms() >= deadline_ms;
-        r->answer_ms = slow ? earlier_ms(2 * r->answer_ms + ANSWER_MS, ANSWER_MS_MAX) : 0;
+        r->answer_ms = slow ? min_of(2 * r->answer_ms + ANSWER_MS, ANSWER_MS_MAX) : 0;
         snprintf(r->trouble, sizeof r->trouble, "%s", cell_trouble(r->cell, CELL_MASTER));
         return false;
     }
@@ -173,7 +174,7 @@ static bool follow_master(struct remote *r, const struct wire_request *request,
 static bool call_at_level(struct remote *r, const struct wire_request *request,
                           uint64_t wait_ms, struct wire_reply *ret_reply)
 {
-    const uint64_t raised_ms = clock_now_ms() + earlier_ms(LEVEL_MS, r->all->ctl->timeout_ms);
+    const uint64_t raised_ms = clock_now_ms() + min_of(LEVEL_MS, r->all->ctl->timeout_ms);
     while (follow_master(r, request, wait_ms, ret_reply)) {
         if (!is_below_groups(request, ret_reply) || clock_now_ms() >= raised_ms) {
             return true;

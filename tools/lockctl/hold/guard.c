@@ -7,6 +7,7 @@
  */
 #include "tools/lockctl/hold/guard.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/hold/fuse.h"
 #include "tools/lockctl/hold/processes.h"
@@ -117,7 +118,7 @@ static uint64_t kill_all(struct guard *g, uint64_t now)
     if (terminal_reach(TERMINAL_KILL) && g->kill_pause_ms >= HANG_UP_PAUSE_MS) {
         _exit(GUARD_HUNG_UP);
     }
-    g->kill_pause_ms = earlier_ms(2 * g->kill_pause_ms, KILL_PAUSE_MS_MAX);
+    g->kill_pause_ms = min_of(2 * g->kill_pause_ms, KILL_PAUSE_MS_MAX);
     return now + g->kill_pause_ms;
 }
 
@@ -232,7 +233,7 @@ static bool handle_children(struct guard *g)
 static uint64_t handle_time(struct guard *g)
 {
     const uint64_t now = clock_now_ms();
-    const uint64_t kill_at_ms = earlier_ms(g->kill_at_ms, g->grace_end_ms);
+    const uint64_t kill_at_ms = min_of(g->kill_at_ms, g->grace_end_ms);
     if (now >= g->stop_at_ms && !g->stopping) {
         stop_all(g, /* lease_ends= */ true);
     }
@@ -242,11 +243,11 @@ static uint64_t handle_time(struct guard *g)
     if (now >= g->search_at_ms) {
         fuses_arm(g->child.lockctl_group);
         terminal_reach(g->stopping ? TERMINAL_STOP : TERMINAL_ARM);
-        g->search_pause_ms = earlier_ms(2 * g->search_pause_ms, SEARCH_PAUSE_MS_MAX);
+        g->search_pause_ms = min_of(2 * g->search_pause_ms, SEARCH_PAUSE_MS_MAX);
         g->search_at_ms = now + g->search_pause_ms + SEARCH_COST * (clock_now_ms() - now);
     }
-    return earlier_ms(earlier_ms(kill_at_ms, g->search_at_ms),
-                      g->stopping ? UINT64_MAX : g->stop_at_ms);
+    return min_of(min_of(kill_at_ms, g->search_at_ms),
+                  g->stopping ? UINT64_MAX : g->stop_at_ms);
 }
 
 static bool create_timer(timer_t *timer, clockid_t clock, int number)

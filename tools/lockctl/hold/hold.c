@@ -20,6 +20,7 @@
  */
 #include "tools/lockctl/hold/hold.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <assert.h>
@@ -78,7 +79,7 @@ static void close_session(struct hold *h, int exit_code, uint64_t timeout_ms)
 /* After the lease, the session ends even if the cell doesn't answer. */
 void hold_release(struct hold *h, int exit_code)
 {
-    close_session(h, exit_code, earlier_ms(h->ctl->timeout_ms, h->lease_ms));
+    close_session(h, exit_code, min_of(h->ctl->timeout_ms, h->lease_ms));
 }
 
 /* Ends this process as if it had been killed: the guard stops the command, and the lock stays
@@ -421,11 +422,11 @@ static void on_front_gone(struct hold *h)
 static uint64_t wait_ms(const struct hold *h)
 {
     const int client = lockd_timeout_ms(h->ctl->client);
-    const uint64_t report_ms = earlier_ms(
-        earlier_ms(hold_report_in_ms(h), hold_explain_in_ms(h)), hold_resume_in_ms(h));
-    return earlier_ms(earlier_ms(earlier_ms(check_lease_in_ms(h), check_limits_in_ms(h)),
-                                 job_timeout_ms(&h->job)),
-                      earlier_ms(report_ms, client >= 0 ? (uint64_t)client : UINT64_MAX));
+    const uint64_t report_ms = min_of(
+        min_of(hold_report_in_ms(h), hold_explain_in_ms(h)), hold_resume_in_ms(h));
+    return min_of(min_of(min_of(check_lease_in_ms(h), check_limits_in_ms(h)),
+                         job_timeout_ms(&h->job)),
+                  min_of(report_ms, client >= 0 ? (uint64_t)client : UINT64_MAX));
 }
 
 /* Sets `stopped_ms` if a wait of at most `max_ms` took much longer.  Clears it when a KeepAlive

@@ -6,6 +6,7 @@
  * so two such commands can't deadlock.
  */
 #include "tools/lockctl/os/clock.h"
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/hold/hold.h"
 
 #include <getopt.h>
@@ -180,7 +181,7 @@ static bool prepare(struct locking *l)
         return false;
     }
     /* If this process is killed before the end of --min-hold, the lock-delay has to do. */
-    const uint64_t delay_ms = earlier_ms(h->min_ms, DELAY_MS_MAX);
+    const uint64_t delay_ms = min_of(h->min_ms, DELAY_MS_MAX);
     if (h->lock_options.delay_ms < delay_ms) {
         h->lock_options.delay_ms = (uint32_t)delay_ms;
     }

@@ -6,6 +6,7 @@
  * one, at the end of the queue.
  */
 #include "tools/lockctl/os/clock.h"
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/hold/hold.h"
 
 #include <assert.h>
@@ -40,7 +41,7 @@ static bool resume_soon(struct hold *h)
         return false;
     }
     h->interrupted = true;
-    h->resume_ms = clock_now_ms() + earlier_ms(RESUME_MS, time_left_ms(h));
+    h->resume_ms = clock_now_ms() + min_of(RESUME_MS, time_left_ms(h));
     return true;
 }
 

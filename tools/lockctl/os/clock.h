@@ -29,12 +29,6 @@ static inline void clock_sleep_ms(long ms)
     nanosleep(&(struct timespec){.tv_nsec = ms * 1000000}, NULL);
 }
 
-/* The earlier of two times, or the shorter of two waits; UINT64_MAX: none. */
-static inline uint64_t earlier_ms(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* How long it is until a time; 0: it has come.  UINT64_MAX: never. */
 static inline uint64_t clock_until_ms(uint64_t at_ms)
 {

@@ -12,6 +12,7 @@
  */
 #include "tools/lockctl/commands/backup/backup.h"
 
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <assert.h>
@@ -176,7 +177,7 @@ static bool keeps_waiting(struct backup *b, const struct wire_status *source)
     if (now_ms >= b->confirm_deadline_ms && !b->asks_all && source->master != 0 &&
         !source->serving && b->admin_request->cell_status.count == 1) {
         b->asks_all = true;
-        b->confirm_deadline_ms = now_ms + earlier_ms(ROUND_MS, b->ctl->timeout_ms / 8);
+        b->confirm_deadline_ms = now_ms + min_of(ROUND_MS, b->ctl->timeout_ms / 8);
         return true;
     }
     return b->only_current || now_ms < b->confirm_deadline_ms;
@@ -191,7 +192,7 @@ static void cause_round(const struct backup *b, const struct cell_status *s)
                                          .if_generation = WIRE_ANY,
                                          .if_instance = WIRE_ANY};
     const uint64_t now_ms = clock_now_ms();
-    const bool is_late = now_ms >= b->start_ms + earlier_ms(ROUND_MS, b->ctl->timeout_ms / 8);
+    const bool is_late = now_ms >= b->start_ms + min_of(ROUND_MS, b->ctl->timeout_ms / 8);
     for (size_t i = 0; is_late && i < s->count; i++) {
         if (s->views[i].answered && s->views[i].status->serving) {
             struct wire_reply reply;
@@ -398,7 +399,7 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
                        .start_ms = now_ms,
                        .received_ms = now_ms,
                        .only_current = only_current,
-                       .confirm_deadline_ms = now_ms + earlier_ms(half_ms, CONFIRM_MS)};
+                       .confirm_deadline_ms = now_ms + min_of(half_ms, CONFIRM_MS)};
     const enum step step = fetch(&b);
     if (step == LAST_PIECE) {
         show_progress(&b, /* last= */ true);
