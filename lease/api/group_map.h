@@ -17,6 +17,7 @@
 #define LEASE_API_GROUP_MAP_H
 
 #include "paxos/base/bytes.h"
+#include "paxos/base/hex.h"
 
 #define GROUP_FILE ".group"
 
@@ -189,14 +190,13 @@ static inline struct bytes group_cut(struct bytes *rest, char end)
 /* `base` is 10 or 16.  At most 16 digits, so nothing overflows. */
 static inline bool group_parse_number(struct bytes text, unsigned base, uint64_t *ret_number)
 {
-    static const char digits[] = "0123456789abcdef";
     *ret_number = 0;
     for (size_t i = 0; i < text.size; i++) {
-        const char *digit = memchr(digits, text.data[i], base);
-        if (digit == NULL) {
+        const int digit = hex_value((char)text.data[i]);
+        if (digit < 0 || (unsigned)digit >= base) {
             return false;
         }
-        *ret_number = *ret_number * base + (uint64_t)(digit - digits);
+        *ret_number = *ret_number * base + (uint64_t)digit;
     }
     return text.size > 0 && text.size <= 16;
 }

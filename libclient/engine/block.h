@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "libclient/shared/wire/wire.h"
+#include "paxos/base/hex.h"
 
 static inline void *block_take(char **at, size_t size)
 {
@@ -33,9 +34,7 @@ static inline const char *block_text(char **at, struct wire_text text)
 /* Writes a session's public id in hexadecimal digits, with a NUL.  Returns `ret_text`. */
 static inline char *print_session_id(char ret_text[WIRE_SESSION_ID + 1], uint64_t id)
 {
-    for (int i = WIRE_SESSION_ID - 1; i >= 0; i--, id >>= 4) {
-        ret_text[i] = "0123456789abcdef"[id & 15];
-    }
+    hex_encode_u64(id, ret_text);
     ret_text[WIRE_SESSION_ID] = 0;
     return ret_text;
 }

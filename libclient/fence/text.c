@@ -4,17 +4,17 @@
  */
 #include "libclient/fence/fence.h"
 
+#include "paxos/base/hex.h"
+
 #include <assert.h>
 #include <string.h>
 
 #define MAGIC "lockd-fence\t1\t"
 
 enum {
-    CHAIN_SIZE = 16,
+    CHAIN_SIZE = HEX_U64_DIGITS,
     SECTOR_SIZE = 512, /* What a disk writes completely or not at all. */
 };
-
-static const char digits[] = "0123456789abcdef";
 
 /* FNV-1a.  Each step is a bijection, so a single changed byte always changes the hash. */
 uint64_t fence_hash(uint64_t hash, const char *data, size_t size)
@@ -39,7 +39,7 @@ static void put_number(struct fence_text *t, uint64_t number)
     char text[20];
     size_t at = sizeof text;
     do {
-        text[--at] = digits[number % 10];
+        text[--at] = (char)('0' + number % 10);
         number /= 10;
     } while (number != 0);
     put(t, text + at, sizeof text - at);
@@ -56,7 +56,7 @@ static void put_name(struct fence_text *t, const char *name)
 {
     for (; *name != 0; name++) {
         const unsigned char c = (unsigned char)*name;
-        const char encoded[3] = {'%', digits[c >> 4], digits[c & 15]};
+        const char encoded[3] = {'%', hex_digit(c >> 4), hex_digit(c)};
         if (is_plain(*name)) {
             put(t, name, 1);
         } else {
@@ -69,9 +69,9 @@ static void put_name(struct fence_text *t, const char *name)
 static void end_line(struct fence_text *t, size_t begin)
 {
     t->chain = fence_hash(t->chain, t->data + begin, t->size - begin);
-    for (int shift = 60; shift >= 0; shift -= 4) {
-        put(t, &digits[(t->chain >> shift) & 15], 1);
-    }
+    char digits[CHAIN_SIZE];
+    hex_encode_u64(t->chain, digits);
+    put(t, digits, sizeof digits);
     put(t, "\n", 1);
 }
 
@@ -146,15 +146,9 @@ static bool take_byte(const char **at, const char *end, char *ret_byte)
         *ret_byte = *(*at)++;
         return true;
     }
-    if (end - *at < 3) {
+    if (end - *at < 3 || !hex_decode(*at + 1, 1, (uint8_t *)ret_byte)) {
         return false;
     }
-    const char *high = memchr(digits, (*at)[1], 16);
-    const char *low = memchr(digits, (*at)[2], 16);
-    if (high == NULL || low == NULL) {
-        return false;
-    }
-    *ret_byte = (char)((high - digits) << 4 | (low - digits));
     *at += 3;
     return true;
 }
@@ -180,12 +174,8 @@ static bool take_name(struct fields *f, char ret_name[LOCKD_FENCE_NAME_MAX + 1])
 
 static bool chain_matches(uint64_t chain, const char *text)
 {
-    for (int i = 0; i < CHAIN_SIZE; i++) {
-        if (text[i] != digits[(chain >> (60 - 4 * i)) & 15]) {
-            return false;
-        }
-    }
-    return true;
+    uint64_t stored = 0;
+    return hex_decode_u64(text, &stored) && stored == chain;
 }
 
 /* Checks the chain of a line of `size` bytes, without its newline.  Returns the fields and the

@@ -14,12 +14,13 @@
  */
 #include "lockd/core/credentials.h"
 
+#include "paxos/base/hex.h"
 #include "paxos/base/pure.h"
 
 static const char directory[] = "acl/credentials/";
 
 enum {
-    ID_DIGITS = 16,
+    ID_DIGITS = HEX_U64_DIGITS,
     DIRECTORY = sizeof directory - 1,
     PATH = DIRECTORY + ID_DIGITS,
 };
@@ -30,20 +31,6 @@ struct credentials {
 };
 
 /* ----------------------------------------------------------------------- parse */
-
-/* Takes `count` lower-case hexadecimal digits.  False: there is another byte. */
-static bool take_hex(const uint8_t *from, size_t count, uint8_t *ret_bytes)
-{
-    for (size_t i = 0; i < count; i++) {
-        const uint8_t c = from[i];
-        const int digit = c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-        if (digit < 0) {
-            return false;
-        }
-        ret_bytes[i / 2] = (uint8_t)((i % 2 == 0 ? 0 : ret_bytes[i / 2] << 4) | digit);
-    }
-    return true;
-}
 
 bool service_credential_parse(struct bytes content, struct bytes *ret_principal,
                               uint8_t ret_hash[SERVICE_CREDENTIAL_HASH])
@@ -60,7 +47,8 @@ bool service_credential_parse(struct bytes content, struct bytes *ret_principal,
     *ret_principal = bytes_of(content.data, size - tail);
     return lease_principal_valid(*ret_principal) &&
            memcmp(at, separator, sizeof separator - 1) == 0 &&
-           take_hex(at + sizeof separator - 1, (size_t)2 * SERVICE_CREDENTIAL_HASH, ret_hash);
+           hex_decode((const char *)at + sizeof separator - 1, SERVICE_CREDENTIAL_HASH,
+                      ret_hash);
 }
 
 /* --------------------------------------------------------------------- look up */
@@ -68,10 +56,7 @@ bool service_credential_parse(struct bytes content, struct bytes *ret_principal,
 static void write_path(uint64_t id, uint8_t ret_path[PATH])
 {
     memcpy(ret_path, directory, DIRECTORY);
-    for (size_t i = 0; i < ID_DIGITS; i++) {
-        ret_path[DIRECTORY + i] =
-            (uint8_t)"0123456789abcdef"[id >> (4 * (ID_DIGITS - 1 - i)) & 15];
-    }
+    hex_encode_u64(id, (char *)ret_path + DIRECTORY);
 }
 
 static bool is_protected(const struct lease_state *l, struct bytes path)
@@ -134,14 +119,10 @@ void service_identify(const struct service *s, const struct service_credential *
 static void note_changed(struct service *s, struct bytes path)
 {
     struct credentials *all = s->credentials;
-    uint8_t bytes[ID_DIGITS / 2];
-    if (path.size != PATH || memcmp(path.data, directory, DIRECTORY) != 0 ||
-        !take_hex(path.data + DIRECTORY, ID_DIGITS, bytes)) {
-        return;
-    }
     uint64_t id = 0;
-    for (size_t i = 0; i < sizeof bytes; i++) {
-        id = id << 8 | bytes[i];
+    if (path.size != PATH || memcmp(path.data, directory, DIRECTORY) != 0 ||
+        !hex_decode_u64((const char *)path.data + DIRECTORY, &id)) {
+        return;
     }
     if (all->revoked_count < SERVICE_REVOKED_MAX) {
         all->revoked[all->revoked_count] = id;

@@ -10,6 +10,7 @@
 #include "lockd/gateway/internal.h"
 
 #include "lockd/gateway/siphash.h"
+#include "paxos/base/hex.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -55,11 +56,8 @@ static struct wire_text secret_of(struct gateway *g, uint64_t session)
     for (unsigned i = 0; i < sizeof bytes; i++) {
         bytes[i] = (uint8_t)(session >> (8 * i));
     }
-    const uint64_t half[2] = {siphash(bytes, sizeof bytes, g->key[0]),
-                              siphash(bytes, sizeof bytes, g->key[1])};
-    for (unsigned i = 0; i < WIRE_SECRET; i++) {
-        g->secret[i] = "0123456789abcdef"[half[i / 16] >> (60 - 4 * (i % 16)) & 15];
-    }
+    hex_encode_u64(siphash(bytes, sizeof bytes, g->key[0]), g->secret);
+    hex_encode_u64(siphash(bytes, sizeof bytes, g->key[1]), g->secret + HEX_U64_DIGITS);
     return (struct wire_text){.data = g->secret, .size = WIRE_SECRET};
 }
 

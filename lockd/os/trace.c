@@ -8,6 +8,7 @@
 #include "lockd/os/trace.h"
 
 #include "lockd/os/clock.h"
+#include "paxos/base/hex.h"
 
 #include <assert.h>
 #include <pthread.h>
@@ -100,7 +101,6 @@ static bool is_plain(const char *text)
 
 static void put_quoted(struct line *line, const char *text)
 {
-    static const char hex[] = "0123456789abcdef";
     put(line, '"');
     for (; *text != '\0'; text++) {
         const unsigned char c = (unsigned char)*text;
@@ -109,8 +109,8 @@ static void put_quoted(struct line *line, const char *text)
             put(line, (char)c);
         } else if (c < ' ' || c == 0x7f) {
             put_text(line, "\\x");
-            put(line, hex[c >> 4]);
-            put(line, hex[c & 15]);
+            put(line, hex_digit(c >> 4));
+            put(line, hex_digit(c));
         } else {
             put(line, (char)c);
         }

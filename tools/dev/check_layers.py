@@ -176,6 +176,9 @@ TABLE = (
     ("tools/lockctl/commands/top/*",
      ["tools/lockctl/*", "libclient/shared/wire/wire.h", "libclient/shared/health/health.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
+    # The JSON output has the protocol's names and its base64.
+    ("tools/lockctl/output/json.c", ["tools/lockctl/*", "libclient/shared/wire/text.h"],
+     Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
     # For socket pairs.
     (("tools/lockctl/hold/job*", "tools/lockctl/hold/guard*", "tools/lockctl/hold/fuse*"),
      ["tools/lockctl/*", "libclient/lockd.h"],

@@ -4,23 +4,15 @@
  */
 #include "libclient/shared/tls/credential.h"
 
+#include "paxos/base/hex.h"
+
 #include <errno.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
 #include <stdio.h>
 #include <string.h>
 
-static const char digits[] = "0123456789abcdef";
-
 /* ----------------------------------------------------------------------- text */
-
-static void put_hex(const uint8_t *bytes, size_t count, char *to)
-{
-    for (size_t i = 0; i < count; i++) {
-        to[2 * i] = digits[bytes[i] >> 4];
-        to[2 * i + 1] = digits[bytes[i] & 15];
-    }
-}
 
 bool credential_make(char ret_text[CREDENTIAL_TEXT + 1])
 {
@@ -30,9 +22,9 @@ bool credential_make(char ret_text[CREDENTIAL_TEXT + 1])
         return false;
     }
     memcpy(ret_text, CREDENTIAL_PREFIX, strlen(CREDENTIAL_PREFIX));
-    put_hex(id, sizeof id, at);
+    hex_encode(id, sizeof id, at);
     at[CREDENTIAL_ID] = '_';
-    put_hex(secret, sizeof secret, at + CREDENTIAL_ID + 1);
+    hex_encode(secret, sizeof secret, at + CREDENTIAL_ID + 1);
     ret_text[CREDENTIAL_TEXT] = '\0';
     return true;
 }
@@ -42,40 +34,25 @@ static char lower(char c)
     return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
 }
 
-/* The value of `size` digits at `from`, as bytes.  False: one is no digit. */
-static bool take_hex(const char *from, size_t size, uint8_t *ret_bytes)
-{
-    memset(ret_bytes, 0, size / 2);
-    for (size_t i = 0; i < size; i++) {
-        const char *digit = memchr(digits, lower(from[i]), sizeof digits - 1);
-        if (digit == NULL) {
-            return false;
-        }
-        ret_bytes[i / 2] = (uint8_t)(ret_bytes[i / 2] << 4 | (digit - digits));
-    }
-    return true;
-}
-
 bool credential_parse(const char *text, size_t size, struct credential_mark *ret_mark)
 {
     const size_t prefix = strlen(CREDENTIAL_PREFIX);
-    uint8_t id[CREDENTIAL_ID / 2], secret[CREDENTIAL_SECRET / 2];
-    if (size != CREDENTIAL_TEXT || text[prefix + CREDENTIAL_ID] != '_' ||
-        !take_hex(text + prefix, CREDENTIAL_ID, id) ||
-        !take_hex(text + prefix + CREDENTIAL_ID + 1, CREDENTIAL_SECRET, secret)) {
+    char folded[CREDENTIAL_TEXT];
+    uint8_t secret[CREDENTIAL_SECRET / 2];
+    if (size != CREDENTIAL_TEXT) {
         return false;
     }
-    for (size_t i = 0; i < prefix; i++) {
-        if (lower(text[i]) != CREDENTIAL_PREFIX[i]) {
-            return false;
-        }
+    for (size_t i = 0; i < size; i++) {
+        folded[i] = lower(text[i]);
     }
-    ret_mark->id = 0;
-    for (size_t i = 0; i < sizeof id; i++) {
-        ret_mark->id = ret_mark->id << 8 | id[i];
-    }
-    return EVP_Digest(secret, sizeof secret, ret_mark->hash, /* size= */ NULL, EVP_sha256(),
-                      /* engine= */ NULL) == 1;
+    const char *id = folded + prefix;
+    const bool is_valid = memcmp(folded, CREDENTIAL_PREFIX, prefix) == 0 &&
+                          id[CREDENTIAL_ID] == '_' &&
+                          hex_decode(id + CREDENTIAL_ID + 1, sizeof secret, secret) &&
+                          hex_decode_u64(id, &ret_mark->id);
+    OPENSSL_cleanse(folded, sizeof folded);
+    return is_valid && EVP_Digest(secret, sizeof secret, ret_mark->hash, /* size= */ NULL,
+                                  EVP_sha256(), /* engine= */ NULL) == 1;
 }
 
 /* ----------------------------------------------------------------------- files */

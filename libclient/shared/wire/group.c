@@ -12,8 +12,8 @@ enum { HEX_DIGITS = 16 };
 void wire_put_ticket(struct wire_buffer *b, struct wire_ticket ticket)
 {
     char digits[2 * HEX_DIGITS];
-    wire_hex_digits(ticket.number, digits);
-    wire_hex_digits(ticket.secret, digits + HEX_DIGITS);
+    hex_encode_u64(ticket.number, digits);
+    hex_encode_u64(ticket.secret, digits + HEX_DIGITS);
     wire_put_comma(b);
     WIRE_PUT(b, "\"ticket\":");
     wire_put_string(b, wire_text_of(digits, sizeof digits));

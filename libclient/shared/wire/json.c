@@ -353,7 +353,7 @@ bool wire_level_of(struct wire_text word, enum wire_level *ret_level)
 static bool is_hex(struct wire_text text)
 {
     for (size_t i = 0; i < text.size; i++) {
-        if (wire_hex_digit(text.data[i]) < 0) {
+        if (hex_value(text.data[i]) < 0) {
             return false;
         }
     }

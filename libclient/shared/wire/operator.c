@@ -13,10 +13,7 @@ void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_place *pla
 {
     assert(place->size <= WIRE_PLACE_MAX);
     char digits[2 * WIRE_PLACE_MAX];
-    for (size_t i = 0; i < place->size; i++) {
-        digits[2 * i] = "0123456789abcdef"[place->bytes[i] >> 4];
-        digits[2 * i + 1] = "0123456789abcdef"[place->bytes[i] & 15];
-    }
+    hex_encode(place->bytes, place->size, digits);
     wire_put_string(b, wire_text_of(digits, 2 * (size_t)place->size));
 }
 
@@ -27,15 +24,7 @@ static bool place_of(const struct wire_value *value, struct wire_snapshot_place 
         return false;
     }
     *ret_place = (struct wire_snapshot_place){.size = (uint8_t)(text.size / 2)};
-    for (size_t i = 0; i < text.size; i += 2) {
-        const int high = wire_hex_digit(text.data[i]);
-        const int low = wire_hex_digit(text.data[i + 1]);
-        if (high < 0 || low < 0) {
-            return false;
-        }
-        ret_place->bytes[i / 2] = (uint8_t)(high << 4 | low);
-    }
-    return true;
+    return hex_decode(text.data, ret_place->size, ret_place->bytes);
 }
 
 /* --------------------------------------------------------------- parameters */

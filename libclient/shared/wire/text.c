@@ -81,37 +81,18 @@ void wire_put_number(struct wire_buffer *b, uint64_t value)
     wire_append(b, digits + first, sizeof digits - first);
 }
 
-void wire_hex_digits(uint64_t value, char ret_digits[16])
-{
-    for (unsigned i = 0; i < 16; i++) {
-        ret_digits[i] = "0123456789abcdef"[value >> (60 - 4 * i) & 15];
-    }
-}
-
 void wire_put_hex(struct wire_buffer *b, uint64_t value)
 {
     char text[18];
     text[0] = '"';
-    wire_hex_digits(value, text + 1);
+    hex_encode_u64(value, text + 1);
     text[17] = '"';
     wire_append(b, text, sizeof text);
 }
 
 bool wire_hex_decode(struct wire_text text, uint64_t *ret_value)
 {
-    uint64_t value = 0;
-    if (text.size != 16) {
-        return false;
-    }
-    for (size_t i = 0; i < text.size; i++) {
-        const int digit = wire_hex_digit(text.data[i]);
-        if (digit < 0) {
-            return false;
-        }
-        value = value << 4 | (uint64_t)digit;
-    }
-    *ret_value = value;
-    return true;
+    return text.size == HEX_U64_DIGITS && hex_decode_u64(text.data, ret_value);
 }
 
 /* ------------------------------------------------------------------ strings */
@@ -169,8 +150,7 @@ static void put_escape(struct wire_buffer *b, unsigned char c)
         WIRE_PUT(b, "\\t");
         return;
     default: {
-        const char text[6] = {
-            '\\', 'u', '0', '0', (char)('0' + (c >> 4)), "0123456789abcdef"[c & 15]};
+        const char text[6] = {'\\', 'u', '0', '0', hex_digit(c >> 4), hex_digit(c)};
         wire_append(b, text, sizeof text);
     }
     }
@@ -364,7 +344,7 @@ void wire_put_content(struct wire_buffer *b, struct wire_text content)
 void wire_put_session(struct wire_buffer *b, uint64_t session, struct wire_text secret)
 {
     char digits[WIRE_SESSION_ID];
-    wire_hex_digits(session, digits);
+    hex_encode_u64(session, digits);
     WIRE_PUT(b, "\"session\":\"");
     wire_append(b, digits, sizeof digits);
     WIRE_PUT(b, "-");

@@ -7,6 +7,7 @@
 #define LIBCLIENT_SHARED_WIRE_TEXT_H
 
 #include "libclient/shared/wire/wire.h"
+#include "paxos/base/hex.h"
 
 #include <string.h>
 
@@ -71,18 +72,8 @@ static inline void wire_put_comma(struct wire_buffer *b)
 
 void wire_put_number(struct wire_buffer *b, uint64_t value);
 
-/* Sixteen hexadecimal digits.  wire_put_hex() prints them in quotes. */
-void wire_hex_digits(uint64_t value, char ret_digits[16]);
+/* Prints sixteen hexadecimal digits in quotes. */
 void wire_put_hex(struct wire_buffer *b, uint64_t value);
-
-/* The value of a lower-case hexadecimal digit; -1: `c` is something else. */
-static inline int wire_hex_digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 /* Parses sixteen lower-case hexadecimal digits.  False: `text` is something else. */
 bool wire_hex_decode(struct wire_text text, uint64_t *ret_value);

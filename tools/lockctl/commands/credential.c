@@ -7,6 +7,7 @@
  * itself is only in what `create` prints.
  */
 #include "libclient/shared/tls/credential.h"
+#include "paxos/base/hex.h"
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/commands/read.h"
@@ -73,13 +74,6 @@ static enum exit_code prepare(const struct lockctl *ctl)
     return code;
 }
 
-static void hex_of(const uint8_t *bytes, size_t count, char *ret_text)
-{
-    for (size_t i = 0; i < count; i++) {
-        snprintf(ret_text + 2 * i, 3, "%02x", bytes[i]);
-    }
-}
-
 /* Writes the file of the cell.  `ret_name` is its name. */
 static enum exit_code store(const struct lockctl *ctl, const char *credential,
                             const char *principal, char ret_name[NAME_SIZE])
@@ -90,7 +84,8 @@ static enum exit_code store(const struct lockctl *ctl, const char *credential,
     if (!credential_parse(credential, strlen(credential), &mark)) {
         return EXIT_OTHER;
     }
-    hex_of(mark.hash, sizeof mark.hash, hash);
+    hex_encode(mark.hash, sizeof mark.hash, hash);
+    hash[sizeof hash - 1] = '\0';
     snprintf(ret_name, NAME_SIZE, DIRECTORY "/%016" PRIx64, mark.id);
     const int size = snprintf(content, sizeof content, "%s sha256:%s", principal, hash);
     const enum lockd_rc rc =

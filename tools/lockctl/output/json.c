@@ -6,58 +6,38 @@
  */
 #include "tools/lockctl/output/json_parts.h"
 
+#include "libclient/shared/wire/text.h"
+
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* ------------------------------------------------- the protocol's names of things */
 
+static_assert((int)LOCKD_DIRECTORY == (int)WIRE_DIRECTORY &&
+                  (int)LOCKD_SHARED == (int)WIRE_SHARED && (int)LOCKD_STALE == (int)WIRE_STALE &&
+                  (int)LOCKD_GAP == (int)WIRE_GAP,
+              "the library's enums have the numbers of the wire");
+
 const char *kind_text(enum lockd_kind kind)
 {
-    return kind == LOCKD_DIRECTORY ? "directory" : "file";
+    return wire_kind_name((enum wire_kind)kind);
 }
 
 const char *mode_text(enum lockd_mode mode)
 {
-    return mode == LOCKD_SHARED ? "shared" : "exclusive";
+    return wire_mode_name((enum wire_mode)mode);
 }
 
 const char *level_text(enum lockd_level level)
 {
-    switch (level) {
-    case LOCKD_LINEARIZABLE:
-        return "linearizable";
-    case LOCKD_LEASE:
-        return "lease";
-    case LOCKD_SEQUENTIAL:
-        return "sequential";
-    case LOCKD_STALE:
-        return "stale";
-    }
-    return "unknown";
+    return wire_level_name((enum wire_level)level);
 }
 
 const char *change_text(enum lockd_change change)
 {
-    switch (change) {
-    case LOCKD_CREATED:
-        return "created";
-    case LOCKD_WRITTEN:
-        return "written";
-    case LOCKD_DELETED:
-        return "deleted";
-    case LOCKD_ACL_CHANGED:
-        return "acl_changed";
-    case LOCKD_GRANTED:
-        return "granted";
-    case LOCKD_RELEASED:
-        return "released";
-    case LOCKD_CONTENDED:
-        return "contended";
-    case LOCKD_GAP:
-        return "gap";
-    }
-    return "unknown";
+    return wire_change_name((enum wire_change)change);
 }
 
 /* -------------------------------------------------------------------- values */
@@ -95,28 +75,12 @@ void set_true(json_t *object, const char *key)
     json_object_set_new(object, key, json_true());
 }
 
-static json_t *base64_of(const unsigned char *bytes, size_t size)
+static json_t *base64_of(const char *bytes, size_t size)
 {
-    enum { PADDING = 64 };
-    static const char digits[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
-    const size_t text_size = (size + 2) / 3 * 4;
-    char *text = malloc(text_size + 1);
-    if (text == NULL) {
-        return NULL;
-    }
-    for (size_t i = 0, at = 0; i < size; i += 3, at += 4) {
-        const size_t left = size - i;
-        const uint32_t bits = (uint32_t)bytes[i] << 16 |
-                              (left > 1 ? (uint32_t)bytes[i + 1] << 8 : 0) |
-                              (left > 2 ? (uint32_t)bytes[i + 2] : 0);
-        text[at] = digits[bits >> 18];
-        text[at + 1] = digits[bits >> 12 & 63];
-        text[at + 2] = digits[left > 1 ? bits >> 6 & 63 : PADDING];
-        text[at + 3] = digits[left > 2 ? bits & 63 : PADDING];
-    }
-    json_t *value = json_stringn(text, text_size);
-    free(text);
+    struct wire_buffer quoted = {0};
+    wire_put_base64(&quoted, wire_text_of(bytes, size));
+    json_t *value = quoted.failed ? NULL : json_stringn(quoted.data + 1, quoted.size - 2);
+    wire_buffer_free(&quoted);
     return value;
 }
 
@@ -128,8 +92,7 @@ void set_bytes(json_t *object, const char *key, const void *bytes, size_t size)
     } else {
         char base64_key[32];
         snprintf(base64_key, sizeof base64_key, "%s_base64", key);
-        json_object_set_new(object, base64_key,
-                            base64_of((const unsigned char *)content, size));
+        json_object_set_new(object, base64_key, base64_of(content, size));
     }
 }
 
