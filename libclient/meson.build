@@ -47,7 +47,7 @@ clock_lib = static_library('clock', 'shared/clock/pauses.c', 'shared/clock/stead
   gnu_symbol_visibility: 'hidden')
 
 # Looks up names on a thread of its own; the daemon uses it, too.
-resolve_lib = static_library('resolve', 'driver/resolve.c', include_directories: root,
+resolve_lib = static_library('resolve', 'shared/address/resolve.c', include_directories: root,
   dependencies: threads, pic: true, gnu_symbol_visibility: 'hidden')
 
 # TLS for both sides of a connection; the daemon and the tools use it, too.

@@ -4,6 +4,8 @@
  */
 #include "libclient/driver/connection.h"
 
+#include "libclient/shared/address/host_port.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <netinet/in.h>
@@ -181,17 +183,6 @@ static void use_addresses(struct connection *c, struct addrinfo *list)
     try_next(c);
 }
 
-/* Copies the host of "host:port", without the brackets of an IPv6 address. */
-static void copy_host(const char *address, char ret_host[ENGINE_ADDRESS_MAX])
-{
-    const char *colon = strrchr(address, ':');
-    const size_t brackets = address[0] == '[';
-    const size_t size = colon != NULL ? (size_t)(colon - address) - 2 * brackets : 0;
-    assert(size < ENGINE_ADDRESS_MAX);
-    memcpy(ret_host, address + brackets, size);
-    ret_host[size] = 0;
-}
-
 void connection_begin(struct connection *c, const char *address)
 {
     char why[RESOLVE_ERROR_MAX];
@@ -208,7 +199,8 @@ void connection_begin(struct connection *c, const char *address)
         try_local(c, address + sizeof ENGINE_LOCAL - 1);
         return;
     }
-    copy_host(address, c->host);
+    (void)host_port_copy_host(host_port_split(address, strlen(address)), c->host,
+                              sizeof c->host);
     if (resolve_begin(address, &c->lookup, &list, why)) {
         snprintf(c->why, sizeof c->why, "%s", list == NULL ? why : "");
         use_addresses(c, list);

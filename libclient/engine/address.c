@@ -4,6 +4,8 @@
  */
 #include "libclient/engine/address.h"
 
+#include "libclient/shared/address/host_port.h"
+
 #include <string.h>
 
 #define DEFAULT_PORT ":7400"
@@ -42,21 +44,6 @@ static const char *read_local(struct wire_text t, char ret_address[ENGINE_ADDRES
     return NULL;
 }
 
-static bool is_port(const char *text, size_t size)
-{
-    uint32_t port = 0;
-    if (size == 0 || size > 5) {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        if (text[i] < '0' || text[i] > '9') {
-            return false;
-        }
-        port = port * 10 + (uint32_t)(text[i] - '0');
-    }
-    return port > 0 && port <= 65535;
-}
-
 static uint32_t count_colons(struct wire_text t)
 {
     uint32_t count = 0;
@@ -66,62 +53,29 @@ static uint32_t count_colons(struct wire_text t)
     return count;
 }
 
-/* What is wrong with the characters of a host; NULL: nothing. */
-static const char *check_host(struct wire_text host)
+/* Returns what is wrong with the host and port of an endpoint, or NULL if nothing is. */
+static const char *check_host_port(struct wire_text t, struct host_port address)
 {
-    for (size_t i = 0; i < host.size; i++) {
-        const unsigned char c = (unsigned char)host.data[i];
-        if (c >= 127 || c == '"' || c == '\'') {
-            return "it has quotes or other characters that no host name has";
-        }
-        if (c == '[' || c == ']' || c == '/') {
-            return "HOST[:PORT] or unix:/PATH is expected, without a path or brackets";
-        }
+    if (t.data[0] == '[' && !address.bracketed) {
+        return "it has [ without ]";
     }
-    return host.size > 0 ? NULL : "it has no host before the port";
-}
-
-/* In brackets stands an IPv6 address.  A name or an IPv4 address is accepted there, too, but not
- * with a port. */
-static const char *check_bracketed(struct wire_text host)
-{
-    const char *fault = check_host(host);
-    return fault == NULL && count_colons(host) == 1
-               ? "only the host of an IPv6 address stands in brackets, as in [::1]:7400"
-               : fault;
-}
-
-/* The size of the host with its brackets.  0: malformed, for the reason in `ret_fault`. */
-static size_t host_size(struct wire_text t, const char **ret_fault)
-{
-    struct wire_text host = t;
-    if (t.data[0] == '[') {
-        const char *close = memchr(t.data, ']', t.size);
-        if (close == NULL) {
-            *ret_fault = "it has [ without ]";
-            return 0;
-        }
-        host.data++;
-        host.size = (size_t)(close - host.data);
-        *ret_fault = check_bracketed(host);
-        return *ret_fault == NULL ? host.size + 2 : 0;
+    if (host_port_has_any(address, "[]/")) {
+        return "HOST[:PORT] or unix:/PATH is expected, without a path or brackets";
     }
-    const char *colon = memchr(t.data, ':', t.size);
-    if (colon != NULL) {
-        host.size = (size_t)(colon - t.data);
+    if (!host_port_is_printable(address, "\"'")) {
+        return "it has quotes or other characters that no host name has";
     }
-    *ret_fault = check_host(host);
-    return *ret_fault == NULL ? host.size : 0;
-}
-
-/* What is wrong with what comes behind the host, of which a colon and a port are expected; NULL:
- * nothing. */
-static const char *check_port(struct wire_text t, size_t host)
-{
-    if (host == t.size || (t.data[host] == ':' && is_port(t.data + host + 1, t.size - host - 1))) {
-        return NULL;
+    if (address.host_size == 0) {
+        return "it has no host before the port";
     }
-    return "the port is not a number from 1 to 65535, or something follows it";
+    /* Brackets may also enclose a name or an IPv4 address, but not its port. */
+    if (count_colons((struct wire_text){.data = address.host, .size = address.host_size}) == 1) {
+        return "only the host of an IPv6 address stands in brackets, as in [::1]:7400";
+    }
+    if (address.host_end < t.size && (address.port <= 0 || address.padded)) {
+        return "the port is not a number from 1 to 65535, or something follows it";
+    }
+    return NULL;
 }
 
 /* Blanks and semicolons separate the items of lists elsewhere. */
@@ -166,16 +120,15 @@ const char *address_read(struct wire_text t, char ret_address[ENGINE_ADDRESS_MAX
     if (t.data[0] != '[' && count_colons(t) > 1) {
         return "an IPv6 address needs brackets, as in [::1]:7400";
     }
-    const char *fault = NULL;
-    const size_t host = host_size(t, &fault);
-    fault = fault != NULL ? fault : check_port(t, host);
+    const struct host_port address = host_port_split(t.data, t.size);
+    const char *fault = check_host_port(t, address);
     if (fault != NULL) {
         return fault;
     }
     memcpy(ret_address, t.data, t.size);
     ret_address[t.size] = 0;
-    if (host == t.size) {
-        memcpy(ret_address + host, DEFAULT_PORT, sizeof DEFAULT_PORT);
+    if (address.host_end == t.size) {
+        memcpy(ret_address + t.size, DEFAULT_PORT, sizeof DEFAULT_PORT);
     }
     return NULL;
 }

@@ -4,6 +4,9 @@
  */
 #include "lockd/config/address.h"
 
+#include "libclient/shared/address/host_port.h"
+#include "libclient/shared/address/resolve.h"
+
 #include <arpa/inet.h>
 #include <assert.h>
 #include <netdb.h>
@@ -11,66 +14,16 @@
 #include <stdio.h>
 #include <string.h>
 
-static bool parse_port(const char *text, uint16_t *ret_port)
-{
-    uint32_t port = 0;
-    const size_t digits = strlen(text);
-    if (digits == 0 || digits >= ADDRESS_PORT_MAX) {
-        return false;
-    }
-    for (; *text != '\0'; text++) {
-        if (*text < '0' || *text > '9') {
-            return false;
-        }
-        port = port * 10 + (uint32_t)(*text - '0');
-    }
-    if (port > UINT16_MAX) {
-        return false;
-    }
-    *ret_port = (uint16_t)port;
-    return true;
-}
-
-static bool is_host(const char *host)
-{
-    for (const char *c = host; *c != '\0'; c++) {
-        if (*c <= ' ' || *c > '~' || strchr("[]/\"\\", *c) != NULL) {
-            return false;
-        }
-    }
-    return *host != '\0';
-}
-
 bool address_split(const char *text, char ret_host[ADDRESS_MAX], uint16_t *ret_port)
 {
-    const char *colon = strrchr(text, ':');
-    if (colon == NULL || strlen(text) >= ADDRESS_MAX) {
+    const size_t size = strlen(text);
+    const struct host_port address = host_port_split(text, size);
+    if (size >= ADDRESS_MAX || address.port == HOST_PORT_NONE || address.padded ||
+        address.host_size == 0 || !host_port_is_printable(address, "[]/\"\\")) {
         return false;
     }
-    const char *first = text;
-    const char *end = colon;
-    const bool bracketed = *text == '[';
-    if (bracketed) {
-        if (colon - text < 3 || colon[-1] != ']') {
-            return false;
-        }
-        first++;
-        end--;
-    }
-    char host[ADDRESS_MAX];
-    const size_t size = (size_t)(end - first);
-    memcpy(host, first, size);
-    host[size] = '\0';
-
-    uint16_t port = 0;
-    /* Without brackets, a second colon would make the port ambiguous. */
-    if (!is_host(host) || (!bracketed && strchr(host, ':') != NULL) ||
-        !parse_port(colon + 1, &port)) {
-        return false;
-    }
-    memcpy(ret_host, host, size + 1);
-    *ret_port = port;
-    return true;
+    *ret_port = (uint16_t)address.port;
+    return host_port_copy_host(address, ret_host, ADDRESS_MAX);
 }
 
 static int look_up(const char *text, int flags, struct address *ret_address)
@@ -80,13 +33,8 @@ static int look_up(const char *text, int flags, struct address *ret_address)
     if (!address_split(text, host, &port)) {
         return EAI_NONAME;
     }
-    char service[ADDRESS_PORT_MAX];
-    snprintf(service, sizeof service, "%u", port);
-
-    const struct addrinfo hints = {
-        .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
     struct addrinfo *found = NULL;
-    const int rc = getaddrinfo(host, service, &hints, &found);
+    const int rc = resolve_blocking(text, flags, &found);
     if (rc != 0) {
         return rc;
     }
@@ -123,7 +71,7 @@ static bool as_ipv4(const struct address *address, struct sockaddr_in *ret_in)
 
 void address_format(const struct address *address, char ret_text[ADDRESS_MAX])
 {
-    static_assert(ADDRESS_MAX >= INET6_ADDRSTRLEN + ADDRESS_PORT_MAX + 3,
+    static_assert(ADDRESS_MAX >= INET6_ADDRSTRLEN + sizeof "[]:65535",
                   "the longest numeric address fits");
     char host[INET6_ADDRSTRLEN] = "?";
     struct sockaddr_in in;

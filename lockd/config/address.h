@@ -15,10 +15,7 @@
 
 #include "paxos/paxos.h"
 
-enum {
-    ADDRESS_MAX = PAXOS_ADDRESS_MAX, /* Bytes of the text, including its NUL. */
-    ADDRESS_PORT_MAX = 6
-};
+enum { ADDRESS_MAX = PAXOS_ADDRESS_MAX }; /* Bytes of the text, including its NUL. */
 
 struct address {
     struct sockaddr_storage storage;

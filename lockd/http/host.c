@@ -4,6 +4,8 @@
  */
 #include "lockd/http/host.h"
 
+#include "libclient/shared/address/host_port.h"
+
 #include <arpa/inet.h>
 #include <string.h>
 #include <strings.h>
@@ -12,16 +14,16 @@
  * malformed. */
 static bool host_of(const char *header, char ret_host[ADDRESS_MAX])
 {
-    const char *end = header[0] == '[' ? strchr(header, ']') : strchr(header, ':');
-    const char *begin = header + (header[0] == '[');
-    size_t size = end != NULL ? (size_t)(end - begin) : strlen(begin);
-    if (size >= ADDRESS_MAX || (header[0] == '[' && end == NULL)) {
+    const struct host_port address = host_port_split(header, strlen(header));
+    const size_t size = address.host_size;
+    if (size == 0 || (header[0] == '[' && !address.bracketed) ||
+        !host_port_copy_host(address, ret_host, ADDRESS_MAX)) {
         return false;
     }
-    size -= size > 1 && begin[size - 1] == '.';
-    memcpy(ret_host, begin, size);
-    ret_host[size] = '\0';
-    return size > 0;
+    if (size > 1 && ret_host[size - 1] == '.') {
+        ret_host[size - 1] = '\0';
+    }
+    return true;
 }
 
 static bool is_address(const char *host)

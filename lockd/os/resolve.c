@@ -4,7 +4,7 @@
  */
 #include "lockd/os/resolve.h"
 
-#include "libclient/driver/resolve.h"
+#include "libclient/shared/address/resolve.h"
 #include "paxos/base/list.h"
 
 #include <assert.h>

@@ -56,7 +56,7 @@ scripts() {
 # Each source that starts a thread, and the process tests that keep that thread busy.
 declare -A THREAD_TESTS=(
     [libclient/driver/client.c]='span job lockbench'
-    [libclient/driver/resolve.c]='host_names'
+    [libclient/shared/address/resolve.c]='host_names'
     [lockd/os/certificates.c]='tls'
     [lockd/os/last_backup.c]='backups'
     [lockd/audit/writer.c]='audit'

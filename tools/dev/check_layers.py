@@ -43,8 +43,10 @@ SHELL = Except({"sqlite3.h", "jansson.h", "xxhash.h", "liburing.h"})
 # What every module of the daemon's shell may use.
 DAEMON = ("lockd/os/*", "lockd/config/config.h", "lockd/config/address.h")
 
-# Every file may use the containers and helpers of paxos/base, except these, which users compile.
-INSTALLED = ("libclient/lockd*.h", "docs/examples/*")
+# Every file may include these pure helpers without a row that says so, except the files that
+# users compile and the pure core.
+HELPERS = ("paxos/base/*", "libclient/shared/address/host_port.h")
+NO_HELPERS = ("libclient/lockd*.h", "docs/examples/*", "paxos/*", "lease/*", "lockd/core/*")
 
 # Only these files use OpenSSL.
 OPENSSL = ("libclient/shared/tls/*", "tools/lockctl/commands/cert/*",
@@ -69,14 +71,14 @@ TABLE = (
      Except({"ev.h", "jansson.h", "xxhash.h"} | SOCKETS)),
     ("lockd/config/*", ["lockd/config/*", "libclient/shared/nearest.h",
                         "lease/api/*", "lockd/store/store.h", "paxos/*", "lease/types.h",
-                            "libclient/shared/tls/secret.h"],
+                        "libclient/shared/address/resolve.h", "libclient/shared/tls/secret.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
     ("lockd/os/ring.c", ["lockd/os/ring.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
     ("lockd/os/ring*", ["lockd/os/ring.h", "lockd/os/sockets.h"], SHELL),
     ("lockd/os/sockets*", ["lockd/os/ring.h", "lockd/os/sockets.h"], SHELL),
     ("lockd/os/*", [*DAEMON, "paxos/paxos.h", "paxos/base/*", "libclient/shared/clock/*",
-                      "libclient/driver/resolve.h", "libclient/shared/tls/tls.h"], SHELL),
+                      "libclient/shared/address/resolve.h", "libclient/shared/tls/tls.h"], SHELL),
     ("lockd/gateway/*", ["lockd/gateway/*", "lockd/core/service.h", "lease/*", "paxos/base/*",
                          "libclient/shared/wire/wire.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
@@ -117,6 +119,9 @@ TABLE = (
     ("libclient/lockd_sd_event.h", ["libclient/lockd.h"],
      Only({"sys/epoll.h", "systemd/sd-event.h"})),
     ("libclient/shared/nearest.h", [], Only(FIVE)),
+    ("libclient/shared/address/host_port.h", [], Only(FIVE)),
+    ("libclient/shared/address/*", ["libclient/shared/address/*"],
+     Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h"})),
     ("libclient/shared/wire/wire.h", ["libclient/shared/wire/names.h"], Only(FIVE)),
     ("libclient/shared/wire/*",
      ["libclient/shared/wire/*", "lease/api/operation.h", "libclient/shared/nearest.h"],
@@ -137,7 +142,7 @@ TABLE = (
     ("libclient/driver/*", ["libclient/driver/*", "libclient/shared/clock/*",
                             "libclient/engine/engine.h", "libclient/shared/tls/tls.h",
                             "libclient/shared/tls/credential.h", "libclient/shared/tls/secret.h",
-                            "libclient/lockd.h"],
+                            "libclient/shared/address/resolve.h", "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h"})),
     # The Python module uses the library as it is installed.
     ("libclient/python/native/*", ["libclient/python/native/*"],
@@ -247,7 +252,7 @@ def sources(root):
 def judge(root, path, includes, row):
     """Yields the includes of one file that its row doesn't allow."""
     _, ours, system = row
-    ours = ours if matches(path, INSTALLED) else [*ours, "paxos/base/*"]
+    ours = ours if matches(path, NO_HELPERS) else [*ours, *HELPERS]
     for is_ours, header in includes:
         if is_ours and not (root / header).is_file():
             yield f"{path}: \"{header}\" is not a path from the root of the tree"

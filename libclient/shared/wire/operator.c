@@ -3,6 +3,7 @@
  * operator.c -- requests of operators, and client.identify.
  */
 #include "libclient/shared/wire/members.h"
+#include "libclient/shared/address/host_port.h"
 #include "libclient/shared/wire/params.h"
 
 #include <assert.h>
@@ -51,23 +52,9 @@ bool wire_take_history(struct wire_parse *p, const char *name, const struct wire
  * is removed. */
 static bool is_address(struct wire_text text)
 {
-    size_t colon = text.size;
-    while (colon > 0 && text.data[colon - 1] != ':') {
-        colon--;
-    }
-    uint32_t port = 0;
-    for (size_t i = colon; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || port > 65535) {
-            return false;
-        }
-        port = port * 10 + (uint32_t)(text.data[i] - '0');
-    }
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] <= ' ' || text.data[i] > '~' || text.data[i] == '/') {
-            return false;
-        }
-    }
-    return colon > 1 && port > 0 && port <= 65535 && text.size <= WIRE_ADDRESS_MAX;
+    const struct host_port address = host_port_split_last(text.data, text.size);
+    return address.host_end > 0 && address.port > 0 && host_port_is_printable(address, "/") &&
+           text.size <= WIRE_ADDRESS_MAX;
 }
 
 /* The quota of a principal that no client can have would limit none. */

@@ -3,6 +3,7 @@
  * member.c -- lockctl member and transfer: show and change a cell's members and master.
  */
 #include "tools/lockctl/client/admin_request.h"
+#include "libclient/shared/address/host_port.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <getopt.h>
@@ -31,13 +32,9 @@ static bool take_id(const struct lockctl *ctl, const char *what, const char *tex
  * to connect to it. */
 static bool take_address(const struct lockctl *ctl, const char *text)
 {
-    const char *colon = strrchr(text, ':');
-    const bool has_port = colon != NULL && colon != text;
-    const size_t host = has_port ? (size_t)(colon - text) : 0;
-    const bool has_brackets = has_port && text[0] == '[' && colon[-1] == ']';
-    uint64_t port;
-    if (!has_port || strcspn(text, has_brackets ? "/,; \"'" : "/,; \"'[]:") < host ||
-        !parse_number(colon + 1, &port) || port == 0 || port > UINT16_MAX) {
+    const struct host_port address = host_port_split_last(text, strlen(text));
+    if (address.host_end == 0 || address.port <= 0 ||
+        host_port_has_any(address, address.bracketed ? "/,; \"'" : "/,; \"'[]:")) {
         usage_error(ctl,
                     "HOST:PORT must be the address where the other replicas find it, as in "
                     "\"peers\", such as 10.0.0.4:7500");

@@ -6,6 +6,8 @@
  */
 #include "tools/lockctl/commands/setup/plan.h"
 
+#include "libclient/shared/address/host_port.h"
+
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
@@ -62,26 +64,24 @@ static bool classify(struct plan_host *host)
 
 bool plan_parse_host(const struct lockctl *ctl, const char *text, struct plan_host *ret_host)
 {
-    const bool bracketed = text[0] == '[';
-    const bool bare_v6 = !bracketed && strchr(text, ':') != strrchr(text, ':');
-    const char *name = text + bracketed;
-    const size_t size = strcspn(name, bracketed ? "]" : bare_v6 ? "" : ":");
-    const char *rest = name + size + (name[size] == ']');
+    const size_t size = strlen(text);
+    const bool bare_v6 = text[0] != '[' && strchr(text, ':') != strrchr(text, ':');
+    const struct host_port address =
+        bare_v6 ? host_port_split_at(text, size, size) : host_port_split(text, size);
+    const char *rest = text + address.host_end;
     *ret_host = (struct plan_host){.port = DEFAULT_PORT};
-    snprintf(ret_host->name, sizeof ret_host->name, "%.*s", (int)size, name);
-    if (size >= sizeof ret_host->name || (bracketed && name[size] != ']') ||
+    if (!host_port_copy_host(address, ret_host->name, sizeof ret_host->name) ||
         (rest[0] != 0 && rest[0] != ':') || !classify(ret_host)) {
         /* A short text with a dot or colon is hardly a secret. */
-        const bool shown = strlen(text) < INET6_ADDRSTRLEN && strpbrk(text, ".:,") != NULL;
+        const bool shown = size < INET6_ADDRSTRLEN && strpbrk(text, ".:,") != NULL;
         usage_error(ctl,
                     "%s is neither a machine's address nor a DNS name of up to %d bytes; give "
                     "each as an argument of its own: HOST, HOST:PORT or [IPV6]:PORT",
                     shown ? text : "a HOST", PLAN_HOST_SIZE - 1);
         return false;
     }
-    uint64_t port = DEFAULT_PORT;
-    if (rest[0] == ':' &&
-        (!parse_number(rest + 1, &port) || port < PORT_MIN || port > PORT_MAX)) {
+    const int32_t port = rest[0] == ':' ? address.port : DEFAULT_PORT;
+    if (port < PORT_MIN || port > PORT_MAX) {
         usage_error(ctl, "the PORT of %s must be a number from %d to %d", ret_host->name,
                     PORT_MIN, PORT_MAX);
         return false;

@@ -7,8 +7,8 @@
  * result is ready.  The caller may close the lookup before that; the thread then frees it when
  * getaddrinfo() returns.
  */
-#ifndef LIBCLIENT_DRIVER_RESOLVE_H
-#define LIBCLIENT_DRIVER_RESOLVE_H
+#ifndef LIBCLIENT_SHARED_ADDRESS_RESOLVE_H
+#define LIBCLIENT_SHARED_ADDRESS_RESOLVE_H
 
 #include <netdb.h>
 #include <stdbool.h>
@@ -16,6 +16,10 @@
 enum { RESOLVE_ERROR_MAX = 160 };
 
 struct resolve;
+
+/* Calls getaddrinfo() with `flags` on the caller's thread, which blocks unless the flags include
+ * AI_NUMERICHOST.  Returns 0 and the addresses (freeaddrinfo()), or an EAI_ code. */
+int resolve_blocking(const char *address, int flags, struct addrinfo **ret_list);
 
 /* True: finished.  `ret_list` has the addresses (freeaddrinfo()), or is NULL with the reason in
  * `ret_why`.  False: the lookup goes on as `ret_lookup`. */

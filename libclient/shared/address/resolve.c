@@ -2,7 +2,9 @@
  *
  * resolve.c -- see resolve.h.
  */
-#include "libclient/driver/resolve.h"
+#include "libclient/shared/address/resolve.h"
+
+#include "libclient/shared/address/host_port.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -20,36 +22,29 @@ struct resolve {
     int fd;
     struct addrinfo *list;
     char why[RESOLVE_ERROR_MAX];
-    char address[]; /* The host, NUL, the port. */
+    char address[]; /* "host:port" */
 };
 
-/* Splits "host:port", and removes the brackets of an IPv6 host.  NULL: there is no port. */
-static const char *split_address(char *address, char **ret_port)
+/* Longer than any host that a caller accepts. */
+enum { HOST_SIZE = 512 };
+
+int resolve_blocking(const char *address, int flags, struct addrinfo **ret_list)
 {
-    char *colon = strrchr(address, ':');
-    if (colon == NULL) {
-        return NULL;
+    char host[HOST_SIZE];
+    const struct host_port split = host_port_split_last(address, strlen(address));
+    if (address[split.host_end] != ':' || !host_port_copy_host(split, host, sizeof host)) {
+        return EAI_NONAME;
     }
-    *colon = 0;
-    *ret_port = colon + 1;
-    if (address[0] == '[' && colon > address && colon[-1] == ']') {
-        colon[-1] = 0;
-        return address + 1;
-    }
-    return address;
+    const struct addrinfo hints = {
+        .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
+    return getaddrinfo(host, address + split.host_end + 1, &hints, ret_list);
 }
 
 static struct addrinfo *look_up(const char *address, int flags, char ret_why[RESOLVE_ERROR_MAX],
                                 int *ret_error)
 {
-    char copy[512];
-    char *port = NULL;
-    snprintf(copy, sizeof copy, "%s", address);
-    const char *host = split_address(copy, &port);
-    const struct addrinfo hints = {
-        .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
     struct addrinfo *list = NULL;
-    *ret_error = host == NULL ? EAI_NONAME : getaddrinfo(host, port, &hints, &list);
+    *ret_error = resolve_blocking(address, flags, &list);
     if (*ret_error == 0) {
         return list;
     }
