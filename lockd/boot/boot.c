@@ -11,7 +11,7 @@
 
 #include "lockd/os/clock.h"
 #include "lockd/os/headroom.h"
-#include "lockd/os/heap.h"
+#include "lockd/os/large_pages.h"
 #include "lockd/os/memory.h"
 #include "lockd/os/trace.h"
 
@@ -230,7 +230,7 @@ static bool load_row(void *context, const struct lease_row *row)
 {
     struct loading *loading = context;
     check_memory(loading);
-    heap_use_large_pages();
+    large_pages_grow_heap();
     return service_load_row(loading->service, row);
 }
 

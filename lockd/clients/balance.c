@@ -23,13 +23,13 @@ static uint64_t used_ns(struct clients *all)
     const uint64_t own_ns = cpu_ns(CLOCK_THREAD_CPUTIME_ID);
     uint64_t sum_ns = own_ns - all->cpu_ns;
     all->cpu_ns = own_ns;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        struct part *p = &all->parts[i];
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        struct worker *w = &all->workers[i];
         clockid_t clock;
-        if (p->away && pthread_getcpuclockid(p->thread, &clock) == 0) {
+        if (w->threaded && pthread_getcpuclockid(w->thread, &clock) == 0) {
             const uint64_t thread_ns = cpu_ns(clock);
-            sum_ns += thread_ns > p->cpu_ns ? thread_ns - p->cpu_ns : 0;
-            p->cpu_ns = thread_ns;
+            sum_ns += thread_ns > w->cpu_ns ? thread_ns - w->cpu_ns : 0;
+            w->cpu_ns = thread_ns;
         }
     }
     return sum_ns;
@@ -38,23 +38,23 @@ static uint64_t used_ns(struct clients *all)
 void clients_balance(struct clients *all, uint64_t now_ms)
 {
     const uint64_t passed_ms = now_ms - all->balanced_ms;
-    if (!all->threads || all->keep_home || passed_ms < CLIENTS_BALANCE_MS) {
+    if (!all->threads || all->threads_ended || passed_ms < CLIENTS_BALANCE_MS) {
         return;
     }
     all->balanced_ms = now_ms;
     const uint64_t busy_percent = used_ns(all) / 10000 / passed_ms;
     const uint32_t limit = all->config->io_busy_percent;
-    const bool away = all->parts[0].away;
-    if (busy_percent >= (away ? limit / 2 : limit)) {
+    const bool threaded = all->workers[0].threaded;
+    if (busy_percent >= (threaded ? limit / 2 : limit)) {
         all->busy_ms = now_ms;
     }
     const bool busy = all->busy_ms == now_ms;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        struct part *p = &all->parts[i];
-        if (busy && !p->away) {
-            part_lend(p);
-        } else if (p->away && now_ms - all->busy_ms >= CLIENTS_HOME_MS) {
-            part_recall(p);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        struct worker *w = &all->workers[i];
+        if (busy && !w->threaded) {
+            worker_start_thread(w);
+        } else if (w->threaded && now_ms - all->busy_ms >= CLIENTS_IDLE_MS) {
+            worker_stop_thread(w);
         }
     }
 }

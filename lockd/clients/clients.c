@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * clients.c -- the loop's side of all parts; see clients.h.
+ * clients.c -- the loop's side of all workers; see clients.h.
  */
 #include "lockd/clients/internal.h"
 
@@ -12,9 +12,9 @@
 #include <string.h>
 #include <unistd.h>
 
-static uint64_t new_number(struct clients *all, const struct part *p, uint32_t port)
+static uint64_t new_number(struct clients *all, const struct worker *w, uint32_t port)
 {
-    return ++all->number_last << (PART_BITS + PORT_BITS) | p->index << PORT_BITS | port;
+    return ++all->number_last << (WORKER_BITS + PORT_BITS) | w->index << PORT_BITS | port;
 }
 
 uint32_t clients_port(uint64_t client)
@@ -44,24 +44,24 @@ struct identities *clients_identities(struct clients *all)
 static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t tag,
                        const struct wire_request *request)
 {
-    const struct part *p = context;
-    const struct conns_handler *handler = &p->all->handler;
+    const struct worker *w = context;
+    const struct conns_handler *handler = &w->all->handler;
     handler->request(handler->context, now_ms, client, tag, request);
 }
 
 static void on_gone(void *context, uint64_t client)
 {
-    struct part *p = context;
-    p->count--;
-    identities_remove(&p->all->identities, client);
-    p->all->handler.forget(p->all->handler.context, client);
+    struct worker *w = context;
+    w->count--;
+    identities_remove(&w->all->identities, client);
+    w->all->handler.forget(w->all->handler.context, client);
 }
 
 static void on_refused(void *context, uint64_t client, enum operation method,
                        enum wire_error error)
 {
-    const struct part *p = context;
-    const struct conns_handler *handler = &p->all->handler;
+    const struct worker *w = context;
+    const struct conns_handler *handler = &w->all->handler;
     if (handler->refused != NULL) {
         handler->refused(handler->context, client, method, error);
     }
@@ -69,52 +69,51 @@ static void on_refused(void *context, uint64_t client, enum operation method,
 
 static void on_slow(void *context, uint64_t client, bool slow)
 {
-    const struct part *p = context;
-    p->all->handler.slow(p->all->handler.context, client, slow);
+    const struct worker *w = context;
+    w->all->handler.slow(w->all->handler.context, client, slow);
 }
 
 static void on_identified(void *context, uint64_t client, const struct certified *who)
 {
-    const struct part *p = context;
-    struct identity *identity = identities_add(&p->all->identities, client);
+    const struct worker *w = context;
+    struct identity *identity = identities_add(&w->all->identities, client);
     memcpy(identity->principal, who->principal, sizeof identity->principal);
     memcpy(identity->replica, who->replica, sizeof identity->replica);
 }
 
-struct conns_handler part_home_handler(struct part *p)
+struct conns_handler worker_inline_handler(struct worker *w)
 {
     return (struct conns_handler){.request = on_request,
                                   .forget = on_gone,
                                   .identified = on_identified,
                                   .refused = on_refused,
                                   .slow = on_slow,
-                                  .context = p};
+                                  .context = w};
 }
 
-static void take_message(struct part *p, struct batch *batch, uint64_t now_ms)
+static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
 {
-    const struct message *m = batch_read(batch, sizeof *m);
+    const struct worker_message *m = batch_read(batch, sizeof *m);
     struct wire_request request;
     switch (m->kind) {
     case CLIENTS_REQUEST:
         parcel_take_request(batch, &request);
-        on_request(p, now_ms, m->client, m->number, &request);
+        on_request(w, now_ms, m->client, m->tag, &request);
         return;
     case CLIENTS_IDENTIFIED:
-        on_identified(p, m->client, batch_read(batch, sizeof(struct certified)));
+        on_identified(w, m->client, batch_read(batch, sizeof(struct certified)));
         return;
     case CLIENTS_GONE:
-        on_gone(p, m->client);
+        on_gone(w, m->client);
         return;
     case CLIENTS_REFUSED:
-        on_refused(p, m->client, (enum operation)(m->number >> 32),
-                   (enum wire_error)(m->number & UINT32_MAX));
+        on_refused(w, m->client, m->refused.method, m->refused.error);
         return;
     case CLIENTS_SLOW:
-        on_slow(p, m->client, m->number != 0);
+        on_slow(w, m->client, m->slow);
         return;
     case CLIENTS_TURNED:
-        p->heard_ms = m->number;
+        w->heard_ms = m->heard_ms;
         return;
     case CLIENTS_ACCEPT:
     case CLIENTS_REPLY:
@@ -129,48 +128,47 @@ static void take_message(struct part *p, struct batch *batch, uint64_t now_ms)
     assert(false && "the thread sends no other message");
 }
 
-/* Takes what the part's thread has sent, until the turn has no time left.  True: that was all.
- */
-static bool take_requests(struct part *p, uint64_t begun_ms)
+/* Takes what the worker's thread has sent, until the turn has no time left.  True: that was all. */
+static bool take_requests(struct worker *w, uint64_t begun_ms)
 {
     uint64_t now_ms = begun_ms;
     while (now_ms - begun_ms < CONN_TURN_MS) {
-        struct batch *batch = channel_receive(p->requests);
+        struct batch *batch = channel_receive(w->requests);
         if (batch == NULL) {
             return true;
         }
         /* Read after receiving, as for a socket. */
         now_ms = clock_boottime_ms();
         while (batch->read < batch->size) {
-            take_message(p, batch, now_ms);
+            take_message(w, batch, now_ms);
         }
-        channel_release(p->requests, batch);
+        channel_release(w->requests, batch);
         now_ms = clock_boottime_ms();
     }
     return false;
 }
 
-static void read_away(struct part *p, uint64_t now_ms)
+static void read_threaded(struct worker *w, uint64_t now_ms)
 {
-    const bool ended = atomic_load(&p->ended); /* Then all it has sent is there. */
-    p->has_more = p->all->paused || !take_requests(p, now_ms);
-    if (atomic_load(&p->full) && !p->all->paused) {
-        bell_ring(&p->wake);
+    const bool ended = atomic_load(&w->ended); /* Then all it has sent is there. */
+    w->has_more = w->all->paused || !take_requests(w, now_ms);
+    if (atomic_load(&w->full) && !w->all->paused) {
+        wakeup_signal(&w->wake);
     }
-    if (ended && !p->has_more) {
-        part_join(p);
+    if (ended && !w->has_more) {
+        worker_join_thread(w);
     }
 }
 
 void clients_read(struct clients *all)
 {
     const uint64_t now_ms = clock_boottime_ms();
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        struct part *p = &all->parts[i];
-        if (!p->away) {
-            conns_read(p->conns);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        struct worker *w = &all->workers[i];
+        if (!w->threaded) {
+            conns_read(w->conns);
         } else {
-            read_away(p, now_ms);
+            read_threaded(w, now_ms);
         }
     }
 }
@@ -178,17 +176,17 @@ void clients_read(struct clients *all)
 bool clients_resume(struct clients *all)
 {
     bool requests = false;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        requests |= !all->parts[i].away && conns_resume(all->parts[i].conns);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        requests |= !all->workers[i].threaded && conns_resume(all->workers[i].conns);
     }
     return requests;
 }
 
 bool clients_have_more(const struct clients *all)
 {
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        const struct part *p = &all->parts[i];
-        if (p->away ? p->has_more && !all->paused : conns_has_deferred(p->conns)) {
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        const struct worker *w = &all->workers[i];
+        if (w->threaded ? w->has_more && !all->paused : conns_has_deferred(w->conns)) {
             return true;
         }
     }
@@ -198,10 +196,10 @@ bool clients_have_more(const struct clients *all)
 uint64_t clients_heard_ms(const struct clients *all)
 {
     uint64_t heard_ms = UINT64_MAX;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        const struct part *p = &all->parts[i];
-        const uint64_t part_ms = p->away ? p->heard_ms : conns_heard_ms(p->conns);
-        heard_ms = part_ms < heard_ms ? part_ms : heard_ms;
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        const struct worker *w = &all->workers[i];
+        const uint64_t worker_ms = w->threaded ? w->heard_ms : conns_heard_ms(w->conns);
+        heard_ms = worker_ms < heard_ms ? worker_ms : heard_ms;
     }
     return heard_ms;
 }
@@ -209,9 +207,9 @@ uint64_t clients_heard_ms(const struct clients *all)
 void clients_pause(struct clients *all, bool paused)
 {
     all->paused = paused;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        if (!all->parts[i].away) {
-            conns_pause(all->parts[i].conns, paused);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        if (!all->workers[i].threaded) {
+            conns_pause(all->workers[i].conns, paused);
         }
     }
 }
@@ -232,21 +230,21 @@ void clients_gather(struct ev_loop *loop, uint32_t active)
 
 void clients_flush(struct clients *all)
 {
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        struct part *p = &all->parts[i];
-        if (p->away) {
-            channel_send(p->replies);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        struct worker *w = &all->workers[i];
+        if (w->threaded) {
+            channel_send(w->replies);
         } else {
-            conns_flush(p->conns);
+            conns_flush(w->conns);
         }
     }
     const uint64_t now_ms = clock_boottime_ms();
     clients_balance(all, now_ms);
     uint32_t active = 0;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        if (!all->parts[i].away) {
-            active += conns_active_clients(all->parts[i].conns, now_ms);
-            conns_polling(all->parts[i].conns, now_ms);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        if (!all->workers[i].threaded) {
+            active += conns_active_clients(all->workers[i].conns, now_ms);
+            conns_polling(all->workers[i].conns, now_ms);
         }
     }
     clients_gather(all->loop, active);
@@ -260,8 +258,8 @@ bool clients_are_crowd(const struct clients *all)
 
 bool clients_drained(const struct clients *all)
 {
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        if (all->parts[i].away || !conns_drained(all->parts[i].conns)) {
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        if (all->workers[i].threaded || !conns_drained(all->workers[i].conns)) {
             return false;
         }
     }
@@ -271,8 +269,8 @@ bool clients_drained(const struct clients *all)
 uint32_t clients_max(const struct clients *all)
 {
     uint32_t max = 0;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        max += all->parts[i].limit;
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        max += all->workers[i].limit;
     }
     return max;
 }
@@ -284,47 +282,47 @@ bool clients_use_batches(const struct clients *all)
 
 /* --------------------------------------------------------------- accept, open */
 
-static uint32_t filled(const struct part *p)
+static uint32_t filled(const struct worker *w)
 {
-    return p->count < p->limit ? p->count : p->limit;
+    return w->count < w->limit ? w->count : w->limit;
 }
 
-/* The part with the fewest connections.  If all are full, they take turns, because each may
- * have idle clients that can make room. */
-static uint32_t next_part(const struct clients *all)
+/* The worker with the fewest connections.  If all are full, they take turns, because each may have
+ * idle clients that can make room. */
+static uint32_t next_worker(const struct clients *all)
 {
-    const struct part *next = &all->parts[all->next % all->parts_count];
-    for (uint32_t i = 1; i < all->parts_count; i++) {
-        const struct part *p = &all->parts[(all->next + i) % all->parts_count];
-        next = filled(p) < filled(next) ? p : next;
+    const struct worker *next = &all->workers[all->next % all->workers_count];
+    for (uint32_t i = 1; i < all->workers_count; i++) {
+        const struct worker *w = &all->workers[(all->next + i) % all->workers_count];
+        next = filled(w) < filled(next) ? w : next;
     }
     return next->index;
 }
 
 bool clients_are_busy(const struct clients *all)
 {
-    const struct part *p = &all->parts[next_part(all)];
-    return p->away && p->count >= p->limit && atomic_load(&p->accepts) >= CLIENTS_ACCEPTS_MAX;
+    const struct worker *w = &all->workers[next_worker(all)];
+    return w->threaded && w->count >= w->limit && atomic_load(&w->accepts) >= CLIENTS_ACCEPTS_MAX;
 }
 
 void clients_accept(struct clients *all, const struct conn_accepted *accepted)
 {
     assert(accepted->port < CONN_PORTS_MAX);
     all->principals[accepted->port] = accepted->principal;
-    struct part *p = &all->parts[next_part(all)];
-    all->next = p->index + 1;
-    const uint64_t client = new_number(all, p, accepted->port);
-    p->count++;
+    struct worker *w = &all->workers[next_worker(all)];
+    all->next = w->index + 1;
+    const uint64_t client = new_number(all, w, accepted->port);
+    w->count++;
     if (all->handler.accepted != NULL) {
         all->handler.accepted(all->handler.context, client, &accepted->from);
     }
-    if (p->away) {
-        atomic_fetch_add(&p->accepts, 1);
-        put_message(p->replies, CLIENTS_ACCEPT, client, 0);
-        struct conn_accepted *copy = channel_add(p->replies, sizeof *copy);
+    if (w->threaded) {
+        atomic_fetch_add(&w->accepts, 1);
+        put_message(w->replies, CLIENTS_ACCEPT, client);
+        struct conn_accepted *copy = channel_add(w->replies, sizeof *copy);
         *copy = *accepted;
     } else {
-        conns_accept(p->conns, client, accepted);
+        conns_accept(w->conns, client, accepted);
     }
 }
 
@@ -334,45 +332,45 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)events;
     struct clients *all = timer->data;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        if (!all->parts[i].away) {
-            ev_run(all->parts[i].loop, EVRUN_NOWAIT);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        if (!all->workers[i].threaded) {
+            ev_run(all->workers[i].loop, EVRUN_NOWAIT);
         }
     }
 }
 
 static void wake_loop(void *context)
 {
-    struct part *p = context;
-    bell_ring(&p->all->news);
+    struct worker *w = context;
+    wakeup_signal(&w->all->news);
 }
 
-/* Also waits if the thread is far behind.  At home, the loop would do that work itself. */
+/* Also waits if the thread is far behind.  Without a thread, the loop would do that work itself. */
 static void wake_thread(void *context)
 {
-    struct part *p = context;
-    bell_ring(&p->wake);
-    while (channel_unread(p->replies) > CLIENTS_REPLIES_BYTES && !atomic_load(&p->ended)) {
+    struct worker *w = context;
+    wakeup_signal(&w->wake);
+    while (channel_unread(w->replies) > CLIENTS_REPLIES_BYTES && !atomic_load(&w->ended)) {
         usleep(CLIENTS_WAIT_US);
     }
 }
 
-static bool open_part(struct clients *all, struct part *p)
+static bool open_worker(struct clients *all, struct worker *w)
 {
-    const struct conns_handler handler = part_home_handler(p);
-    const bool opened = bell_open(&p->wake);
-    p->loop = all->threads ? ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV) : all->loop;
-    p->requests = channel_new(wake_loop, p);
-    p->replies = channel_new(wake_thread, p);
-    p->conns =
-        p->loop != NULL ? conns_new(p->loop, all->config, all->parts_count, &handler) : NULL;
-    if (!opened || p->conns == NULL || p->requests == NULL || p->replies == NULL) {
+    const struct conns_handler handler = worker_inline_handler(w);
+    const bool opened = wakeup_open(&w->wake);
+    w->loop = all->threads ? ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV) : all->loop;
+    w->requests = channel_new(wake_loop, w);
+    w->replies = channel_new(wake_thread, w);
+    w->conns =
+        w->loop != NULL ? conns_new(w->loop, all->config, all->workers_count, &handler) : NULL;
+    if (!opened || w->conns == NULL || w->requests == NULL || w->replies == NULL) {
         return false;
     }
-    p->limit = conns_max(p->conns);
+    w->limit = conns_max(w->conns);
     if (all->threads) {
-        ev_embed_init(&p->embed, NULL, p->loop);
-        ev_embed_start(all->loop, &p->embed);
+        ev_embed_init(&w->embed, NULL, w->loop);
+        ev_embed_start(all->loop, &w->embed);
     }
     return true;
 }
@@ -389,19 +387,19 @@ struct clients *clients_new(struct ev_loop *loop, const struct config *config,
     all->config = config;
     all->handler = *handler;
     all->threads = config->io_threads > 0;
-    all->parts_count = all->threads ? config->io_threads : 1;
-    bool opened = bell_open(&all->news);
+    all->workers_count = all->threads ? config->io_threads : 1;
+    bool opened = wakeup_open(&all->news);
     ev_timer_init(&all->sweep, on_sweep, CONN_SWEEP_MS / 1000.0, CONN_SWEEP_MS / 1000.0);
     all->sweep.data = all;
     if (all->threads) {
-        bell_start(&all->news, loop);
+        wakeup_start(&all->news, loop);
         ev_timer_start(loop, &all->sweep);
     }
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        struct part *p = &all->parts[i];
-        p->all = all;
-        p->index = i;
-        opened = opened && open_part(all, p);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        struct worker *w = &all->workers[i];
+        w->all = all;
+        w->index = i;
+        opened = opened && open_worker(all, w);
     }
     if (!opened) {
         const int error = errno;
@@ -409,33 +407,33 @@ struct clients *clients_new(struct ev_loop *loop, const struct config *config,
         errno = error;
         return NULL;
     }
-    all->batches = conns_use_batches(all->parts[0].conns);
+    all->batches = conns_use_batches(all->workers[0].conns);
     return all;
 }
 
 void clients_end_threads(struct clients *all)
 {
-    all->keep_home = true;
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        if (all->parts[i].away) {
-            part_recall(&all->parts[i]);
+    all->threads_ended = true;
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        if (all->workers[i].threaded) {
+            worker_stop_thread(&all->workers[i]);
         }
     }
 }
 
-static void close_part(struct part *p)
+static void close_worker(struct worker *w)
 {
-    if (p->away) {
-        part_join(p);
-        conns_flush(p->conns);
+    if (w->threaded) {
+        worker_join_thread(w);
+        conns_flush(w->conns);
     }
-    conns_free(p->conns);
-    bell_close(&p->wake);
-    channel_free(p->requests);
-    channel_free(p->replies);
-    if (p->all->threads && p->loop != NULL) {
-        ev_embed_stop(p->all->loop, &p->embed);
-        ev_loop_destroy(p->loop);
+    conns_free(w->conns);
+    wakeup_close(&w->wake);
+    channel_free(w->requests);
+    channel_free(w->replies);
+    if (w->all->threads && w->loop != NULL) {
+        ev_embed_stop(w->all->loop, &w->embed);
+        ev_loop_destroy(w->loop);
     }
 }
 
@@ -445,12 +443,12 @@ void clients_free(struct clients *all)
         return;
     }
     clients_end_threads(all);
-    for (uint32_t i = 0; i < all->parts_count; i++) {
-        close_part(&all->parts[i]);
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        close_worker(&all->workers[i]);
     }
     identities_free(&all->identities);
-    bell_stop(&all->news, all->loop);
-    bell_close(&all->news);
+    wakeup_stop(&all->news, all->loop);
+    wakeup_close(&all->news);
     ev_timer_stop(all->loop, &all->sweep);
     free(all);
 }

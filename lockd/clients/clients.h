@@ -3,8 +3,8 @@
  * clients.h -- all client connections, and the threads that serve them.
  *
  *     few busy clients:    loop <--> connections
- *     many:                loop <--> thread <--> its part of the connections
- *                               <--> thread <--> its part of the connections
+ *     many:                loop <--> thread <--> its share of the connections
+ *                               <--> thread <--> its share of the connections
  *
  * Reading, parsing, printing and writing take several times as long as what the service does
  * for a request.  So when clients keep a processor busy, threads take over their connections,
@@ -12,8 +12,8 @@
  * the loop serves all connections itself again, because passing a request to another thread
  * takes time.
  *
- * A connection stays in its part.  Replies and events reach it in the order in which the loop
- * sends them.
+ * A *worker* is a share of the connections, with a thread or without.  A connection stays with its
+ * worker.  Replies and events reach it in the order in which the loop sends them.
  *
  * All functions must be called on the loop's thread.
  */
@@ -30,16 +30,17 @@ enum {
     /* Replies and events that a thread has yet to take.  Above this, the loop waits for it. */
     CLIENTS_REPLIES_BYTES = 4 * 1024 * 1024,
     CLIENTS_WAIT_US = 50,
-    /* New connections that a full part's thread has yet to take.  Each has a descriptor, and
-     * only the thread makes room for it. */
+    /* New connections that a full worker's thread has yet to take.  Each has a descriptor, and only
+     * the thread makes room for it. */
     CLIENTS_ACCEPTS_MAX = 4,
-    /* With so many active clients, turns are delayed: see clients_gather(). */
+    /* With this many active clients, turns are delayed: see clients_gather(). */
     CLIENTS_CROWD = 50,
     CLIENTS_GATHER_US = 4,        /* Delay between turns for each active client. */
     CLIENTS_GATHER_MAX_US = 1000, /* The longest delay between turns. */
     CLIENTS_BALANCE_MS = 100, /* Interval for comparing the load with the following limits. */
-    CLIENTS_HOME_MS = 1000,   /* Threads end when there was little to do for so long. */
-    CLIENTS_TICK_MS = 20,     /* A thread tells at least this often up to when it has read. */
+    CLIENTS_IDLE_MS = 1000,   /* Threads end when there was little to do for this long. */
+    /* A thread reports at least this often up to what time it has read its input. */
+    CLIENTS_TICK_MS = 20,
 };
 
 struct clients;
@@ -62,7 +63,8 @@ bool clients_are_crowd(const struct clients *all);
 uint32_t clients_port(uint64_t client);
 const char *clients_port_principal(const struct clients *all, uint64_t client);
 
-/* That by which the client has identified itself, or else its port's.  "": none. */
+/* Returns the principal as which the client has identified itself, or else its port's.  "":
+ * none. */
 const char *clients_principal(const struct clients *all, uint64_t client);
 struct identities *clients_identities(struct clients *all);
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * thread.c -- the thread that serves a part of the connections.
+ * thread.c -- the thread that serves a worker's connections.
  *
  *     poll --> callbacks
  *      ^           |
  *      '-- on_prepare: replies from the loop, send, read, requests to the loop
  *
- * It runs the part's own event loop, and exists only while clients are busy.
+ * It runs the worker's own event loop, and exists only while clients are busy.
  */
 #include "lockd/clients/internal.h"
 
@@ -22,41 +22,43 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
                        const struct wire_request *request)
 {
     (void)now_ms;
-    struct part *p = context;
-    put_message(p->requests, CLIENTS_REQUEST, client, tag);
-    parcel_put_request(p->requests, request);
-    p->tells = true;
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_REQUEST, client)->tag = tag;
+    parcel_put_request(w->requests, request);
+    w->has_news = true;
 }
 
 static void on_gone(void *context, uint64_t client)
 {
-    struct part *p = context;
-    put_message(p->requests, CLIENTS_GONE, client, 0);
-    p->tells = true;
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_GONE, client);
+    w->has_news = true;
 }
 
 static void on_identified(void *context, uint64_t client, const struct certified *who)
 {
-    struct part *p = context;
-    put_message(p->requests, CLIENTS_IDENTIFIED, client, 0);
-    struct certified *copy = channel_add(p->requests, sizeof *copy);
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_IDENTIFIED, client);
+    struct certified *copy = channel_add(w->requests, sizeof *copy);
     *copy = *who;
-    p->tells = true;
+    w->has_news = true;
 }
 
 static void on_refused(void *context, uint64_t client, enum operation method,
                        enum wire_error error)
 {
-    struct part *p = context;
-    put_message(p->requests, CLIENTS_REFUSED, client, (uint64_t)method << 32 | error);
-    p->tells = true;
+    struct worker *w = context;
+    struct worker_message *message = put_message(w->requests, CLIENTS_REFUSED, client);
+    message->refused.method = method;
+    message->refused.error = error;
+    w->has_news = true;
 }
 
 static void on_slow(void *context, uint64_t client, bool slow)
 {
-    struct part *p = context;
-    put_message(p->requests, CLIENTS_SLOW, client, slow);
-    p->tells = true;
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_SLOW, client)->slow = slow;
+    w->has_news = true;
 }
 
 /* ---------------------------------------------------------------------- turns */
@@ -66,126 +68,126 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
     (void)events;
-    struct part *p = timer->data;
-    p->tells = true;
+    struct worker *w = timer->data;
+    w->has_news = true;
 }
 
-static bool is_full(const struct part *p)
+static bool is_full(const struct worker *w)
 {
-    return channel_unread(p->requests) > CLIENTS_REQUESTS_BYTES;
+    return channel_unread(w->requests) > CLIENTS_REQUESTS_BYTES;
 }
 
-static void read_requests(struct part *p)
+static void read_requests(struct worker *w)
 {
-    atomic_store(&p->full, is_full(p));
+    atomic_store(&w->full, is_full(w));
     /* Asked again, because the loop may have taken them before it could see `full`. */
-    conns_pause(p->conns, is_full(p));
-    conns_read(p->conns);
-    conns_resume(p->conns);
+    conns_pause(w->conns, is_full(w));
+    conns_read(w->conns);
+    conns_resume(w->conns);
 }
 
-static void tell_turned(struct part *p)
+static void tell_turned(struct worker *w)
 {
-    put_message(p->requests, CLIENTS_TURNED, 0, conns_heard_ms(p->conns));
-    channel_send(p->requests);
-    p->tells = false;
+    put_message(w->requests, CLIENTS_TURNED, /* client= */ 0)->heard_ms = conns_heard_ms(w->conns);
+    channel_send(w->requests);
+    w->has_news = false;
 }
 
 static void on_prepare(struct ev_loop *loop, ev_prepare *prepare, int events)
 {
     (void)events;
-    struct part *p = prepare->data;
-    part_take_replies(p);
-    conns_flush(p->conns);
-    read_requests(p);
+    struct worker *w = prepare->data;
+    worker_take_replies(w);
+    conns_flush(w->conns);
+    read_requests(w);
     const uint64_t now_ms = clock_boottime_ms();
-    if (p->tells) {
-        tell_turned(p);
+    if (w->has_news) {
+        tell_turned(w);
     }
-    conns_flush(p->conns); /* Reading has printed refusals. */
-    if (conns_has_deferred(p->conns)) {
-        bell_ring(&p->wake); /* The next turn begins at once. */
+    conns_flush(w->conns); /* Reading has printed refusals. */
+    if (conns_has_deferred(w->conns)) {
+        wakeup_signal(&w->wake); /* The next turn begins at once. */
         clients_gather(loop, 0);
     } else {
-        clients_gather(loop, conns_active_clients(p->conns, now_ms));
+        clients_gather(loop, conns_active_clients(w->conns, now_ms));
     }
-    conns_polling(p->conns, now_ms);
-    if (atomic_load(&p->recalled)) {
+    conns_polling(w->conns, now_ms);
+    if (atomic_load(&w->stop_requested)) {
         ev_break(loop, EVBREAK_ALL);
     }
 }
 
 static void *run(void *argument)
 {
-    struct part *p = argument;
+    struct worker *w = argument;
     char name[16];
-    snprintf(name, sizeof name, "lockd-io-%u", p->index + 1);
+    snprintf(name, sizeof name, "lockd-io-%u", w->index + 1);
     pthread_setname_np(pthread_self(), name);
-    conns_adopt(p->conns,
+    conns_adopt(w->conns,
                 &(struct conns_handler){.request = on_request,
                                         .forget = on_gone,
                                         .identified = on_identified,
                                         .refused = on_refused,
                                         .slow = on_slow,
-                                        .context = p});
-    ev_run(p->loop, /* flags= */ 0);
-    channel_send(p->requests);
-    atomic_store(&p->ended, true);
-    bell_ring(&p->all->news);
+                                        .context = w});
+    ev_run(w->loop, /* flags= */ 0);
+    channel_send(w->requests);
+    atomic_store(&w->ended, true);
+    wakeup_signal(&w->all->news);
     return NULL;
 }
 
 /* ----------------------------------------------------------- the loop's side */
 
-static void stop_watchers(struct part *p)
+static void stop_watchers(struct worker *w)
 {
-    ev_prepare_stop(p->loop, &p->prepare);
-    bell_stop(&p->wake, p->loop);
-    ev_timer_stop(p->loop, &p->tick);
+    ev_prepare_stop(w->loop, &w->prepare);
+    wakeup_stop(&w->wake, w->loop);
+    ev_timer_stop(w->loop, &w->tick);
 }
 
-bool part_lend(struct part *p)
+bool worker_start_thread(struct worker *w)
 {
     sigset_t all, before;
-    ev_embed_stop(p->all->loop, &p->embed);
-    ev_prepare_init(&p->prepare, on_prepare);
-    ev_timer_init(&p->tick, on_tick, CLIENTS_TICK_MS / 1000.0, CLIENTS_TICK_MS / 1000.0);
-    p->prepare.data = p->tick.data = p;
-    ev_now_update(p->loop);
-    ev_prepare_start(p->loop, &p->prepare);
-    bell_start(&p->wake, p->loop);
-    ev_timer_start(p->loop, &p->tick);
-    atomic_store(&p->recalled, false);
-    atomic_store(&p->ended, false);
-    p->heard_ms = conns_heard_ms(p->conns);
-    p->cpu_ns = 0;
-    p->has_more = false;
+    ev_embed_stop(w->all->loop, &w->embed);
+    ev_prepare_init(&w->prepare, on_prepare);
+    ev_timer_init(&w->tick, on_tick, CLIENTS_TICK_MS / 1000.0, CLIENTS_TICK_MS / 1000.0);
+    w->prepare.data = w->tick.data = w;
+    ev_now_update(w->loop);
+    ev_prepare_start(w->loop, &w->prepare);
+    wakeup_start(&w->wake, w->loop);
+    ev_timer_start(w->loop, &w->tick);
+    atomic_store(&w->stop_requested, false);
+    atomic_store(&w->ended, false);
+    w->heard_ms = conns_heard_ms(w->conns);
+    w->cpu_ns = 0;
+    w->has_more = false;
     sigfillset(&all); /* The loop's thread handles signals. */
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    p->away = pthread_create(&p->thread, NULL, run, p) == 0;
+    w->threaded = pthread_create(&w->thread, NULL, run, w) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (!p->away) {
-        stop_watchers(p);
-        ev_embed_start(p->all->loop, &p->embed);
+    if (!w->threaded) {
+        stop_watchers(w);
+        ev_embed_start(w->all->loop, &w->embed);
     }
-    return p->away;
+    return w->threaded;
 }
 
-void part_recall(struct part *p)
+void worker_stop_thread(struct worker *w)
 {
-    atomic_store(&p->recalled, true);
-    bell_ring(&p->wake);
+    atomic_store(&w->stop_requested, true);
+    wakeup_signal(&w->wake);
 }
 
-void part_join(struct part *p)
+void worker_join_thread(struct worker *w)
 {
-    pthread_join(p->thread, NULL);
-    stop_watchers(p);
-    const struct conns_handler handler = part_home_handler(p);
-    conns_adopt(p->conns, &handler);
-    channel_send(p->replies);
-    part_take_replies(p);
-    p->away = false;
-    conns_pause(p->conns, p->all->paused);
-    ev_embed_start(p->all->loop, &p->embed);
+    pthread_join(w->thread, NULL);
+    stop_watchers(w);
+    const struct conns_handler handler = worker_inline_handler(w);
+    conns_adopt(w->conns, &handler);
+    channel_send(w->replies);
+    worker_take_replies(w);
+    w->threaded = false;
+    conns_pause(w->conns, w->all->paused);
+    ev_embed_start(w->all->loop, &w->embed);
 }

@@ -2,20 +2,20 @@
  *
  * internal.h -- shared by the files of the event loop.
  *
- *     loop.c         ports, signals, and the turns of the loop
- *     report.c  passes the writer's reports to the service
- *     memory.c  tells the service when memory is low
- *     output.c  carries out what the service decides
- *     poll.c    polls instead of sleeping while a small write is under way
- *     log.c     logs what the service reports
- *     limits.c  refuses requests beyond the limits of principals
- *     tls.c     certificates, and warnings about connections
- *     identity.c who a client is
- *     cells.c   messages to and from the other cells of a group
- *     http.c    what the HTTP port answers
- *     page.c    the operator's page
- *     metrics.c what /metrics shows
- *     notify.c  reports to the service manager
+ *     loop.c      ports, signals, and the turns of the loop
+ *     report.c    passes the writer's reports to the service
+ *     memory.c    tells the service when memory is low
+ *     output.c    carries out what the service decides
+ *     poll.c      polls instead of sleeping while a small write is under way
+ *     log.c       logs what the service reports
+ *     limits.c    refuses requests beyond the limits of principals
+ *     tls.c       certificates, and warnings about connections
+ *     identity.c  who a client is
+ *     cells.c     messages to and from the other cells of a group
+ *     http.c      what the HTTP port answers
+ *     page.c      the operator's page
+ *     metrics.c   what /metrics shows
+ *     notify.c    reports to the service manager
  */
 #ifndef LOCKD_LOOP_INTERNAL_H
 #define LOCKD_LOOP_INTERNAL_H

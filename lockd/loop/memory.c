@@ -5,7 +5,7 @@
 #include "lockd/loop/internal.h"
 
 #include "lockd/os/headroom.h"
-#include "lockd/os/heap.h"
+#include "lockd/os/large_pages.h"
 #include "lockd/os/trace.h"
 
 enum {
@@ -33,12 +33,12 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
     if (now_ms < l->memory_ms + CHECK_MS && state < l->memory_next) {
         return;
     }
-    heap_use_large_pages();
+    large_pages_grow_heap();
     const uint64_t configured = (uint64_t)l->config->memory_limit_mib << 20;
     struct headroom h = headroom_read("", configured);
     const uint64_t reserve = headroom_reserve(h.limit);
     if (loop_is_short(l, PAXOS_MEMORY_LOW, h.free, reserve) && has_shrunk(l, state, reserve)) {
-        heap_trim();
+        large_pages_trim_heap();
         h = headroom_read("", configured);
     }
     l->headroom = h;

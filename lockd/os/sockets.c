@@ -4,7 +4,7 @@
  */
 #include "lockd/os/sockets.h"
 
-#include "lockd/os/ring.h"
+#include "lockd/os/uring.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -13,7 +13,7 @@
 enum { BATCH_MIN = 3 }; /* Fewer calls are cheaper one by one. */
 
 struct sockets {
-    struct ring *ring;                   /* NULL: each call is made by itself. */
+    struct uring *uring;                   /* NULL: each call is made by itself. */
     struct msghdr messages[SOCKETS_MAX]; /* For the calls in progress. */
 };
 
@@ -21,7 +21,7 @@ struct sockets *sockets_new(bool together)
 {
     struct sockets *s = calloc(1, sizeof *s);
     if (s != NULL && together) {
-        s->ring = ring_new();
+        s->uring = uring_new();
     }
     return s;
 }
@@ -29,14 +29,14 @@ struct sockets *sockets_new(bool together)
 void sockets_free(struct sockets *s)
 {
     if (s != NULL) {
-        ring_free(s->ring);
+        uring_free(s->uring);
     }
     free(s);
 }
 
 bool sockets_batched(const struct sockets *s)
 {
-    return s->ring != NULL;
+    return s->uring != NULL;
 }
 
 static ssize_t result_of(ssize_t moved)
@@ -47,8 +47,8 @@ static ssize_t result_of(ssize_t moved)
 void sockets_receive(struct sockets *s, struct socket_call *calls, uint32_t count)
 {
     assert(count <= SOCKETS_MAX);
-    if (s->ring != NULL && count >= BATCH_MIN) {
-        ring_receive(s->ring, calls, count);
+    if (s->uring != NULL && count >= BATCH_MIN) {
+        uring_receive(s->uring, calls, count);
         return;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -68,8 +68,8 @@ void sockets_send(struct sockets *s, struct socket_call *calls, uint32_t count)
         s->messages[i] = (struct msghdr){.msg_iov = calls[i].vectors,
                                          .msg_iovlen = (uint16_t)calls[i].vectors_count};
     }
-    if (s->ring != NULL && count >= BATCH_MIN) {
-        ring_send(s->ring, calls, count, s->messages, flags);
+    if (s->uring != NULL && count >= BATCH_MIN) {
+        uring_send(s->uring, calls, count, s->messages, flags);
         return;
     }
     for (uint32_t i = 0; i < count; i++) {

@@ -7,7 +7,7 @@
 #include "lockd/os/certificates.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/recent.h"
-#include "lockd/os/shaker.h"
+#include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
 #include "paxos/codec.h"
 
@@ -27,7 +27,7 @@ struct inbound {
     int fd;            /* -1: closed, to be freed. */
     bool begun;        /* Its first byte has shown whether it uses TLS. */
     struct tls_stream *tls; /* NULL: it doesn't. */
-    struct shaker_step *step; /* Not NULL: only another thread may use `tls`. */
+    struct handshake_step *step; /* Not NULL: only another thread may use `tls`. */
     paxos_id peer;     /* 0: no hello yet, or replaced by a newer connection. */
     char from[ADDRESS_MAX];
     uint8_t *data;
@@ -42,7 +42,7 @@ struct inbounds {
     struct recent refused;
     char cell[STORE_CELL_MAX];
     bool tls_only;
-    struct shaker *shaker; /* NULL: there was no connection with TLS. */
+    struct handshake_thread *handshake_thread; /* NULL: there was no connection with TLS. */
     char *sealed; /* Encrypted input, and behind it its content. */
     struct paxos_decoded decoded; /* Too large for a stack frame in a hot path. */
 };
@@ -119,7 +119,7 @@ static void free_inbound(struct inbound *in)
     DL_DELETE(all->list, in);
     all->count--;
     if (in->step != NULL) {
-        shaker_abandon(in->step);
+        handshake_abandon(in->step);
     } else {
         tls_stream_free(in->tls);
     }
@@ -323,7 +323,7 @@ static void take_sealed(struct inbound *in, size_t size)
         on_decrypted(in, content, tls_stream_receive(in->tls, all->sealed, size, content));
         return;
     }
-    in->step = shaker_begin(all->shaker, in->tls, all->sealed, size, in);
+    in->step = handshake_begin(all->handshake_thread, in->tls, all->sealed, size, in);
     if (in->step == NULL) {
         end_inbound(in, TRACE_WARN, "out of memory");
     } else {
@@ -374,10 +374,10 @@ static void begin(struct inbound *in)
         refuse_stranger(in, "this replica has no \"peer_tls\", so it doesn't speak TLS");
         return;
     }
-    if (all->shaker == NULL) {
-        all->shaker = shaker_new(all->loop, on_step);
+    if (all->handshake_thread == NULL) {
+        all->handshake_thread = handshake_thread_new(all->loop, on_step);
     }
-    in->tls = all->shaker != NULL ? tls_stream_accept(context) : NULL;
+    in->tls = all->handshake_thread != NULL ? tls_stream_accept(context) : NULL;
     if (in->tls == NULL) {
         end_inbound(in, TRACE_WARN, "out of memory or descriptors");
     }
@@ -394,7 +394,7 @@ static void on_readable(struct ev_loop *loop, ev_io *io, int events)
     if (in->fd >= 0 && in->tls != NULL) {
         const bool shaking = tls_stream_state(in->tls) == TLS_SHAKING;
         const size_t got = receive(in, in->all->sealed,
-                                   shaking ? (size_t)SHAKER_BYTES_MAX : INBOUND_READ_SIZE);
+                                   shaking ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE);
         if (got > 0) {
             take_sealed(in, got);
         }
@@ -465,7 +465,7 @@ void inbounds_free(struct inbounds *all)
         in->peer = 0;
         free_inbound(in);
     }
-    shaker_free(all->shaker);
+    handshake_thread_free(all->handshake_thread);
     free(all->sealed);
     free(all);
 }

@@ -7,7 +7,7 @@
  *     init.c      makes a new store
  *     wal.c       tells damage in the WAL from a torn tail
  *     sqlite.c    opens, maintains and closes
- *     checkpoint.c  orders commits, checkpoints and the clean stop
+ *     wal_checkpoint.c  orders commits, checkpoints and the clean stop
  *     witness.c   detects at a start that commits are missing
  *     watch.c     detects that the files change under a running replica
  *     pages.c     reads rows without SQLite
@@ -368,14 +368,14 @@ enum store_rc store_fail_incomplete(struct store *store);
  * out of memory. */
 uint8_t *store_scratch(struct store *store, size_t size);
 
-/* ------------------------------------------------------------ checkpoint.c */
+/* ------------------------------------------------------------ wal_checkpoint.c */
 
 /* Call after a commit, before it is reported as durable.  A failure is final. */
 enum store_rc store_confirm(struct store *store);
 
 /* Copies the whole WAL into the file and syncs that.  With `truncate`, the WAL is then
  * truncated to 0 bytes.  The next commit must be that of a stamp. */
-enum store_rc store_checkpoint(struct store *store, bool truncate);
+enum store_rc store_wal_checkpoint(struct store *store, bool truncate);
 
 /* Adds store->stamp to the first transaction of a WAL, and commits that. */
 enum store_rc store_commit_stamp(struct store *store);

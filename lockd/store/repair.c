@@ -114,7 +114,7 @@ static bool has_lost_pages(struct store *store)
 {
     sqlite3_stmt *stmt = NULL;
     int step = SQLITE_ERROR;
-    bool lost = store_checkpoint(store, /* truncate= */ true) != STORE_OK ||
+    bool lost = store_wal_checkpoint(store, /* truncate= */ true) != STORE_OK ||
                 sqlite3_prepare_v2(store->db, "PRAGMA quick_check(1000000)", -1, &stmt, NULL) !=
                     SQLITE_OK;
     while (!lost && (step = sqlite3_step(stmt)) == SQLITE_ROW) {

@@ -259,7 +259,7 @@ static enum store_rc begin_serving(struct store *store)
     }
     store_read_ahead(store, false);
     if (rc == STORE_OK) {
-        rc = store_checkpoint(store, /* truncate= */ true);
+        rc = store_wal_checkpoint(store, /* truncate= */ true);
     }
     if (rc == STORE_OK) {
         struct store_boot boot;

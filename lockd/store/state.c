@@ -38,7 +38,7 @@ static enum store_rc put_state(void *context, struct store *store)
 enum store_rc store_replace(struct store *old, const struct store_content *content)
 {
     enum store_rc rc =
-        old->survey != NULL ? STORE_OK : store_checkpoint(old, /* truncate= */ true);
+        old->survey != NULL ? STORE_OK : store_wal_checkpoint(old, /* truncate= */ true);
     if (rc != STORE_OK) {
         return rc;
     }

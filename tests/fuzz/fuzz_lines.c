@@ -116,7 +116,7 @@ static void open_once(void)
         const struct conns_handler handler = {
             .request = on_request, .forget = on_forget, .slow = on_slow};
         loop = ev_loop_new(EVFLAG_AUTO);
-        conns = conns_new(loop, &config, /* parts= */ 1, &handler);
+        conns = conns_new(loop, &config, /* workers= */ 1, &handler);
         assert(loop != NULL && conns != NULL);
     }
 }

@@ -19,7 +19,7 @@ foreach unit : [
     'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
   ['lockd/config', shell_lib, ['config', 'other_cells']],
-  ['lockd/os', shell_lib, ['channel', 'headroom', 'heap', 'polling', 'shell', 'sockets']],
+  ['lockd/os', shell_lib, ['channel', 'headroom', 'large_pages', 'polling', 'shell', 'sockets']],
   ['lockd/cells', shell_lib, ['routes']],
   ['lockd/clients', shell_lib, ['clients', 'conn', 'conn_window', 'parcel']],
   ['lockd/gateway', shell_lib, ['gateway', 'group', 'member', 'reads', 'txn', 'watch']],
@@ -87,7 +87,7 @@ foreach unit : [['libclient/shared/tls', 'tls', tls_lib],
                 ['libclient/shared/tls', 'renewal', tls_lib],
                 ['libclient/shared/tls', 'secret', shell_lib],
                 ['lockd/clients', 'conn_tls', shell_lib],
-                ['lockd/os', 'shaker', shell_lib]]
+                ['lockd/os', 'handshake_thread', shell_lib]]
   test(unit[0] / unit[1],
        executable('test_' + (unit[0] / unit[1]).underscorify(), unit[0] / 'test_' + unit[1] + '.c',
                   '../../tools/lockctl/commands/cert/certificate.c',

@@ -60,7 +60,7 @@ declare -A THREAD_TESTS=(
     [lockd/os/certificates.c]='tls'
     [lockd/os/last_backup.c]='backups'
     [lockd/audit/writer.c]='audit'
-    [lockd/os/shaker.c]='tls'
+    [lockd/os/handshake_thread.c]='tls'
     [lockd/clients/thread.c]='identity limits hostile_watch http span_links'
     [lockd/store/writer.c]='backup_levels'
     [tools/lockctl/commands/top/feed.c]='top'
@@ -82,7 +82,8 @@ threads() {
         tests+=("process-${test%.py}")
     done
     # ThreadSanitizer doesn't support threads in the child of a program with threads.
-    mapfile -t units < <(git grep -lE 'pthread_create|io_threads|/(server|writer|shaker)\.h' -- \
+    mapfile -t units < <(git grep -lE \
+        'pthread_create|io_threads|/(server|writer|handshake_thread)\.h' -- \
         'tests/unit/*/test_*.c' ':!*/test_fork.c' |
         sed -E 's|\.c$||; s|store/test_|store/test_store_|; /\/store\//b
                 s|^tests/unit/||; s|test_||; s|/|_|g; s|^|tests/unit/test_|')

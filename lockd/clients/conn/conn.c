@@ -6,7 +6,7 @@
 
 #include "lockd/os/clock.h"
 #include "lockd/os/memory.h"
-#include "lockd/os/shaker.h"
+#include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
 #include "paxos/base/min_max.h"
 
@@ -187,7 +187,7 @@ static uint32_t clients_max(const struct config *config)
     return left < config->clients_max ? (uint32_t)left : config->clients_max;
 }
 
-struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint32_t parts,
+struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint32_t workers,
                         const struct conns_handler *handler)
 {
     struct conns *all = calloc(1, sizeof *all);
@@ -196,8 +196,8 @@ struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint3
     }
     all->loop = loop;
     all->config = config;
-    all->clients_max = (clients_max(config) + parts - 1) / parts;
-    all->buffered_max = config->buffered_max / parts;
+    all->clients_max = (clients_max(config) + workers - 1) / workers;
+    all->buffered_max = config->buffered_max / workers;
     all->handler = *handler;
     all->turn = 1;
     all->tags = tags_new();
@@ -243,7 +243,7 @@ void conns_free(struct conns *all)
         conn_kill(c, "shutdown");
     }
     free_closed(all);
-    shaker_free(all->shaker);
+    handshake_thread_free(all->handshake_thread);
     for (uint32_t i = 0; i < CONN_PORTS_MAX; i++) {
         tls_context_release(all->revoking[i]);
     }

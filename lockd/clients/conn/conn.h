@@ -14,7 +14,7 @@
  *     output_max_bytes of unsent output   closed
  *     half a line for line_deadline_ms    closed
  *     a TLS handshake as long             closed
- *     CONN_SHAKING_MAX TLS handshakes     further ones wait; if the oldest client has been
+ *     CONN_HANDSHAKES_MAX TLS handshakes     further ones wait; if the oldest client has been
  *                                         silent for CONN_STALLED_MS, it is closed
  *     no traffic for idle_deadline_ms     closed if no request is outstanding; after sessions
  *                                         or watches not before CONN_SESSION_IDLE_MS
@@ -85,7 +85,7 @@ enum {
     CONN_SWEEP_MS = 500,      /* Interval between checks of the deadlines. */
     CONN_ACTIVE_MS = 10,      /* Interval in which conns_active_clients() counts clients. */
     CONN_PORTS_MAX = 16,
-    CONN_SHAKING_MAX = 1024,  /* TLS handshakes that wait for their clients, in each part. */
+    CONN_HANDSHAKES_MAX = 1024,  /* TLS handshakes that wait for their clients, per worker. */
     CONN_STALLED_MS = 1000,   /* See above. */
     /* An acquire is refused when its connection has this many patient requests. */
     CONN_WAITING_MAX = 16 * 1024,
@@ -118,9 +118,9 @@ struct conns_handler {
     void *context;
 };
 
-/* Creates one of `parts` equal parts of all connections, with its share of their limits.  One
+/* Creates the connections of one of `workers` workers, with its share of their limits.  One
  * thread at a time handles it.  Borrows the configuration.  NULL: out of memory. */
-struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint32_t parts,
+struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint32_t workers,
                         const struct conns_handler *handler);
 void conns_free(struct conns *all); /* Closes all connections.  Takes NULL. */
 

@@ -70,7 +70,7 @@ struct conn {
     enum conn_state state;
     struct tls_context *tls_context; /* With TLS: for the stream, before there is one. */
     struct tls_stream *tls;          /* NULL: plain, or the handshake has not begun. */
-    struct shaker_step *step;        /* Not NULL: only another thread may use `tls`. */
+    struct handshake_step *step;        /* Not NULL: only another thread may use `tls`. */
     size_t sealed;                   /* Unsent bytes of the stream's output. */
     bool dirty, held, no_request; /* Whether it is in these lists. */
     bool queued, awaited;         /* The same for conns.shaking and conns.awaited. */
@@ -120,7 +120,7 @@ struct conns {
     uint32_t awaited_count;
     struct recent refused; /* Failed handshakes. */
     struct tls_context *revoking[CONN_PORTS_MAX]; /* See conns_revoke(); or NULL. */
-    struct shaker *shaker; /* NULL, like `content`. */
+    struct handshake_thread *handshake_thread; /* NULL, like `content`. */
     char *content;       /* For decrypted input; NULL: there was no connection with TLS. */
     uint32_t clients_max;         /* As configured, or fewer if descriptors are scarce. */
     uint64_t buffered_max;        /* Bytes in the buffers of all connections. */

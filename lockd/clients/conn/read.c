@@ -277,7 +277,7 @@ void conn_on_readable(struct ev_loop *loop, ev_io *io, int events)
     struct conns *all = c->all;
     all->readable++;
     if (c->ready) {
-        return; /* The sweep of a part polls its loop a second time before the turn. */
+        return; /* The sweep of a worker polls its loop a second time before the turn. */
     }
     if (c->state == CONN_SHAKING) {
         conn_tls_queue(c);

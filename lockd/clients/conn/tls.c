@@ -16,7 +16,7 @@
 
 #include "lockd/os/certificates.h"
 #include "lockd/os/clock.h"
-#include "lockd/os/shaker.h"
+#include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
 
 #include <assert.h>
@@ -77,7 +77,7 @@ static bool has_stalled(const struct conn *c, uint64_t now_ms)
 static bool can_continue(const struct conns *all, uint64_t now_ms)
 {
     return all->shaking != NULL &&
-           (all->shaking->tls != NULL || all->awaited_count < CONN_SHAKING_MAX ||
+           (all->shaking->tls != NULL || all->awaited_count < CONN_HANDSHAKES_MAX ||
             has_stalled(all->awaited, now_ms));
 }
 
@@ -91,20 +91,20 @@ bool conn_tls_begin(struct conn *c, struct tls_context *context, uint64_t now_ms
     if (all->content == NULL) {
         all->content = malloc(CONN_READ_SIZE + TLS_HELD_MAX);
     }
-    if (all->shaker == NULL) {
-        all->shaker = shaker_new(all->loop, on_step);
+    if (all->handshake_thread == NULL) {
+        all->handshake_thread = handshake_thread_new(all->loop, on_step);
     }
     c->tls_context = context;
     c->state = CONN_SHAKING;
     c->line_ms = now_ms;
-    return all->content != NULL && all->shaker != NULL;
+    return all->content != NULL && all->handshake_thread != NULL;
 }
 
 void conn_tls_free(struct conn *c)
 {
     leave_queue(c);
     if (c->step != NULL) {
-        shaker_abandon(c->step);
+        handshake_abandon(c->step);
         c->step = NULL;
         c->tls = NULL;
     }
@@ -217,7 +217,7 @@ static bool has_left(const struct conn *c)
 static void continue_handshake(struct conn *c, uint64_t now_ms)
 {
     struct conns *all = c->all;
-    const ssize_t got = recv(c->fd, all->read_buffer, SHAKER_BYTES_MAX, MSG_DONTWAIT);
+    const ssize_t got = recv(c->fd, all->read_buffer, HANDSHAKE_STEP_BYTES_MAX, MSG_DONTWAIT);
     if (got <= 0 && (got == 0 || (errno != EAGAIN && errno != EINTR))) {
         conn_kill(c, got == 0 ? "end of input" : strerror(errno));
         return;
@@ -249,7 +249,7 @@ static void continue_handshake(struct conn *c, uint64_t now_ms)
         }
     }
     if (c->tls != NULL) {
-        c->step = shaker_begin(all->shaker, c->tls, all->read_buffer, (size_t)got, c);
+        c->step = handshake_begin(all->handshake_thread, c->tls, all->read_buffer, (size_t)got, c);
     }
     if (c->step == NULL) {
         conn_kill(c, "out of memory");
@@ -279,9 +279,10 @@ static void on_step(void *owner, const void *content, size_t size)
 void conns_shake_hands(struct conns *all)
 {
     const uint64_t now_ms = all->shaking == NULL ? 0 : clock_boottime_ms();
-    while (can_continue(all, now_ms) && shaker_count(all->shaker) < STEPS_MAX) {
+    while (can_continue(all, now_ms) &&
+           handshake_steps_pending(all->handshake_thread) < STEPS_MAX) {
         struct conn *c = all->shaking;
-        if (c->tls == NULL && all->awaited_count >= CONN_SHAKING_MAX) {
+        if (c->tls == NULL && all->awaited_count >= CONN_HANDSHAKES_MAX) {
             conn_kill(all->awaited, "its handshake stalls, and others need its place");
         }
         leave_queue(c);
@@ -322,13 +323,13 @@ static bool seal_output(struct conn *c)
     const char *from = all->read_buffer;
     for (size_t i = 0; i < count && size < SEAL_MAX; i++) {
         const size_t room = SEAL_MAX - size;
-        const size_t part = vectors[i].iov_len < room ? vectors[i].iov_len : room;
+        const size_t taken = vectors[i].iov_len < room ? vectors[i].iov_len : room;
         if (count == 1) {
             from = vectors[i].iov_base;
         } else {
-            memcpy(all->read_buffer + size, vectors[i].iov_base, part);
+            memcpy(all->read_buffer + size, vectors[i].iov_base, taken);
         }
-        size += part;
+        size += taken;
     }
     if (size > 0 && !tls_stream_send(c->tls, from, size)) {
         return false;

@@ -125,7 +125,7 @@ static int open_as(void **state, bool io_uring)
     const struct conns_handler handler = {
         .request = on_request, .forget = on_forget, .slow = on_slow, .context = w};
     w->last = CLIENTS;
-    w->conns = conns_new(w->loop, &w->config, /* parts= */ 1, &handler);
+    w->conns = conns_new(w->loop, &w->config, /* workers= */ 1, &handler);
     for (int i = 0; i < CLIENTS; i++) {
         int pair[2];
         if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) != 0) {
@@ -625,7 +625,7 @@ static void a_flood_does_not_stop_what_is_heard(void **state)
     assert_int_equal(w->requests, 1);
 }
 
-/* A part's loop may be polled twice before a turn.  Two reads of one socket in a batch would
+/* A worker's loop may be polled twice before a turn.  Two reads of one socket in a batch would
  * overwrite each other behind the unfinished line. */
 static void two_polls_cause_one_read(void **state)
 {
@@ -775,7 +775,7 @@ static void a_client_without_principal_gets_half_of_the_buffers(void **state)
         .request = on_request, .forget = on_forget, .slow = on_slow, .context = w};
     conns_free(w->conns);
     w->config.buffered_max = LIMIT;
-    w->conns = conns_new(w->loop, &w->config, /* parts= */ 1, &handler);
+    w->conns = conns_new(w->loop, &w->config, /* workers= */ 1, &handler);
     memset(text, 'x', sizeof text - 1);
     struct conn_shared *taken = share(w, text);
     for (int i = 0; i < 2; i++) {

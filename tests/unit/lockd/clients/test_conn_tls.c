@@ -3,7 +3,7 @@
  * Connections with TLS: requests and replies, and how many handshakes may wait for their
  * clients.
  */
-#include "lockd/os/shaker.h"
+#include "lockd/os/handshake_thread.h"
 #include "lockd/clients/conn/internal.h"
 #include "tests/unit/libclient/shared/tls/certificates.h"
 
@@ -115,7 +115,7 @@ static int open_world(void **state)
                                           .identified = on_identified,
                                           .slow = on_slow,
                                           .context = w};
-    w->conns = conns_new(w->loop, &w->config, /* parts= */ 1, &handler);
+    w->conns = conns_new(w->loop, &w->config, /* workers= */ 1, &handler);
     return w->conns == NULL;
 }
 
@@ -147,7 +147,8 @@ static struct remote connect_client(struct world *w)
 static void turn(struct world *w)
 {
     ev_run(w->loop, EVRUN_NOWAIT);
-    while (w->conns->shaker != NULL && shaker_count(w->conns->shaker) > 0) {
+    while (w->conns->handshake_thread != NULL &&
+           handshake_steps_pending(w->conns->handshake_thread) > 0) {
         ev_run(w->loop, EVRUN_ONCE);
     }
     conns_read(w->conns);
@@ -287,7 +288,7 @@ static void a_request_may_follow_at_once(void **state)
     struct world *w = *state;
     struct remote r = connect_client(w);
     char content[8192];
-    static char line[3 * SHAKER_BYTES_MAX];
+    static char line[3 * HANDSHAKE_STEP_BYTES_MAX];
     memset(line, ' ', sizeof line);
     static const char request[] = "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"node.get\","
                                   "\"params\":{\"name\":\"/ls/a/b\"}}\n";
@@ -324,27 +325,27 @@ static void a_plain_client_is_told_to_use_tls(void **state)
 static void stalled_handshakes_have_a_limit(void **state)
 {
     struct world *w = *state;
-    static struct remote stalled[CONN_SHAKING_MAX];
+    static struct remote stalled[CONN_HANDSHAKES_MAX];
     char content[8192];
-    for (size_t i = 0; i < CONN_SHAKING_MAX; i++) {
+    for (size_t i = 0; i < CONN_HANDSHAKES_MAX; i++) {
         stalled[i] = connect_client(w);
         exchange(&stalled[i], content, sizeof content);
     }
-    for (int i = 0; i < 20000 && w->conns->awaited_count < CONN_SHAKING_MAX; i++) {
+    for (int i = 0; i < 20000 && w->conns->awaited_count < CONN_HANDSHAKES_MAX; i++) {
         turn(w);
     }
-    assert_int_equal(w->conns->awaited_count, CONN_SHAKING_MAX);
+    assert_int_equal(w->conns->awaited_count, CONN_HANDSHAKES_MAX);
     struct remote late = connect_client(w);
     exchange(&late, content, sizeof content);
     turn(w);
     turn(w);
-    assert_int_equal(w->conns->awaited_count, CONN_SHAKING_MAX);
+    assert_int_equal(w->conns->awaited_count, CONN_HANDSHAKES_MAX);
     assert_false(conns_has_deferred(w->conns)); /* The loop may sleep. */
     assert_int_equal(w->forgotten, 0);
     ahead_ms = 2000;
     shake_hands(w, &late);
     assert_int_equal(w->forgotten, 1);
-    for (size_t i = 0; i < CONN_SHAKING_MAX; i++) {
+    for (size_t i = 0; i < CONN_HANDSHAKES_MAX; i++) {
         close_client(&stalled[i]);
     }
     close_client(&late);

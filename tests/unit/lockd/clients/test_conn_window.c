@@ -157,7 +157,7 @@ static struct outcome outcome_of(struct flood f)
                                           .context = &w};
     int pair[2];
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
-    w.conns = conns_new(loop, &config, /* parts= */ 1, &handler);
+    w.conns = conns_new(loop, &config, /* workers= */ 1, &handler);
     conns_accept(w.conns, /* client= */ 1,
                  &(struct conn_accepted){.fd = pair[0], .principal = "p"});
     struct wire_buffer input = input_of(&f);

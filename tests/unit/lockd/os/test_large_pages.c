@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_heap.c -- whether a large heap gets large pages.
+ * test_large_pages.c -- whether a large heap gets large pages.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "lockd/os/heap.h"
+#include "lockd/os/large_pages.h"
 
 enum {
     BLOCK = 200,
@@ -63,7 +63,7 @@ static int grow(const char *tunables)
     if (child == 0) {
         tunables == NULL ? unsetenv("GLIBC_TUNABLES") : setenv("GLIBC_TUNABLES", tunables, 1);
         for (int i = 0; i < BLOCKS; i++) {
-            heap_use_large_pages();
+            large_pages_grow_heap();
             char *volatile block = malloc(BLOCK);
             block[0] = 1;
         }

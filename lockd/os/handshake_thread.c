@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * shaker.c -- see shaker.h.
+ * handshake_thread.c -- see handshake_thread.h.
  */
-#include "lockd/os/shaker.h"
+#include "lockd/os/handshake_thread.h"
 
-#include "lockd/os/bell.h"
+#include "lockd/os/wakeup.h"
 
 #include <assert.h>
 #include <pthread.h>
@@ -13,31 +13,31 @@
 #include <string.h>
 #include <utlist.h>
 
-struct shaker_step {
-    struct shaker_step *next, *prev;
+struct handshake_step {
+    struct handshake_step *next, *prev;
     void *owner; /* NULL: it was abandoned.  Only the loop uses this. */
     struct tls_stream *stream;
     size_t received_size, content_size;
     char bytes[]; /* What was received, and behind it the content. */
 };
 
-struct shaker {
+struct handshake_thread {
     struct ev_loop *loop;
-    shaker_done *done;
-    struct bell bell; /* Steps have ended. */
+    handshake_done *done;
+    struct wakeup wakeup; /* Steps have ended. */
     size_t count;
     pthread_t thread;
     bool has_thread;
 
     pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t changed;
-    struct shaker_step *begun, *ended;
+    struct handshake_step *begun, *ended;
     bool stop;
 };
 
 /* -------------------------------------------------------------------- thread */
 
-static void run_step(struct shaker_step *step)
+static void run_step(struct handshake_step *step)
 {
     step->content_size = tls_stream_receive(step->stream, step->bytes, step->received_size,
                                             step->bytes + step->received_size);
@@ -45,11 +45,11 @@ static void run_step(struct shaker_step *step)
 
 static void *run(void *argument)
 {
-    struct shaker *s = argument;
+    struct handshake_thread *s = argument;
     pthread_setname_np(pthread_self(), "lockd-tls");
     pthread_mutex_lock(&s->lock);
     while (!s->stop) {
-        struct shaker_step *step = s->begun;
+        struct handshake_step *step = s->begun;
         if (step == NULL) {
             pthread_cond_wait(&s->changed, &s->lock);
             continue;
@@ -59,13 +59,13 @@ static void *run(void *argument)
         run_step(step);
         pthread_mutex_lock(&s->lock);
         DL_APPEND(s->ended, step);
-        bell_ring(&s->bell);
+        wakeup_signal(&s->wakeup);
     }
     pthread_mutex_unlock(&s->lock);
     return NULL;
 }
 
-static bool start_thread(struct shaker *s)
+static bool start_thread(struct handshake_thread *s)
 {
     sigset_t all, before;
     sigfillset(&all); /* The loop's thread handles signals. */
@@ -77,7 +77,7 @@ static bool start_thread(struct shaker *s)
 
 /* ---------------------------------------------------------------------- loop */
 
-static void free_step(struct shaker *s, struct shaker_step *step)
+static void free_step(struct handshake_thread *s, struct handshake_step *step)
 {
     if (step->owner == NULL) {
         tls_stream_free(step->stream);
@@ -88,13 +88,13 @@ static void free_step(struct shaker *s, struct shaker_step *step)
 
 static void on_ended(void *context)
 {
-    struct shaker *s = context;
+    struct handshake_thread *s = context;
     pthread_mutex_lock(&s->lock);
-    struct shaker_step *ended = s->ended;
+    struct handshake_step *ended = s->ended;
     s->ended = NULL;
     pthread_mutex_unlock(&s->lock);
     while (ended != NULL) {
-        struct shaker_step *step = ended;
+        struct handshake_step *step = ended;
         DL_DELETE(ended, step);
         if (step->owner != NULL) { /* This may abandon later steps. */
             s->done(step->owner, step->bytes + step->received_size, step->content_size);
@@ -103,37 +103,37 @@ static void on_ended(void *context)
     }
 }
 
-struct shaker *shaker_new(struct ev_loop *loop, shaker_done *done)
+struct handshake_thread *handshake_thread_new(struct ev_loop *loop, handshake_done *done)
 {
-    struct shaker *s = calloc(1, sizeof *s);
+    struct handshake_thread *s = calloc(1, sizeof *s);
     if (s == NULL) {
         return NULL;
     }
     s->loop = loop;
     s->done = done;
-    s->bell.heard = on_ended;
-    s->bell.context = s;
-    if (!bell_open(&s->bell)) {
+    s->wakeup.on_wake = on_ended;
+    s->wakeup.context = s;
+    if (!wakeup_open(&s->wakeup)) {
         free(s);
         return NULL;
     }
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
-    bell_start(&s->bell, loop);
+    wakeup_start(&s->wakeup, loop);
     return s;
 }
 
-static void free_all(struct shaker *s, struct shaker_step *steps)
+static void free_all(struct handshake_thread *s, struct handshake_step *steps)
 {
     while (steps != NULL) {
-        struct shaker_step *step = steps;
+        struct handshake_step *step = steps;
         assert(step->owner == NULL);
         DL_DELETE(steps, step);
         free_step(s, step);
     }
 }
 
-void shaker_free(struct shaker *s)
+void handshake_thread_free(struct handshake_thread *s)
 {
     if (s == NULL) {
         return;
@@ -147,22 +147,22 @@ void shaker_free(struct shaker *s)
     }
     free_all(s, s->begun);
     free_all(s, s->ended);
-    bell_stop(&s->bell, s->loop);
-    bell_close(&s->bell);
+    wakeup_stop(&s->wakeup, s->loop);
+    wakeup_close(&s->wakeup);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->lock);
     free(s);
 }
 
-struct shaker_step *shaker_begin(struct shaker *s, struct tls_stream *stream,
-                                 const void *received, size_t size, void *owner)
+struct handshake_step *handshake_begin(struct handshake_thread *s, struct tls_stream *stream,
+                                       const void *received, size_t size, void *owner)
 {
-    assert(size <= SHAKER_BYTES_MAX);
-    struct shaker_step *step = malloc(sizeof *step + size + size + TLS_HELD_MAX);
+    assert(size <= HANDSHAKE_STEP_BYTES_MAX);
+    struct handshake_step *step = malloc(sizeof *step + size + size + TLS_HELD_MAX);
     if (step == NULL) {
         return NULL;
     }
-    *step = (struct shaker_step){.owner = owner, .stream = stream, .received_size = size};
+    *step = (struct handshake_step){.owner = owner, .stream = stream, .received_size = size};
     memcpy(step->bytes, received, size);
     s->count++;
     const bool waits = s->has_thread || start_thread(s);
@@ -175,18 +175,18 @@ struct shaker_step *shaker_begin(struct shaker *s, struct tls_stream *stream,
         pthread_cond_signal(&s->changed);
     } else {
         DL_APPEND(s->ended, step);
-        bell_ring(&s->bell);
+        wakeup_signal(&s->wakeup);
     }
     pthread_mutex_unlock(&s->lock);
     return step;
 }
 
-void shaker_abandon(struct shaker_step *step)
+void handshake_abandon(struct handshake_step *step)
 {
     step->owner = NULL;
 }
 
-size_t shaker_count(const struct shaker *s)
+size_t handshake_steps_pending(const struct handshake_thread *s)
 {
     return s->count;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * heap.h -- keeps the state of a large cell in large pages.
+ * large_pages.h -- keeps the state of a large cell in large pages.
  *
  * It consists of millions of small allocations.  In pages of 4 KiB, a quarter of the time of a
  * start goes into page faults and address translation.  The kernel uses pages of 2 MiB only
@@ -8,14 +8,14 @@
  * 128 KiB.  So a large heap grows in larger steps here.  A small one doesn't, because large
  * pages would only double its size.
  */
-#ifndef LOCKD_OS_HEAP_H
-#define LOCKD_OS_HEAP_H
+#ifndef LOCKD_OS_LARGE_PAGES_H
+#define LOCKD_OS_LARGE_PAGES_H
 
 /* Call this often while the state grows.  It is cheap.  Does nothing if the operator has set
  * GLIBC_TUNABLES. */
-void heap_use_large_pages(void);
+void large_pages_grow_heap(void);
 
 /* Returns free memory to the kernel, which takes long if there is much. */
-void heap_trim(void);
+void large_pages_trim_heap(void);
 
 #endif

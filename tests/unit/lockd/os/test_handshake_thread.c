@@ -2,7 +2,7 @@
  *
  * Handshakes on a thread: they succeed, and streams whose owners have gone are freed.
  */
-#include "lockd/os/shaker.h"
+#include "lockd/os/handshake_thread.h"
 #include "tests/unit/libclient/shared/tls/certificates.h"
 
 #include <setjmp.h>
@@ -16,7 +16,7 @@ enum { STREAMS = 20 };
 
 struct owner {
     struct tls_stream *accepts, *connects;
-    struct shaker_step *step;
+    struct handshake_step *step;
     unsigned done;
     char content[16];
     struct owner *abandons; /* When its own step has ended. */
@@ -24,7 +24,7 @@ struct owner {
 
 struct world {
     struct ev_loop *loop;
-    struct shaker *shaker, *second;
+    struct handshake_thread *handshake_thread, *second;
     struct authority authority;
     struct tls_context *server, *client;
     struct owner owner[STREAMS];
@@ -32,7 +32,7 @@ struct world {
 
 static void abandon(struct owner *o)
 {
-    shaker_abandon(o->step);
+    handshake_abandon(o->step);
     o->step = NULL;
     o->accepts = NULL;
 }
@@ -60,9 +60,9 @@ static int open_world(void **state)
     w->server = load(&server, w->authority.path, NULL);
     w->client = load(&client, w->authority.path, NULL);
     w->loop = ev_loop_new(EVFLAG_AUTO);
-    w->shaker = shaker_new(w->loop, on_done);
-    w->second = shaker_new(w->loop, on_done);
-    assert_true(w->shaker != NULL && w->second != NULL);
+    w->handshake_thread = handshake_thread_new(w->loop, on_done);
+    w->second = handshake_thread_new(w->loop, on_done);
+    assert_true(w->handshake_thread != NULL && w->second != NULL);
     for (int i = 0; i < STREAMS; i++) {
         w->owner[i].accepts = tls_stream_accept(w->server);
         w->owner[i].connects = tls_stream_connect(w->client, "a.example", NULL, NULL);
@@ -77,8 +77,8 @@ static int close_world(void **state)
         tls_stream_free(w->owner[i].accepts);
         tls_stream_free(w->owner[i].connects);
     }
-    shaker_free(w->shaker);
-    shaker_free(w->second);
+    handshake_thread_free(w->handshake_thread);
+    handshake_thread_free(w->second);
     ev_loop_destroy(w->loop);
     tls_context_release(w->server);
     tls_context_release(w->client);
@@ -88,18 +88,18 @@ static int close_world(void **state)
 }
 
 /* Gives what the client has to say to a shaker. */
-static void begin(struct shaker *s, struct owner *o)
+static void begin(struct handshake_thread *s, struct owner *o)
 {
     size_t size = 0;
     const void *output = tls_stream_output(o->connects, &size);
-    o->step = shaker_begin(s, o->accepts, output, size, o);
+    o->step = handshake_begin(s, o->accepts, output, size, o);
     assert_non_null(o->step);
     tls_stream_sent(o->connects, size);
 }
 
 static void wait_for_all(struct world *w)
 {
-    while (shaker_count(w->shaker) + shaker_count(w->second) > 0) {
+    while (handshake_steps_pending(w->handshake_thread) + handshake_steps_pending(w->second) > 0) {
         ev_run(w->loop, EVRUN_ONCE);
     }
 }
@@ -110,9 +110,9 @@ static void handshakes_end_and_return_content(void **state)
     struct world *w = *state;
     char none[64 * 1024];
     for (int i = 0; i < STREAMS; i++) {
-        begin(i % 2 == 0 ? w->shaker : w->second, &w->owner[i]);
+        begin(i % 2 == 0 ? w->handshake_thread : w->second, &w->owner[i]);
     }
-    assert_int_equal(shaker_count(w->shaker), STREAMS / 2);
+    assert_int_equal(handshake_steps_pending(w->handshake_thread), STREAMS / 2);
     wait_for_all(w);
     for (int i = 0; i < STREAMS; i++) {
         struct owner *o = &w->owner[i];
@@ -123,7 +123,7 @@ static void handshakes_end_and_return_content(void **state)
         assert_true(tls_stream_send(o->connects, "hello", 5)); /* Together with its answer. */
     }
     for (int i = 0; i < STREAMS; i++) {
-        begin(i % 2 == 0 ? w->shaker : w->second, &w->owner[i]);
+        begin(i % 2 == 0 ? w->handshake_thread : w->second, &w->owner[i]);
     }
     wait_for_all(w);
     for (int i = 0; i < STREAMS; i++) {
@@ -139,7 +139,7 @@ static void abandoned_streams_are_freed(void **state)
     struct world *w = *state;
     w->owner[0].abandons = &w->owner[1];
     for (int i = 0; i < STREAMS; i++) {
-        begin(w->shaker, &w->owner[i]);
+        begin(w->handshake_thread, &w->owner[i]);
     }
     for (int i = 2; i < STREAMS; i++) {
         abandon(&w->owner[i]);
@@ -156,7 +156,7 @@ static void a_shaker_ends_with_abandoned_steps(void **state)
 {
     struct world *w = *state;
     for (int i = 0; i < STREAMS; i++) {
-        begin(w->shaker, &w->owner[i]);
+        begin(w->handshake_thread, &w->owner[i]);
         abandon(&w->owner[i]);
     }
 }

@@ -1,82 +1,82 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ring.c -- see ring.h.
+ * uring.c -- see uring.h.
  */
-#include "lockd/os/ring.h"
+#include "lockd/os/uring.h"
 
 #include <errno.h>
 #include <liburing.h>
 #include <stdlib.h>
 
-struct ring {
+struct uring {
     struct io_uring uring;
 };
 
-struct ring *ring_new(void)
+struct uring *uring_new(void)
 {
-    struct ring *ring = calloc(1, sizeof *ring);
+    struct uring *uring = calloc(1, sizeof *uring);
     /* Completions are processed only when this thread asks for them, so nothing interrupts
      * it. */
     const unsigned flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN;
-    if (ring != NULL && io_uring_queue_init(SOCKETS_MAX, &ring->uring, flags) != 0) {
-        free(ring);
+    if (uring != NULL && io_uring_queue_init(SOCKETS_MAX, &uring->uring, flags) != 0) {
+        free(uring);
         return NULL;
     }
-    return ring;
+    return uring;
 }
 
-void ring_free(struct ring *ring)
+void uring_free(struct uring *uring)
 {
-    if (ring != NULL) {
-        io_uring_queue_exit(&ring->uring);
+    if (uring != NULL) {
+        io_uring_queue_exit(&uring->uring);
     }
-    free(ring);
+    free(uring);
 }
 
-static void take_results(struct ring *ring, struct socket_call *calls, uint32_t *done)
+static void take_results(struct uring *uring, struct socket_call *calls, uint32_t *done)
 {
     struct io_uring_cqe *end = NULL;
     unsigned head = 0;
     unsigned count = 0;
-    io_uring_for_each_cqe(&ring->uring, head, end)
+    io_uring_for_each_cqe(&uring->uring, head, end)
     {
         calls[io_uring_cqe_get_data64(end)].result = end->res;
         count++;
     }
-    io_uring_cq_advance(&ring->uring, count);
+    io_uring_cq_advance(&uring->uring, count);
     *done += count;
 }
 
 /* Submits the prepared calls and waits until all have ended. */
-static void run(struct ring *ring, struct socket_call *calls, uint32_t count)
+static void run(struct uring *uring, struct socket_call *calls, uint32_t count)
 {
     uint32_t done = 0;
     while (done < count) {
-        const int rc = io_uring_submit_and_wait(&ring->uring, count - done);
+        const int rc = io_uring_submit_and_wait(&uring->uring, count - done);
         if (rc < 0 && rc != -EINTR && rc != -EAGAIN && rc != -EBUSY) {
             abort(); /* It is unknown what was sent. */
         }
-        take_results(ring, calls, &done);
+        take_results(uring, calls, &done);
     }
 }
 
-void ring_receive(struct ring *ring, struct socket_call *calls, uint32_t count)
+void uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct iovec *into = calls[i].vectors;
-        struct io_uring_sqe *call = io_uring_get_sqe(&ring->uring);
+        struct io_uring_sqe *call = io_uring_get_sqe(&uring->uring);
         io_uring_prep_recv(call, calls[i].fd, into->iov_base, into->iov_len, MSG_DONTWAIT);
         io_uring_sqe_set_data64(call, i);
     }
-    run(ring, calls, count);
+    run(uring, calls, count);
 }
 
-void ring_send(struct ring *ring, struct socket_call *calls, uint32_t count,
-               const struct msghdr *messages, int flags)
+void uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
+                const struct msghdr *messages, int flags)
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct iovec *from = calls[i].vectors;
-        struct io_uring_sqe *call = io_uring_get_sqe(&ring->uring);
+        struct io_uring_sqe *call = io_uring_get_sqe(&uring->uring);
         if (calls[i].vectors_count == 1) {
             io_uring_prep_send(call, calls[i].fd, from->iov_base, from->iov_len, flags);
         } else {
@@ -84,5 +84,5 @@ void ring_send(struct ring *ring, struct socket_call *calls, uint32_t count,
         }
         io_uring_sqe_set_data64(call, i);
     }
-    run(ring, calls, count);
+    run(uring, calls, count);
 }

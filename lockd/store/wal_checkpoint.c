@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * checkpoint.c -- commits and checkpoints, in the order on which witness.c relies.
+ * wal_checkpoint.c -- commits and checkpoints, in the order on which witness.c relies.
  *
  *     commit        COMMIT, which syncs -> are the files in place? -> witness
  *     checkpoint    witness: "copying" -> copy the WAL, sync the file
@@ -49,7 +49,7 @@ static enum store_rc copy_wal(struct store *store, int mode)
     return STORE_OK;
 }
 
-enum store_rc store_checkpoint(struct store *store, bool truncate)
+enum store_rc store_wal_checkpoint(struct store *store, bool truncate)
 {
     enum store_rc rc = store_watch_length(store);
     if (rc == STORE_OK) {
@@ -85,7 +85,7 @@ enum store_rc store_commit_stamp(struct store *store)
 
 static enum store_rc begin_generation(struct store *store, bool truncate, bool closed)
 {
-    const enum store_rc rc = store_checkpoint(store, truncate);
+    const enum store_rc rc = store_wal_checkpoint(store, truncate);
     if (rc != STORE_OK) {
         return rc;
     }
@@ -120,7 +120,7 @@ enum store_rc store_finish(struct store *store)
         rc = begin_generation(store, /* truncate= */ false, /* closed= */ true);
     }
     if (rc == STORE_OK) {
-        rc = store_checkpoint(store, /* truncate= */ true);
+        rc = store_wal_checkpoint(store, /* truncate= */ true);
     }
     store->failed = true; /* Nothing may follow the closed stamp. */
     return rc;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * heap.c -- see heap.h.
+ * large_pages.c -- see large_pages.h.
  */
-#include "lockd/os/heap.h"
+#include "lockd/os/large_pages.h"
 
 #include <malloc.h>
 #include <stdbool.h>
@@ -31,16 +31,16 @@ static bool grow_in_large_steps(void)
 #endif
 }
 
-void heap_trim(void)
+void large_pages_trim_heap(void)
 {
 #ifdef __GLIBC__ /* musl returns free memory at once. */
     (void)malloc_trim(0);
 #endif
 }
 
-void heap_use_large_pages(void)
+void large_pages_grow_heap(void)
 {
-    static uintptr_t done; /* End of the part of the heap that has been dealt with. */
+    static uintptr_t done; /* The address up to which the heap has been prepared. */
     static bool is_large, refused;
     const uintptr_t end = (uintptr_t)sbrk(0);
     if (done == 0 || end < done) {
