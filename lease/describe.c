@@ -598,10 +598,10 @@ static void describe_history(struct line *line, struct record_key key, struct re
 static void describe_group_row(struct line *line, struct record_key key, struct reader *r)
 {
     if (key.kind == RECORD_GROUP) {
-        const uint8_t standing = read_u8(r);
-        append(line, "group standing %u cell %016" PRIx64, standing, read_u64(r));
+        const uint8_t membership = read_u8(r);
+        append(line, "group standing %u cell %016" PRIx64, membership, read_u64(r));
         read_raw(r, read_left(r));
-    } else if (key.kind == RECORD_MARK) {
+    } else if (key.kind == RECORD_NAME) {
         const uint64_t cell = read_u64(r);
         read_u64(r);
         append(line, cell == 0 ? "announced " : "mark ");
@@ -686,7 +686,7 @@ const char *lease_row_describe(const struct lease_row *row, char *text, size_t s
         describe_quota_row(&line, key, &r);
         break;
     case RECORD_GROUP:
-    case RECORD_MARK:
+    case RECORD_NAME:
     case RECORD_BINDING:
     case RECORD_PIECE:
         describe_group_row(&line, key, &r);

@@ -1,7 +1,7 @@
 # The replicated state machine.
 lease_sources = files(
   'command.c', 'keeper.c',
-  'group/change.c', 'group/move.c', 'group/order.c', 'group/pack.c', 'group/place.c',
+  'group/map_change.c', 'group/migration.c', 'group/order.c', 'group/pack.c', 'group/placement.c',
   'group/records.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',
   'load/history.c', 'load/load.c', 'load/new_cell.c', 'load/salvage.c', 'load/salvage_acl.c',
   'load/salvage_clues.c', 'load/session.c', 'load/wrapper.c',

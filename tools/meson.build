@@ -1,6 +1,6 @@
 # The mover is pure, so the simulator and unit tests link it too.
 mover_lib = static_library('mover',
-  'lockctl/group/mover/carry.c', 'lockctl/group/mover/change.c', 'lockctl/group/mover/decide.c',
+  'lockctl/group/mover/migrate.c', 'lockctl/group/mover/change.c', 'lockctl/group/mover/decide.c',
   'lockctl/group/mover/mover.c', 'lockctl/group/mover/names.c', 'lockctl/group/mover/prepare.c',
   'lockctl/group/mover/settle.c', 'lockctl/group/mover/survey.c', 'lockctl/group/mover/target.c',
   'lockctl/group/mover/window.c',

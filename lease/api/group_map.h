@@ -68,7 +68,7 @@ static inline bool group_is_word(struct bytes text, const char *word)
 }
 
 /* False for what every cell has a copy of: the root directory, the ACLs and the map. */
-static inline bool group_is_placed(struct bytes top)
+static inline bool group_is_sharded(struct bytes top)
 {
     return top.size > 0 && !group_is_word(top, "acl") && !group_is_word(top, GROUP_FILE);
 }
@@ -124,10 +124,10 @@ static inline const struct group_pin *group_find_pin(const struct group_map *map
  *
  * This is rendezvous hashing in which a cell draws one score for each unit of its weight.  The
  * usual formula has a logarithm, which machines may round differently. */
-static inline const struct group_cell *group_place(const struct group_map *map,
-                                                   struct bytes top)
+static inline const struct group_cell *group_default_cell(const struct group_map *map,
+                                                          struct bytes top)
 {
-    if (!group_is_placed(top)) {
+    if (!group_is_sharded(top)) {
         return &map->cells[0];
     }
     const struct group_pin *pin = group_find_pin(map, top);
@@ -224,7 +224,7 @@ static inline bool group_parse_pin(struct bytes line, struct group_map *map)
 {
     const struct group_cell *cell = group_cell_by_name(map, group_cut(&line, ' '));
     if (map->pins_count == GROUP_PINS_MAX || cell == NULL || line.size > GROUP_TOP_MAX ||
-        !group_is_placed(line) || group_top(line).size != line.size ||
+        !group_is_sharded(line) || group_top(line).size != line.size ||
         (map->pins_count > 0 &&
          bytes_compare(map->pins[map->pins_count - 1].name, line) >= 0)) {
         return false;

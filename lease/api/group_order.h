@@ -13,11 +13,12 @@
 #include "lease/api/group_map.h"
 
 enum {
-    GROUP_PIECE_MAX = 256 * 1024,       /* Bytes of `data` in an order or a report. */
-    GROUP_PARCEL_MAX = 8 * 1024 * 1024, /* Bytes of a directory that can move, as it is sent. */
-    GROUP_PARCEL_NODES_MAX = 20000,     /* Its nodes. */
+    GROUP_PIECE_MAX = 256 * 1024, /* Bytes of `data` in an order or a report. */
+    GROUP_MIGRATION_BYTES_MAX =
+        8 * 1024 * 1024,               /* Bytes of a directory that can move, as it is sent. */
+    GROUP_MIGRATION_NODES_MAX = 20000, /* Its nodes. */
     GROUP_MESSAGE_MAX = GROUP_PIECE_MAX + 1024, /* Bytes of an encoded order or report. */
-    GROUP_FREEZE_MS_DEFAULT = 800, /* After this time the master thaws a directory. */
+    GROUP_FREEZE_MS_DEFAULT = 800,              /* After this time the master thaws a directory. */
     GROUP_FREEZE_MS_MAX = 60000,
     GROUP_ANNOUNCED_MAX = 256, /* Directories that a cell has announced at a time. */
     GROUP_ANNOUNCE_MS = 30000, /* Without any order for so long, the master withdraws them. */
@@ -112,7 +113,7 @@ enum group_verdict {
         GROUP_VERDICT_LAST = GROUP_RESERVED,
 };
 
-enum group_standing {
+enum group_membership {
     GROUP_ALONE = 0, /* No map is in force.  The cell may be sealed, to join. */
     GROUP_MEMBER,
     GROUP_FORMER,   /* It was removed, and only forwards clients. */
@@ -126,7 +127,7 @@ enum group_phase {
 };
 
 /* A cell has at most one outgoing and one incoming move. */
-struct group_move {
+struct group_migration {
     enum group_phase phase;
     uint64_t peer;
     uint64_t number;            /* O's. */
@@ -138,18 +139,18 @@ struct group_move {
 /* The verdict on an order, and the state of the cell after it. */
 struct group_report {
     enum group_verdict verdict;
-    enum group_standing standing;
+    enum group_membership membership;
     bool locks_closed;
     uint64_t cell;
     uint64_t epoch;        /* Of the map in force; 0: there is none. */
     uint64_t sealed_epoch; /* Of the last seal, also if that is over; 0: there was none. */
     uint64_t seal;         /* Its number; 0: the cell isn't sealed. */
     uint64_t highest;      /* No revision or instance of this cell is above it. */
-    uint64_t acls;         /* LOOK: the digest of acl/, and of the root's ACL names. */
-    uint64_t names;        /* How many placed names exist here. */
+    uint64_t acls_digest;         /* LOOK: the digest of acl/, and of the root's ACL names. */
+    uint64_t names_count;        /* How many placed names exist here. */
     uint64_t announced_to; /* The cell to which `announced` directories are to move. */
-    uint32_t announced;
-    struct group_move outgoing, incoming;
+    uint32_t announced_count;
+    struct group_migration outgoing, incoming;
     struct bytes data;
 };
 
@@ -219,7 +220,7 @@ static inline bool group_order_decode(struct bytes bytes, struct group_order *re
            o->data.size <= GROUP_PIECE_MAX;
 }
 
-static inline void group_move_encode(const struct group_move *m, struct writer *w)
+static inline void group_migration_encode(const struct group_migration *m, struct writer *w)
 {
     write_u8(w, (uint8_t)m->phase);
     write_u64(w, m->peer);
@@ -230,7 +231,7 @@ static inline void group_move_encode(const struct group_move *m, struct writer *
     write_bytes(w, m->name);
 }
 
-static inline bool group_move_decode(struct reader *r, struct group_move *ret_move)
+static inline bool group_migration_decode(struct reader *r, struct group_migration *ret_move)
 {
     const uint8_t phase = read_u8(r);
     ret_move->phase = (enum group_phase)phase;
@@ -248,19 +249,19 @@ static inline void group_report_encode(const struct group_report *report, struct
 {
     write_u8(w, GROUP_FORMAT);
     write_u8(w, (uint8_t)report->verdict);
-    write_u8(w, (uint8_t)report->standing);
+    write_u8(w, (uint8_t)report->membership);
     write_u8(w, report->locks_closed);
     write_u64(w, report->cell);
     write_u64(w, report->epoch);
     write_u64(w, report->sealed_epoch);
     write_u64(w, report->seal);
     write_u64(w, report->highest);
-    write_u64(w, report->acls);
-    write_u64(w, report->names);
+    write_u64(w, report->acls_digest);
+    write_u64(w, report->names_count);
     write_u64(w, report->announced_to);
-    write_u32(w, report->announced);
-    group_move_encode(&report->outgoing, w);
-    group_move_encode(&report->incoming, w);
+    write_u32(w, report->announced_count);
+    group_migration_encode(&report->outgoing, w);
+    group_migration_encode(&report->incoming, w);
     write_bytes(w, report->data);
 }
 
@@ -270,24 +271,24 @@ static inline bool group_report_decode(struct bytes bytes, struct group_report *
     struct group_report *report = ret_report;
     const uint8_t format = read_u8(&r);
     const uint8_t verdict = read_u8(&r);
-    const uint8_t standing = read_u8(&r);
+    const uint8_t membership = read_u8(&r);
     report->verdict = (enum group_verdict)verdict;
-    report->standing = (enum group_standing)standing;
+    report->membership = (enum group_membership)membership;
     report->locks_closed = read_u8(&r) != 0;
     report->cell = read_u64(&r);
     report->epoch = read_u64(&r);
     report->sealed_epoch = read_u64(&r);
     report->seal = read_u64(&r);
     report->highest = read_u64(&r);
-    report->acls = read_u64(&r);
-    report->names = read_u64(&r);
+    report->acls_digest = read_u64(&r);
+    report->names_count = read_u64(&r);
     report->announced_to = read_u64(&r);
-    report->announced = read_u32(&r);
-    const bool moves =
-        group_move_decode(&r, &report->outgoing) && group_move_decode(&r, &report->incoming);
+    report->announced_count = read_u32(&r);
+    const bool moves = group_migration_decode(&r, &report->outgoing) &&
+                       group_migration_decode(&r, &report->incoming);
     report->data = read_bytes(&r);
     return moves && read_done(&r) && format == GROUP_FORMAT && verdict <= GROUP_VERDICT_LAST &&
-           standing <= GROUP_RESTORED;
+           membership <= GROUP_RESTORED;
 }
 
 #endif

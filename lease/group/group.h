@@ -37,7 +37,7 @@ enum lease_pause {
 };
 
 /* Where a name is. */
-struct lease_place {
+struct lease_placement {
     enum lease_rc rc; /* LEASE_OK: here.  LEASE_MOVED or LEASE_PAUSED. */
     enum lease_pause pause;
     uint64_t cell;              /* MOVED: the cell to ask. */
@@ -48,34 +48,34 @@ struct lease_place {
 };
 
 /* May a read of this path be answered here?  A frozen directory may be read. */
-struct lease_place lease_group_place(const struct lease_state *l, struct bytes path);
+struct lease_placement lease_group_placement(const struct lease_state *l, struct bytes path);
 
 /* Why the last lease_apply() returned LEASE_MOVED or LEASE_PAUSED for this command.  If a
  * stored LEASE_MOVED is returned again, `cell` may be this cell, or 0 if the command names no
  * node. */
-struct lease_place lease_group_refusal(const struct lease_state *l,
-                                       const struct lease_command *command);
+struct lease_placement lease_group_refusal(const struct lease_state *l,
+                                           const struct lease_command *command);
 
 /* The cell to which the session is to be bound; 0: none, so it may end its binding. */
-uint64_t lease_group_wanted(const struct lease_state *l, uint64_t session);
+uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t session);
 
 /* For a list of the root directory. */
-struct lease_moves {
+struct lease_migrations {
     uint64_t count;     /* Grows whenever a name arrives or leaves. */
-    struct bytes given; /* A name that has left, and may not have arrived; empty: none. */
+    struct bytes in_transit; /* A name that has left, and may not have arrived; empty: none. */
     bool stale;         /* The cell is restored, so its names may be anywhere, or deleted. */
 };
 
-struct lease_moves lease_group_moves(const struct lease_state *l);
+struct lease_migrations lease_group_migrations(const struct lease_state *l);
 
 /* What the master must end if the mover doesn't go on. */
-struct lease_group_waits {
+struct lease_group_pending {
     uint64_t frozen;    /* The number for GROUP_THAW; 0: no directory is frozen. */
     uint32_t freeze_ms; /* How long it may be. */
     bool announced;     /* There is something for GROUP_WITHDRAW. */
 };
 
-struct lease_group_waits lease_group_waits(const struct lease_state *l);
+struct lease_group_pending lease_group_pending(const struct lease_state *l);
 
 /* Writes the report after an order.  The verdict is `token` of the command's result.  `cell` is
  * the id of this cell.  `w` needs room for LEASE_GROUP_REPORT_MAX bytes. */

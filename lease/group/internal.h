@@ -2,10 +2,10 @@
  *
  * internal.h -- the records of a group, and what the rest of lease/ calls.
  *
- *     place.c     which cell serves a name; bindings of sessions
+ *     placement.c     which cell serves a name; bindings of sessions
  *     order.c     LEASE_CMD_GROUP: finds the function for an order
- *     change.c    orders that change the map; the conversion of a restored cell
- *     move.c      orders that move a directory
+ *     map_change.c    orders that change the map; the conversion of a restored cell
+ *     migration.c      orders that move a directory
  *     pack.c      a directory leaves: it is packed into a parcel, and removed
  *     unpack.c    a parcel is checked, and becomes a directory
  *     report.c    reports and queries
@@ -24,8 +24,8 @@
 enum {
     /* A cell goes on counting revisions while a directory is frozen.  The new cell leaves so
      * many out, so that it continues above all that clients have seen at the old one. */
-    GROUP_REVISIONS_SPARED = 1 << 20,
-    GROUP_PIECES_MAX = GROUP_PARCEL_MAX / GROUP_PIECE_MAX,
+    GROUP_REVISION_GAP = 1 << 20,
+    GROUP_PIECES_MAX = GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX,
     /* Requests that keep their order: as many as a session can have unanswered. */
     GROUP_DEFERRED_MAX = SESSION_RANGES_MAX,
 };
@@ -38,8 +38,8 @@ struct top_name {
     uint8_t text[GROUP_TOP_MAX];
 };
 
-/* As struct group_move.  The key of its pieces is the number that this cell gave. */
-struct move {
+/* As struct group_migration.  The key of its pieces is the number that this cell gave. */
+struct migration {
     enum group_phase phase;
     uint64_t peer;
     uint64_t number;
@@ -51,7 +51,7 @@ struct move {
 /* Key: 0, 0.  It is never deleted. */
 struct group {
     struct record record;
-    enum group_standing standing;
+    enum group_membership membership;
     uint64_t cell;    /* This cell's id, as of the last seal. */
     uint64_t numbers; /* The last number given to a seal, a move, a ticket or a mark. */
     uint64_t sealed_epoch;
@@ -61,7 +61,7 @@ struct group {
     uint64_t relocated;    /* The revision of the last LEASE_RELOCATED. */
     uint64_t announced_to; /* 0 if nothing is announced. */
     uint32_t freeze_ms;
-    struct move outgoing, incoming;
+    struct migration outgoing, incoming;
 
     /* Derived from other records. */
     struct tree marks;     /* By name. */
@@ -69,7 +69,7 @@ struct group {
     uint32_t announced_count;
     struct group_map map; /* Borrows the content of GROUP_FILE, unless the cell is ALONE. */
 
-    struct lease_place refusal; /* Of the last command; not replicated. */
+    struct lease_placement refusal; /* Of the last command; not replicated. */
 };
 
 /* Where a top-level name is, against the map; or that it is announced.  Key: its number, 0. */
@@ -103,14 +103,14 @@ static inline struct bytes top_text(const struct top_name *name)
     return bytes_of(name->text, name->size);
 }
 
-static inline struct group_move move_view(const struct move *move)
+static inline struct group_migration move_view(const struct migration *migration)
 {
-    return (struct group_move){.phase = move->phase,
-                               .peer = move->peer,
-                               .number = move->number,
-                               .ticket = move->ticket,
-                               .pieces = move->pieces,
-                               .name = top_text(&move->name)};
+    return (struct group_migration){.phase = migration->phase,
+                               .peer = migration->peer,
+                               .number = migration->number,
+                               .ticket = migration->ticket,
+                               .pieces = migration->pieces,
+                               .name = top_text(&migration->name)};
 }
 
 static inline struct bytes mark_name(const struct mark *mark)
@@ -126,7 +126,7 @@ static inline struct mark *mark_by_name(struct tree_link *link)
 /* Can a placed top-level node have this name? */
 static inline bool top_valid(struct bytes name)
 {
-    return path_component_valid(name) && group_is_placed(name);
+    return path_component_valid(name) && group_is_sharded(name);
 }
 
 static inline struct bytes group_file_name(void)
@@ -148,25 +148,25 @@ enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
                           const struct session *session);
 
 /* The same for the name that a LEASE_CMD_SPAN requires at its home. */
-enum lease_rc group_admit_span(struct lease_state *l, const struct lease_command *c,
-                               const struct session *session);
+enum lease_rc group_admit_twophase(struct lease_state *l, const struct lease_command *c,
+                                   const struct session *session);
 
-struct lease_place group_paused(const struct group *g, enum lease_pause why);
+struct lease_placement group_paused(const struct group *g, enum lease_pause why);
 
 /* LEASE_PAUSED if a reservation forbids the command. */
-struct lease_place group_place_reserved(const struct lease_state *l,
-                                        const struct lease_command *c);
+struct lease_placement group_check_reservations(const struct lease_state *l,
+                                                const struct lease_command *c);
 
 /* Is the cell sealed for a map that doesn't have it? */
 bool group_is_leaving(const struct lease_state *l);
 
 /* Call for each event.  A parcel must equal its directory, so any change thaws that. */
 void group_path_changed(struct lease_state *l, struct bytes path);
-void group_session_ended(struct lease_state *l, const struct session *session);
+void binding_on_session_ended(struct lease_state *l, const struct session *session);
 
 /* Ends the session's binding, so that no move takes its locks to a partner that isn't ending.
  * The move waits for the expiry, as for any holder that isn't bound. */
-void group_session_ending(struct lease_state *l, const struct session *session);
+void binding_on_session_ending(struct lease_state *l, const struct session *session);
 
 /* Call first when the state becomes that of a new cell. */
 void group_restored(struct lease_state *l);
@@ -210,8 +210,8 @@ struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t i
 void pieces_remove(struct lease_state *l, uint64_t number);
 
 /* Ends the outgoing or the incoming move, and removes its pieces. */
-void move_end(struct lease_state *l, struct move *move);
-uint64_t move_key(const struct group *g, const struct move *move);
+void move_end(struct lease_state *l, struct migration *migration);
+uint64_t move_key(const struct group *g, const struct migration *migration);
 
 /* ------------------------------------------------------------------ orders */
 
@@ -222,7 +222,7 @@ group_execute order_seal, order_assign, order_open;
 group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
 
-/* move.c: the verdict that FREEZE would get.  With GROUP_UNBOUND, `ret_label` is a holder's. */
+/* migration.c: FREEZE's verdict. With GROUP_UNBOUND, `ret_label` is a holder's. */
 enum group_verdict move_probe(const struct lease_state *l, struct bytes name,
                               struct bytes *ret_label);
 void move_withdraw_all(struct lease_state *l);
@@ -241,7 +241,7 @@ uint64_t group_names_count(const struct lease_state *l);
 /* A parcel is a head, and the nodes of one top-level name: each before its children, and these
  * in the order of their names.
  *
- *     head     u8 PARCEL_FORMAT | u64 O's number | u64 revision | u64 instances |
+ *     head     u8 MIGRATION_FORMAT | u64 O's number | u64 revision | u64 instances |
  *              u64 digest of the ACLs
  *     node     u8 depth, from 0 | u8 length, name | u8 kind | u8 ephemeral | u64 instance |
  *              u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
@@ -254,18 +254,18 @@ uint64_t group_names_count(const struct lease_state *l);
  *     holder   u64 partner session, 0: it has failed | u64 handle | u8 length, principal
  *
  * The old cell gives the parcel only while its revision is below that of the head. */
-enum { PARCEL_FORMAT = 1 };
+enum { MIGRATION_FORMAT = 1 };
 
-struct parcel_head {
+struct migration_header {
     uint64_t number, revision, instances, acls;
 };
 
 /* pack.c: can the directory be packed for the cell `peer`?  DONE, TOO_LARGE or UNBOUND. */
-enum group_verdict parcel_measure(const struct lease_state *l, const struct node *top,
-                                  uint64_t peer, size_t *ret_size, struct bytes *ret_label);
+enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
+                                     uint64_t peer, size_t *ret_size, struct bytes *ret_label);
 
 /* Packs it into the pieces of the outgoing move, which has its number and peer. */
-void parcel_pack(struct lease_state *l, const struct node *top);
+void migration_pack(struct lease_state *l, const struct node *top);
 
 /* Deletes the directory without any event.  Its waiters end with LEASE_MOVED. */
 void directory_remove(struct lease_state *l, const struct lease_at *at, struct node *top);
@@ -274,16 +274,16 @@ void directory_remove(struct lease_state *l, const struct lease_at *at, struct n
 const struct node *directory_next(const struct node *top, const struct node *node);
 
 /* unpack.c */
-bool parcel_read_head(struct reader *r, struct parcel_head *ret_head);
+bool migration_read_header(struct reader *r, struct migration_header *ret_head);
 
 /* Is the parcel well formed?  With `must_fit`, the limits, ACLs and sessions of this cell must
  * also allow it. */
-enum group_verdict parcel_check(const struct lease_state *l, const struct move *move,
-                                bool must_fit);
+enum group_verdict migration_check(const struct lease_state *l, const struct migration *migration,
+                                   bool must_fit);
 
 /* Creates the directory from a parcel that was checked, and reports that in history.  `orphan`:
  * a cell that is lost may have changed it since. */
-void parcel_unpack(struct lease_state *l, const struct lease_at *at, const struct move *move,
-                   bool orphan);
+void migration_unpack(struct lease_state *l, const struct lease_at *at,
+                      const struct migration *migration, bool orphan);
 
 #endif

@@ -78,14 +78,14 @@ static void measure_node(struct measure *m, const struct node *node)
     }
 }
 
-enum group_verdict parcel_measure(const struct lease_state *l, const struct node *top,
-                                  uint64_t peer, size_t *ret_size, struct bytes *ret_label)
+enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
+                                     uint64_t peer, size_t *ret_size, struct bytes *ret_label)
 {
     struct measure m = {.l = l, .peer = peer, .size = HEAD_SIZE};
     uint32_t nodes = 0;
     for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
         measure_node(&m, node);
-        if (++nodes > GROUP_PARCEL_NODES_MAX || m.size > GROUP_PARCEL_MAX) {
+        if (++nodes > GROUP_MIGRATION_NODES_MAX || m.size > GROUP_MIGRATION_BYTES_MAX) {
             return GROUP_TOO_LARGE;
         }
     }
@@ -171,19 +171,19 @@ static void pack_node(const struct lease_state *l, const struct node *node, stru
     pack_openers(l, node, w);
 }
 
-void parcel_pack(struct lease_state *l, const struct node *top)
+void migration_pack(struct lease_state *l, const struct node *top)
 {
-    struct move *move = &l->group->outgoing;
+    struct migration *migration = &l->group->outgoing;
     size_t size = 0;
     struct bytes label;
-    const enum group_verdict verdict = parcel_measure(l, top, move->peer, &size, &label);
+    const enum group_verdict verdict = migration_measure(l, top, migration->peer, &size, &label);
     assert(verdict == GROUP_DONE);
 
     uint8_t *parcel = memory_allocate(l, size);
     struct writer w = writer_over(parcel, size);
-    write_u8(&w, PARCEL_FORMAT);
-    write_u64(&w, move->number);
-    write_u64(&w, l->counters.revision + GROUP_REVISIONS_SPARED);
+    write_u8(&w, MIGRATION_FORMAT);
+    write_u64(&w, migration->number);
+    write_u64(&w, l->counters.revision + GROUP_REVISION_GAP);
     write_u64(&w, l->counters.instances);
     write_u64(&w, group_acls_digest(l));
     for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
@@ -193,7 +193,7 @@ void parcel_pack(struct lease_state *l, const struct node *top)
 
     for (size_t at = 0; at < size; at += GROUP_PIECE_MAX) {
         const size_t left = size - at;
-        piece_add(l, move->number, move->pieces++,
+        piece_add(l, migration->number, migration->pieces++,
                   bytes_of(parcel + at, left < GROUP_PIECE_MAX ? left : GROUP_PIECE_MAX));
     }
     memory_release(l, parcel, size);

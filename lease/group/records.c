@@ -50,7 +50,7 @@ struct mark *mark_add(struct lease_state *l, uint64_t number, struct bytes name,
     memcpy(mark->name, name.data, name.size);
     tree_insert(cell == 0 ? &g->announced : &g->marks, &name, &mark->by_name, compare_name);
     g->announced_count += cell == 0;
-    record_added(l, &mark->record, (struct record_key){.kind = RECORD_MARK, .id = number});
+    record_added(l, &mark->record, (struct record_key){.kind = RECORD_NAME, .id = number});
     return mark;
 }
 
@@ -139,16 +139,16 @@ void pieces_remove(struct lease_state *l, uint64_t number)
     }
 }
 
-uint64_t move_key(const struct group *g, const struct move *move)
+uint64_t move_key(const struct group *g, const struct migration *migration)
 {
-    return move == &g->outgoing ? move->number : move->ticket.number;
+    return migration == &g->outgoing ? migration->number : migration->ticket.number;
 }
 
-void move_end(struct lease_state *l, struct move *move)
+void move_end(struct lease_state *l, struct migration *migration)
 {
-    if (move->phase != GROUP_IDLE) {
-        pieces_remove(l, move_key(l->group, move));
-        *move = (struct move){.phase = GROUP_IDLE};
+    if (migration->phase != GROUP_IDLE) {
+        pieces_remove(l, move_key(l->group, migration));
+        *migration = (struct migration){.phase = GROUP_IDLE};
         record_changed(l, &l->group->record);
     }
 }

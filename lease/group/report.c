@@ -37,26 +37,26 @@ uint64_t group_names_count(const struct lease_state *l)
            (node_child(l->root, group_file_name()) != NULL ? 1u : 0u);
 }
 
-struct lease_moves lease_group_moves(const struct lease_state *l)
+struct lease_migrations lease_group_migrations(const struct lease_state *l)
 {
     const struct group *g = l->group;
     if (g == NULL) {
-        return (struct lease_moves){0};
+        return (struct lease_migrations){0};
     }
     const bool given = g->outgoing.phase == GROUP_COMMITTED;
-    return (struct lease_moves){.count = g->moves,
-                                .given =
+    return (struct lease_migrations){.count = g->moves,
+                                .in_transit =
                                     given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0),
-                                .stale = g->standing == GROUP_RESTORED};
+                                .stale = g->membership == GROUP_RESTORED};
 }
 
-struct lease_group_waits lease_group_waits(const struct lease_state *l)
+struct lease_group_pending lease_group_pending(const struct lease_state *l)
 {
     const struct group *g = l->group;
     if (g == NULL) {
-        return (struct lease_group_waits){0};
+        return (struct lease_group_pending){0};
     }
-    return (struct lease_group_waits){
+    return (struct lease_group_pending){
         .frozen = g->outgoing.phase == GROUP_PENDING ? g->outgoing.number : 0,
         .freeze_ms = g->freeze_ms,
         .announced = g->announced_count > 0,
@@ -73,16 +73,16 @@ static struct group_report report_of(const struct lease_state *l, uint64_t cell)
         .locks_closed = locks_closed(l),
         .highest =
             counters->revision > counters->instances ? counters->revision : counters->instances,
-        .names = group_names_count(l),
+        .names_count = group_names_count(l),
     };
     const struct group *g = l->group;
     if (g != NULL) {
-        report.standing = g->standing;
-        report.epoch = g->standing == GROUP_ALONE ? 0 : g->map.epoch;
+        report.membership = g->membership;
+        report.epoch = g->membership == GROUP_ALONE ? 0 : g->map.epoch;
         report.sealed_epoch = g->sealed_epoch;
         report.seal = g->seal;
         report.announced_to = g->announced_to;
-        report.announced = g->announced_count;
+        report.announced_count = g->announced_count;
         report.outgoing = move_view(&g->outgoing);
         report.incoming = move_view(&g->incoming);
     }
@@ -104,7 +104,7 @@ static void append_names(const struct lease_state *l, struct bytes after, struct
     const size_t begin = w->size;
     for (const struct node *node = node_first_after(l->root, after);
          node != NULL && w->size - begin < NAMES_PAGE_BYTES; node = node_next(node)) {
-        if (group_is_placed(node_name(node))) {
+        if (group_is_sharded(node_name(node))) {
             write_raw(w, node->name, node->name_size);
             write_u8(w, '\n');
         }
@@ -118,7 +118,7 @@ static struct bytes map_text(const struct lease_state *l, bool next)
     if (next) {
         return l->group->seal == 0 ? bytes_of(NULL, 0) : piece_data(l, l->group->seal, 0);
     }
-    return l->group->standing == GROUP_ALONE
+    return l->group->membership == GROUP_ALONE
                ? bytes_of(NULL, 0)
                : node_content(node_child(l->root, group_file_name()));
 }
@@ -137,11 +137,11 @@ static enum group_verdict answer(const struct lease_state *l, const struct group
     if (query->step == GROUP_PROBE) {
         return move_probe(l, query->name, ret_data);
     }
-    const struct move *move = &l->group->outgoing;
-    if (move->phase == GROUP_IDLE || move->number != query->number) {
+    const struct migration *migration = &l->group->outgoing;
+    if (migration->phase == GROUP_IDLE || migration->number != query->number) {
         return GROUP_OUTDATED;
     }
-    *ret_data = piece_data(l, move->number, query->amount);
+    *ret_data = piece_data(l, migration->number, query->amount);
     return ret_data->size > 0 ? GROUP_DONE : GROUP_MALFORMED;
 }
 
@@ -154,7 +154,7 @@ void lease_group_query(const struct lease_state *l, uint64_t cell,
     } else if (query->cell != 0 && query->cell != cell) {
         report.verdict = GROUP_OTHER_CELL;
     } else if (query->step == GROUP_LOOK) {
-        report.acls = group_acls_digest(l);
+        report.acls_digest = group_acls_digest(l);
     } else if (query->step != GROUP_NAMES) {
         report.verdict = answer(l, query, &report.data);
     }

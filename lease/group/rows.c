@@ -19,15 +19,15 @@ static void encode_group(const struct group *g, struct writer *w)
 {
     const uint64_t numbers[] = {g->cell,  g->numbers, g->sealed_epoch, g->seal,
                                 g->nonce, g->moves,   g->relocated,    g->announced_to};
-    write_u8(w, (uint8_t)g->standing);
+    write_u8(w, (uint8_t)g->membership);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         write_u64(w, numbers[i]);
     }
     write_u32(w, g->freeze_ms);
-    const struct group_move outgoing = move_view(&g->outgoing);
-    const struct group_move incoming = move_view(&g->incoming);
-    group_move_encode(&outgoing, w);
-    group_move_encode(&incoming, w);
+    const struct group_migration outgoing = move_view(&g->outgoing);
+    const struct group_migration incoming = move_view(&g->incoming);
+    group_migration_encode(&outgoing, w);
+    group_migration_encode(&incoming, w);
 }
 
 void group_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail)
@@ -35,7 +35,7 @@ void group_record_encode(const struct record *record, struct writer *w, struct b
     write_u8(w, RECORD_VERSION);
     if (record->key.kind == RECORD_GROUP) {
         encode_group(RECORD_AS(group, record), w);
-    } else if (record->key.kind == RECORD_MARK) {
+    } else if (record->key.kind == RECORD_NAME) {
         const struct mark *mark = RECORD_AS(mark, record);
         write_u64(w, mark->cell);
         write_u64(w, mark->seal);
@@ -56,7 +56,7 @@ void group_record_encode(const struct record *record, struct writer *w, struct b
 
 size_t group_record_size(const struct record *record)
 {
-    if (record->key.kind == RECORD_MARK) {
+    if (record->key.kind == RECORD_NAME) {
         return sizeof(struct mark) + RECORD_AS(mark, record)->name_size;
     }
     if (record->key.kind == RECORD_PIECE) {
@@ -67,13 +67,13 @@ size_t group_record_size(const struct record *record)
 
 /* -------------------------------------------------------------------- load */
 
-static bool load_move(struct reader *r, struct move *ret_move)
+static bool load_move(struct reader *r, struct migration *ret_move)
 {
-    struct group_move row;
-    if (!group_move_decode(r, &row) || row.pieces > GROUP_PIECES_MAX) {
+    struct group_migration row;
+    if (!group_migration_decode(r, &row) || row.pieces > GROUP_PIECES_MAX) {
         return false;
     }
-    *ret_move = (struct move){.phase = row.phase,
+    *ret_move = (struct migration){.phase = row.phase,
                               .peer = row.peer,
                               .number = row.number,
                               .ticket = row.ticket,
@@ -85,8 +85,8 @@ static bool load_move(struct reader *r, struct move *ret_move)
 /* The state is freed after a row was refused, so this may leave the record half filled. */
 static struct record *load_group(struct lease_state *l, struct record_key key, struct reader *r)
 {
-    const uint8_t standing = read_u8(r);
-    if (key.id != 0 || standing > GROUP_RESTORED || !l->root->record.stored) {
+    const uint8_t membership = read_u8(r);
+    if (key.id != 0 || membership > GROUP_RESTORED || !l->root->record.stored) {
         return NULL;
     }
     group_create(l);
@@ -98,11 +98,10 @@ static struct record *load_group(struct lease_state *l, struct record_key key, s
     }
     g->freeze_ms = read_u32(r);
     const struct node *file = node_child(l->root, group_file_name());
-    const bool valid = load_move(r, &g->outgoing) && load_move(r, &g->incoming) &&
-                       read_done(r) &&
-                       (standing == GROUP_ALONE ||
+    const bool valid = load_move(r, &g->outgoing) && load_move(r, &g->incoming) && read_done(r) &&
+                       (membership == GROUP_ALONE ||
                         (file != NULL && group_map_parse(node_content(file), &g->map)));
-    g->standing = valid ? (enum group_standing)standing : GROUP_ALONE;
+    g->membership = valid ? (enum group_membership)membership : GROUP_ALONE;
     record_changed(l, &g->record);
     return valid ? &g->record : NULL;
 }
@@ -154,7 +153,7 @@ bool group_record_load(struct lease_state *l, struct record_key key, struct read
         return false;
     }
     struct record *record = key.kind == RECORD_GROUP     ? load_group(l, key, r)
-                            : key.kind == RECORD_MARK    ? load_mark(l, key, r)
+                            : key.kind == RECORD_NAME    ? load_mark(l, key, r)
                             : key.kind == RECORD_BINDING ? load_binding(l, key, r)
                                                          : load_piece(l, key, r);
     if (record != NULL) {
@@ -187,9 +186,9 @@ static bool pieces_consistent(const struct lease_state *l)
     return count == (uint64_t)(g->seal != 0) + g->outgoing.pieces + g->incoming.pieces &&
            (g->seal == 0 || group_map_parse(piece_data(l, g->seal, 0), &next)) &&
            (g->outgoing.phase == GROUP_IDLE ||
-            parcel_check(l, &g->outgoing, /* must_fit= */ false) == GROUP_DONE) &&
+            migration_check(l, &g->outgoing, /* must_fit= */ false) == GROUP_DONE) &&
            (g->incoming.phase != GROUP_COMMITTED ||
-            parcel_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
+            migration_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
 }
 
 /* L25  Only a member that isn't sealed has announced a directory.  A frozen one exists, and is
@@ -199,7 +198,7 @@ static bool moves_consistent(const struct lease_state *l)
     const struct group *g = l->group;
     const struct bytes leaving = top_text(&g->outgoing.name);
     return (g->announced_count == 0) == (g->announced_to == 0) &&
-           (g->announced_count == 0 || (g->standing == GROUP_MEMBER && g->seal == 0)) &&
+           (g->announced_count == 0 || (g->membership == GROUP_MEMBER && g->seal == 0)) &&
            (g->outgoing.phase != GROUP_PENDING ||
             (node_child(l->root, leaving) != NULL &&
              mark_find(&g->announced, leaving) != NULL)) &&

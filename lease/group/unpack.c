@@ -38,32 +38,32 @@ struct packed_claim {
 /* ----------------------------------------------------------------- reading */
 
 /* All pieces in one block, which the caller releases.  That leaves the state as it was. */
-static struct bytes join_pieces(struct lease_state *l, const struct move *move)
+static struct bytes join_pieces(struct lease_state *l, const struct migration *migration)
 {
-    const uint64_t key = move_key(l->group, move);
+    const uint64_t key = move_key(l->group, migration);
     size_t size = 0;
-    for (uint32_t i = 0; i < move->pieces; i++) {
+    for (uint32_t i = 0; i < migration->pieces; i++) {
         size += piece_data(l, key, i).size;
     }
     if (size == 0) {
         return bytes_of(NULL, 0);
     }
     struct writer w = writer_over(memory_allocate(l, size), size);
-    for (uint32_t i = 0; i < move->pieces; i++) {
+    for (uint32_t i = 0; i < migration->pieces; i++) {
         const struct bytes piece = piece_data(l, key, i);
         write_raw(&w, piece.data, piece.size);
     }
     return bytes_of(w.data, size);
 }
 
-bool parcel_read_head(struct reader *r, struct parcel_head *ret_head)
+bool migration_read_header(struct reader *r, struct migration_header *ret_head)
 {
     const uint8_t format = read_u8(r);
     ret_head->number = read_u64(r);
     ret_head->revision = read_u64(r);
     ret_head->instances = read_u64(r);
     ret_head->acls = read_u64(r);
-    return !r->failed && format == PARCEL_FORMAT && ret_head->revision < GROUP_NUMBER_MAX &&
+    return !r->failed && format == MIGRATION_FORMAT && ret_head->revision < GROUP_NUMBER_MAX &&
            ret_head->instances < GROUP_NUMBER_MAX;
 }
 
@@ -122,7 +122,7 @@ static bool has_quota(const struct packed_node *n)
 struct check {
     const struct lease_state *l;
     struct reader r;
-    struct parcel_head head;
+    struct migration_header head;
     /* The last node, and the directories above it. */
     struct {
         struct bytes name;
@@ -153,7 +153,7 @@ static bool check_position(struct check *c, const struct packed_node *n)
     return c->path[at].path_size <= LEASE_PATH_MAX;
 }
 
-static bool node_valid(const struct parcel_head *head, const struct packed_node *n)
+static bool node_valid(const struct migration_header *head, const struct packed_node *n)
 {
     for (int right = 0; right < LEASE_RIGHTS; right++) {
         if (!acl_name_valid(n->acls[right])) {
@@ -229,7 +229,7 @@ static bool check_node(struct check *c)
     }
     c->openers += openers;
     c->bytes += n.content.size;
-    return !c->r.failed && ++c->nodes <= GROUP_PARCEL_NODES_MAX;
+    return !c->r.failed && ++c->nodes <= GROUP_MIGRATION_NODES_MAX;
 }
 
 /* Quotas of principals don't count: they must not keep a directory in a cell that is to leave.
@@ -253,14 +253,14 @@ static enum group_verdict check_fit(const struct check *c)
     return fits ? GROUP_DONE : GROUP_NO_ROOM;
 }
 
-enum group_verdict parcel_check(const struct lease_state *l, const struct move *move,
-                                bool must_fit)
+enum group_verdict migration_check(const struct lease_state *l, const struct migration *migration,
+                                   bool must_fit)
 {
     struct lease_state *allocating = (struct lease_state *)l;
-    const struct bytes parcel = join_pieces(allocating, move);
+    const struct bytes parcel = join_pieces(allocating, migration);
     struct check c = {.l = l, .r = reader_over(parcel)};
-    bool valid = parcel_read_head(&c.r, &c.head) && c.head.number == move->number &&
-                 check_node(&c) && bytes_equal(c.path[0].name, top_text(&move->name));
+    bool valid = migration_read_header(&c.r, &c.head) && c.head.number == migration->number &&
+                 check_node(&c) && bytes_equal(c.path[0].name, top_text(&migration->name));
     while (valid && !read_done(&c.r)) {
         valid = check_node(&c);
     }
@@ -360,15 +360,15 @@ static void unpack_node(struct unpacking *u)
     }
 }
 
-void parcel_unpack(struct lease_state *l, const struct lease_at *at, const struct move *move,
-                   bool orphan)
+void migration_unpack(struct lease_state *l, const struct lease_at *at,
+                      const struct migration *migration, bool orphan)
 {
-    const struct bytes parcel = join_pieces(l, move);
+    const struct bytes parcel = join_pieces(l, migration);
     struct unpacking u = {.l = l, .r = reader_over(parcel), .orphan = orphan};
-    struct parcel_head head;
-    const bool valid = parcel_read_head(&u.r, &head);
+    struct migration_header head;
+    const bool valid = migration_read_header(&u.r, &head);
     assert(valid);
-    group_relocated(l, at, top_text(&move->name), head.revision, head.instances);
+    group_relocated(l, at, top_text(&migration->name), head.revision, head.instances);
 
     const uint64_t before = l->counters.instances;
     while (!read_done(&u.r)) {

@@ -202,7 +202,7 @@ bool lease_row_load(struct lease_state *l, const struct lease_row *row)
     case RECORD_QUOTA:
         return load_quota(l, key, &r);
     case RECORD_GROUP:
-    case RECORD_MARK:
+    case RECORD_NAME:
     case RECORD_BINDING:
     case RECORD_PIECE:
         return group_record_load(l, key, &r);

@@ -269,12 +269,12 @@ static void mend_group(struct lease_salvage *s)
     if (l->group == NULL && file != NULL && group_map_parse(node_content(file), &map)) {
         group_create(l);
         l->group->map = map;
-        l->group->standing = GROUP_RESTORED;
+        l->group->membership = GROUP_RESTORED;
     } else if (l->group == NULL || (!s->group_refused && group_consistent(l))) {
         return;
     }
     struct group *g = l->group;
-    g->outgoing = g->incoming = (struct move){.phase = GROUP_IDLE};
+    g->outgoing = g->incoming = (struct migration){.phase = GROUP_IDLE};
     g->seal = 0;
     g->relocated = g->relocated < l->counters.revision ? g->relocated : l->counters.revision;
     while (g->announced_count > 0) {

@@ -100,7 +100,7 @@ static void end_session(struct lease_state *l, const struct lease_at *at,
     end_openers(l, at, session);
     outcome_delete(l, session, 1, UINT64_MAX);
     if (l->group != NULL) {
-        group_session_ended(l, session);
+        binding_on_session_ended(l, session);
     }
     session_remove(l, session);
 }
@@ -143,7 +143,7 @@ enum lease_rc machine_session_end(struct lease_state *l, const struct lease_at *
     session->ending = true;
     record_changed(l, &session->record);
     if (l->group != NULL) {
-        group_session_ending(l, session);
+        binding_on_session_ending(l, session);
     }
     return LEASE_OK;
 }

@@ -237,7 +237,7 @@ static size_t memory_of(struct record *record)
     case RECORD_QUOTA:
         return sizeof(struct quota);
     case RECORD_GROUP:
-    case RECORD_MARK:
+    case RECORD_NAME:
     case RECORD_BINDING:
     case RECORD_PIECE:
         return group_record_size(record);
@@ -314,7 +314,7 @@ static void check_records(const struct lease_state *l, enum record_kind kind, st
         case RECORD_BINDING:
             assert(session_find(l, record->key.id) != NULL);
             break;
-        case RECORD_MARK:
+        case RECORD_NAME:
         case RECORD_PIECE:
         case RECORD_RESERVATION:
         case RECORD_DECISION:

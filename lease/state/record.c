@@ -143,7 +143,7 @@ void record_encode(const struct record *record, struct writer *w, struct bytes *
         quota_encode(tree_entry(record, const struct quota, record), w);
         break;
     case RECORD_GROUP:
-    case RECORD_MARK:
+    case RECORD_NAME:
     case RECORD_BINDING:
     case RECORD_PIECE:
         group_record_encode(record, w, ret_tail);
@@ -277,7 +277,7 @@ static void release(struct lease_state *l, struct record *record)
         quota_release(l, quota_of_record(record));
         break;
     case RECORD_GROUP:
-    case RECORD_MARK:
+    case RECORD_NAME:
     case RECORD_BINDING:
     case RECORD_PIECE:
         memory_release(l, record, group_record_size(record));

@@ -24,7 +24,7 @@ enum record_kind {
     RECORD_TIMER = 8, /* This and those below: from PAXOS_LEVEL_TRANSACTIONS on. */
     RECORD_QUOTA = 9,
     RECORD_GROUP = 10, /* This and those below: from PAXOS_LEVEL_GROUPS on; see group/. */
-    RECORD_MARK = 11,
+    RECORD_NAME = 11,
     RECORD_BINDING = 12,
     RECORD_PIECE = 13,
     RECORD_RESERVATION = 14, /* This and the next: from PAXOS_LEVEL_SPANS on; see span/. */

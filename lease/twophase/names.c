@@ -79,7 +79,7 @@ bool lease_share_is_placed(const struct lease_command *share)
     const uint32_t count = lease_names_of(share, names);
     for (uint32_t i = 0; i < count; i++) {
         if (lease_path_check(names[i].path) != LEASE_OK ||
-            !group_is_placed(group_top(names[i].path))) {
+            !group_is_sharded(group_top(names[i].path))) {
             return false;
         }
     }

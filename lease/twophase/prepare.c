@@ -172,22 +172,22 @@ static bool reserve(struct lease_state *l, const struct lease_at *at,
 
 /* May this cell execute or reserve the share now?  `ret_top` is the name that it doesn't serve.
  */
-static struct lease_place place_share(const struct lease_state *l,
-                                      const struct lease_command *c, struct bytes *ret_top)
+static struct lease_placement place_share(const struct lease_state *l,
+                                          const struct lease_command *c, struct bytes *ret_top)
 {
     struct span_name names[SPAN_NAMES_MAX];
     const uint32_t count = lease_names_of(c, names);
     for (uint32_t i = 0; i < count; i++) {
         *ret_top = group_top(names[i].path);
-        const struct lease_place place = group_is_frozen(l->group, *ret_top)
+        const struct lease_placement place = group_is_frozen(l->group, *ret_top)
                                              ? group_paused(l->group, LEASE_PAUSE_MOVING)
-                                             : lease_group_place(l, *ret_top);
+                                             : lease_group_placement(l, *ret_top);
         if (place.rc != LEASE_OK) {
             return place;
         }
     }
     *ret_top = bytes_of(NULL, 0);
-    return group_place_reserved(l, c);
+    return group_check_reservations(l, c);
 }
 
 static bool has_room(const struct lease_state *l, const struct lease_command *c)
@@ -212,7 +212,7 @@ static enum lease_rc open_span(struct lease_state *l, const struct lease_at *at,
     const struct span_id id = {.home = g->cell, .epoch = at->epoch, .number = c->subject};
     struct lease_decision known;
     /* The other cells can't ask one that has left the map. */
-    if (g->standing != GROUP_MEMBER || group_is_leaving(l)) {
+    if (g->membership != GROUP_MEMBER || group_is_leaving(l)) {
         return pause_span(l, LEASE_PAUSE_SEALED);
     }
     if (!has_room(l, c) || l->spans.reservations + l->spans.decisions >= SPAN_DECISIONS_MAX ||
@@ -254,7 +254,7 @@ enum lease_rc machine_span(struct lease_state *l, const struct lease_at *at,
         ret_result->token = open->view.number; /* A retry joins it. */
         return LEASE_WAITING;
     }
-    const enum lease_rc rc = group_admit_span(l, c, session);
+    const enum lease_rc rc = group_admit_twophase(l, c, session);
     if (rc != LEASE_OK) {
         return rc;
     }
@@ -306,10 +306,10 @@ enum lease_rc machine_reserve(struct lease_state *l, const struct lease_at *at,
         return LEASE_OK;
     }
     const struct group_cell *home =
-        g->standing == GROUP_ALONE ? NULL : group_cell_by_id(&g->map, m.id.home);
+        g->membership == GROUP_ALONE ? NULL : group_cell_by_id(&g->map, m.id.home);
     struct bytes top;
-    struct lease_place place = place_share(l, c, &top);
-    if (place.rc == LEASE_OK && (home == NULL || g->standing != GROUP_MEMBER)) {
+    struct lease_placement place = place_share(l, c, &top);
+    if (place.rc == LEASE_OK && (home == NULL || g->membership != GROUP_MEMBER)) {
         place = group_paused(g, LEASE_PAUSE_SEALED);
     } else if (place.rc == LEASE_OK && !has_room(l, c)) {
         place = group_paused(g, LEASE_PAUSE_UNDECIDED);

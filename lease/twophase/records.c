@@ -334,7 +334,7 @@ bool spans_consistent(const struct lease_state *l)
          r = reservation_after(l, r->view.number)) {
         for (uint32_t i = 0; i < r->view.names; i++) {
             const struct bytes top = group_top(r->names[i].path);
-            if (lease_group_place(l, top).rc != LEASE_OK || group_is_frozen(l->group, top)) {
+            if (lease_group_placement(l, top).rc != LEASE_OK || group_is_frozen(l->group, top)) {
                 return false;
             }
         }
@@ -342,7 +342,7 @@ bool spans_consistent(const struct lease_state *l)
         bytes += r->view.share.size;
     }
     return count == spans->reservations && bytes == spans->shares_bytes &&
-           (count > 0 ? l->group->standing == GROUP_MEMBER
+           (count > 0 ? l->group->membership == GROUP_MEMBER
                       : spans->nodes == 0 && spans->bytes == 0 && spans->written.root == NULL &&
                             spans->read.root == NULL);
 }

@@ -52,7 +52,7 @@ static bool changes_copied_node(const struct wire_request *r, const struct wire_
     for (uint32_t i = 0; i < count; i++) {
         if (is_write(operations[i].method)) {
             /* A cell refuses a transaction that mixes copied nodes with others. */
-            return !group_is_placed(group_top_of(operations[i].name));
+            return !group_is_sharded(group_top_of(operations[i].name));
         }
     }
     return false;

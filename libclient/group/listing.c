@@ -156,7 +156,7 @@ static void take_page(struct listing *l, uint64_t now_ms, uint32_t cell,
             errand_fail(&l->errand, LOCKD_E_PROTOCOL, cell, "it lists a name that is too long");
             return;
         }
-        if (group_is_placed(name) || (cell == 0 && !group_is_word(name, GROUP_FILE))) {
+        if (group_is_sharded(name) || (cell == 0 && !group_is_word(name, GROUP_FILE))) {
             add_entry(l, *entry);
         }
     }

@@ -72,7 +72,7 @@ static bool applies(const struct hint *hint, const struct group_map *map, struct
                     uint64_t hash)
 {
     return hint->cell != 0 && hint->name_hash == hash &&
-           (map == NULL || map->epoch == hint->epoch || group_is_placed(top));
+           (map == NULL || map->epoch == hint->epoch || group_is_sharded(top));
 }
 
 /* `to` is the engine of `cell`, or any other if the map doesn't have that cell yet. */
@@ -83,7 +83,7 @@ void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
     const struct group_map *map = group_map_of(to);
     struct hint *hint = &to->group->hints[hash % GROUP_HINTS];
     const bool is_known = applies(hint, map, top, hash);
-    if (is_known ? hint->cell == cell : map != NULL && group_place(map, top)->id == cell) {
+    if (is_known ? hint->cell == cell : map != NULL && group_default_cell(map, top)->id == cell) {
         return;
     }
     if (hint->cell != 0 && !is_known) {
@@ -111,7 +111,7 @@ const struct group_cell *route_cell_of_name(struct group *g, struct wire_text na
     const struct bytes top = group_top_of(name);
     const uint64_t hash = group_hash(top);
     struct hint *hint = &g->hints[hash % GROUP_HINTS];
-    const struct group_cell *placed = group_place(map, top);
+    const struct group_cell *placed = group_default_cell(map, top);
     const struct group_cell *hinted =
         applies(hint, map, top, hash) ? group_cell_by_id(map, hint->cell) : NULL;
     if (hinted != NULL && is_dead_end(g, hinted, placed)) {

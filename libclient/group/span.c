@@ -52,19 +52,19 @@ bool request_spans(const struct wire_request *r)
     }
     bool differs = false;
     while (wire_txn_next_name(r, &at, &name)) {
-        if (!group_is_placed(group_top_of(name))) {
+        if (!group_is_sharded(group_top_of(name))) {
             return false;
         }
         differs = differs || !have_same_top(first, name);
     }
-    return differs && group_is_placed(group_top_of(first));
+    return differs && group_is_sharded(group_top_of(first));
 }
 
 bool request_guard_spans(const struct wire_request *r)
 {
     return r->guard.name.data != NULL && !have_same_top(r->name, r->guard.name) &&
-           group_is_placed(group_top_of(r->name)) &&
-           group_is_placed(group_top_of(r->guard.name));
+           group_is_sharded(group_top_of(r->name)) &&
+           group_is_sharded(group_top_of(r->guard.name));
 }
 
 /* ---------------------------------------------------------------------- home */

@@ -76,7 +76,7 @@ struct service {
     bool in_group;                     /* A map is in force, or the cell is sealed. */
     bool may_join;                     /* This replica has queued an order of a mover. */
     bool sealed;                       /* A change of the map is under way. */
-    enum group_standing standing;      /* In the group. */
+    enum group_membership group_membership;
     uint64_t group_epoch;              /* Of the map in force; 0: there is none. */
     char group_name[SERVICE_CELL_MAX]; /* Of the map in force; "": there is none. */
 

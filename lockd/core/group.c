@@ -57,7 +57,7 @@ static void update_from_report(struct service *s)
     const struct group_report report = ask_for_seal(s, room);
     struct group_map next;
     s->sealed = report.seal != 0;
-    s->standing = report.standing;
+    s->group_membership = report.membership;
     if (s->sealed && group_map_parse(report.data, &next)) {
         copy_name(g->next_names[g->next_count++], next.name);
         for (uint32_t i = 0; i < next.cells_count; i++) {
@@ -74,7 +74,7 @@ void group_refresh(struct service *s)
     copy_name(s->group_name, map == NULL ? bytes_of(NULL, 0) : map->name);
     s->group_epoch = map == NULL ? 0 : map->epoch;
     s->sealed = false;
-    s->standing = GROUP_ALONE;
+    s->group_membership = GROUP_ALONE;
     s->group->next_count = 0;
     if (s->in_group) {
         update_from_report(s);
@@ -120,7 +120,7 @@ static uint32_t retry_ms(enum lease_pause pause)
                                                                            : RETRY_MOVING_MS;
 }
 
-static void direct(struct service *s, enum lease_rc rc, const struct lease_place *place,
+static void direct(struct service *s, enum lease_rc rc, const struct lease_placement *place,
                    struct service_reply *reply)
 {
     const struct group_map *map = lease_group_map(s->state);
@@ -141,17 +141,17 @@ static void direct(struct service *s, enum lease_rc rc, const struct lease_place
 
 void group_direct_pause(struct service *s, enum lease_pause pause, struct service_reply *reply)
 {
-    direct(s, LEASE_PAUSED, &(struct lease_place){.pause = pause}, reply);
+    direct(s, LEASE_PAUSED, &(struct lease_placement){.pause = pause}, reply);
 }
 
 bool group_serves(const struct service *s, struct bytes path)
 {
-    return !s->in_group || lease_group_place(s->state, path).rc == LEASE_OK;
+    return !s->in_group || lease_group_placement(s->state, path).rc == LEASE_OK;
 }
 
 enum lease_rc group_direct(struct service *s, struct bytes path, struct service_reply *reply)
 {
-    const struct lease_place place = lease_group_place(s->state, path);
+    const struct lease_placement place = lease_group_placement(s->state, path);
     if (place.rc != LEASE_OK) {
         direct(s, place.rc, &place, reply);
     }
@@ -161,7 +161,7 @@ enum lease_rc group_direct(struct service *s, struct bytes path, struct service_
 /* A move changes the metadata of the root directory, and doesn't wait for caches. */
 bool group_may_cache(const struct service *s, struct bytes path)
 {
-    return path.size > 0 && lease_group_place(s->state, path).cacheable &&
+    return path.size > 0 && lease_group_placement(s->state, path).cacheable &&
            !lease_reserved_near(s->state, path);
 }
 
@@ -169,22 +169,22 @@ void group_direct_command(struct service *s, const struct lease_command *command
                           struct service_reply *reply)
 {
     if (reply->rc == LEASE_MOVED || reply->rc == LEASE_PAUSED) {
-        const struct lease_place place = lease_group_refusal(s->state, command);
+        const struct lease_placement place = lease_group_refusal(s->state, command);
         direct(s, reply->rc, &place, reply);
     }
 }
 
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply)
 {
-    const uint64_t cell = lease_group_wanted(s->state, session);
+    const uint64_t cell = lease_group_bind_target(s->state, session);
     if (cell != 0) {
         add_directions(s, reply)->bind = cell;
     }
 }
 
-enum lease_rc group_count_moves(struct service *s, struct service_reply *reply)
+enum lease_rc group_direct_root_list(struct service *s, struct service_reply *reply)
 {
-    const struct lease_moves moves = lease_group_moves(s->state);
+    const struct lease_migrations moves = lease_group_migrations(s->state);
     if (moves.stale) {
         group_direct_pause(s, LEASE_PAUSE_RESTORED, reply);
         return LEASE_PAUSED;

@@ -42,7 +42,7 @@ void group_direct_command(struct service *s, const struct lease_command *command
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply);
 
 /* For a list of the root.  LEASE_PAUSED: the cell is restored, so its names may be stale. */
-enum lease_rc group_count_moves(struct service *s, struct service_reply *reply);
+enum lease_rc group_direct_root_list(struct service *s, struct service_reply *reply);
 
 void group_init(struct service *s);
 void group_destroy(struct service *s);

@@ -32,7 +32,7 @@ struct orders {
     uint64_t frozen;         /* The number of the frozen directory; 0: there is none. */
     uint64_t thaw_at_ms;     /* UINT64_MAX: there is none, or the order is proposed. */
     uint64_t withdraw_at_ms; /* UINT64_MAX: nothing is announced. */
-    uint64_t moves;          /* Of lease_group_moves(), after the last order. */
+    uint64_t moves;          /* Of lease_group_migrations(), after the last order. */
     uint8_t due[SHORT_ORDER_MAX];
 };
 
@@ -141,7 +141,7 @@ void order_answer(struct service *s, const struct lease_result *result,
 static void postpone_withdrawal(struct service *s)
 {
     s->orders->withdraw_at_ms =
-        lease_group_waits(s->state).announced ? s->now_ms + GROUP_ANNOUNCE_MS : UINT64_MAX;
+        lease_group_pending(s->state).announced ? s->now_ms + GROUP_ANNOUNCE_MS : UINT64_MAX;
 }
 
 void query_answer(struct service *s, struct bytes query, struct service_reply *reply)
@@ -166,7 +166,7 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
 static void watch_freeze(struct service *s, uint32_t freeze_ms_max)
 {
     struct orders *o = s->orders;
-    const struct lease_group_waits waits = lease_group_waits(s->state);
+    const struct lease_group_pending waits = lease_group_pending(s->state);
     if (waits.frozen == o->frozen) {
         return;
     }
@@ -180,7 +180,7 @@ void orders_begin(struct service *s)
 {
     *s->orders = (struct orders){.thaw_at_ms = UINT64_MAX, .withdraw_at_ms = UINT64_MAX};
     if (s->in_group) {
-        s->orders->moves = lease_group_moves(s->state).count;
+        s->orders->moves = lease_group_migrations(s->state).count;
         watch_freeze(s, INHERITED_FREEZE_MS);
         postpone_withdrawal(s);
     }
@@ -196,7 +196,7 @@ void orders_applied(struct service *s, const struct lease_command *command)
     if (step != GROUP_TAKE) { /* Any client may send that. */
         postpone_withdrawal(s);
     }
-    const uint64_t moves = lease_group_moves(s->state).count;
+    const uint64_t moves = lease_group_migrations(s->state).count;
     if (step == GROUP_OPEN || (step == GROUP_TAKE && moves != s->orders->moves)) {
         caches_names_arrived(s);
     }

@@ -270,7 +270,7 @@ static enum lease_rc answer_list(struct service *s, const struct pending_read *r
                                  struct bytes path, struct bytes after,
                                  struct service_reply *reply)
 {
-    if (s->in_group && path.size == 0 && group_count_moves(s, reply) != LEASE_OK) {
+    if (s->in_group && path.size == 0 && group_direct_root_list(s, reply) != LEASE_OK) {
         return LEASE_PAUSED;
     }
     struct lease_child *children = s->reads->children + s->reads->children_used;

@@ -358,7 +358,7 @@ void service_status(const struct service *s, uint64_t now_ms, struct service_sta
         .group = s->group_name,
         .group_epoch = s->group_epoch,
         .sealed = s->sealed,
-        .standing = s->standing,
+        .group_membership = s->group_membership,
         .now_ms = now_ms,
     };
     tables_status(s, ret_status);

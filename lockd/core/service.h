@@ -334,7 +334,7 @@ struct service_status {
     const char *group;      /* The group whose map is in force; "" or NULL: none. */
     uint64_t group_epoch;   /* Of that map. */
     bool sealed;            /* A change of the map is under way. */
-    enum group_standing standing;
+    enum group_membership group_membership;
     struct lease_span_counts spans;
     uint64_t reserved_ms;       /* The age of the oldest reservation, by the wall clock. */
     struct bytes reserved_home; /* The name of its home cell; borrowed from the state. */
@@ -410,7 +410,7 @@ struct service_directions {
     uint64_t bind;            /* LEASE_PAUSED, SESSION_KEEPALIVE: the cell to which the session
                                * is to be bound. */
     enum lease_pause pause;   /* LEASE_PAUSED. */
-    struct lease_moves moves; /* LIST of the root directory. */
+    struct lease_migrations moves; /* LIST of the root directory. */
     char cell_name[SERVICE_CELL_MAX]; /* Of `cell`; "": not known. */
 };
 

@@ -93,7 +93,7 @@ enum lease_rc session_list_answer(struct service *s, const struct pending_read *
                                   struct service_reply *reply, uint32_t *work)
 {
     /* In a group, only the cell that serves the name knows who may read it. */
-    if (read->named && !read->sees_all && lease_group_place(s->state, path).rc == LEASE_OK &&
+    if (read->named && !read->sees_all && lease_group_placement(s->state, path).rc == LEASE_OK &&
         !access_lock(s, read->principal, path)) {
         return LEASE_DENIED;
     }

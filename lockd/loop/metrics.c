@@ -119,7 +119,7 @@ static void put_cell(struct view *v)
           "Number of the group's map that is in force in this cell; 0: it is in no group.");
     gauge(v, "lockd_group_sealed", v->status.sealed,
           "1 while the group's map is being changed, and no top-level name can be created.");
-    gauge(v, "lockd_group_restored", v->status.standing == GROUP_RESTORED,
+    gauge(v, "lockd_group_restored", v->status.group_membership == GROUP_RESTORED,
           "1 while a restored cell serves no name, because its group has not added it again.");
     gauge(v, "lockd_reservations", (double)v->status.spans.reservations,
           "Transactions between cells that have reserved names in this cell.");

@@ -159,27 +159,27 @@ static void carry(struct mover *m, uint64_t now_ms, const struct mover_action *a
 
 static void run_mover(uint32_t at)
 {
-    struct mover_goal goal = {.aim = (enum mover_aim)pick(&input, MOVER_REBALANCE + 1),
+    struct mover_goal goal = {.kind = (enum mover_goal_kind)pick(&input, MOVER_REBALANCE + 1),
                               .cell = word(cell_names[at]),
                               .id = cells[at].id,
                               .endpoints = word(cell_names[at]),
                               .floor = UINT64_C(1) << 40,
                               .bind_ms = 100,
-                              .patience_ms = 100};
+                              .timeout_ms = 100};
     const uint32_t flags = pick(&input, 256);
     goal.name = word(paths[flags & 1]);
-    goal.lost = goal.aim == MOVER_REMOVE && (flags & 2) != 0;
+    goal.lost = goal.kind == MOVER_REMOVE && (flags & 2) != 0;
     goal.no_survivor = (flags & 4) != 0;
     goal.entry = word(cell_names[(flags >> 3) % CELLS]);
     struct mover *m = mover_create(&goal);
     uint64_t now_ms = 0;
     for (uint32_t left = ACTIONS_MAX - pick(&input, ACTIONS_MAX); left > 0; left--) {
         const struct mover_action *action = mover_next(m, ++now_ms, /* random= */ 77);
-        if (action->deed == MOVER_SEND) {
+        if (action->kind == MOVER_SEND) {
             carry(m, now_ms, action);
-        } else if (action->deed == MOVER_WAIT) {
+        } else if (action->kind == MOVER_WAIT) {
             now_ms = action->until_ms;
-        } else if (action->deed == MOVER_END) {
+        } else if (action->kind == MOVER_END) {
             assert(action->outcome == MOVER_DONE || strlen(action->text) > 0);
             break;
         }
@@ -221,9 +221,9 @@ static void send_map(struct cell *cell)
     const struct bytes text = pick_long();
     const bool valid = group_map_parse(text, &map);
     if (valid) {
-        assert(group_cell_by_id(&map, group_place(&map, word("x"))->id) != NULL);
+        assert(group_cell_by_id(&map, group_default_cell(&map, word("x"))->id) != NULL);
         for (uint32_t i = 0; i < map.pins_count; i++) {
-            assert(group_place(&map, map.pins[i].name) == &map.cells[map.pins[i].cell]);
+            assert(group_default_cell(&map, map.pins[i].name) == &map.cells[map.pins[i].cell]);
         }
     }
     TELL(cell, .step = GROUP_SEAL, .amount = cell->report.epoch, .data = text);
@@ -235,7 +235,7 @@ static void send_parcel(struct cell *cell)
 {
     uint8_t space[SPACE];
     struct writer w = writer_over(space, sizeof space);
-    write_u8(&w, PARCEL_FORMAT);
+    write_u8(&w, MIGRATION_FORMAT);
     write_u64(&w, /* number */ 1);
     write_u64(&w, /* revision */ pick_number(&input));
     write_u64(&w, /* instances */ pick_number(&input));
@@ -301,7 +301,7 @@ static void begin(struct cell *cell, uint64_t id)
     }
     TELL(cell, .step = GROUP_SEAL, .data = word("group g\nepoch 1\ncell a 1 1 a\ncell b 2 0 b\n"));
     TELL(cell, .step = GROUP_OPEN, .number = cell->report.seal);
-    assert((cell->report.standing == GROUP_MEMBER) == (id < CELLS));
+    assert((cell->report.membership == GROUP_MEMBER) == (id < CELLS));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

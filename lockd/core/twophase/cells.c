@@ -163,7 +163,7 @@ static struct name_hint *hint_for(struct service *s, uint64_t hash)
 
 uint64_t cells_locate(struct service *s, struct bytes top)
 {
-    const struct lease_place place = lease_group_place(s->state, top);
+    const struct lease_placement place = lease_group_placement(s->state, top);
     if (place.rc != LEASE_MOVED) {
         return s->cell_id;
     }

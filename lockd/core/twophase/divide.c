@@ -24,7 +24,7 @@ static bool has_several_tops(const struct lease_command *txn)
     bool several = false;
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes top = group_top(names[i].path);
-        if (!group_is_placed(top)) {
+        if (!group_is_sharded(top)) {
             return false;
         }
         several = several || !bytes_equal(top, group_top(names[0].path));
@@ -44,7 +44,7 @@ static bool find_home(const struct service *s, const struct service_txn *txn,
         return false;
     }
     *ret_top = group_top(path);
-    return group_is_placed(*ret_top);
+    return group_is_sharded(*ret_top);
 }
 
 struct division {

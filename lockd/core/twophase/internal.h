@@ -157,7 +157,7 @@ bool span_queue_step(struct service *s, const struct span_message *message);
 enum service_outcome span_shortage(const struct service *s, const struct lease_command *share);
 
 /* LEASE_PAUSE_UNDECIDED if the reservation in the way is overdue; else the place's own. */
-enum lease_pause span_pause_of(const struct service *s, const struct lease_place *place);
+enum lease_pause span_pause_of(const struct service *s, const struct lease_placement *place);
 
 /* ------------------------------------------------------------------- home.c */
 

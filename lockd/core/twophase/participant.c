@@ -65,7 +65,7 @@ void participant_vote(struct service *s, const struct lease_command *command,
         return; /* The PREPARE was repeated. */
     }
     if (vote.rc == LEASE_PAUSED) {
-        const struct lease_place place = lease_group_refusal(s->state, command);
+        const struct lease_placement place = lease_group_refusal(s->state, command);
         vote.pause = (uint8_t)span_pause_of(s, &place);
     }
     send_vote(s, &prepare, &vote, result->token);

@@ -102,7 +102,7 @@ enum service_outcome span_shortage(const struct service *s, const struct lease_c
     return SERVICE_DONE;
 }
 
-enum lease_pause span_pause_of(const struct service *s, const struct lease_place *place)
+enum lease_pause span_pause_of(const struct service *s, const struct lease_placement *place)
 {
     return place->pause == LEASE_PAUSE_RESERVED && place->reservation <= s->spans->old_number
                ? LEASE_PAUSE_UNDECIDED
@@ -169,7 +169,7 @@ void spans_answered(struct service *s, const struct lease_command *command,
         }
         return;
     }
-    const struct lease_place place = lease_group_refusal(s->state, command);
+    const struct lease_placement place = lease_group_refusal(s->state, command);
     if (place.pause < LEASE_PAUSE_RESERVED) {
         return;
     }

@@ -122,7 +122,7 @@ static void copy_extras(const struct copying *to, struct service_reply *reply)
     reply->quota = quota;
     struct service_directions *directions = copy(to, reply->directions, sizeof *directions);
     if (directions != NULL) {
-        copy_bytes(to, &directions->moves.given);
+        copy_bytes(to, &directions->moves.in_transit);
     }
     reply->directions = directions;
     reply->exceeded = copy(to, reply->exceeded, sizeof *reply->exceeded);

@@ -17,14 +17,14 @@
 
 #include "paxos/base/pure.h"
 
-bool watch_spans_cells(const struct service *s, struct bytes path, uint8_t scope)
+bool watch_covers_all_cells(const struct service *s, struct bytes path, uint8_t scope)
 {
     return path.size == 0 && scope != SERVICE_SCOPE_NODE && lease_group_map(s->state) != NULL;
 }
 
 bool watch_is_stray(const struct service *s, const struct watch *w)
 {
-    return watch_spans_cells(s, watch_path(w), w->interest->target->scope) ||
+    return watch_covers_all_cells(s, watch_path(w), w->interest->target->scope) ||
            !group_serves(s, watch_path(w));
 }
 
@@ -47,7 +47,7 @@ static bool is_relocated(const struct service *s, const struct watch *w,
     if (event->path.size > 0) {
         return bytes_equal(top, event->path);
     }
-    return group_is_placed(top) ? !existed_at(s, top, event)
+    return group_is_sharded(top) ? !existed_at(s, top, event)
                                 : s->in_group && watch_is_stray(s, w);
 }
 

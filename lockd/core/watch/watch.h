@@ -446,7 +446,7 @@ void delayed_recycle(struct service *s);
 /* ----------------------------------------------------------- moved.c */
 
 /* Would the watch cover names in several cells? */
-bool watch_spans_cells(const struct service *s, struct bytes path, uint8_t scope);
+bool watch_covers_all_cells(const struct service *s, struct bytes path, uint8_t scope);
 
 /* Is this cell unable to serve the watch now? */
 bool watch_is_stray(const struct service *s, const struct watch *w);

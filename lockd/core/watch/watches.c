@@ -308,7 +308,7 @@ static enum lease_rc page_check(struct service *s, const struct watch_page *page
         if (from->watched == 0) {
             continue;
         }
-        if (watch_spans_cells(s, path, from->scope)) {
+        if (watch_covers_all_cells(s, path, from->scope)) {
             return LEASE_SPANS;
         }
         if (lease_has_no_acls(s->state) || !group_serves(s, path)) {

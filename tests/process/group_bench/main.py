@@ -25,8 +25,8 @@ from harness.measuring import show
 KIB = 1024
 IN_FLIGHT = 32
 
-# Files and the bytes of each.  The last two are just below GROUP_PARCEL_MAX and
-# GROUP_PARCEL_NODES_MAX, and the very last is near both.
+# Files and the bytes of each.  The last two are just below GROUP_MIGRATION_BYTES_MAX and
+# GROUP_MIGRATION_NODES_MAX, and the very last is near both.
 SIZES = ((10, 100), (1000, 100), (31, 256 * KIB), (19990, 0), (19990, 280))
 
 

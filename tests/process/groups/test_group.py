@@ -361,7 +361,7 @@ def _() -> None:
 def _() -> None:
     with group_with_web("west") as group:
         with group["west"].client() as client:
-            for number in range(33):  # GROUP_PARCEL_MAX is 8 MiB.
+            for number in range(33):  # GROUP_MIGRATION_BYTES_MAX is 8 MiB.
                 client.call("node.put", name=f"/ls/local/web/{number}", content="x" * 256 * 1024)
         fails(TRY_AGAIN, group.lockctl("group", "move", "web", "east"), "web", "too large")
         fails(TRY_AGAIN, group.lockctl("group", "remove", "west"), "web", "too large")

@@ -272,7 +272,7 @@ struct cell *cells_any_member(struct group *g)
     struct cell *found = &g->cells[0];
     for (uint32_t i = 0; map != NULL && i < g->plan.cells; i++) {
         struct cell *c = &g->cells[(first + i) % g->plan.cells];
-        if (c->fate == CELL_ALIVE && c->report.standing == GROUP_MEMBER) {
+        if (c->fate == CELL_ALIVE && c->report.membership == GROUP_MEMBER) {
             found = c;
             if (group_cell_by_id(map, c->id) != NULL) {
                 break;

@@ -34,7 +34,7 @@ static void check_copy(struct cell *c)
     const struct op *newest = g->users->copied;
     const struct group_map *map = cells_map(g);
     struct bytes content;
-    if (c->report.standing != GROUP_MEMBER || group_cell_by_id(map, c->id) == NULL) {
+    if (c->report.membership != GROUP_MEMBER || group_cell_by_id(map, c->id) == NULL) {
         c->outside = true;
         return;
     }

@@ -216,7 +216,7 @@ bool faults_last(struct group *g)
     for (struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         if (c->fate == CELL_ALIVE) {
             found |= (c->world.plan.faults != 0 && !g->world.healed) ||
-                     replica_master(&c->world) == NULL || c->report.standing == GROUP_RESTORED;
+                     replica_master(&c->world) == NULL || c->report.membership == GROUP_RESTORED;
         }
         /* A cell that still has an older map waits for one that was lost. */
         found |= g->losses > 0 && map != NULL &&

@@ -261,7 +261,7 @@ void movers_operate(struct group *g);
 
 /* Runs one mover to its end, and fails unless it succeeds.  `cell` is for the aims that need
  * one. */
-void movers_achieve(struct group *g, enum mover_aim aim, const struct cell *cell);
+void movers_achieve(struct group *g, enum mover_goal_kind aim, const struct cell *cell);
 void movers_move(struct group *g, const char *top, const struct cell *to); /* The same. */
 
 /* Makes the group if there is none, and readmits or removes a lost cell. */

@@ -18,11 +18,11 @@ static bool has(const struct cell *c, const struct top *t)
  * requests. */
 static bool serves(const struct cell *c, const struct top *t)
 {
-    if (c->fate != CELL_ALIVE || (c->report.standing == GROUP_ALONE && c->index != 0)) {
+    if (c->fate != CELL_ALIVE || (c->report.membership == GROUP_ALONE && c->index != 0)) {
         return false;
     }
     return !lease_in_group(c->state) ||
-           lease_group_place(c->state, bytes_of_string(t->name)).rc == LEASE_OK;
+           lease_group_placement(c->state, bytes_of_string(t->name)).rc == LEASE_OK;
 }
 
 static void check_one_owner(struct cell *c, const struct top *t)
@@ -81,14 +81,16 @@ static void count_order(const struct applied *a)
     sometimes_if(emptied && order->step == GROUP_TAKE && !by_mover, ticket_by_client);
     sometimes_if(now->outgoing.pieces > 1, parcel_in_pieces);
     sometimes_if(before->seal != 0 && now->seal != 0 && now->seal != before->seal, seal_voided);
-    sometimes_if(order->step == GROUP_ASSIGN && now->names < before->names, stale_copy_deleted);
+    sometimes_if(order->step == GROUP_ASSIGN && now->names_count < before->names_count,
+                 stale_copy_deleted);
     if (now->epoch != before->epoch && now->epoch != 0) {
-        const bool joins = now->standing == GROUP_MEMBER;
-        sometimes_if(before->standing == GROUP_ALONE && now->names > 0, group_made_in_place);
-        sometimes_if(before->standing == GROUP_MEMBER && !joins, cell_removed);
-        sometimes_if(before->standing == GROUP_FORMER && joins, cell_rejoins);
-        sometimes_if(before->standing == GROUP_RESTORED && joins, cell_readmitted);
-        sometimes_if(now->names > before->names, parcel_adopted);
+        const bool joins = now->membership == GROUP_MEMBER;
+        sometimes_if(before->membership == GROUP_ALONE && now->names_count > 0,
+                     group_made_in_place);
+        sometimes_if(before->membership == GROUP_MEMBER && !joins, cell_removed);
+        sometimes_if(before->membership == GROUP_FORMER && joins, cell_rejoins);
+        sometimes_if(before->membership == GROUP_RESTORED && joins, cell_readmitted);
+        sometimes_if(now->names_count > before->names_count, parcel_adopted);
         sometimes_if(joins && a->cell->index != 0 &&
                          lease_group_map(a->cell->state)->cells[0].id == a->cell->id,
                      root_changes);
@@ -136,7 +138,7 @@ static void follow(const struct applied *a, struct top *t)
     ledger_compare(a, t, restored);
 }
 
-static bool is_parcel_of(const struct group_move *move, const struct top *t)
+static bool is_parcel_of(const struct group_migration *move, const struct top *t)
 {
     return move->phase == GROUP_COMMITTED && group_is_word(move->name, t->name);
 }
@@ -154,7 +156,7 @@ static bool has_copy(const struct group *g, const struct top *t)
 static bool is_given_to_lost(const struct applied *a, const struct top *t)
 {
     const struct group *g = a->cell->group;
-    const struct group_move *move = &a->cell->report.outgoing;
+    const struct group_migration *move = &a->cell->report.outgoing;
     bool lost = a->before->outgoing.phase == GROUP_PENDING && is_parcel_of(move, t);
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         lost = lost && (c->fate != CELL_ALIVE || c->id != move->peer);
@@ -184,7 +186,7 @@ void ledger_applied(const struct applied *a)
         if (serves(c, t)) {
             check_one_owner(c, t);
             follow(a, t);
-        } else if (has(c, t) && c->report.standing != GROUP_RESTORED) {
+        } else if (has(c, t) && c->report.membership != GROUP_RESTORED) {
             world_fail(&g->world, "owner", "%s has `%s', but doesn't serve it", c->name,
                        t->name);
         } else if (is_given_to_lost(a, t)) {
@@ -249,7 +251,7 @@ const char *ledger_out_of_place(struct group *g)
     for (const struct top *t = g->ledger->tops; t < g->ledger->tops + TOPS; t++) {
         const struct cell *c = &g->cells[t->cell];
         if (!serves(c, t) ||
-            (has(c, t) && group_place(map, bytes_of_string(t->name))->id != c->id)) {
+            (has(c, t) && group_default_cell(map, bytes_of_string(t->name))->id != c->id)) {
             snprintf(text, sizeof text, "`%s' is not served, or not in its place", t->name);
             return text;
         }

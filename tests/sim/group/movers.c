@@ -115,7 +115,7 @@ static void on_received(struct group *g, uint32_t who, uint64_t what, struct wir
         world_trace(&g->world, WORLD_MOVER + who, "report",
                     "%s; standing %d, epoch %" PRIu64 ", seal %" PRIu64 " of epoch %" PRIu64
                     ", out %d, in %d",
-                    group_verdict_text(report.verdict), (int)report.standing, report.epoch,
+                    group_verdict_text(report.verdict), (int)report.membership, report.epoch,
                     report.seal, report.sealed_epoch, (int)report.outgoing.phase,
                     (int)report.incoming.phase);
     }
@@ -247,7 +247,7 @@ static void proceed(struct group *g, uint32_t who)
     for (uint32_t i = 0; i < ACTIONS_MAX; i++) {
         const struct mover_action *action =
             mover_next(p->mover, g->world.now_us / WORLD_MS, rng_next(&g->world.chance));
-        switch (action->deed) {
+        switch (action->kind) {
         case MOVER_SEND:
             send_order(g, who, action);
             return;
@@ -278,7 +278,7 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
                                        "pin",  "unpin",  "move", "rebalance"};
     struct mover_process *p = &g->movers->all[who];
     world_trace(&g->world, WORLD_MOVER + who, "begins", "%s%s %.*s %.*s, weight %d",
-                aims[goal.aim], goal.lost ? " --lost" : "", (int)goal.name.size,
+                aims[goal.kind], goal.lost ? " --lost" : "", (int)goal.name.size,
                 goal.name.size == 0 ? "" : (const char *)goal.name.data, (int)goal.cell.size,
                 goal.cell.size == 0 ? "" : (const char *)goal.cell.data,
                 goal.has_weight ? (int)goal.weight : -1);
@@ -290,13 +290,13 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
     proceed(g, who);
 }
 
-static struct mover_goal goal_of(struct group *g, enum mover_aim aim, const struct cell *c)
+static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, const struct cell *c)
 {
-    struct mover_goal goal = {.aim = aim,
+    struct mover_goal goal = {.kind = kind,
                               .entry = bytes_of_string(cells_any_member(g)->endpoints),
-                              .patience_ms = PATIENCE_MS,
+                              .timeout_ms = PATIENCE_MS,
                               .bind_ms = BIND_MS};
-    if (aim == MOVER_CREATE) {
+    if (kind == MOVER_CREATE) {
         goal.name = bytes_of_string(GROUP_NAME);
     }
     if (c != NULL) {
@@ -304,7 +304,7 @@ static struct mover_goal goal_of(struct group *g, enum mover_aim aim, const stru
         goal.id = c->id;
         goal.endpoints = bytes_of_string(c->endpoints);
     }
-    if (aim == MOVER_REMOVE && c != NULL && c->fate != CELL_ALIVE) {
+    if (kind == MOVER_REMOVE && c != NULL && c->fate != CELL_ALIVE) {
         goal.lost = true;
         goal.lost_ms = CLOSED_MS;
         goal.floor = (g->world.now_us / WORLD_SECOND + 1) << REVISION_BITS;
@@ -333,9 +333,9 @@ static void achieve(struct group *g, struct mover_goal goal)
     }
 }
 
-void movers_achieve(struct group *g, enum mover_aim aim, const struct cell *cell)
+void movers_achieve(struct group *g, enum mover_goal_kind kind, const struct cell *cell)
 {
-    achieve(g, goal_of(g, aim, cell));
+    achieve(g, goal_of(g, kind, cell));
 }
 
 void movers_move(struct group *g, const char *top, const struct cell *to)
@@ -348,7 +348,7 @@ void movers_move(struct group *g, const char *top, const struct cell *to)
 /* --------------------------------------------------------------- operators */
 
 /* False: nothing needs repair, or a restore is still to come. */
-static bool find_repair(struct group *g, enum mover_aim *ret_aim, struct cell **ret_cell)
+static bool find_repair(struct group *g, enum mover_goal_kind *ret_aim, struct cell **ret_cell)
 {
     *ret_aim = MOVER_CREATE;
     *ret_cell = &g->cells[0];
@@ -357,7 +357,7 @@ static bool find_repair(struct group *g, enum mover_aim *ret_aim, struct cell **
     }
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         struct cell *c = &g->cells[i];
-        if (c->fate == CELL_ALIVE ? c->report.standing == GROUP_RESTORED
+        if (c->fate == CELL_ALIVE ? c->report.membership == GROUP_RESTORED
                                   : c->fate == CELL_LOST && c->backup.applied_slot == 0) {
             *ret_aim = c->fate == CELL_ALIVE ? MOVER_ADD : MOVER_REMOVE;
             *ret_cell = c;
@@ -369,34 +369,33 @@ static bool find_repair(struct group *g, enum mover_aim *ret_aim, struct cell **
 
 void movers_repair(struct group *g)
 {
-    enum mover_aim aim;
+    enum mover_goal_kind kind;
     struct cell *c;
-    if (find_repair(g, &aim, &c)) {
-        movers_achieve(g, aim, c);
+    if (find_repair(g, &kind, &c)) {
+        movers_achieve(g, kind, c);
     }
 }
 
 static struct mover_goal any_goal(struct group *g)
 {
-    static const enum mover_aim aims[] = {MOVER_MOVE,  MOVER_MOVE,  MOVER_MOVE,      MOVER_MOVE,
-                                          MOVER_MOVE,  MOVER_MOVE,  MOVER_MOVE,      MOVER_PIN,
-                                          MOVER_PIN,   MOVER_UNPIN, MOVER_REBALANCE, MOVER_ADD,
-                                          MOVER_REMOVE};
+    static const enum mover_goal_kind aims[] = {
+        MOVER_MOVE, MOVER_MOVE, MOVER_MOVE,  MOVER_MOVE,      MOVER_MOVE, MOVER_MOVE,  MOVER_MOVE,
+        MOVER_PIN,  MOVER_PIN,  MOVER_UNPIN, MOVER_REBALANCE, MOVER_ADD,  MOVER_REMOVE};
     struct cell *c = &g->cells[draw_below(g, g->plan.cells)];
-    enum mover_aim aim = aims[draw_below(g, sizeof aims / sizeof *aims)];
+    enum mover_goal_kind kind = aims[draw_below(g, sizeof aims / sizeof *aims)];
     if (c->fate != CELL_ALIVE || c->id == 0) {
-        aim = MOVER_REBALANCE;
+        kind = MOVER_REBALANCE;
     } else if (group_cell_by_id(cells_map(g), c->id) == NULL) {
-        aim = MOVER_ADD;
+        kind = MOVER_ADD;
     }
     struct mover_goal goal =
-        goal_of(g, aim, aim == MOVER_REBALANCE || aim == MOVER_UNPIN ? NULL : c);
-    if (aim == MOVER_MOVE || aim == MOVER_PIN || aim == MOVER_UNPIN) {
+        goal_of(g, kind, kind == MOVER_REBALANCE || kind == MOVER_UNPIN ? NULL : c);
+    if (kind == MOVER_MOVE || kind == MOVER_PIN || kind == MOVER_UNPIN) {
         const struct top **top = &g->movers->last_top;
         *top = *top != NULL && draw_percent(g, AGAIN_PERCENT) ? *top : ledger_any_top(g);
         goal.name = bytes_of_string((*top)->name);
     }
-    goal.has_weight = aim == MOVER_ADD && draw_percent(g, 50);
+    goal.has_weight = kind == MOVER_ADD && draw_percent(g, 50);
     goal.weight = goal.has_weight ? (uint32_t)draw_between(g, 1, 3) : 0;
     return goal;
 }
@@ -405,14 +404,14 @@ static struct mover_goal any_goal(struct group *g)
 static void on_operate(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
-    enum mover_aim aim;
+    enum mover_goal_kind kind;
     struct cell *c;
     if (w->healed) {
         return;
     }
     if (g->movers->all[event->a].mover == NULL && g->cells[0].id != 0) {
         launch(g, (uint32_t)event->a,
-               find_repair(g, &aim, &c) ? goal_of(g, aim, c) : any_goal(g));
+               find_repair(g, &kind, &c) ? goal_of(g, kind, c) : any_goal(g));
     }
     /* Further operators are less busy, or no change would ever finish. */
     if (event->b == 0) {

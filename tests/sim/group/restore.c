@@ -32,7 +32,7 @@ static void store_state(const struct lease_state *l, struct disk *d)
 
 void restore_slot_done(struct cell *c)
 {
-    if (c->backup_due && c->report.standing == GROUP_MEMBER) {
+    if (c->backup_due && c->report.membership == GROUP_MEMBER) {
         c->backup_due = false;
         disk_copy_free(&c->backup);
         store_state(c->state, &c->backup);
@@ -90,13 +90,13 @@ static bool can_lose(const struct cell *c, bool restored, bool *ret_is_later)
     const struct group_map *map = cells_map(g);
     bool other = false;
     if (g->losses == g->plan.losses || map == NULL || c->fate != CELL_ALIVE ||
-        c->report.standing != GROUP_MEMBER || group_cell_by_id(map, c->id) == NULL) {
+        c->report.membership != GROUP_MEMBER || group_cell_by_id(map, c->id) == NULL) {
         return false;
     }
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         const struct cell *peer = &g->cells[i];
         const bool is_missing =
-            peer->fate == CELL_LOST || peer->report.standing == GROUP_RESTORED;
+            peer->fate == CELL_LOST || peer->report.membership == GROUP_RESTORED;
         const bool is_gone = peer->fate == CELL_LOST && peer->backup.applied_slot == 0;
         *ret_is_later |= is_missing;
         if (is_gone || (is_missing && (!restored || c->report.epoch != map->epoch))) {

@@ -99,7 +99,7 @@ static void commit(struct measurement *m, struct user *u)
                                             .if_generation = WIRE_ANY,
                                             .if_instance = WIRE_ANY};
         const struct bytes top = bytes_of_string(strrchr(names[found], '/') + 1);
-        found += group_place(cells_map(g), top)->id == g->cells[found % m->cells].id;
+        found += group_default_cell(cells_map(g), top)->id == g->cells[found % m->cells].id;
     }
     const struct wire_request request = {.method = OP_NODE_TXN,
                                          .if_generation = WIRE_ANY,

@@ -176,7 +176,7 @@ void user_start(struct group *g, uint32_t user)
     u->home = home->index;
     u->predates_group = cells_map(g) == NULL;
     u->prefix =
-        home->report.standing == GROUP_MEMBER && draw_percent(g, 50) ? GROUP_NAME : "local";
+        home->report.membership == GROUP_MEMBER && draw_percent(g, 50) ? GROUP_NAME : "local";
     u->timer_us = WORLD_NEVER;
     snprintf(label, sizeof label, "p%u", u->process);
     const struct engine_config config = {.endpoints = home->endpoints,

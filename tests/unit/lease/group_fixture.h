@@ -141,7 +141,7 @@ static inline uint64_t freeze(struct cell *from, const struct cell *to, const ch
 static inline struct group_ticket copy(struct cell *from, struct cell *to)
 {
     assert_done(from, .step = GROUP_LOOK);
-    const struct group_move move = from->report.outgoing;
+    const struct group_migration move = from->report.outgoing;
     assert_done(to, .step = GROUP_EXPECT, .name = move.name, .peer = from->id,
                 .number = move.number, .amount = from->report.epoch, .ticket.secret = SECRET);
     const struct group_ticket ticket = to->report.incoming.ticket;
@@ -177,9 +177,9 @@ static inline void move(struct cell *from, struct cell *to, const char *name)
 
 /* ----------------------------------------------------------------- looking */
 
-static inline struct lease_place place(const struct cell *cell, const char *path)
+static inline struct lease_placement place(const struct cell *cell, const char *path)
 {
-    return lease_group_place(cell->l, text(path));
+    return lease_group_placement(cell->l, text(path));
 }
 
 #define assert_served(cell, path) assert_int_equal(place(cell, path).rc, LEASE_OK)

@@ -121,7 +121,7 @@ static void test_former_member_forwards(void **state)
     must(c->old.l, delete_any("web/lock"));
     must(c->old.l, delete_any("web"));
     open_both(c, /* adopt= */ 0);
-    assert_int_equal(c->old.report.standing, GROUP_FORMER);
+    assert_int_equal(c->old.report.membership, GROUP_FORMER);
     assert_rc(LEASE_MOVED, &c->old, put("web", ""));
     assert_rc(LEASE_OK, &c->new, put("web", ""));
 }

@@ -109,10 +109,10 @@ static void test_holders_bind_first(void **state)
     must(c->old.l, open_session(A));
     must(c->old.l, open_session(B));
     must(c->old.l, acquire(A, 1, "web/lock", LEASE_SHARED));
-    assert_int_equal(lease_group_wanted(c->old.l, A), 0);
+    assert_int_equal(lease_group_bind_target(c->old.l, A), 0);
     assert_done(&c->old, .step = GROUP_ANNOUNCE, .name = text("web"), .peer = NEW);
-    assert_int_equal(lease_group_wanted(c->old.l, A), NEW);
-    assert_int_equal(lease_group_wanted(c->old.l, B), 0);
+    assert_int_equal(lease_group_bind_target(c->old.l, A), NEW);
+    assert_int_equal(lease_group_bind_target(c->old.l, B), 0);
     assert_verdict(GROUP_UNBOUND, &c->old, .step = GROUP_PROBE, .name = text("web"));
     assert_true(bytes_equal(c->old.report.data, text("label")));
     assert_verdict(GROUP_UNBOUND, &c->old, .step = GROUP_FREEZE, .name = text("web"));
@@ -126,7 +126,7 @@ static void test_holders_bind_first(void **state)
     assert_done(&c->old, .step = GROUP_FREEZE, .name = text("web"));
     assert_done(&c->old, .step = GROUP_WITHDRAW);
     assert_int_equal(c->old.report.outgoing.phase, GROUP_IDLE);
-    assert_int_equal(lease_group_wanted(c->old.l, A), 0);
+    assert_int_equal(lease_group_bind_target(c->old.l, A), 0);
 }
 
 static void test_partner_ends_on_the_way(void **state)
@@ -179,7 +179,7 @@ static void test_changes_thaw(void **state)
         const uint64_t number = freeze(&c->old, &c->new, "web");
         assert_false(place(&c->old, "web/lock").cacheable);
         must(c->old.l, put("elsewhere", "thaws nothing"));
-        assert_int_equal(lease_group_waits(c->old.l).frozen, number);
+        assert_int_equal(lease_group_pending(c->old.l).frozen, number);
         must(c->old.l, changes[i]);
         assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number,
                        .peer = NEW, .ticket = {1, 1});
@@ -286,7 +286,7 @@ static void test_size_limit(void **state)
     static uint8_t content[LEASE_CONTENT_MAX];
     c->old.reloads = c->new.reloads = false;
     char path[16];
-    for (int i = 0; i < GROUP_PARCEL_MAX / LEASE_CONTENT_MAX; i++) {
+    for (int i = 0; i < GROUP_MIGRATION_BYTES_MAX / LEASE_CONTENT_MAX; i++) {
         snprintf(path, sizeof path, "web/%d", i);
         struct lease_command large = put(path, "");
         large.content = bytes_of(content, sizeof content);

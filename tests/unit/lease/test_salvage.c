@@ -220,7 +220,7 @@ static void check_member(const struct lease_state *old)
     for (unsigned i = 0; i < 2 * 24; i++) {
         struct damage d = {.rows = UINT64_C(1) << i / 2, .no_history = i % 2 == 0};
         struct lease_state *l = salvaged(&heap, old, &d, /* later= */ NULL);
-        assert_true(lease_group_place(l, text("d")).rc == LEASE_PAUSED ||
+        assert_true(lease_group_placement(l, text("d")).rc == LEASE_PAUSED ||
                     (d.no_history && reports(&d, LEASE_LOST_MAP, "")));
         lease_free(l);
     }

@@ -36,7 +36,7 @@ static const struct group_cell *place(const struct group_map *map, unsigned numb
 {
     char name[16];
     snprintf(name, sizeof name, "n%u", number);
-    return group_place(map, text(name));
+    return group_default_cell(map, text(name));
 }
 
 static void assert_share(unsigned count, unsigned parts, unsigned of)
@@ -137,7 +137,8 @@ static void test_pins_and_names_that_are_not_placed(void **state)
                  {"we", "west"},  {"webs", "west"},     {"", "east"},
                  {"acl", "east"}, {GROUP_FILE, "east"}, {"acls", "west"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        assert_true(group_is_word(group_place(&map, text(cases[i].name))->name, cases[i].cell));
+        assert_true(
+            group_is_word(group_default_cell(&map, text(cases[i].name))->name, cases[i].cell));
     }
 }
 

@@ -80,7 +80,7 @@ static inline unsigned owner(const struct world *w, const char *name)
     for (unsigned i = 0; i < CELLS; i++) {
         const struct cell *cell = &w->cells[i];
         if (!cell->down && lease_group_map(cell->l) != NULL &&
-            lease_group_place(cell->l, text(name)).rc == LEASE_OK) {
+            lease_group_placement(cell->l, text(name)).rc == LEASE_OK) {
             assert_int_equal(found, CELLS);
             found = i;
         }
@@ -156,13 +156,13 @@ static inline const struct mover_action *act(struct world *w, struct mover *m,
                                              uint64_t wait_ms_max)
 {
     const struct mover_action *action = mover_next(m, w->now_ms, rng_next(&w->rng));
-    if (action->deed == MOVER_SEND) {
+    if (action->kind == MOVER_SEND) {
         deliver(w, m, action);
-    } else if (action->deed == MOVER_WAIT) {
+    } else if (action->kind == MOVER_WAIT) {
         const uint64_t wait_ms =
             action->until_ms > w->now_ms ? action->until_ms - w->now_ms : 0;
         w->now_ms += wait_ms < wait_ms_max ? wait_ms : wait_ms_max;
-    } else if (action->deed == MOVER_COPY_ACLS) {
+    } else if (action->kind == MOVER_COPY_ACLS) {
         w->copies++;
         if (has(cell_at(w, action->source), "acl")) {
             must(cell_at(w, action->endpoints)->l, create("acl", LEASE_DIRECTORY, ""));
@@ -170,7 +170,7 @@ static inline const struct mover_action *act(struct world *w, struct mover *m,
     } else {
         keep_note(w, action->text);
     }
-    return action->deed == MOVER_END ? action : NULL;
+    return action->kind == MOVER_END ? action : NULL;
 }
 
 enum { KILLED = -1 };
@@ -216,10 +216,10 @@ static inline void succeed(struct world *w, struct mover_goal goal)
 
 /* ------------------------------------------------------------------- goals */
 
-static inline struct mover_goal goal_of(const struct world *w, enum mover_aim aim,
+static inline struct mover_goal goal_of(const struct world *w, enum mover_goal_kind kind,
                                         const char *name, unsigned cell)
 {
-    return (struct mover_goal){.aim = aim,
+    return (struct mover_goal){.kind = kind,
                                .entry = text("a"),
                                .name = text(name),
                                .cell = text(cell_names[cell]),
@@ -303,9 +303,9 @@ static inline const struct group_map *assert_quiet(struct world *w, unsigned mem
     for (uint32_t i = 0; i < map->cells_count; i++) {
         const struct group_report report = look(cell_at(w, map->cells[i].endpoints));
         assert_int_equal(report.cell, map->cells[i].id);
-        assert_int_equal(report.standing, GROUP_MEMBER);
+        assert_int_equal(report.membership, GROUP_MEMBER);
         assert_int_equal(report.epoch, map->epoch);
-        assert_int_equal(report.seal + report.announced, 0);
+        assert_int_equal(report.seal + report.announced_count, 0);
         assert_int_equal(report.outgoing.phase, GROUP_IDLE);
         assert_int_equal(report.incoming.phase, GROUP_IDLE);
     }
@@ -318,7 +318,7 @@ static inline void assert_balanced(struct world *w, unsigned member, unsigned ce
     const struct group_map *map = assert_quiet(w, member, cells);
     for (unsigned i = 0; i < w->names; i++) {
         const char *name = name_of(i);
-        const struct cell *place = cell_at(w, group_place(map, text(name))->endpoints);
+        const struct cell *place = cell_at(w, group_default_cell(map, text(name))->endpoints);
         struct lease_stat stat;
         struct bytes content;
         assert_int_equal(owner(w, name), place - w->cells);

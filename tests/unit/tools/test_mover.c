@@ -28,10 +28,10 @@ static void test_life_of_a_group(void **state)
     assert_int_equal(owner(&w, name), B);
 
     /* The root leaves, and the pin still names its cell. */
-    const uint64_t of_root = look(&w.cells[A]).names;
+    const uint64_t of_root = look(&w.cells[A]).names_count;
     succeed(&w, removing(&w, A));
     assert_int_equal(w.totals.moved, of_root);
-    assert_int_equal(look(&w.cells[A]).standing, GROUP_FORMER);
+    assert_int_equal(look(&w.cells[A]).membership, GROUP_FORMER);
     assert_int_equal(owner(&w, "future"), B);
     assert_balanced(&w, B, 2);
     succeed(&w, adding(&w, A));
@@ -41,7 +41,7 @@ static void test_life_of_a_group(void **state)
     drain.has_weight = true;
     succeed(&w, drain);
     succeed(&w, adding(&w, B));
-    assert_int_equal(look(&w.cells[B]).names, 0);
+    assert_int_equal(look(&w.cells[B]).names_count, 0);
     world_end(&w);
 }
 
@@ -52,7 +52,7 @@ static void test_refusals_change_nothing(void **state)
     form(&w, 2, NAMES);
     const uint64_t seals = w.steps[GROUP_SEAL];
     static const struct {
-        enum mover_aim aim;
+        enum mover_goal_kind kind;
         unsigned entry, id;
         enum mover_outcome outcome;
         const char *name, *cell, *words;
@@ -74,7 +74,7 @@ static void test_refusals_change_nothing(void **state)
         {MOVER_PIN, A, B, MOVER_REFUSED, "x\npin a y", "b", "top-level"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct mover_goal goal = goal_of(&w, cases[i].aim, cases[i].name, cases[i].id);
+        struct mover_goal goal = goal_of(&w, cases[i].kind, cases[i].name, cases[i].id);
         goal.cell = text(cases[i].cell);
         expect(&w, through(cases[i].entry, goal), cases[i].outcome, cases[i].words);
     }
@@ -214,7 +214,7 @@ static void bind_when_probed_again(struct world *w, struct cell *to,
                                    const struct group_order *order)
 {
     if (order->step == GROUP_PROBE && w->steps[GROUP_PROBE] == 3 * (uint64_t)NAMES) {
-        assert_int_equal(look(to).announced, NAMES);
+        assert_int_equal(look(to).announced_count, NAMES);
         assert_int_equal(w->steps[GROUP_FREEZE], 0);
         must(to->l, (struct lease_command){.type = LEASE_CMD_BIND,
                                            .session = HOLDER,
@@ -249,7 +249,7 @@ static void test_names_that_cannot_move_hold_up_no_others(void **state)
     memset(content, 'x', LEASE_CONTENT_MAX);
     must(w.cells[A].l, create("big", LEASE_DIRECTORY, ""));
     must(w.cells[A].l, create("large", LEASE_DIRECTORY, ""));
-    for (unsigned i = 0; i <= GROUP_PARCEL_MAX / LEASE_CONTENT_MAX; i++) {
+    for (unsigned i = 0; i <= GROUP_MIGRATION_BYTES_MAX / LEASE_CONTENT_MAX; i++) {
         char path[32];
         snprintf(path, sizeof path, "big/%u", i);
         must(w.cells[A].l, put(path, content));
@@ -266,7 +266,7 @@ static void test_names_that_cannot_move_hold_up_no_others(void **state)
     assert_non_null(strstr(w.notes, "big stays in a: it has more than"));
     assert_non_null(strstr(w.notes, "n1 stays in a: its holder label has"));
     assert_in_range(w.now_ms - begin_ms, MOVER_BIND_MS_DEFAULT, 2 * MOVER_BIND_MS_DEFAULT - 1);
-    assert_int_equal(look(&w.cells[A]).names, 3);
+    assert_int_equal(look(&w.cells[A]).names_count, 3);
     assert_true(has(&w.cells[B], "large/2"));
     assert_quiet(&w, A, 2);
     world_end(&w);

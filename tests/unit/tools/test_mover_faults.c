@@ -78,7 +78,7 @@ enum { STORIES = sizeof stories / sizeof stories[0] };
 static void finish(struct world *w, struct mover_goal goal)
 {
     const int outcome = run(w, goal);
-    if (outcome != MOVER_DONE && (goal.aim != MOVER_REMOVE || outcome != MOVER_NOT_FOUND)) {
+    if (outcome != MOVER_DONE && (goal.kind != MOVER_REMOVE || outcome != MOVER_NOT_FOUND)) {
         fail_msg("outcome %d: %s", outcome, w->notes);
     }
 }

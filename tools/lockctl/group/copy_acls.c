@@ -6,7 +6,7 @@
  * and the operator's credential is there before the cell requires it.  It deletes lists last.
  * Every request may be repeated, so the next copy finishes an interrupted one.
  */
-#include "tools/lockctl/group/parts.h"
+#include "tools/lockctl/group/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  *
  * drive.c -- the shell of the mover: its clock, its randomness and its connections.
  */
-#include "tools/lockctl/group/parts.h"
+#include "tools/lockctl/group/internal.h"
 
 #include "libclient/shared/nearest.h"
 #include "paxos/base/min_max.h"
@@ -80,15 +80,15 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
 
 static enum exit_code act(struct drive *d, const struct mover_action *action)
 {
-    if (action->deed == MOVER_SEND) {
+    if (action->kind == MOVER_SEND) {
         return send_order(d, action);
     }
-    if (action->deed == MOVER_COPY_ACLS) {
+    if (action->kind == MOVER_COPY_ACLS) {
         struct remote *from = find(d, action->source_id, action->source);
         struct remote *to = from == NULL ? NULL : find(d, action->id, action->endpoints);
         return to == NULL ? EXIT_OTHER : copy_acls(d->ctl, from, to, action->joining);
     }
-    if (action->deed == MOVER_WAIT) {
+    if (action->kind == MOVER_WAIT) {
         clock_sleep_ms((long)min_of(clock_until_ms(action->until_ms), SLEEP_MS_MAX));
     } else {
         print_error(d->ctl, /* name= */ NULL, "%s", action->text);
@@ -159,9 +159,9 @@ static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
     if (outcome == MOVER_REFUSED && !d->has_sent) {
         return usage_error(d->ctl, "%s", action->text);
     }
-    if (outcome == MOVER_DONE && goal->aim == MOVER_SHOW && goal->name.size > 0) {
+    if (outcome == MOVER_DONE && goal->kind == MOVER_SHOW && goal->name.size > 0) {
         show_name(d->ctl, d->mover, goal->name);
-    } else if (outcome == MOVER_DONE && goal->aim == MOVER_SHOW) {
+    } else if (outcome == MOVER_DONE && goal->kind == MOVER_SHOW) {
         show_group(d->all, d->mover);
     } else if (outcome == MOVER_DONE || outcome == MOVER_INCOMPLETE) {
         print_totals(d);
@@ -188,7 +188,7 @@ static enum exit_code run(struct drive *d, const struct mover_goal *goal)
             return EXIT_OTHER;
         }
         const struct mover_action *action = mover_next(d->mover, clock_now_ms(), random);
-        if (action->deed == MOVER_END) {
+        if (action->kind == MOVER_END) {
             return end(d, goal, action);
         }
         const enum exit_code code = act(d, action);

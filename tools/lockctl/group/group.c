@@ -2,7 +2,7 @@
  *
  * group.c -- lockctl group: makes a goal for the mover of the command line.
  */
-#include "tools/lockctl/group/parts.h"
+#include "tools/lockctl/group/internal.h"
 
 #include "libclient/shared/nearest.h"
 #include "tools/lockctl/os/clock.h"
@@ -178,7 +178,7 @@ static enum exit_code describe(struct group_command *c, const char *endpoints,
                            "the cell %s reports no address for clients; give --advertise",
                            ret_facts->name);
     }
-    if (code == EXIT_DONE && c->goal.aim == MOVER_ADD && c->ctl->credential != NULL) {
+    if (code == EXIT_DONE && c->goal.kind == MOVER_ADD && c->ctl->credential != NULL) {
         code = withhold_unknown_credential(c->ctl, r);
     }
     return code;
@@ -220,9 +220,9 @@ static enum exit_code meet_entry(struct group_command *c)
     return code == EXIT_DONE && c->full_name != NULL ? check_group_of_name(c, r) : code;
 }
 
-static enum exit_code drive(struct group_command *c, enum mover_aim aim)
+static enum exit_code drive(struct group_command *c, enum mover_goal_kind kind)
 {
-    c->goal.aim = aim;
+    c->goal.kind = kind;
     const enum exit_code code = meet_entry(c);
     return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal);
 }
@@ -231,7 +231,7 @@ static enum exit_code drive(struct group_command *c, enum mover_aim aim)
 
 static enum exit_code create(struct group_command *c)
 {
-    c->goal.aim = MOVER_CREATE;
+    c->goal.kind = MOVER_CREATE;
     c->goal.name = bytes_of_text(c->arguments[0]);
     const enum exit_code code = describe(c, c->ctl->endpoints, &c->facts[0]);
     aim_at(&c->goal, &c->facts[0]);
@@ -245,7 +245,7 @@ static enum exit_code add(struct group_command *c)
                            "--advertise and --weight are for one cell; the endpoints of one "
                            "cell are separated by commas");
     }
-    c->goal.aim = MOVER_ADD;
+    c->goal.kind = MOVER_ADD;
     c->goal.restored = (c->given & RESTORED) != 0;
     for (int i = 0; i < c->count; i++) {
         const enum exit_code code = describe(c, c->arguments[i], &c->facts[i]);
@@ -365,7 +365,7 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     c->goal.entry = bytes_of_text(c->ctl->endpoints);
     c->goal.others = c->others;
     c->goal.no_survivor = (c->given & NO_SURVIVOR) != 0;
-    c->goal.patience_ms = (uint32_t)c->ctl->timeout_ms;
+    c->goal.timeout_ms = (uint32_t)c->ctl->timeout_ms;
     c->goal.floor = (clock_us(CLOCK_REALTIME) / 1000000 + 1) << REVISION_BITS;
     const enum exit_code code = verb->run(c);
     remotes_end(&c->all);

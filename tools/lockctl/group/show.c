@@ -2,7 +2,7 @@
  *
  * show.c -- prints the state of a group, and what its operator should do next.
  */
-#include "tools/lockctl/group/parts.h"
+#include "tools/lockctl/group/internal.h"
 
 #include "tools/lockctl/output/json_parts.h"
 
@@ -42,13 +42,13 @@ static enum state state_of(const struct mover_cell *cell)
     if (cell->presence == MOVER_SILENT) {
         return DOWN;
     }
-    if (cell->presence != MOVER_FOREIGN && cell->report.standing == GROUP_RESTORED) {
+    if (cell->presence != MOVER_FOREIGN && cell->report.membership == GROUP_RESTORED) {
         return RESTORED;
     }
     if (cell->presence != MOVER_PRESENT) {
         return REPLACED;
     }
-    if (cell->report.standing != GROUP_MEMBER) {
+    if (cell->report.membership != GROUP_MEMBER) {
         return JOINING;
     }
     return cell->report.seal != 0 ? SEALED : UP;
@@ -65,8 +65,8 @@ static void add_row(struct group_view *v, const struct mover *m, const struct gr
     row->entry = entry;
     row->cell = mover_cell(m, entry->id);
     row->state = state_of(row->cell);
-    row->other_acls =
-        serves(row) && serves(v->rows) && row->cell->report.acls != v->rows->cell->report.acls;
+    row->other_acls = serves(row) && serves(v->rows) &&
+                      row->cell->report.acls_digest != v->rows->cell->report.acls_digest;
     v->changing = v->changing || row->state == SEALED || row->state == JOINING;
     v->misplaced += row->cell->misplaced;
 }
@@ -184,9 +184,9 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
         advise(v, "%.*s is moving from %.*s to %.*s; if that doesn't end: lockctl group move",
                SHOWN(report->outgoing.name), SHOWN(name),
                SHOWN(name_of(v, report->outgoing.peer)));
-    } else if (serves(row) && report->announced > 0) {
-        advise(v, "%" PRIu32 " %s about to move from %.*s to %.*s", report->announced,
-               report->announced == 1 ? "name is" : "names are", SHOWN(name),
+    } else if (serves(row) && report->announced_count > 0) {
+        advise(v, "%" PRIu32 " %s about to move from %.*s to %.*s", report->announced_count,
+               report->announced_count == 1 ? "name is" : "names are", SHOWN(name),
                SHOWN(name_of(v, report->announced_to)));
     }
 }
@@ -224,9 +224,9 @@ static json_t *cell_json(const struct group_view *v, const struct row *row)
     set_name(object, "endpoints", row->entry->endpoints);
     set_text(object, "state", state_texts[row->state]);
     if (serves(row)) {
-        set_number(object, "names", row->cell->report.names);
+        set_number(object, "names", row->cell->report.names_count);
         set_number(object, "misplaced", row->cell->misplaced);
-        set_number(object, "announced", row->cell->report.announced);
+        set_number(object, "announced", row->cell->report.announced_count);
     }
     if (row->facts.reservations > 0) {
         set_number(object, "reservations", row->facts.reservations);
@@ -241,7 +241,7 @@ static json_t *cell_json(const struct group_view *v, const struct row *row)
 
 static json_t *move_json(const struct group_view *v, const struct row *row)
 {
-    const struct group_move *move = &row->cell->report.outgoing;
+    const struct group_migration *move = &row->cell->report.outgoing;
     json_t *object = json_object();
     set_name(object, "name", move->name);
     set_name(object, "from", row->entry->name);
@@ -302,7 +302,7 @@ static void print_table(const struct group_view *v)
         printf("%-*.*s  %-8s  %6" PRIu32 "  ", name_width, SHOWN(row->entry->name),
                state_texts[row->state], row->entry->weight);
         if (serves(row)) {
-            printf("%8" PRIu64 "  %9" PRIu64 "  ", row->cell->report.names,
+            printf("%8" PRIu64 "  %9" PRIu64 "  ", row->cell->report.names_count,
                    row->cell->misplaced);
         } else {
             printf("%8s  %9s  ", "-", "-");
@@ -377,14 +377,14 @@ static struct whereabouts locate(const struct group_view *v, struct bytes name)
 {
     struct whereabouts w = {.certain = true};
     for (const struct row *row = v->rows; row < v->rows + v->map->cells_count; row++) {
-        const struct group_move *move = &row->cell->report.outgoing;
+        const struct group_migration *move = &row->cell->report.outgoing;
         w.cell = row->cell->has_name ? row->entry->name : w.cell;
         w.certain = w.certain && (serves(row) || row->state == JOINING);
         if (is_moving(row) && bytes_equal(move->name, name)) {
             w.moving_to = name_of(v, move->peer);
         }
     }
-    w.cell = group_is_placed(name) ? w.cell : v->map->cells[0].name;
+    w.cell = group_is_sharded(name) ? w.cell : v->map->cells[0].name;
     w.certain = w.certain || w.cell.size > 0;
     return w;
 }
@@ -394,7 +394,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
     struct group_view v;
     make_view(m, &v);
     const struct whereabouts w = locate(&v, name);
-    const struct bytes place = group_place(v.map, name)->name;
+    const struct bytes place = group_default_cell(v.map, name)->name;
     const bool pinned = group_find_pin(v.map, name) != NULL;
     if (ctl->output == OUTPUT_JSON) {
         json_t *object = json_object();
@@ -413,7 +413,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
         return;
     }
     print_name(name);
-    if (!group_is_placed(name)) {
+    if (!group_is_sharded(name)) {
         printf(" has a copy in every cell; clients use that of %.*s\n", SHOWN(place));
         return;
     }

@@ -135,8 +135,8 @@ static void every_read_is_directed(void **state)
             assert_string_equal(answer->directions.cell_name, "west");
         }
     }
-    const struct lease_moves moves = try_name(p.east, OP_NODE_LIST, "/ls/g")->directions.moves;
-    assert_true(moves.count > 0 && bytes_equal(moves.given, word("d")));
+    const struct lease_migrations moves = try_name(p.east, OP_NODE_LIST, "/ls/g")->directions.moves;
+    assert_true(moves.count > 0 && bytes_equal(moves.in_transit, word("d")));
 
     const struct service_request take = take_of(give.ticket);
     assert_int_equal(execute(p.west, &take)->reply.outcome, SERVICE_DONE);
@@ -218,9 +218,9 @@ static void the_master_withdraws(void **state)
     pass(p.east, GROUP_ANNOUNCE_MS - 1);
     const struct service_request take = take_of((struct group_ticket){.number = 1});
     execute(p.east, &take); /* Any client may send it, so it shows no mover. */
-    assert_int_equal(look(p.east).announced, 1);
+    assert_int_equal(look(p.east).announced_count, 1);
     pass(p.east, 1);
-    assert_int_equal(look(p.east).announced, 0);
+    assert_int_equal(look(p.east).announced_count, 0);
     pair_free(&p);
 }
 

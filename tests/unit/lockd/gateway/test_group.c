@@ -23,7 +23,7 @@ static const struct service_directions moved = {
 static const struct service_directions unbound = {.bind = 0xab, .pause = LEASE_PAUSE_UNBOUND};
 static const struct service_directions sealed = {.pause = LEASE_PAUSE_SEALED};
 static const struct service_directions restored = {.pause = LEASE_PAUSE_RESTORED};
-static const struct service_directions listed = {.moves = {.count = 3, .given = TEXT("web")}};
+static const struct service_directions listed = {.moves = {.count = 3, .in_transit = TEXT("web")}};
 
 static const struct {
     struct service_reply reply;

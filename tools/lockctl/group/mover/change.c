@@ -51,10 +51,10 @@ static bool takes_part(const struct mover *m, uint64_t cell)
 
 /* Is this a whole directory that may be nowhere else?  A cell that merely leaves isn't lost. */
 static bool is_orphan(const struct mover *m, const struct peer *peer,
-                      const struct group_move *move)
+                      const struct group_migration *move)
 {
     return move->phase == GROUP_COMMITTED &&
-           (!takes_part(m, move->peer) || peer->cell.report.standing == GROUP_RESTORED);
+           (!takes_part(m, move->peer) || peer->cell.report.membership == GROUP_RESTORED);
 }
 
 /* One of the members that this change does without; another for each attempt.  0: none. */
@@ -212,7 +212,7 @@ static void on_copies(struct mover *m)
         struct copy *copy = &m->names.copies[i];
         const bool first = is_first_copy(m, i);
         copy->to = first ? copy->at : copy[-1].to;
-        copy->place = group_place(&m->change.target.map, copy->name)->id;
+        copy->place = group_default_cell(&m->change.target.map, copy->name)->id;
         if (first && !stays(m, copy->at)) {
             keep(m, copy->at);
             return;

@@ -16,9 +16,9 @@ static void plan_moves(struct mover *m);
 
 bool mover_is_joining(const struct peer *peer)
 {
-    const enum group_standing standing = peer->cell.report.standing;
+    const enum group_membership membership = peer->cell.report.membership;
     return !peer->member &&
-           ((standing == GROUP_ALONE && !peer->succeeds) || standing == GROUP_FORMER);
+           ((membership == GROUP_ALONE && !peer->succeeds) || membership == GROUP_FORMER);
 }
 
 /* A cell that no map names any more, but that an interrupted change has left sealed.  A member
@@ -27,7 +27,8 @@ bool mover_is_left_sealed(const struct peer *peer)
 {
     const struct group_report *report = &peer->cell.report;
     return peer->cell.presence == MOVER_PRESENT && report->seal != 0 &&
-           (mover_is_joining(peer) || (report->standing == GROUP_MEMBER && report->names == 0));
+           (mover_is_joining(peer) ||
+            (report->membership == GROUP_MEMBER && report->names_count == 0));
 }
 
 static bool change_is_under_way(struct mover *m)
@@ -44,7 +45,7 @@ static bool change_is_under_way(struct mover *m)
 
 static bool is_about_one_name(const struct mover *m)
 {
-    return m->goal.aim == MOVER_PIN || m->goal.aim == MOVER_UNPIN || m->goal.aim == MOVER_MOVE;
+    return m->goal.kind == MOVER_PIN || m->goal.kind == MOVER_UNPIN || m->goal.kind == MOVER_MOVE;
 }
 
 /* Fills `listing.peers` with the members that can take part in moves. */
@@ -80,11 +81,11 @@ static void go_on_after_change(struct mover *m)
         mover_end(m, MOVER_REFUSED, "%s", m->memory.refusal);
         return;
     }
-    if (m->goal.aim == MOVER_CREATE) {
+    if (m->goal.kind == MOVER_CREATE) {
         mover_done(m);
         return;
     }
-    if (m->goal.aim == MOVER_REMOVE && group_cell_by_name(map, m->goal.cell) == NULL) {
+    if (m->goal.kind == MOVER_REMOVE && group_cell_by_name(map, m->goal.cell) == NULL) {
         end_removal(m);
         return;
     }
@@ -103,12 +104,12 @@ static void go_on_after_change(struct mover *m)
 
 void mover_decide(struct mover *m)
 {
-    if (mover_newest_map(m) == NULL && m->goal.aim != MOVER_CREATE) {
+    if (mover_newest_map(m) == NULL && m->goal.kind != MOVER_CREATE) {
         mover_end(
             m, MOVER_NOT_FOUND,
             "the cell at %.*s is in no group; 'lockctl group create NAME' makes one of it",
             SHOWN(m->goal.entry));
-    } else if (m->goal.aim == MOVER_SHOW) {
+    } else if (m->goal.kind == MOVER_SHOW) {
         show(m);
     } else if (!mover_make_target(m)) {
         return;
@@ -128,7 +129,7 @@ void mover_miss(struct mover *m, struct peer *peer)
     } else if (cell->presence == MOVER_FOREIGN) {
         mover_end(m, MOVER_REFUSED, "the cell %.*s belongs to another group, or once did",
                   SHOWN(cell->name));
-    } else if (cell->report.standing == GROUP_RESTORED) {
+    } else if (cell->report.membership == GROUP_RESTORED) {
         mover_end(m, MOVER_REFUSED,
                   "the cell %.*s was restored; readmit it first: lockctl group add %.*s",
                   SHOWN(cell->name), SHOWN(cell->endpoints));
@@ -160,7 +161,7 @@ static const struct peer *source_of_acls(struct mover *m)
 bool mover_align_acls(struct mover *m, const struct peer *peer)
 {
     const struct peer *source = source_of_acls(m);
-    if (source == NULL || source->cell.report.acls == peer->cell.report.acls) {
+    if (source == NULL || source->cell.report.acls_digest == peer->cell.report.acls_digest) {
         return false;
     }
     m->memory.copies = m->memory.copied_to == peer->cell.id ? m->memory.copies + 1 : 1;
@@ -184,19 +185,19 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
 static struct peer *destination(struct mover *m, const struct copy *copy)
 {
     const struct group_map *map = &m->in_force.map;
-    if (m->goal.aim == MOVER_MOVE) {
+    if (m->goal.kind == MOVER_MOVE) {
         const struct group_cell *cell = group_cell_by_name(map, m->goal.cell);
         assert(cell != NULL);
         return mover_peer(m, cell->id);
     }
-    if (m->goal.aim == MOVER_REMOVE && !bytes_equal(copy->at->cell.name, m->goal.cell)) {
+    if (m->goal.kind == MOVER_REMOVE && !bytes_equal(copy->at->cell.name, m->goal.cell)) {
         return copy->at;
     }
-    return mover_peer(m, group_place(map, copy->name)->id);
+    return mover_peer(m, group_default_cell(map, copy->name)->id);
 }
 
 /* The absent cell without which this move can't end; NULL: there is none. */
-static struct peer *absent_partner(struct mover *m, const struct group_move *move)
+static struct peer *absent_partner(struct mover *m, const struct group_migration *move)
 {
     struct peer *peer = move->phase == GROUP_IDLE ? NULL : mover_peer(m, move->peer);
     return peer != NULL && peer->cell.presence != MOVER_PRESENT ? peer : NULL;
@@ -214,7 +215,7 @@ static struct peer *obstacle(struct mover *m, const struct copy *copy)
     }
     /* Only the root can tell which ACLs are right. */
     struct peer *root = mover_peer(m, m->in_force.map.cells[0].id);
-    if (absent == NULL && copy->at->cell.report.acls != copy->to->cell.report.acls &&
+    if (absent == NULL && copy->at->cell.report.acls_digest != copy->to->cell.report.acls_digest &&
         root->cell.presence != MOVER_PRESENT) {
         absent = root;
     }
@@ -236,7 +237,7 @@ static void end_without_name(struct mover *m)
 {
     if (++m->memory.misses < MISSES_MAX) {
         mover_survey(m);
-    } else if (m->goal.aim == MOVER_MOVE) {
+    } else if (m->goal.kind == MOVER_MOVE) {
         mover_end(m, MOVER_NOT_FOUND, "the group %.*s has no top-level name %.*s",
                   SHOWN(m->in_force.map.name), SHOWN(m->goal.name));
     } else {
@@ -259,7 +260,7 @@ static void end_moves(struct mover *m, struct peer *absent, bool found)
                   "when the cause is gone",
                   skipped, skipped == 1 ? "name" : "names", skipped == 1 ? "is" : "are",
                   skipped == 1 ? "it is" : "they are");
-    } else if (m->goal.aim == MOVER_REMOVE) {
+    } else if (m->goal.kind == MOVER_REMOVE) {
         mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(m->goal.cell));
     } else if (is_about_one_name(m) && !found) {
         end_without_name(m);
@@ -304,7 +305,7 @@ static void count_misplaced(struct mover *m)
     for (size_t i = 0; i < m->names.count; i++) {
         const struct copy *copy = &m->names.copies[i];
         struct mover_cell *cell = &copy->at->cell;
-        cell->misplaced += map != NULL && group_place(map, copy->name)->id != cell->id;
+        cell->misplaced += map != NULL && group_default_cell(map, copy->name)->id != cell->id;
         cell->has_name = cell->has_name || bytes_equal(copy->name, m->goal.name);
     }
     mover_done(m);

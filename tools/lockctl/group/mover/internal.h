@@ -8,7 +8,7 @@
  *     settle.c   ends the moves that are under way
  *     decide.c   compares the group with the goal (target.c), and chooses one of
  *       change.c   a change of the map, after the checks of prepare.c
- *       window.c   moves, each by carry.c
+ *       window.c   moves, each by migrate.c
  *
  * All of it is written as steps.  A step ends with one call that names the next step, such as
  * mover_send() or mover_retry(), or it calls the next step itself.
@@ -121,7 +121,7 @@ struct mover {
     struct {
         struct peer *peer;
         uint32_t next;
-        struct group_move move;
+        struct group_migration move;
     } settle;
 
     struct {

@@ -17,7 +17,7 @@ enum {
 
 static void take_answer(struct mover *m);
 static void remember_report(struct peer *peer, const struct group_report *report, bool is_look);
-static void set_action(struct mover *m, enum mover_deed deed, mover_step *then);
+static void set_action(struct mover *m, enum mover_action_kind kind, mover_step *then);
 static void give_up(struct mover *m);
 static void finish(struct mover *m);
 
@@ -37,7 +37,7 @@ struct mover *mover_create(const struct mover_goal *goal)
     m->goal.lost_ms = or_default(goal->lost_ms, MOVER_LOST_MS);
     m->goal.freeze_ms = or_default(goal->freeze_ms, GROUP_FREEZE_MS_DEFAULT);
     m->goal.bind_ms = or_default(goal->bind_ms, MOVER_BIND_MS_DEFAULT);
-    m->goal.patience_ms = or_default(goal->patience_ms, MOVER_PATIENCE_MS_DEFAULT);
+    m->goal.timeout_ms = or_default(goal->timeout_ms, MOVER_PATIENCE_MS_DEFAULT);
     m->then = mover_check_goal;
     return m;
 }
@@ -47,9 +47,9 @@ const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t
     assert(!m->awaited);
     m->now_ms = now_ms + 1;
     m->random = random;
-    if (!m->has_action && m->action.deed == MOVER_SEND && m->asked != NULL) {
+    if (!m->has_action && m->action.kind == MOVER_SEND && m->asked != NULL) {
         take_answer(m);
-    } else if (!m->has_action && m->action.deed == MOVER_WAIT && now_ms < m->action.until_ms) {
+    } else if (!m->has_action && m->action.kind == MOVER_WAIT && now_ms < m->action.until_ms) {
         m->has_action = true;
     } else if (!m->has_action) {
         m->then(m);
@@ -57,13 +57,13 @@ const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t
     assert(m->has_action);
 
     if (m->notes_read < m->notes_size) {
-        m->note = (struct mover_action){.deed = MOVER_NOTE, .text = m->notes + m->notes_read};
+        m->note = (struct mover_action){.kind = MOVER_NOTE, .text = m->notes + m->notes_read};
         m->notes_read += strlen(m->note.text) + 1;
         return &m->note;
     }
     m->notes_read = m->notes_size = 0;
-    m->has_action = m->action.deed == MOVER_END;
-    m->awaited = m->action.deed == MOVER_SEND;
+    m->has_action = m->action.kind == MOVER_END;
+    m->awaited = m->action.kind == MOVER_SEND;
     return &m->action;
 }
 
@@ -131,7 +131,7 @@ void mover_send(struct mover *m, struct peer *to, struct group_order order, move
 static void take_silence(struct mover *m)
 {
     const struct mover_cell *cell = &m->asked->cell;
-    if (m->now_ms - m->sent_ms < m->goal.patience_ms) {
+    if (m->now_ms - m->sent_ms < m->goal.timeout_ms) {
         const unsigned doublings =
             m->repeats < REPEAT_DOUBLINGS_MAX ? m->repeats : REPEAT_DOUBLINGS_MAX;
         if (m->repeats++ == 0) {
@@ -172,9 +172,9 @@ static struct bytes remember_name(struct top_name *room, struct bytes name)
 static void remember_report(struct peer *peer, const struct group_report *report, bool is_look)
 {
     struct group_report *kept = &peer->cell.report;
-    const uint64_t acls = is_look ? report->acls : kept->acls;
+    const uint64_t acls = is_look ? report->acls_digest : kept->acls_digest;
     *kept = *report;
-    kept->acls = acls;
+    kept->acls_digest = acls;
     kept->data = bytes_of(NULL, 0);
     kept->outgoing.name = remember_name(&peer->outgoing, report->outgoing.name);
     kept->incoming.name = remember_name(&peer->incoming, report->incoming.name);
@@ -182,10 +182,10 @@ static void remember_report(struct peer *peer, const struct group_report *report
 
 /* ----------------------------------------------------------- other actions */
 
-static void set_action(struct mover *m, enum mover_deed deed, mover_step *then)
+static void set_action(struct mover *m, enum mover_action_kind kind, mover_step *then)
 {
     assert(!m->has_action);
-    m->action = (struct mover_action){.deed = deed};
+    m->action = (struct mover_action){.kind = kind};
     m->has_action = true;
     m->then = then;
 }
@@ -213,7 +213,7 @@ void mover_retry(struct mover *m, const char *format, ...)
     if (m->blocked_ms == 0) {
         m->blocked_ms = m->now_ms;
     }
-    if (m->now_ms - m->blocked_ms >= m->goal.patience_ms) {
+    if (m->now_ms - m->blocked_ms >= m->goal.timeout_ms) {
         char reason[MOVER_TEXT_MAX];
         va_list arguments;
         va_start(arguments, format);

@@ -32,7 +32,7 @@ enum {
 
 /* Every aim but MOVER_SHOW first finishes an interrupted change of the map and interrupted
  * moves, as far as it needs to. */
-enum mover_aim {
+enum mover_goal_kind {
     MOVER_SHOW,      /* Only reads.  `name`, if not empty: a top-level name to look for. */
     MOVER_CREATE,    /* The cell at `entry` becomes the root of the group `name`.  Needs `cell`,
                       * `id` and `endpoints`. */
@@ -47,7 +47,7 @@ enum mover_aim {
 
 /* Byte strings are borrowed until mover_destroy().  A duration of 0 means the default. */
 struct mover_goal {
-    enum mover_aim aim;
+    enum mover_goal_kind kind;
     struct bytes entry; /* The endpoints of any cell of the group. */
     struct bytes name;
     struct bytes cell;      /* The name of a cell. */
@@ -74,10 +74,10 @@ struct mover_goal {
 
     uint32_t freeze_ms;   /* The longest pause of a directory's writes. */
     uint32_t bind_ms;     /* How long a directory's holders may take to bind. */
-    uint32_t patience_ms; /* How long a cell may be silent, or another mover in the way. */
+    uint32_t timeout_ms; /* How long a cell may be silent, or another mover in the way. */
 };
 
-enum mover_deed {
+enum mover_action_kind {
     MOVER_SEND,
     MOVER_WAIT,
     MOVER_NOTE,
@@ -91,14 +91,14 @@ enum mover_outcome {
     MOVER_INCOMPLETE,  /* Some names could not move; notes have named them. */
     MOVER_REFUSED,     /* The goal doesn't fit the group. */
     MOVER_NOT_FOUND,   /* There is no such group, cell, name or pin. */
-    MOVER_UNREACHABLE, /* A cell that is needed was silent for `patience_ms`. */
-    MOVER_CONTENDED,   /* Other movers were in the way for `patience_ms`. */
+    MOVER_UNREACHABLE, /* A cell that is needed was silent for `timeout_ms`. */
+    MOVER_CONTENDED,   /* Other movers were in the way for `timeout_ms`. */
     MOVER_NO_MEMORY,
 };
 
 /* Borrowed until the next call of mover_next() or mover_receive(). */
 struct mover_action {
-    enum mover_deed deed;
+    enum mover_action_kind kind;
     struct bytes endpoints;   /* SEND, COPY_ACLS: of the cell. */
     struct bytes cell;        /* SEND, COPY_ACLS: its name; empty if that isn't known yet. */
     uint64_t id;              /* SEND, COPY_ACLS: its id; 0 if that isn't known yet. */

@@ -122,7 +122,7 @@ void mover_list(struct mover *m, struct bytes only, mover_step *then)
 
 static enum copy_rank rank_of(const struct peer *peer)
 {
-    if (peer->cell.report.standing == GROUP_RESTORED || peer->succeeds) {
+    if (peer->cell.report.membership == GROUP_RESTORED || peer->succeeds) {
         return COPY_RESTORED;
     }
     return mover_is_joining(peer) ? COPY_JOINING : COPY_LIVE;

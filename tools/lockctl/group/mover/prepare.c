@@ -107,7 +107,7 @@ static bool wait_for_lost_leases(struct mover *m)
     bool lost = m->memory.cell_lost;
     for (uint32_t i = 0; i < m->change.count; i++) {
         const struct peer *peer = m->change.peers[i];
-        lost = lost || (peer->succeeds && peer->cell.report.standing == GROUP_ALONE);
+        lost = lost || (peer->succeeds && peer->cell.report.membership == GROUP_ALONE);
     }
     if (!lost || m->memory.leases_end_ms != 0) {
         return false;
@@ -144,7 +144,7 @@ static bool a_cell_brings_names(struct mover *m)
     const struct group_map *target = &m->change.target.map;
     for (uint32_t i = 0; i < target->cells_count; i++) {
         const struct peer *peer = mover_peer(m, target->cells[i].id);
-        if (mover_is_joining(peer) && peer->cell.report.names > 0) {
+        if (mover_is_joining(peer) && peer->cell.report.names_count > 0) {
             return target->cells_count > 1;
         }
     }

@@ -35,7 +35,7 @@ static const struct group_report *next_report(struct mover *m)
 
 static void on_taken(struct mover *m)
 {
-    const struct group_move *move = &m->settle.peer->cell.report.outgoing;
+    const struct group_migration *move = &m->settle.peer->cell.report.outgoing;
     if (m->report.verdict != GROUP_DONE) {
         next_outgoing(m);
         return;
@@ -46,7 +46,7 @@ static void on_taken(struct mover *m)
 
 static void finish_if_given(struct mover *m)
 {
-    const struct group_move *move = &m->settle.peer->cell.report.outgoing;
+    const struct group_migration *move = &m->settle.peer->cell.report.outgoing;
     struct peer *to = mover_live_peer(m, move->peer);
     if (move->phase != GROUP_COMMITTED || to == NULL) {
         next_outgoing(m);
@@ -85,7 +85,7 @@ static void drop(struct mover *m, bool even_if_full)
 /* This report is newer than the one that showed the parcel, and numbers aren't used again. */
 static void on_source_seen(struct mover *m)
 {
-    const struct group_move *outgoing = &m->report.outgoing;
+    const struct group_migration *outgoing = &m->report.outgoing;
     if (m->report.cell != m->settle.move.peer) {
         mover_retry(m, "another cell answers in place of %.*s", SHOWN(m->asked->cell.name));
     } else if (outgoing->phase != GROUP_IDLE && outgoing->number == m->settle.move.number) {
@@ -117,7 +117,7 @@ static void next_incoming(struct mover *m)
 static void next_announcer(struct mover *m)
 {
     for (const struct group_report *report; (report = next_report(m)) != NULL;) {
-        if (report->announced > 0) {
+        if (report->announced_count > 0) {
             mover_send(m, m->settle.peer, (struct group_order){.step = GROUP_WITHDRAW},
                        next_announcer);
             return;

@@ -121,7 +121,7 @@ static void ask_next(struct mover *m)
             return;
         }
     }
-    (m->goal.aim == MOVER_SHOW ? mover_decide : mover_settle)(m);
+    (m->goal.kind == MOVER_SHOW ? mover_decide : mover_settle)(m);
 }
 
 static void conclude(struct mover *m, enum mover_presence presence)
@@ -177,10 +177,9 @@ static bool shares_a_cell(const struct group_map *a, const struct group_map *b)
 static bool is_of_this_group(const struct mover *m, const struct group_map *map)
 {
     const struct group_map *known = mover_newest_map(m);
-    return known == NULL ||
-           (bytes_equal(map->name, known->name) &&
-            (m->looked.standing == GROUP_RESTORED || m->asked == m->peers ||
-             shares_a_cell(map, known) || shares_a_cell(map, &m->in_force.map)));
+    return known == NULL || (bytes_equal(map->name, known->name) &&
+                             (m->looked.membership == GROUP_RESTORED || m->asked == m->peers ||
+                              shares_a_cell(map, known) || shares_a_cell(map, &m->in_force.map)));
 }
 
 static void on_map(struct mover *m)
@@ -269,7 +268,7 @@ struct peer *mover_live_peer(struct mover *m, uint64_t id)
 {
     struct peer *peer = mover_peer(m, id);
     return peer != NULL && peer->cell.presence == MOVER_PRESENT &&
-                   peer->cell.report.standing != GROUP_RESTORED
+                   peer->cell.report.membership != GROUP_RESTORED
                ? peer
                : NULL;
 }

@@ -60,7 +60,7 @@ static bool check_top(struct mover *m, struct bytes name)
     if (name.size == 0 || name.size > GROUP_TOP_MAX || has_any(name, "/\n", sizeof "/\n")) {
         return REFUSE(m, "only a top-level name has a cell, and all below it is there too");
     }
-    return group_is_placed(name) || m->goal.aim == MOVER_SHOW ||
+    return group_is_sharded(name) || m->goal.kind == MOVER_SHOW ||
            REFUSE(m, "every cell has a copy of %.*s, so it can't be moved or pinned",
                   SHOWN(name));
 }
@@ -68,18 +68,17 @@ static bool check_top(struct mover *m, struct bytes name)
 void mover_check_goal(struct mover *m)
 {
     const struct mover_goal *goal = &m->goal;
-    const enum mover_aim aim = goal->aim;
-    if (aim == MOVER_CREATE || aim == MOVER_ADD) {
+    const enum mover_goal_kind kind = goal->kind;
+    if (kind == MOVER_CREATE || kind == MOVER_ADD) {
         m->given = (struct group_cell){.name = goal->cell,
                                        .id = goal->id,
                                        .weight = goal->has_weight ? goal->weight : 1,
                                        .endpoints = goal->endpoints};
     }
-    const bool has_top = aim == MOVER_PIN || aim == MOVER_UNPIN || aim == MOVER_MOVE ||
-                         (aim == MOVER_SHOW && goal->name.size > 0);
-    if ((aim != MOVER_CREATE || check_name(m, "group", goal->name)) &&
-        (m->given.id == 0 || check_cell(m, &m->given)) &&
-        (!has_top || check_top(m, goal->name))) {
+    const bool has_top = kind == MOVER_PIN || kind == MOVER_UNPIN || kind == MOVER_MOVE ||
+                         (kind == MOVER_SHOW && goal->name.size > 0);
+    if ((kind != MOVER_CREATE || check_name(m, "group", goal->name)) &&
+        (m->given.id == 0 || check_cell(m, &m->given)) && (!has_top || check_top(m, goal->name))) {
         mover_survey(m);
     }
 }
@@ -200,7 +199,7 @@ static bool readmit(struct mover *m, struct group_cell *cell, const struct group
 static bool join(struct mover *m, struct group_map *map, const struct peer *peer)
 {
     const struct bytes name = m->given.name;
-    const enum group_standing standing = peer->cell.report.standing;
+    const enum group_membership membership = peer->cell.report.membership;
     const struct group_cell *member = group_cell_by_name(&m->in_force.map, name);
     if (group_cell_by_name(map, name) != NULL ||
         (member != NULL && member->id != m->given.id)) {
@@ -213,7 +212,7 @@ static bool join(struct mover *m, struct group_map *map, const struct peer *peer
     if (bytes_equal(name, map->name)) {
         return REFUSE(m, "the cell needs another name than the group %.*s", SHOWN(name));
     }
-    if (standing == GROUP_MEMBER && member == NULL && !mover_is_left_sealed(peer)) {
+    if (membership == GROUP_MEMBER && member == NULL && !mover_is_left_sealed(peer)) {
         return REFUSE(m,
                       "the cell %.*s was removed as lost, so its names may be stale; stop it, "
                       "and add a new cell, or one restored from its backup",
@@ -239,9 +238,9 @@ static bool apply_add(struct mover *m, struct group_map *map)
         return REFUSE(m, "the group knows this cell as %.*s; its name can't change to %.*s",
                       SHOWN(same->name), SHOWN(m->given.name));
     }
-    const enum group_standing standing = peer->cell.report.standing;
+    const enum group_membership membership = peer->cell.report.membership;
     const bool restored =
-        standing == GROUP_RESTORED || (standing == GROUP_ALONE && m->goal.restored);
+        membership == GROUP_RESTORED || (membership == GROUP_ALONE && m->goal.restored);
     /* The cell was lost while an unfinished change was to remove it. */
     const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->given.name);
     if (cell == NULL && restored && leaver != NULL && leaver->id != m->given.id &&
@@ -319,7 +318,7 @@ static bool apply_remove(struct mover *m, struct group_map *map)
     if (present && mover_is_joining(peer)) {
         drop_cell(map, cell);
     } else if (present && cell->weight == 0 && !has_pin(map, cell) &&
-               peer->cell.report.names == 0 && !is_kept(m, cell->id)) {
+               peer->cell.report.names_count == 0 && !is_kept(m, cell->id)) {
         remove_cell(map, cell);
     } else {
         cell->weight = 0;
@@ -347,28 +346,28 @@ static bool apply_pin(struct mover *m, struct group_map *map)
 
 static bool apply_goal(struct mover *m, struct group_map *map)
 {
-    const enum mover_aim aim = m->goal.aim;
-    if ((aim == MOVER_PIN || aim == MOVER_MOVE) && cell_named(map, m->goal.cell) == NULL) {
+    const enum mover_goal_kind kind = m->goal.kind;
+    if ((kind == MOVER_PIN || kind == MOVER_MOVE) && cell_named(map, m->goal.cell) == NULL) {
         return UNKNOWN(m, "the group %.*s has no cell %.*s; 'lockctl group show' lists them",
                        SHOWN(map->name), SHOWN(m->goal.cell));
     }
-    if (aim == MOVER_UNPIN) {
+    if (kind == MOVER_UNPIN) {
         remove_pins(map, /* cell= */ NULL, m->goal.name);
     }
-    if (aim == MOVER_REMOVE) {
+    if (kind == MOVER_REMOVE) {
         return m->goal.lost ? lose(m, map, m->goal.cell) : apply_remove(m, map);
     }
-    if (aim == MOVER_CREATE) {
+    if (kind == MOVER_CREATE) {
         return apply_create(m, map);
     }
-    return aim == MOVER_ADD ? apply_add(m, map) : aim != MOVER_PIN || apply_pin(m, map);
+    return kind == MOVER_ADD ? apply_add(m, map) : kind != MOVER_PIN || apply_pin(m, map);
 }
 
 /* ---------------------------------------------------------- the other cells */
 
 static bool is_restored(const struct mover_cell *cell, enum mover_presence presence)
 {
-    return cell->presence == presence && cell->report.standing == GROUP_RESTORED;
+    return cell->presence == presence && cell->report.membership == GROUP_RESTORED;
 }
 
 /* Adds the restored cells that answer at a member's endpoints to the goal, and surveys them.
@@ -466,7 +465,7 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
         if (successor != NULL) {
             peer->lost = mover_peer(m, successor->id)->succeeds = true;
         } else if (peer->cell.presence == MOVER_PRESENT &&
-                   (peer->cell.report.names > 0 || is_kept(m, c->id))) {
+                   (peer->cell.report.names_count > 0 || is_kept(m, c->id))) {
             if (map->cells_count == GROUP_CELLS_MAX) {
                 return REFUSE(m, "a group has at most %d cells", GROUP_CELLS_MAX);
             }
@@ -485,7 +484,7 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
         const bool present = p->cell.presence == MOVER_PRESENT;
         readmits = readmits || (is_restored(&p->cell, MOVER_PRESENT) &&
                                 group_cell_by_id(map, p->cell.id) != NULL);
-        has_survivor = has_survivor || (present && p->cell.report.standing == GROUP_MEMBER);
+        has_survivor = has_survivor || (present && p->cell.report.membership == GROUP_MEMBER);
     }
     return !readmits || has_survivor ||
            REFUSE(m, "only restored cells answer, and their map may lack cells that joined "
@@ -509,7 +508,7 @@ bool mover_make_target(struct mover *m)
     }
     const bool abandons_own = m->memory.abandoned != 0 && m->memory.abandoned == m->given.id;
     if ((!abandons_own && !apply_goal(m, map)) ||
-        ((m->goal.aim == MOVER_ADD || m->goal.lost) && !apply_failures(m, map))) {
+        ((m->goal.kind == MOVER_ADD || m->goal.lost) && !apply_failures(m, map))) {
         return false;
     }
     const struct group_cell *abandoned = group_cell_by_id(map, m->memory.abandoned);

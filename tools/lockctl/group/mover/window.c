@@ -155,7 +155,7 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
             m,
             "it has more than %d nodes or %d MiB, which is too large to move; split it, or pin "
             "it to its cell",
-            GROUP_PARCEL_NODES_MAX, GROUP_PARCEL_MAX >> 20);
+            GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20);
     } else if (verdict == GROUP_NO_ROOM || verdict == GROUP_OTHER_PRINCIPAL ||
                verdict == GROUP_MALFORMED) {
         skip(m, "%.*s refuses it: %s", SHOWN(m->window.to->cell.name),
@@ -285,7 +285,7 @@ static void begin_turn(struct mover *m)
     m->window.advanced = m->window.probing = false;
     if (count > 0) {
         announce_next(m);
-    } else if (m->goal.aim == MOVER_MOVE && m->totals.moved > 0) {
+    } else if (m->goal.kind == MOVER_MOVE && m->totals.moved > 0) {
         mover_done(m);
     } else {
         mover_survey(m);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * place.c -- decides whether this cell serves a name, and keeps the bindings of sessions.
+ * placement.c -- decides whether this cell serves a name, and keeps the bindings of sessions.
  *
  * A cell serves a top-level name that exists here.  It serves a missing one, and so may create
  * it, only if a mark or the map gives it the name and it isn't sealed.  docs/groups-protocol.md
@@ -14,41 +14,41 @@
 
 bool lease_in_group(const struct lease_state *l)
 {
-    return l->group != NULL && (l->group->standing != GROUP_ALONE || l->group->seal != 0);
+    return l->group != NULL && (l->group->membership != GROUP_ALONE || l->group->seal != 0);
 }
 
 const struct group_map *lease_group_map(const struct lease_state *l)
 {
-    return l->group == NULL || l->group->standing == GROUP_ALONE ? NULL : &l->group->map;
+    return l->group == NULL || l->group->membership == GROUP_ALONE ? NULL : &l->group->map;
 }
 
 /* ------------------------------------------------------------------- names */
 
-static struct lease_place place_with(const struct group *g, enum lease_rc rc, uint64_t cell)
+static struct lease_placement place_with(const struct group *g, enum lease_rc rc, uint64_t cell)
 {
-    return (struct lease_place){
-        .rc = rc, .cell = cell, .epoch = g->standing == GROUP_ALONE ? 0 : g->map.epoch};
+    return (struct lease_placement){
+        .rc = rc, .cell = cell, .epoch = g->membership == GROUP_ALONE ? 0 : g->map.epoch};
 }
 
-struct lease_place group_paused(const struct group *g, enum lease_pause why)
+struct lease_placement group_paused(const struct group *g, enum lease_pause why)
 {
-    struct lease_place place =
+    struct lease_placement place =
         place_with(g, LEASE_PAUSED, why == LEASE_PAUSE_UNBOUND ? g->announced_to : 0);
     place.pause = why;
     return place;
 }
 
-static struct lease_place place_missing(const struct group *g, struct bytes top)
+static struct lease_placement place_missing(const struct group *g, struct bytes top)
 {
     const struct mark *mark = mark_find(&g->marks, top);
-    const uint64_t cell = g->standing == GROUP_ALONE ? g->cell
+    const uint64_t cell = g->membership == GROUP_ALONE ? g->cell
                           : mark != NULL             ? mark->cell
-                                                     : group_place(&g->map, top)->id;
+                                                     : group_default_cell(&g->map, top)->id;
     if (cell == g->cell) {
         return g->seal != 0 ? group_paused(g, LEASE_PAUSE_SEALED)
                             : place_with(g, LEASE_OK, cell);
     }
-    struct lease_place place = place_with(g, LEASE_MOVED, cell);
+    struct lease_placement place = place_with(g, LEASE_MOVED, cell);
     if (g->outgoing.phase == GROUP_COMMITTED && g->outgoing.peer == cell &&
         bytes_equal(top_text(&g->outgoing.name), top)) {
         place.ticket = g->outgoing.ticket;
@@ -56,17 +56,17 @@ static struct lease_place place_missing(const struct group *g, struct bytes top)
     return place;
 }
 
-struct lease_place lease_group_place(const struct lease_state *l, struct bytes path)
+struct lease_placement lease_group_placement(const struct lease_state *l, struct bytes path)
 {
     if (!lease_in_group(l)) {
-        return (struct lease_place){.rc = LEASE_OK, .cacheable = true};
+        return (struct lease_placement){.rc = LEASE_OK, .cacheable = true};
     }
     const struct group *g = l->group;
     const struct bytes top = group_top(path);
-    struct lease_place place = place_with(g, LEASE_OK, g->cell);
-    if (group_is_placed(top) && g->standing == GROUP_RESTORED) {
+    struct lease_placement place = place_with(g, LEASE_OK, g->cell);
+    if (group_is_sharded(top) && g->membership == GROUP_RESTORED) {
         place = group_paused(g, LEASE_PAUSE_RESTORED);
-    } else if (group_is_placed(top) && node_child(l->root, top) == NULL && top_valid(top)) {
+    } else if (group_is_sharded(top) && node_child(l->root, top) == NULL && top_valid(top)) {
         place = place_missing(g, top);
     }
     /* GIVE and TAKE don't wait for caches, and change the number of the root's children. */
@@ -193,26 +193,26 @@ static bool must_bind(const struct lease_state *l, const struct lease_command *c
            binding_partner(l, c->session, g->announced_to) == 0;
 }
 
-struct lease_place group_place_reserved(const struct lease_state *l,
-                                        const struct lease_command *c)
+struct lease_placement group_check_reservations(const struct lease_state *l,
+                                                const struct lease_command *c)
 {
     const uint64_t number = lease_reserved_against(l, c);
-    struct lease_place place = number == 0 ? place_with(l->group, LEASE_OK, l->group->cell)
+    struct lease_placement place = number == 0 ? place_with(l->group, LEASE_OK, l->group->cell)
                                            : group_paused(l->group, LEASE_PAUSE_RESERVED);
     place.reservation = number;
     return place;
 }
 
-static struct lease_place place_command(struct lease_state *l, const struct lease_command *c,
-                                        const struct session *session, struct bytes top)
+static struct lease_placement place_command(struct lease_state *l, const struct lease_command *c,
+                                            const struct session *session, struct bytes top)
 {
     const struct group *g = l->group;
     const bool is_span = c->type == LEASE_CMD_SPAN;
-    struct lease_place place = must_bind(l, c, top)      ? group_paused(g, LEASE_PAUSE_UNBOUND)
+    struct lease_placement place = must_bind(l, c, top)      ? group_paused(g, LEASE_PAUSE_UNBOUND)
                                : group_is_frozen(g, top) ? group_paused(g, LEASE_PAUSE_MOVING)
-                                                         : lease_group_place(l, top);
+                                                         : lease_group_placement(l, top);
     if (place.rc == LEASE_OK && l->spans.reservations > 0 && !is_span) {
-        place = group_place_reserved(l, c);
+        place = group_check_reservations(l, c);
     }
     if (session == NULL) {
         return place;
@@ -241,15 +241,15 @@ enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
     return l->group->refusal.rc;
 }
 
-enum lease_rc group_admit_span(struct lease_state *l, const struct lease_command *c,
-                               const struct session *session)
+enum lease_rc group_admit_twophase(struct lease_state *l, const struct lease_command *c,
+                                   const struct session *session)
 {
     l->group->refusal = place_command(l, c, session, group_top(c->path));
     return l->group->refusal.rc;
 }
 
-struct lease_place lease_group_refusal(const struct lease_state *l,
-                                       const struct lease_command *command)
+struct lease_placement lease_group_refusal(const struct lease_state *l,
+                                           const struct lease_command *command)
 {
     const struct group *g = l->group;
     if (g->refusal.rc != LEASE_OK) {
@@ -260,7 +260,7 @@ struct lease_place lease_group_refusal(const struct lease_state *l,
     if (command->type == LEASE_CMD_SPAN) {
         add_path(&subject, command->path);
     }
-    const struct lease_place now = lease_group_place(l, subject.top);
+    const struct lease_placement now = lease_group_placement(l, subject.top);
     return now.rc == LEASE_MOVED ? now
                                  : place_with(g, LEASE_MOVED, subject.named ? g->cell : 0);
 }
@@ -304,7 +304,7 @@ static bool has_part_in(const struct group *g, const struct session *session,
     return false;
 }
 
-uint64_t lease_group_wanted(const struct lease_state *l, uint64_t id)
+uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
 {
     const struct group *g = l->group;
     if (g == NULL || g->announced_count == 0) {
@@ -347,12 +347,12 @@ enum lease_rc machine_bind(struct lease_state *l, const struct lease_at *at,
     return LEASE_OK;
 }
 
-void group_session_ending(struct lease_state *l, const struct session *session)
+void binding_on_session_ending(struct lease_state *l, const struct session *session)
 {
     set_binding(l, session, /* cell= */ 0, /* partner= */ 0);
 }
 
-void group_session_ended(struct lease_state *l, const struct session *session)
+void binding_on_session_ended(struct lease_state *l, const struct session *session)
 {
     struct binding *binding = binding_find(l, session->record.key.id);
     if (binding != NULL) {

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * parts.h -- what the files of `lockctl group` share.
+ * internal.h -- what the files of `lockctl group` share.
  *
  * group.c makes a goal of the command line.  drive.c runs the mover (mover.h) with it, on the
  * connections of remote.h.  copy_acls.c does the mover's one job that needs no orders, and
  * show.c prints what it has found.
  */
-#ifndef TOOLS_LOCKCTL_GROUP_PARTS_H
-#define TOOLS_LOCKCTL_GROUP_PARTS_H
+#ifndef TOOLS_LOCKCTL_GROUP_INTERNAL_H
+#define TOOLS_LOCKCTL_GROUP_INTERNAL_H
 
 #include "tools/lockctl/group/mover/mover.h"
 #include "tools/lockctl/group/remote.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * carry.c -- one attempt to move one directory.
+ * migrate.c -- one attempt to move one directory.
  *
  * The directory's writes are paused from FREEZE to TAKE, so nothing here waits or prints.
  * Another mover may carry the same parcel, or thaw it.  So each step goes by the state in the
@@ -10,7 +10,7 @@
 
 static void read_next(struct mover *m);
 
-static bool is_our_parcel(const struct mover *m, const struct group_move *outgoing,
+static bool is_our_parcel(const struct mover *m, const struct group_migration *outgoing,
                           enum group_phase phase)
 {
     return outgoing->phase == phase && outgoing->number == m->carry.number;
@@ -42,7 +42,7 @@ static void on_taken(struct mover *m)
  */
 static void take_or_drop(struct mover *m)
 {
-    const struct group_move *outgoing = &m->report.outgoing;
+    const struct group_migration *outgoing = &m->report.outgoing;
     if (is_our_parcel(m, outgoing, GROUP_COMMITTED)) {
         mover_send(m, m->carry.to,
                    (struct group_order){.step = GROUP_TAKE, .ticket = outgoing->ticket},
@@ -128,7 +128,7 @@ static void read_next(struct mover *m)
 
 static void on_expected(struct mover *m)
 {
-    const struct group_move *incoming = &m->report.incoming;
+    const struct group_migration *incoming = &m->report.incoming;
     if (incoming->phase == GROUP_IDLE || incoming->peer != m->carry.from->cell.id ||
         incoming->number != m->carry.number) {
         thaw(m);
@@ -140,7 +140,7 @@ static void on_expected(struct mover *m)
 
 static void on_frozen(struct mover *m)
 {
-    const struct group_move *outgoing = &m->report.outgoing;
+    const struct group_migration *outgoing = &m->report.outgoing;
     if (outgoing->phase != GROUP_PENDING || outgoing->peer != m->carry.to->cell.id ||
         !bytes_equal(outgoing->name, m->carry.name)) {
         m->carry.end = CARRY_REFUSED;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * move.c -- the orders that move a top-level name from one cell to another.
+ * migration.c -- the orders that move a top-level name from one cell to another.
  *
  *     old cell   ANNOUNCE --> FREEZE m ---------------------------> GIVE m ------------> ACK m
  *     new cell                       EXPECT t --> PIECE t --> FULL t       --> TAKE t
@@ -16,7 +16,7 @@
 static enum group_verdict check_peer(const struct lease_state *l, uint64_t peer)
 {
     const struct group *g = l->group;
-    if (g->standing != GROUP_MEMBER) {
+    if (g->membership != GROUP_MEMBER) {
         return GROUP_NO_MEMBER;
     }
     if (g->seal != 0) {
@@ -97,7 +97,7 @@ enum group_verdict move_probe(const struct lease_state *l, struct bytes name,
         return group_is_frozen(g, name) ? GROUP_DONE : GROUP_BUSY;
     }
     size_t size;
-    return parcel_measure(l, top, g->announced_to, &size, ret_label);
+    return migration_measure(l, top, g->announced_to, &size, ret_label);
 }
 
 enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at,
@@ -117,10 +117,10 @@ enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at
     }
     g->freeze_ms =
         order->amount == 0 ? (uint32_t)GROUP_FREEZE_MS_DEFAULT : (uint32_t)order->amount;
-    g->outgoing = (struct move){
+    g->outgoing = (struct migration){
         .phase = GROUP_PENDING, .peer = g->announced_to, .number = group_next_number(l)};
     top_set(&g->outgoing.name, order->name);
-    parcel_pack(l, node_child(l->root, order->name));
+    migration_pack(l, node_child(l->root, order->name));
     return GROUP_DONE;
 }
 
@@ -133,28 +133,28 @@ enum group_verdict order_give(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
     struct group *g = l->group;
-    struct move *move = &g->outgoing;
+    struct migration *migration = &g->outgoing;
     if (order->ticket.number == 0) {
         return GROUP_MALFORMED;
     }
-    if (move->phase == GROUP_IDLE || move->number != order->number ||
-        move->peer != order->peer) {
+    if (migration->phase == GROUP_IDLE || migration->number != order->number ||
+        migration->peer != order->peer) {
         return GROUP_OUTDATED;
     }
-    if (move->phase == GROUP_COMMITTED) {
-        return same_ticket(move->ticket, order->ticket) ? GROUP_DONE : GROUP_OUTDATED;
+    if (migration->phase == GROUP_COMMITTED) {
+        return same_ticket(migration->ticket, order->ticket) ? GROUP_DONE : GROUP_OUTDATED;
     }
-    struct reader r = reader_over(piece_data(l, move->number, 0));
-    struct parcel_head head;
-    if (!parcel_read_head(&r, &head) || l->counters.revision >= head.revision) {
+    struct reader r = reader_over(piece_data(l, migration->number, 0));
+    struct migration_header head;
+    if (!migration_read_header(&r, &head) || l->counters.revision >= head.revision) {
         return GROUP_OUTDATED;
     }
-    const struct bytes name = top_text(&move->name);
-    move->phase = GROUP_COMMITTED;
-    move->ticket = order->ticket;
+    const struct bytes name = top_text(&migration->name);
+    migration->phase = GROUP_COMMITTED;
+    migration->ticket = order->ticket;
     directory_remove(l, at, node_child(l->root, name));
     mark_remove(l, mark_find(&g->announced, name));
-    mark_set(l, name, move->peer, /* seal= */ 0);
+    mark_set(l, name, migration->peer, /* seal= */ 0);
     group_relocated(l, at, name, /* revision= */ 0, /* instances= */ 0);
     return GROUP_DONE;
 }
@@ -164,21 +164,21 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
 {
     (void)at;
     struct group *g = l->group;
-    struct move *move = &g->outgoing;
-    if (move->phase == GROUP_IDLE || move->number != order->number) {
+    struct migration *migration = &g->outgoing;
+    if (migration->phase == GROUP_IDLE || migration->number != order->number) {
         return GROUP_DONE;
     }
-    if (move->phase == GROUP_PENDING || g->standing != GROUP_MEMBER) {
+    if (migration->phase == GROUP_PENDING || g->membership != GROUP_MEMBER) {
         return GROUP_OUTDATED;
     }
     /* Other cells may forward clients to this one.  So the mark stays, unless the map says the
      * same. */
-    struct mark *mark = mark_find(&g->marks, top_text(&move->name));
+    struct mark *mark = mark_find(&g->marks, top_text(&migration->name));
     if (g->seal == 0 && mark != NULL &&
-        mark->cell == group_place(&g->map, mark_name(mark))->id) {
+        mark->cell == group_default_cell(&g->map, mark_name(mark))->id) {
         mark_remove(l, mark);
     }
-    move_end(l, move);
+    move_end(l, migration);
     return GROUP_DONE;
 }
 
@@ -186,14 +186,14 @@ enum group_verdict order_thaw(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
     (void)at;
-    struct move *move = &l->group->outgoing;
-    if (move->phase == GROUP_IDLE || move->number != order->number) {
+    struct migration *migration = &l->group->outgoing;
+    if (migration->phase == GROUP_IDLE || migration->number != order->number) {
         return GROUP_DONE;
     }
-    if (move->phase == GROUP_COMMITTED) {
+    if (migration->phase == GROUP_COMMITTED) {
         return GROUP_OUTDATED;
     }
-    move_end(l, move);
+    move_end(l, migration);
     return GROUP_DONE;
 }
 
@@ -204,27 +204,27 @@ enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at
 {
     (void)at;
     struct group *g = l->group;
-    struct move *move = &g->incoming;
+    struct migration *migration = &g->incoming;
     const enum group_verdict verdict =
         top_valid(order->name) ? check_peer(l, order->peer) : GROUP_MALFORMED;
     if (verdict != GROUP_DONE) {
         return verdict;
     }
-    if (move->phase != GROUP_IDLE) {
-        return move->peer == order->peer && move->number == order->number ? GROUP_DONE
+    if (migration->phase != GROUP_IDLE) {
+        return migration->peer == order->peer && migration->number == order->number ? GROUP_DONE
                                                                           : GROUP_BUSY;
     }
     if (order->amount != g->map.epoch) {
         return GROUP_OUTDATED;
     }
-    if (lease_group_place(l, order->name).rc != LEASE_MOVED) {
+    if (lease_group_placement(l, order->name).rc != LEASE_MOVED) {
         return GROUP_OWNED;
     }
-    *move = (struct move){.phase = GROUP_PENDING,
+    *migration = (struct migration){.phase = GROUP_PENDING,
                           .peer = order->peer,
                           .number = order->number,
                           .ticket = {group_next_number(l), order->ticket.secret}};
-    top_set(&move->name, order->name);
+    top_set(&migration->name, order->name);
     return GROUP_DONE;
 }
 
@@ -237,18 +237,18 @@ enum group_verdict order_piece(struct lease_state *l, const struct lease_at *at,
                                const struct group_order *order)
 {
     (void)at;
-    struct move *move = &l->group->incoming;
+    struct migration *migration = &l->group->incoming;
     if (!is_incoming(l->group, order->ticket)) {
         return GROUP_OUTDATED;
     }
-    if (order->amount < move->pieces) {
+    if (order->amount < migration->pieces) {
         return GROUP_DONE;
     }
-    if (move->phase != GROUP_PENDING || order->amount > move->pieces || order->data.size == 0 ||
-        move->pieces == GROUP_PIECES_MAX) {
+    if (migration->phase != GROUP_PENDING || order->amount > migration->pieces ||
+        order->data.size == 0 || migration->pieces == GROUP_PIECES_MAX) {
         return GROUP_MALFORMED;
     }
-    piece_add(l, move->ticket.number, move->pieces++, order->data);
+    piece_add(l, migration->ticket.number, migration->pieces++, order->data);
     return GROUP_DONE;
 }
 
@@ -256,15 +256,15 @@ enum group_verdict order_full(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
     (void)at;
-    struct move *move = &l->group->incoming;
+    struct migration *migration = &l->group->incoming;
     if (!is_incoming(l->group, order->ticket)) {
         return GROUP_OUTDATED;
     }
-    const enum group_verdict verdict = move->phase == GROUP_COMMITTED
+    const enum group_verdict verdict = migration->phase == GROUP_COMMITTED
                                            ? GROUP_DONE
-                                           : parcel_check(l, move, /* must_fit= */ true);
+                                           : migration_check(l, migration, /* must_fit= */ true);
     if (verdict == GROUP_DONE) {
-        move->phase = GROUP_COMMITTED;
+        migration->phase = GROUP_COMMITTED;
     }
     return verdict;
 }
@@ -273,27 +273,27 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
     struct group *g = l->group;
-    struct move *move = &g->incoming;
-    if (g->standing != GROUP_MEMBER) {
+    struct migration *migration = &g->incoming;
+    if (g->membership != GROUP_MEMBER) {
         return GROUP_NO_MEMBER;
     }
-    if (move->phase == GROUP_IDLE || move->ticket.number != order->ticket.number) {
+    if (migration->phase == GROUP_IDLE || migration->ticket.number != order->ticket.number) {
         return GROUP_DONE; /* It was given, so it wasn't dropped: it was taken before. */
     }
-    if (move->phase != GROUP_COMMITTED || !is_incoming(g, order->ticket)) {
+    if (migration->phase != GROUP_COMMITTED || !is_incoming(g, order->ticket)) {
         return GROUP_OUTDATED;
     }
     if (g->seal != 0) {
         return GROUP_SEALED; /* The old cell is lost; the mover chooses the name's cell. */
     }
-    const struct bytes name = top_text(&move->name);
-    parcel_unpack(l, at, move, /* orphan= */ false);
-    if (group_place(&g->map, name)->id == g->cell) {
+    const struct bytes name = top_text(&migration->name);
+    migration_unpack(l, at, migration, /* orphan= */ false);
+    if (group_default_cell(&g->map, name)->id == g->cell) {
         mark_remove(l, mark_find(&g->marks, name));
     } else {
         mark_set(l, name, g->cell, /* seal= */ 0);
     }
-    move_end(l, move);
+    move_end(l, migration);
     return GROUP_DONE;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * change.c -- the orders that change the map, and what a restore does to a member.
+ * map_change.c -- the orders that change the map, and what a restore does to a member.
  *
  * Every cell gives up its missing names (SEAL) before any cell gains one (OPEN).  In between,
  * the mover lists what each cell has, and marks what lies against the next map (ASSIGN).
@@ -32,7 +32,7 @@ bool group_is_leaving(const struct lease_state *l)
 static bool is_of_other_group(const struct lease_state *l, const struct group_map *map)
 {
     const struct group *g = l->group;
-    if (g->standing != GROUP_ALONE) {
+    if (g->membership != GROUP_ALONE) {
         return !bytes_equal(g->map.name, map->name);
     }
     if (g->seal == 0) {
@@ -45,11 +45,11 @@ static bool is_of_other_group(const struct lease_state *l, const struct group_ma
 
 /* A directory on its way would be in no cell's list.  If the other cell is lost, the move can't
  * end, and the mover decides on the parcel. */
-static bool hinders(const struct group *g, const struct move *move, const struct group_map *map,
-                    bool peer_is_lost)
+static bool hinders(const struct group *g, const struct migration *migration,
+                    const struct group_map *map, bool peer_is_lost)
 {
-    return move->phase != GROUP_IDLE && g->standing != GROUP_RESTORED &&
-           !(peer_is_lost && group_cell_by_id(map, move->peer) == NULL);
+    return migration->phase != GROUP_IDLE && g->membership != GROUP_RESTORED &&
+           !(peer_is_lost && group_cell_by_id(map, migration->peer) == NULL);
 }
 
 static enum group_verdict check_seal(const struct lease_state *l,
@@ -74,7 +74,7 @@ static enum group_verdict check_seal(const struct lease_state *l,
     }
     /* A mover that hasn't seen this cell's map may not know all cells. */
     if (map->epoch <= g->sealed_epoch ||
-        (g->standing != GROUP_ALONE && g->map.epoch > order->amount)) {
+        (g->membership != GROUP_ALONE && g->map.epoch > order->amount)) {
         return GROUP_OUTDATED;
     }
     const bool busy =
@@ -90,7 +90,7 @@ static enum group_verdict check_seal(const struct lease_state *l,
 static bool spans_hinder(struct lease_state *l, const struct lease_at *at,
                          const struct group_order *order, const struct group_map *map)
 {
-    if (l->group == NULL || l->group->standing != GROUP_MEMBER) {
+    if (l->group == NULL || l->group->membership != GROUP_MEMBER) {
         return false;
     }
     const uint64_t lost = group_cell_by_id(map, order->peer) == NULL ? order->peer : 0;
@@ -146,9 +146,9 @@ enum group_verdict order_seal(struct lease_state *l, const struct lease_at *at,
 static enum group_verdict check_assignments(const struct lease_state *l,
                                             const struct group_order *order)
 {
-    const enum group_standing standing = l->group->standing;
+    const enum group_membership membership = l->group->membership;
     const bool is_restored =
-        standing == GROUP_RESTORED || (standing == GROUP_ALONE && order->amount == 1);
+        membership == GROUP_RESTORED || (membership == GROUP_ALONE && order->amount == 1);
     struct reader r = reader_over(order->data);
     while (!read_done(&r)) {
         const uint64_t cell = read_u64(&r);
@@ -218,23 +218,23 @@ static void write_map(struct lease_state *l, const struct lease_at *at, struct b
 }
 
 /* The revision of the parcel's head; 0: it isn't to be adopted. */
-static uint64_t adopted_revision(const struct lease_state *l, const struct move *move,
+static uint64_t adopted_revision(const struct lease_state *l, const struct migration *migration,
                                  bool wanted)
 {
-    struct reader r = reader_over(piece_data(l, move_key(l->group, move), 0));
-    struct parcel_head head;
-    return wanted && move->phase == GROUP_COMMITTED && parcel_read_head(&r, &head)
+    struct reader r = reader_over(piece_data(l, move_key(l->group, migration), 0));
+    struct migration_header head;
+    return wanted && migration->phase == GROUP_COMMITTED && migration_read_header(&r, &head)
                ? head.revision
                : 0;
 }
 
-static void settle_orphan(struct lease_state *l, const struct lease_at *at, struct move *move,
-                          bool adopts)
+static void settle_orphan(struct lease_state *l, const struct lease_at *at,
+                          struct migration *migration, bool adopts)
 {
-    if (adopts && node_child(l->root, top_text(&move->name)) == NULL) {
-        parcel_unpack(l, at, move, /* orphan= */ true);
+    if (adopts && node_child(l->root, top_text(&migration->name)) == NULL) {
+        migration_unpack(l, at, migration, /* orphan= */ true);
     }
-    move_end(l, move);
+    move_end(l, migration);
 }
 
 static void put_in_force(struct lease_state *l, const struct lease_at *at,
@@ -246,18 +246,18 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
     const uint64_t incoming = adopted_revision(
         l, &g->incoming, is_named && (order->adopt & GROUP_ADOPT_INCOMING) != 0);
     const uint64_t floor =
-        max_of(order->amount + GROUP_REVISIONS_SPARED, max_of(outgoing, incoming));
+        max_of(order->amount + GROUP_REVISION_GAP, max_of(outgoing, incoming));
 
     /* Watchers may have received changes that are lost.  If the group's numbers were ahead of
      * the clock, the restore has not raised the floor of history above those. */
-    if (g->standing == GROUP_RESTORED) {
+    if (g->membership == GROUP_RESTORED) {
         history_clear(l);
     }
     /* Any missing name may have been another cell's, with its tokens and instances. */
     group_relocated(l, at, bytes_of(NULL, 0), floor, order->amount);
     write_map(l, at, piece_data(l, g->seal, 0));
     keep_marks_of(l, is_named ? g->seal : 0);
-    g->standing = is_named ? GROUP_MEMBER : GROUP_FORMER;
+    g->membership = is_named ? GROUP_MEMBER : GROUP_FORMER;
     /* The incoming parcel first: if both have one name, it has left and was to come back. */
     settle_orphan(l, at, &g->incoming, incoming != 0);
     settle_orphan(l, at, &g->outgoing, outgoing != 0);
@@ -276,7 +276,7 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
     struct group_map map;
     next_map(l, &map);
     const bool is_named = group_cell_by_id(&map, g->cell) != NULL;
-    const bool has_served = g->standing == GROUP_MEMBER || g->standing == GROUP_FORMER;
+    const bool has_served = g->membership == GROUP_MEMBER || g->membership == GROUP_FORMER;
     if (!is_named && has_served && group_names_count(l) > 0) {
         return GROUP_OWNED;
     }
@@ -301,8 +301,8 @@ void group_restored(struct lease_state *l)
     }
     keep_marks_of(l, 0);
     unseal(l);
-    if (g->standing != GROUP_ALONE) {
-        g->standing = GROUP_RESTORED;
+    if (g->membership != GROUP_ALONE) {
+        g->membership = GROUP_RESTORED;
     }
     record_changed(l, &g->record);
 }
