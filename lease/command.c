@@ -203,16 +203,16 @@ CODING void code_quota(struct coder *k, struct lease_command *c)
     CODE_NUMBER(k, c->quota_bytes);
 }
 
-CODING void code_span(struct coder *k, struct lease_command *c)
+CODING void code_twophase(struct coder *k, struct lease_command *c)
 {
-    if (c->type == LEASE_CMD_SPAN) {
+    if (c->type == LEASE_CMD_TWOPHASE_START) {
         code_bytes(k, &c->path);
         CODE_NUMBER(k, c->subject);
         CODE_NUMBER(k, c->subject_request);
         CODE_U8(k, c->token, LEASE_RC_LAST);
     }
-    if (c->type != LEASE_CMD_SPAN_STEP) {
-        code_bytes(k, &c->parts);
+    if (c->type != LEASE_CMD_TWOPHASE_STEP) {
+        code_bytes(k, &c->txn_body);
     }
     code_bytes(k, &c->content);
 }
@@ -301,7 +301,7 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->history_bytes);
         return;
     case LEASE_CMD_TXN:
-        code_bytes(k, &c->parts);
+        code_bytes(k, &c->txn_body);
         return;
     case LEASE_CMD_GET:
         code_bytes(k, &c->path);
@@ -327,10 +327,10 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->subject);
         CODE_NUMBER(k, c->subject_request);
         return;
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
-        code_span(k, c);
+    case LEASE_CMD_TWOPHASE_STEP:
+        code_twophase(k, c);
         return;
     }
     k->malformed = true; /* Unknown type. */
@@ -347,7 +347,7 @@ static bool is_sessionless(enum lease_command_type type)
            type == LEASE_CMD_STRETCH || type == LEASE_CMD_CONFIGURE ||
            type == LEASE_CMD_SET_QUOTA || type == LEASE_CMD_NODE_OLD ||
            type == LEASE_CMD_CLOCK || type == LEASE_CMD_GROUP || type == LEASE_CMD_RESERVE ||
-           type == LEASE_CMD_SPAN_STEP || type == LEASE_CMD_SESSION_END;
+           type == LEASE_CMD_TWOPHASE_STEP || type == LEASE_CMD_SESSION_END;
 }
 
 /* Can a command of this version have this type? */
@@ -439,7 +439,8 @@ CODING void code_operation(struct coder *k, struct lease_command *c)
     }
 }
 
-void lease_parts_begin(struct writer *w, uint32_t conditions, uint32_t then, uint32_t otherwise)
+void lease_txn_body_begin(struct writer *w, uint32_t conditions, uint32_t then,
+                          uint32_t otherwise)
 {
     assert(conditions + then + otherwise <= LEASE_TXN_MAX);
     write_u8(w, (uint8_t)conditions);
@@ -461,64 +462,64 @@ void lease_operation_encode(const struct lease_command *operation, struct writer
     assert(!k.malformed);
 }
 
-struct lease_parts lease_parts_of(const struct lease_command *txn)
+struct lease_txn_reader lease_txn_reader_of(const struct lease_command *txn)
 {
-    struct lease_parts parts = {.reader = reader_over(txn->parts), .txn = txn};
-    parts.conditions = read_u8(&parts.reader);
-    parts.then = read_u8(&parts.reader);
-    parts.otherwise = read_u8(&parts.reader);
-    return parts;
+    struct lease_txn_reader body = {.reader = reader_over(txn->txn_body), .txn = txn};
+    body.conditions = read_u8(&body.reader);
+    body.then = read_u8(&body.reader);
+    body.otherwise = read_u8(&body.reader);
+    return body;
 }
 
-static bool next_condition(struct lease_parts *parts, struct lease_condition *ret_condition)
+static bool next_condition(struct lease_txn_reader *body, struct lease_condition *ret_condition)
 {
-    struct coder k = {.reader = &parts->reader};
+    struct coder k = {.reader = &body->reader};
     *ret_condition = (struct lease_condition){.test = LEASE_IF_EXISTS};
     code_condition(&k, ret_condition);
     return !k.malformed;
 }
 
-static bool next_operation(struct lease_parts *parts, struct lease_command *ret_operation)
+static bool next_operation(struct lease_txn_reader *body, struct lease_command *ret_operation)
 {
-    struct coder k = {.reader = &parts->reader};
-    *ret_operation = (struct lease_command){.versions_back = parts->txn->versions_back,
-                                            .session = parts->txn->session,
-                                            .request = parts->txn->request,
-                                            .principal = parts->txn->principal,
+    struct coder k = {.reader = &body->reader};
+    *ret_operation = (struct lease_command){.versions_back = body->txn->versions_back,
+                                            .session = body->txn->session,
+                                            .request = body->txn->request,
+                                            .principal = body->txn->principal,
                                             .if_generation = LEASE_ANY,
                                             .if_instance = LEASE_ANY};
     code_operation(&k, ret_operation);
     return !k.malformed;
 }
 
-void lease_next_condition(struct lease_parts *parts, struct lease_condition *ret_condition)
+void lease_next_condition(struct lease_txn_reader *body, struct lease_condition *ret_condition)
 {
-    const bool valid = next_condition(parts, ret_condition);
+    const bool valid = next_condition(body, ret_condition);
     assert(valid);
     (void)valid;
 }
 
-void lease_next_operation(struct lease_parts *parts, struct lease_command *ret_operation)
+void lease_next_operation(struct lease_txn_reader *body, struct lease_command *ret_operation)
 {
-    const bool valid = next_operation(parts, ret_operation);
+    const bool valid = next_operation(body, ret_operation);
     assert(valid);
     (void)valid;
 }
 
-bool lease_parts_valid(const struct lease_command *txn)
+bool lease_txn_body_valid(const struct lease_command *txn)
 {
-    struct lease_parts parts = lease_parts_of(txn);
-    const uint32_t operations = parts.then + parts.otherwise;
-    bool valid = parts.conditions + operations <= LEASE_TXN_MAX;
-    for (uint32_t i = 0; i < parts.conditions && valid; i++) {
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
+    const uint32_t operations = body.then + body.otherwise;
+    bool valid = body.conditions + operations <= LEASE_TXN_MAX;
+    for (uint32_t i = 0; i < body.conditions && valid; i++) {
         struct lease_condition condition;
-        valid = next_condition(&parts, &condition);
+        valid = next_condition(&body, &condition);
     }
     for (uint32_t i = 0; i < operations && valid; i++) {
         struct lease_command operation;
-        valid = next_operation(&parts, &operation);
+        valid = next_operation(&body, &operation);
     }
-    return valid && read_done(&parts.reader);
+    return valid && read_done(&body.reader);
 }
 
 /* Decodes in place, because a copy of the struct would cost as much as all of its members. */
@@ -529,5 +530,5 @@ bool lease_command_decode(struct reader *r, struct lease_command *ret_command)
     *ret_command = (struct lease_command){.if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     code_command(&k, ret_command);
     return !r->failed && !k.malformed && read_done(&body) &&
-           (!lease_command_has_parts(ret_command) || lease_parts_valid(ret_command));
+           (!lease_command_is_txn(ret_command) || lease_txn_body_valid(ret_command));
 }

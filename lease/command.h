@@ -66,15 +66,16 @@ enum lease_command_type {
     LEASE_CMD_GROUP = 22, /* Execute the order in `content`. `subject` is this cell's id. */
     LEASE_CMD_BIND = 23,  /* If the session's locks move to the cell `subject`, they belong to
                            * the session `subject_request` there. Cell 0 ends the binding. */
-    /* From PAXOS_LEVEL_SPANS on; see lease/twophase/span.h. */
-    LEASE_CMD_SPAN = 24,      /* A transaction with several top-level names, at its home. */
-    LEASE_CMD_RESERVE = 25,   /* Reserve `parts` for the SPAN_PREPARE in `content`. */
-    LEASE_CMD_SPAN_STEP = 26, /* Execute the message in `content`. */
+    /* From PAXOS_LEVEL_TWOPHASE on; see lease/twophase/twophase.h. */
+    LEASE_CMD_TWOPHASE_START =
+        24,                       /* A transaction with several top-level names, at its home. */
+    LEASE_CMD_RESERVE = 25,       /* Reserve `body` for the TWOPHASE_PREPARE in `content`. */
+    LEASE_CMD_TWOPHASE_STEP = 26, /* Execute the message in `content`. */
     /* From PAXOS_LEVEL_ENDING on. */
     LEASE_CMD_SESSION_END = 27, /* From an operator: mark the session `subject` as ending. */
 };
 
-/* The members of a LEASE_CMD_SPAN:
+/* The members of a LEASE_CMD_TWOPHASE_START:
  *
  *     path              the name that this cell must serve
  *     subject           the span's number; 0: all names are here, so it is executed at once
@@ -82,7 +83,7 @@ enum lease_command_type {
  *     content           the outline of the whole transaction, unless `subject` is 0
  *     token             not 0: the master refuses it with LEASE_PAUSED or LEASE_TOO_LARGE; only
  *                       the log can tell whether it is the retry of a request with an outcome
- *     subject_request   with LEASE_PAUSED: the cell that doesn't answer; 0: see span_rank
+ *     subject_request   with LEASE_PAUSED: the cell that doesn't answer; 0: see twophase_rank
  */
 
 /* In if_generation or if_instance: no condition. */
@@ -153,7 +154,8 @@ struct lease_command {
     uint64_t ttl_ms; /* PUT, CREATE of a file: delete it when it was not written for so long;
                       * 0: as it is; or LEASE_TTL_NONE. */
 
-    struct bytes parts; /* TXN: its conditions and operations; see struct lease_parts. */
+    struct bytes
+        txn_body; /* TXN: its conditions and operations; see struct lease_txn_reader. */
 
     uint64_t history_bytes; /* CONFIGURE: the new size of history; 0: the default. */
 
@@ -184,21 +186,22 @@ static inline unsigned lease_command_version(const struct lease_command *command
 }
 
 /* Is it a transaction, or a share of one? */
-static inline bool lease_command_has_parts(const struct lease_command *command)
+static inline bool lease_command_is_txn(const struct lease_command *command)
 {
-    return command->type == LEASE_CMD_TXN || command->type == LEASE_CMD_SPAN ||
+    return command->type == LEASE_CMD_TXN || command->type == LEASE_CMD_TWOPHASE_START ||
            command->type == LEASE_CMD_RESERVE;
 }
 
 /* For such a command: the parts to which its results refer. */
-static inline struct bytes lease_whole_parts(const struct lease_command *command)
+static inline struct bytes lease_full_txn_body(const struct lease_command *command)
 {
-    return command->type == LEASE_CMD_SPAN && command->subject != 0 ? command->content
-                                                                    : command->parts;
+    return command->type == LEASE_CMD_TWOPHASE_START && command->subject != 0
+               ? command->content
+               : command->txn_body;
 }
 
 /* The parts of a transaction that does nothing. */
-static inline struct bytes lease_no_parts(void)
+static inline struct bytes lease_empty_txn_body(void)
 {
     return bytes_of("\0\0", 3);
 }
@@ -237,12 +240,12 @@ static inline struct bytes lease_condition_path(const struct lease_condition *co
     return condition->test == LEASE_IF_HELD ? condition->guard.path : condition->path;
 }
 
-/* The parts of a transaction, in `parts` of its command:
+/* The parts of a transaction, in `body` of its command:
  *
  *     u8 conditions | u8 operations if all hold | u8 operations otherwise | all of them
  *
  * An operation is a command without a head: PUT, CREATE, DELETE, SET_ACL or GET. */
-struct lease_parts {
+struct lease_txn_reader {
     struct reader reader;
     const struct lease_command *txn;
     uint32_t conditions;
@@ -250,20 +253,20 @@ struct lease_parts {
     uint32_t otherwise;
 };
 
-/* Write `parts`: first the counts, then each condition, then each operation. */
-void lease_parts_begin(struct writer *w, uint32_t conditions, uint32_t then,
-                       uint32_t otherwise);
+/* Write `body`: first the counts, then each condition, then each operation. */
+void lease_txn_body_begin(struct writer *w, uint32_t conditions, uint32_t then,
+                          uint32_t otherwise);
 void lease_condition_encode(const struct lease_condition *condition, struct writer *w);
 void lease_operation_encode(const struct lease_command *operation, struct writer *w);
 
 /* Would lease_command_decode() accept these parts? */
-bool lease_parts_valid(const struct lease_command *txn);
+bool lease_txn_body_valid(const struct lease_command *txn);
 
 /* Read the parts of a command that lease_command_decode() has accepted, in the same order. An
  * operation has the session, principal and version of its transaction. */
-struct lease_parts lease_parts_of(const struct lease_command *txn);
-void lease_next_condition(struct lease_parts *parts, struct lease_condition *ret_condition);
-void lease_next_operation(struct lease_parts *parts, struct lease_command *ret_operation);
+struct lease_txn_reader lease_txn_reader_of(const struct lease_command *txn);
+void lease_next_condition(struct lease_txn_reader *body, struct lease_condition *ret_condition);
+void lease_next_operation(struct lease_txn_reader *body, struct lease_command *ret_operation);
 
 /* LEASE_OK if a node can have this path, else LEASE_BAD_PATH. A path is a list of names joined
  * by single slashes. A name has 1 to 255 bytes of UTF-8 without control characters, and is not

@@ -242,40 +242,40 @@ static void describe_condition(struct line *line, const struct lease_condition *
 
 static void describe_txn(struct line *line, const struct lease_command *c)
 {
-    struct lease_parts parts = lease_parts_of(c);
+    struct lease_txn_reader body = lease_txn_reader_of(c);
     append(line, "txn");
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
         describe_condition(line, &condition);
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
-        append(line, i == parts.then ? " else " : (i == 0 ? " then " : ", "));
+        lease_next_operation(&body, &operation);
+        append(line, i == body.then ? " else " : (i == 0 ? " then " : ", "));
         describe_arguments(line, &operation);
     }
 }
 
-static void append_span_id(struct line *line, struct span_id id)
+static void append_twophase_id(struct line *line, struct twophase_id id)
 {
-    append(line, " %016" PRIx64 ".%" PRIu64 ".%" PRIu64, id.home, id.epoch, id.number);
+    append(line, " %016" PRIx64 ".%" PRIu64 ".%" PRIu64, id.coordinator, id.epoch, id.number);
 }
 
-static void describe_span(struct line *line, const struct lease_command *c)
+static void describe_twophase(struct line *line, const struct lease_command *c)
 {
-    struct span_message m;
-    if (c->type == LEASE_CMD_SPAN) {
+    struct twophase_message m;
+    if (c->type == LEASE_CMD_TWOPHASE_START) {
         append(line, "span %" PRIu64 "%s", c->subject, c->token != 0 ? " refused" : "");
-    } else if (span_message_decode(c->content, &m)) {
-        append(line, "span %s", span_step_text(m.step));
-        append_span_id(line, m.id);
+    } else if (twophase_message_decode(c->content, &m)) {
+        append(line, "span %s", twophase_step_text(m.step));
+        append_twophase_id(line, m.id);
         append(line, " reservation %" PRIu64 "%s", m.reservation,
                m.succeeded ? " succeeded" : "");
     } else {
         append(line, "span (malformed)");
     }
-    if (lease_command_has_parts(c)) {
+    if (lease_command_is_txn(c)) {
         append(line, " ");
         describe_txn(line, c);
     }
@@ -366,10 +366,10 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         append(line, "bind to cell %016" PRIx64 " partner %016" PRIx64, c->subject,
                c->subject_request);
         break;
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
-        describe_span(line, c);
+    case LEASE_CMD_TWOPHASE_STEP:
+        describe_twophase(line, c);
         break;
     }
 }
@@ -620,14 +620,14 @@ static void describe_group_row(struct line *line, struct record_key key, struct 
 }
 
 /* See lease/twophase/records.c. */
-static void describe_span_row(struct line *line, struct record_key key, struct reader *r)
+static void describe_twophase_row(struct line *line, struct record_key key, struct reader *r)
 {
-    struct span_id id = {.home = read_u64(r)};
+    struct twophase_id id = {.coordinator = read_u64(r)};
     id.epoch = read_u64(r);
     id.number = read_u64(r);
     append(line, "%s %" PRIu64 " of span",
            key.kind == RECORD_DECISION ? "decision" : "reservation", key.id);
-    append_span_id(line, id);
+    append_twophase_id(line, id);
     read_raw(r, read_left(r));
 }
 
@@ -693,7 +693,7 @@ const char *lease_row_describe(const struct lease_row *row, char *text, size_t s
         break;
     case RECORD_RESERVATION:
     case RECORD_DECISION:
-        describe_span_row(&line, key, &r);
+        describe_twophase_row(&line, key, &r);
         break;
     }
     if (!read_done(&r)) {

@@ -61,30 +61,30 @@ struct lease_result {
 };
 
 /* The result of an operation of a transaction. */
-struct lease_part_result {
+struct lease_op_result {
     struct lease_stat stat; /* All zero for a DELETE, and for a GET of a missing node. */
     bool created;           /* PUT, CREATE. */
     struct bytes content;   /* GET. */
 };
 
-enum lease_part {
-    LEASE_PART_NONE = 0,
-    LEASE_PART_IF = 1,
-    LEASE_PART_THEN = 2,
-    LEASE_PART_ELSE = 3,
+enum lease_section {
+    LEASE_SECTION_NONE = 0,
+    LEASE_SECTION_IF = 1,
+    LEASE_SECTION_THEN = 2,
+    LEASE_SECTION_ELSE = 3,
 };
 
 struct lease_txn_result {
     bool succeeded;          /* All conditions held. */
-    enum lease_part refused; /* What refused the transaction; NONE: it was executed. */
-    uint32_t place;          /* Which one of that part, from 0. */
+    enum lease_section refused; /* What refused the transaction; NONE: it was executed. */
+    uint32_t index;          /* Which one of that part, from 0. */
     uint32_t count;          /* Results that follow: one for each operation. */
     struct reader reader;
 };
 
 /* Reads `results`. */
 struct lease_txn_result lease_txn_result(struct bytes results);
-void lease_next_result(struct lease_txn_result *results, struct lease_part_result *ret_result);
+void lease_next_result(struct lease_txn_result *results, struct lease_op_result *ret_result);
 
 /* The size of the results that a retry of this request would return; 0: none are stored. */
 size_t lease_stored_results(const struct lease_state *l, uint64_t session, uint64_t request);

@@ -169,13 +169,13 @@ enum lease_mode {
     X(LEASE_QUOTA, 26, "a quota is reached")                                                   \
     X(LEASE_MOVED, 27, "another cell of the group has this name")                              \
     X(LEASE_PAUSED, 28, "the name can't be used for a moment; not executed")                   \
-    X(LEASE_SPANS, 29, "in a group, these top-level names can't be in one request")
+    X(LEASE_SEVERAL_TOP_NAMES, 29, "in a group, these top-level names can't be in one request")
 
 enum lease_rc {
 #define LEASE_RC_ENUM(name, value, text) name = (value),
     LEASE_RC_MAP(LEASE_RC_ENUM)
 #undef LEASE_RC_ENUM
-        LEASE_RC_LAST = LEASE_SPANS,
+        LEASE_RC_LAST = LEASE_SEVERAL_TOP_NAMES,
 };
 
 /* The metadata of a node. */

@@ -26,7 +26,7 @@ client_engine_sources = files(
   'engine/watch.c', 'engine/watch_pages.c',
   'group/binding.c', 'group/copier.c', 'group/copies.c', 'group/errand.c', 'group/follow.c',
   'group/group.c', 'group/holding.c', 'group/lane.c', 'group/listing.c', 'group/lock_list.c',
-  'group/map.c', 'group/parts.c', 'group/refusal.c', 'group/route.c', 'group/span.c',
+  'group/map.c', 'group/parts.c', 'group/refusal.c', 'group/route.c', 'group/twophase.c',
   'group/unapplied.c', 'group/update.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,

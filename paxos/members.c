@@ -102,7 +102,7 @@ uint32_t find_tie_breaker(const struct paxos *p)
     }
     const bool breaks_tie = __builtin_popcount(learners) == 1 &&
                             __builtin_popcount(p->voting) % 2 == 0 &&
-                            p->hard.members.level >= PAXOS_LEVEL_SPANS;
+                            p->hard.members.level >= PAXOS_LEVEL_TWOPHASE;
     return breaks_tie ? learners : 0;
 }
 

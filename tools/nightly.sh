@@ -179,7 +179,7 @@ run_stage() {
     group-asan) simulate asan 30 --group ;;
     # A replica that dies restarts only after the others have continued without it.
     sweep) with_plain "$plain/tests/sim/locksim" --sweep --later --jobs "$jobs" ;;
-    shares) with_plain "$plain/tests/unit/test_lease_span_model" 600000 $seed ;;
+    shares) with_plain "$plain/tests/unit/test_lease_twophase_model" 600000 $seed ;;
     mutants) with_plain tools/dev/mutants.py --build "$plain" --jobs "$jobs" ;;
     models) run tools/dev/models.sh --full ;;
     fuzz) run tools/dev/fuzz.sh --minutes 1 ;;

@@ -132,7 +132,7 @@ compute_little() {
         env LOCKD_BUILD=build tools/dev/drills.sh build-test/packages
     # These keep one processor busy.
     for model in paxos lease session cache members removal group_{owner,holder,write,read} \
-        span_{commit,isolation,map}; do
+        twophase_{commit,isolation,map}; do
         named_case "model $model: holds within its bound, and no broken variant does" \
             tools/dev/models.sh "$model"
     done

@@ -7,7 +7,7 @@
  *
  *     LEASE_MOVED    another cell has the name.  Stored as the outcome, like any refusal.
  *     LEASE_PAUSED   not now.  Nothing is stored, so the same request may come again.
- *     LEASE_SPANS    its names have different first components; LEASE_CMD_SPAN allows that.
+ *     LEASE_SEVERAL_TOP_NAMES   only LEASE_CMD_TWOPHASE_START may have several top-level names.
  */
 #ifndef LEASE_GROUP_GROUP_H
 #define LEASE_GROUP_GROUP_H
@@ -32,7 +32,7 @@ enum lease_pause {
     LEASE_PAUSE_RESERVED,  /* A transaction between cells has a name, or was in the way. */
     LEASE_PAUSE_SILENT,    /* Another cell of the transaction doesn't answer. */
     LEASE_PAUSE_UNDECIDED, /* The reservation in the way is old, or there are too many. */
-    LEASE_PAUSE_OUTRANKED, /* Another request has precedence; see struct span_rank. */
+    LEASE_PAUSE_OUTRANKED, /* Another request has precedence; see struct twophase_rank. */
     LEASE_PAUSE_LAST = LEASE_PAUSE_OUTRANKED,
 };
 

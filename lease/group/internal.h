@@ -147,7 +147,7 @@ static inline bool group_is_frozen(const struct group *g, struct bytes top)
 enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
                           const struct session *session);
 
-/* The same for the name that a LEASE_CMD_SPAN requires at its home. */
+/* The same for the name that a LEASE_CMD_TWOPHASE_START requires at its home. */
 enum lease_rc group_admit_twophase(struct lease_state *l, const struct lease_command *c,
                                    const struct session *session);
 

@@ -87,15 +87,15 @@ static enum group_verdict check_seal(const struct lease_state *l,
 
 /* A share could create a name after the mover has listed them.  And other cells abort the spans
  * of a home that has left the map. */
-static bool spans_hinder(struct lease_state *l, const struct lease_at *at,
-                         const struct group_order *order, const struct group_map *map)
+static bool twophase_blocks_seal(struct lease_state *l, const struct lease_at *at,
+                                 const struct group_order *order, const struct group_map *map)
 {
     if (l->group == NULL || l->group->membership != GROUP_MEMBER) {
         return false;
     }
     const uint64_t lost = group_cell_by_id(map, order->peer) == NULL ? order->peer : 0;
-    return !spans_free_missing_tops(l, at, lost) ||
-           (group_cell_by_id(map, l->group->cell) == NULL && spans_have_home_here(l));
+    return !twophase_free_missing_tops(l, at, lost) ||
+           (group_cell_by_id(map, l->group->cell) == NULL && twophase_coordinates_any(l));
 }
 
 static void unseal(struct lease_state *l)
@@ -121,7 +121,7 @@ enum group_verdict order_seal(struct lease_state *l, const struct lease_at *at,
     if (verdict != GROUP_DONE) {
         return verdict;
     }
-    if (spans_hinder(l, at, order, &map)) {
+    if (twophase_blocks_seal(l, at, order, &map)) {
         return GROUP_RESERVED;
     }
     if (l->group == NULL) {

@@ -51,7 +51,7 @@ enum lease_rc machine_group(struct lease_state *l, const struct lease_at *at,
     return LEASE_OK;
 }
 
-bool effects_group(const struct forecast *f, const struct lease_command *c)
+bool effects_group(const struct effects_context *f, const struct lease_command *c)
 {
     struct group_order order;
     if (group_order_decode(c->content, &order) && steps[order.step].drops_caches) {

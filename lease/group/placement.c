@@ -79,7 +79,7 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
 /* The first component of all names in a command. */
 struct subject {
     bool named;
-    bool spans;      /* They have several, or one that isn't known yet. */
+    bool has_several_tops;      /* They have several, or one that isn't known yet. */
     bool writes_map; /* It would change or lock GROUP_FILE. */
     struct bytes top;
 };
@@ -87,7 +87,8 @@ struct subject {
 static void add_path(struct subject *subject, struct bytes path)
 {
     const struct bytes top = group_top(path);
-    subject->spans = subject->spans || (subject->named && !bytes_equal(subject->top, top));
+    subject->has_several_tops =
+        subject->has_several_tops || (subject->named && !bytes_equal(subject->top, top));
     subject->named = true;
     subject->top = top;
 }
@@ -95,7 +96,8 @@ static void add_path(struct subject *subject, struct bytes path)
 static void add_operation(struct subject *subject, const struct lease_command *c)
 {
     add_path(subject, c->path);
-    subject->spans = subject->spans || (c->sequential && subject->top.size == c->path.size);
+    subject->has_several_tops =
+        subject->has_several_tops || (c->sequential && subject->top.size == c->path.size);
     const bool reads = c->type == LEASE_CMD_GET || (c->type == LEASE_CMD_OPEN && c->kind == 0);
     subject->writes_map =
         subject->writes_map || (!reads && group_is_word(subject->top, GROUP_FILE));
@@ -106,15 +108,15 @@ static void add_operation(struct subject *subject, const struct lease_command *c
 
 static void add_transaction(struct subject *subject, const struct lease_command *txn)
 {
-    struct lease_parts parts = lease_parts_of(txn);
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
         add_path(subject, lease_condition_path(&condition));
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
         add_operation(subject, &operation);
     }
 }
@@ -207,11 +209,11 @@ static struct lease_placement place_command(struct lease_state *l, const struct 
                                             const struct session *session, struct bytes top)
 {
     const struct group *g = l->group;
-    const bool is_span = c->type == LEASE_CMD_SPAN;
+    const bool is_twophase = c->type == LEASE_CMD_TWOPHASE_START;
     struct lease_placement place = must_bind(l, c, top)      ? group_paused(g, LEASE_PAUSE_UNBOUND)
                                : group_is_frozen(g, top) ? group_paused(g, LEASE_PAUSE_MOVING)
                                                          : lease_group_placement(l, top);
-    if (place.rc == LEASE_OK && l->spans.reservations > 0 && !is_span) {
+    if (place.rc == LEASE_OK && l->twophase.reservations > 0 && !is_twophase) {
         place = group_check_reservations(l, c);
     }
     if (session == NULL) {
@@ -221,7 +223,7 @@ static struct lease_placement place_command(struct lease_state *l, const struct 
         place = group_paused(g, LEASE_PAUSE_MOVING);
     }
     /* Later requests may overtake a span anyway, because it may be aborted. */
-    if (place.rc != LEASE_OK && !is_span) {
+    if (place.rc != LEASE_OK && !is_twophase) {
         defer(l, c->session, c->request);
     }
     return place;
@@ -234,8 +236,8 @@ enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
     if (!subject.named || !lease_in_group(l)) {
         return LEASE_OK;
     }
-    if (subject.spans || subject.writes_map) {
-        return subject.spans ? LEASE_SPANS : LEASE_DENIED;
+    if (subject.has_several_tops || subject.writes_map) {
+        return subject.has_several_tops ? LEASE_SEVERAL_TOP_NAMES : LEASE_DENIED;
     }
     l->group->refusal = place_command(l, c, session, subject.top);
     return l->group->refusal.rc;
@@ -257,7 +259,7 @@ struct lease_placement lease_group_refusal(const struct lease_state *l,
     }
     /* A stored outcome, so the name may be anywhere by now. */
     struct subject subject = subject_of(command);
-    if (command->type == LEASE_CMD_SPAN) {
+    if (command->type == LEASE_CMD_TWOPHASE_START) {
         add_path(&subject, command->path);
     }
     const struct lease_placement now = lease_group_placement(l, subject.top);

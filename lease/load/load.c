@@ -208,7 +208,7 @@ bool lease_row_load(struct lease_state *l, const struct lease_row *row)
         return group_record_load(l, key, &r);
     case RECORD_RESERVATION:
     case RECORD_DECISION:
-        return span_record_load(l, key, &r);
+        return twophase_record_load(l, key, &r);
     }
     assert(/* a decoded key has a valid kind */ false);
     return false;
@@ -242,9 +242,8 @@ bool lease_loaded(struct lease_state *l, uint64_t slot, uint32_t position, uint6
         return !rows && position == 0 && (digest == 0 || digest == l->digest);
     }
     if (!rows || digest != l->digest ||
-        (l->history != NULL && l->history->last != l->counters.revision) ||
-        has_overdue_node(l) ||
-        (l->group != NULL && !(group_consistent(l) && spans_consistent(l)))) {
+        (l->history != NULL && l->history->last != l->counters.revision) || has_overdue_node(l) ||
+        (l->group != NULL && !(group_consistent(l) && twophase_consistent(l)))) {
         return false;
     }
     l->slot = slot;

@@ -88,7 +88,7 @@ void lease_convert_to_new_cell(struct lease_state *l, uint64_t floor, uint64_t e
     l->delays_count = 0;
     /* Before the sessions end, because an expired file is deleted with its last claim. */
     timers_renew(l);
-    spans_restored(l);
+    twophase_restored(l);
     end_sessions(l);
     raise_generations(l);
     record_changed(l, &counters->record);

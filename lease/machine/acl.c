@@ -70,7 +70,7 @@ enum lease_rc machine_set_acl(struct lease_state *l, const struct lease_at *at,
         return rc;
     }
     struct bytes names[LEASE_RIGHTS];
-    if (!new_acl_names(c, node->acls, names) || !(l->spans.executing || are_acls(l, c))) {
+    if (!new_acl_names(c, node->acls, names) || !(l->twophase.executing || are_acls(l, c))) {
         return LEASE_NO_ACL;
     }
     struct acls *acls = acls_intern(l, names, owner_of(node));
@@ -85,10 +85,10 @@ enum lease_rc machine_set_acl(struct lease_state *l, const struct lease_at *at,
 
 /* ----------------------------------------------------------------- effects */
 
-bool effects_set_acl(const struct forecast *f, const struct lease_command *c)
+bool effects_set_acl(const struct effects_context *f, const struct lease_command *c)
 {
     static const char directory[] = "acl";
-    forecast_change(f, c->path, LEASE_CHANGES_NODE | LEASE_CHANGES_VISIBILITY);
+    effects_add_change(f, c->path, LEASE_CHANGES_NODE | LEASE_CHANGES_VISIBILITY);
     /* The rights on acl/ decide which ACLs may be read. */
     if (bytes_equal(c->path, bytes_of(directory, sizeof directory - 1))) {
         f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE);

@@ -15,19 +15,19 @@
 #include "paxos/base/pure.h"
 
 /* The command that ends a reservation has no forecast of its own. */
-static bool may_be_replaced(const struct forecast *f, struct bytes path)
+static bool may_be_replaced(const struct effects_context *f, struct bytes path)
 {
     return f->caller->may_create_or_delete(f->caller->context, path) ||
-           (f->l->spans.reservations > 0 && lease_reserved_near(f->l, path));
+           (f->l->twophase.reservations > 0 && lease_reserved_near(f->l, path));
 }
 
-bool forecast_may_be_missing(const struct forecast *f, struct bytes path)
+bool effects_may_be_missing(const struct effects_context *f, struct bytes path)
 {
     struct node *node;
     return node_find(f->l, path, &node) != LEASE_OK || may_be_replaced(f, path);
 }
 
-bool forecast_may_be_ephemeral(const struct forecast *f, struct bytes path)
+bool effects_may_be_ephemeral(const struct effects_context *f, struct bytes path)
 {
     struct node *node;
     return (node_find(f->l, path, &node) == LEASE_OK && (node->ephemeral || node->timed)) ||
@@ -40,7 +40,7 @@ static bool is_acl_file(struct bytes path)
     return bytes_equal(lease_directory_of(path), bytes_of("acl", 3));
 }
 
-void forecast_change(const struct forecast *f, struct bytes path, unsigned effects)
+void effects_add_change(const struct effects_context *f, struct bytes path, unsigned effects)
 {
     if (is_acl_file(path)) {
         /* This may change the right to read any node. */
@@ -49,38 +49,38 @@ void forecast_change(const struct forecast *f, struct bytes path, unsigned effec
     f->caller->changes(f->caller->context, path, effects);
 }
 
-void forecast_creation(const struct forecast *f, struct bytes path)
+void effects_add_creation(const struct effects_context *f, struct bytes path)
 {
     f->caller->changes(f->caller->context, lease_directory_of(path), LEASE_CHANGES_NODE);
-    forecast_change(f, path, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE);
+    effects_add_change(f, path, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE);
 }
 
 /* The directory may then be empty. If it is ephemeral, it is deleted too, and so on upwards. */
-void forecast_deletion(const struct forecast *f, struct bytes path)
+void effects_add_deletion(const struct effects_context *f, struct bytes path)
 {
     bool is_deleted = true;
     while (is_deleted && path.size > 0) {
-        forecast_change(
-            f, path, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE | LEASE_CHANGES_VISIBILITY);
+        effects_add_change(f, path,
+                           LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE | LEASE_CHANGES_VISIBILITY);
         path = lease_directory_of(path);
         f->caller->changes(f->caller->context, path, LEASE_CHANGES_NODE);
-        is_deleted = forecast_may_be_ephemeral(f, path);
+        is_deleted = effects_may_be_ephemeral(f, path);
     }
 }
 
-void forecast_abandonment(const struct forecast *f, const struct node *node)
+void effects_add_abandonment(const struct effects_context *f, const struct node *node)
 {
     uint8_t path[LEASE_PATH_MAX];
     if (node->ephemeral || node->timed) {
-        forecast_deletion(f, bytes_of(path, node_path(node, path)));
+        effects_add_deletion(f, bytes_of(path, node_path(node, path)));
     }
 }
 
-bool forecast_instance_abandonment(const struct forecast *f, uint64_t instance)
+bool effects_add_instance_abandonment(const struct effects_context *f, uint64_t instance)
 {
     const struct node *node = node_find_instance(f->l, instance);
     if (node != NULL) {
-        forecast_abandonment(f, node);
+        effects_add_abandonment(f, node);
     }
     return node != NULL;
 }

@@ -240,23 +240,23 @@ enum lease_rc machine_delay_over(struct lease_state *l, const struct lease_at *a
 
 /* ----------------------------------------------------------------- effects */
 
-bool effects_acquire(const struct forecast *f, const struct lease_command *c)
+bool effects_acquire(const struct effects_context *f, const struct lease_command *c)
 {
-    if (c->create && forecast_may_be_missing(f, c->path)) {
-        forecast_creation(f, c->path);
+    if (c->create && effects_may_be_missing(f, c->path)) {
+        effects_add_creation(f, c->path);
     }
     return true;
 }
 
-bool effects_release(const struct forecast *f, const struct lease_command *c)
+bool effects_release(const struct effects_context *f, const struct lease_command *c)
 {
-    if (forecast_may_be_ephemeral(f, c->path)) {
-        forecast_deletion(f, c->path);
+    if (effects_may_be_ephemeral(f, c->path)) {
+        effects_add_deletion(f, c->path);
     }
     return true;
 }
 
-static bool forecast_end_of_wait(const struct forecast *f, uint64_t id, uint64_t request)
+static bool effects_add_end_of_wait(const struct effects_context *f, uint64_t id, uint64_t request)
 {
     if (!f->caller->is_settled(f->caller->context, id, /* whole= */ false)) {
         return false;
@@ -264,29 +264,29 @@ static bool forecast_end_of_wait(const struct forecast *f, uint64_t id, uint64_t
     const struct session *session = session_find(f->l, id);
     const struct claim *claim = session == NULL ? NULL : claim_waiting(session, request);
     if (claim != NULL) {
-        forecast_abandonment(f, claim->node);
+        effects_add_abandonment(f, claim->node);
     }
     return true;
 }
 
-bool effects_cancel(const struct forecast *f, const struct lease_command *c)
+bool effects_cancel(const struct effects_context *f, const struct lease_command *c)
 {
-    return forecast_end_of_wait(f, c->session, c->subject_request);
+    return effects_add_end_of_wait(f, c->session, c->subject_request);
 }
 
-bool effects_timeout(const struct forecast *f, const struct lease_command *c)
+bool effects_timeout(const struct effects_context *f, const struct lease_command *c)
 {
-    return forecast_end_of_wait(f, c->subject, c->subject_request);
+    return effects_add_end_of_wait(f, c->subject, c->subject_request);
 }
 
 /* When all locks open at once, any ephemeral node may be deleted. */
-bool effects_delay_over(const struct forecast *f, const struct lease_command *c)
+bool effects_delay_over(const struct effects_context *f, const struct lease_command *c)
 {
     if (c->subject == 0) {
         f->caller->changes_all(f->caller->context,
                                LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE);
     } else {
-        forecast_instance_abandonment(f, c->subject);
+        effects_add_instance_abandonment(f, c->subject);
     }
     return true;
 }

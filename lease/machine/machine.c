@@ -161,10 +161,10 @@ static const struct command_kind {
     [LEASE_CMD_CLOCK] = {machine_clock, NULL, NO_RIGHT, FROM_MASTER},
     [LEASE_CMD_GROUP] = {machine_group, effects_group, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_BIND] = {machine_bind, NULL, NO_RIGHT, FROM_SESSION},
-    [LEASE_CMD_SPAN] = {machine_span, effects_txn, NO_RIGHT, FROM_ANY},
+    [LEASE_CMD_TWOPHASE_START] = {machine_twophase_start, effects_txn, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_RESERVE] = {machine_reserve, effects_txn, NO_RIGHT, FROM_ANY},
     /* Nothing that it may change is cached; see lease_reserved_near(). */
-    [LEASE_CMD_SPAN_STEP] = {machine_span_step, NULL, NO_RIGHT, FROM_ANY},
+    [LEASE_CMD_TWOPHASE_STEP] = {machine_twophase_step, NULL, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_SESSION_END] = {machine_session_end, NULL, NO_RIGHT, FROM_ANY},
 };
 
@@ -192,7 +192,7 @@ enum lease_rc lease_check_command(const struct lease_state *l,
     if (lease_has_no_acls(l)) {
         return LEASE_OK;
     }
-    if (lease_command_has_parts(command)) {
+    if (lease_command_is_txn(command)) {
         return txn_check_rights(l, command);
     }
     if (right == NO_RIGHT) {
@@ -204,8 +204,8 @@ enum lease_rc lease_check_command(const struct lease_state *l,
                        /* granted= */ NULL);
 }
 
-enum lease_rc machine_check_part(const struct lease_state *l, const struct lease_command *c,
-                                 struct granted *granted)
+enum lease_rc machine_check_op(const struct lease_state *l, const struct lease_command *c,
+                               struct granted *granted)
 {
     return lease_has_no_acls(l)
                ? LEASE_OK
@@ -216,7 +216,7 @@ bool lease_effects(const struct lease_state *l, const struct lease_command *comm
                    const struct lease_effects *effects)
 {
     machine_effects *const report = kind_of(command)->effects;
-    return report == NULL || report(&(struct forecast){.l = l, .caller = effects}, command);
+    return report == NULL || report(&(struct effects_context){.l = l, .caller = effects}, command);
 }
 
 static enum lease_rc execute(struct lease_state *l, const struct lease_at *at,
@@ -225,7 +225,7 @@ static enum lease_rc execute(struct lease_state *l, const struct lease_at *at,
 {
     enum lease_rc rc = l->group == NULL ? LEASE_OK : group_admit(l, c, session);
     /* Before all other checks, so that a refusal reveals nothing else. */
-    if (rc == LEASE_OK && !lease_command_has_parts(c)) {
+    if (rc == LEASE_OK && !lease_command_is_txn(c)) {
         rc = lease_check_command(l, c);
     }
     if (rc == LEASE_OK && c->guard.path.data != NULL) {
@@ -246,9 +246,9 @@ static enum lease_rc execute(struct lease_state *l, const struct lease_at *at,
     return rc;
 }
 
-enum lease_rc machine_execute_part(struct lease_state *l, const struct lease_at *at,
-                                   const struct lease_command *c, struct session *session,
-                                   struct lease_result *ret_result)
+enum lease_rc machine_execute_op(struct lease_state *l, const struct lease_at *at,
+                                 const struct lease_command *c, struct session *session,
+                                 struct lease_result *ret_result)
 {
     return kind_of(c)->execute(l, at, c, session, ret_result);
 }
@@ -278,7 +278,7 @@ static bool outcomes_full(const struct session *session, const struct lease_comm
 {
     return (session->outcomes_count >= LEASE_OUTCOMES_MAX &&
             c->type != LEASE_CMD_SESSION_CLOSE) ||
-           (lease_command_has_parts(c) && session->results_bytes >= LEASE_RESULTS_BYTES_MAX);
+           (lease_command_is_txn(c) && session->results_bytes >= LEASE_RESULTS_BYTES_MAX);
 }
 
 /* Executes (session, request) at most once. */

@@ -37,11 +37,11 @@ enum lease_rc guard_check_right(const struct lease_state *l, const struct lease_
                                 struct granted *granted);
 
 /* Executes an operation of a transaction that was checked. */
-machine_execute machine_execute_part;
+machine_execute machine_execute_op;
 
 /* Like lease_check_command(), for an operation of a transaction. */
-enum lease_rc machine_check_part(const struct lease_state *l, const struct lease_command *c,
-                                 struct granted *granted);
+enum lease_rc machine_check_op(const struct lease_state *l, const struct lease_command *c,
+                               struct granted *granted);
 
 /* Has the principal all rights that the transaction may need? */
 enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_command *c);
@@ -54,14 +54,14 @@ bool machine_stale(const struct lease_command *c, const struct node *node);
 
 /* ----------------------------------------------------------------- effects */
 
-struct forecast {
+struct effects_context {
     const struct lease_state *l;
     const struct lease_effects *caller;
 };
 
 /* Reports to the caller which nodes the command may change if it is applied later; see
  * lease_effects(). */
-typedef bool machine_effects(const struct forecast *f, const struct lease_command *c);
+typedef bool machine_effects(const struct effects_context *f, const struct lease_command *c);
 machine_effects effects_put, effects_create, effects_delete, effects_set_acl;
 machine_effects effects_open, effects_close;
 machine_effects effects_acquire, effects_release, effects_cancel, effects_timeout;
@@ -70,19 +70,19 @@ machine_effects effects_session_close, effects_session_expire;
 machine_effects effects_txn, effects_node_old;
 
 /* May the node be missing, or ephemeral, when the command is applied? */
-bool forecast_may_be_missing(const struct forecast *f, struct bytes path);
-bool forecast_may_be_ephemeral(const struct forecast *f, struct bytes path);
+bool effects_may_be_missing(const struct effects_context *f, struct bytes path);
+bool effects_may_be_ephemeral(const struct effects_context *f, struct bytes path);
 
 /* Report that the node may change, may be created, or may be deleted. */
-void forecast_change(const struct forecast *f, struct bytes path, unsigned effects);
-void forecast_creation(const struct forecast *f, struct bytes path);
-void forecast_deletion(const struct forecast *f, struct bytes path);
+void effects_add_change(const struct effects_context *f, struct bytes path, unsigned effects);
+void effects_add_creation(const struct effects_context *f, struct bytes path);
+void effects_add_deletion(const struct effects_context *f, struct bytes path);
 
 /* Reports that the node may lose an opener, a claim or a child. If it is ephemeral, it may then
  * be deleted. */
-void forecast_abandonment(const struct forecast *f, const struct node *node);
+void effects_add_abandonment(const struct effects_context *f, const struct node *node);
 
 /* The same for the node of this instance. False: it is missing. */
-bool forecast_instance_abandonment(const struct forecast *f, uint64_t instance);
+bool effects_add_instance_abandonment(const struct effects_context *f, uint64_t instance);
 
 #endif

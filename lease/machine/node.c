@@ -307,7 +307,7 @@ enum lease_rc machine_delete(struct lease_state *l, const struct lease_at *at,
         return rc;
     }
     rc = check_delete(c, session, node);
-    if (rc == LEASE_LOCKED && l->spans.executing) {
+    if (rc == LEASE_LOCKED && l->twophase.executing) {
         rc = LEASE_OK; /* Its session has expired since the vote, and left delayed claims. */
     }
     if (rc == LEASE_CONFLICT) {
@@ -325,30 +325,30 @@ enum lease_rc machine_delete(struct lease_state *l, const struct lease_at *at,
 
 /* ----------------------------------------------------------------- effects */
 
-bool effects_put(const struct forecast *f, const struct lease_command *c)
+bool effects_put(const struct effects_context *f, const struct lease_command *c)
 {
-    if (forecast_may_be_missing(f, c->path)) {
-        forecast_creation(f, c->path);
+    if (effects_may_be_missing(f, c->path)) {
+        effects_add_creation(f, c->path);
     } else {
-        forecast_change(f, c->path, LEASE_CHANGES_NODE);
+        effects_add_change(f, c->path, LEASE_CHANGES_NODE);
     }
     return true;
 }
 
 /* The number isn't known yet. No client caches the absence of a name that ends like one. */
-bool effects_create(const struct forecast *f, const struct lease_command *c)
+bool effects_create(const struct effects_context *f, const struct lease_command *c)
 {
     if (c->sequential) {
-        forecast_change(f, lease_directory_of(c->path), LEASE_CHANGES_NODE);
-        forecast_change(f, c->path, LEASE_CHANGES_NODE);
+        effects_add_change(f, lease_directory_of(c->path), LEASE_CHANGES_NODE);
+        effects_add_change(f, c->path, LEASE_CHANGES_NODE);
     } else {
-        forecast_creation(f, c->path);
+        effects_add_creation(f, c->path);
     }
     return true;
 }
 
-bool effects_delete(const struct forecast *f, const struct lease_command *c)
+bool effects_delete(const struct effects_context *f, const struct lease_command *c)
 {
-    forecast_deletion(f, c->path);
+    effects_add_deletion(f, c->path);
     return true;
 }

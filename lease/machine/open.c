@@ -124,17 +124,17 @@ enum lease_rc machine_close(struct lease_state *l, const struct lease_at *at,
 
 /* ----------------------------------------------------------------- effects */
 
-bool effects_open(const struct forecast *f, const struct lease_command *c)
+bool effects_open(const struct effects_context *f, const struct lease_command *c)
 {
-    if (c->kind != 0 && forecast_may_be_missing(f, c->path)) {
-        forecast_creation(f, c->path);
+    if (c->kind != 0 && effects_may_be_missing(f, c->path)) {
+        effects_add_creation(f, c->path);
     }
     return true;
 }
 
-bool effects_close(const struct forecast *f, const struct lease_command *c)
+bool effects_close(const struct effects_context *f, const struct lease_command *c)
 {
     /* The session may still create the node. */
-    return forecast_instance_abandonment(f, key_to_close(f->l, c)) ||
+    return effects_add_instance_abandonment(f, key_to_close(f->l, c)) ||
            f->caller->is_settled(f->caller->context, c->session, /* whole= */ false);
 }

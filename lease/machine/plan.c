@@ -156,7 +156,7 @@ static enum lease_rc plan_numbered(struct plan *plan, const struct lease_command
     numbered.path = numbered_path(c->path, next_number(&instance), number);
     enum lease_rc rc = walk(plan, numbered.path, &place);
     for (uint32_t tries = 1; rc == LEASE_OK && place.node != NULL; tries++) {
-        plan->skipped_mortal |= place.node->ephemeral || place.node->timed;
+        plan->skipped_transient_name |= place.node->ephemeral || place.node->timed;
         instance = number_after(instance, tries);
         numbered_path(c->path, instance, number);
         place.node = find_child(plan, place.parent, numbered.path, place.name);

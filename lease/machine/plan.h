@@ -68,7 +68,7 @@ struct plan {
     uint64_t instances;  /* The last instance that was given. */
     uint64_t read_bytes; /* Content that the transaction returns. */
     /* A new node's number is higher because of a node that may end without a write. */
-    bool skipped_mortal;
+    bool skipped_transient_name;
 
     /* Of the last operation that was accepted. */
     struct node *subject; /* Its node afterwards; NULL: there is none. */

@@ -179,7 +179,7 @@ enum lease_rc machine_configure(struct lease_state *l, const struct lease_at *at
 /* ----------------------------------------------------------------- effects */
 
 /* Any node that the session has open, holds or waits for may be abandoned. */
-static bool forecast_end_of_session(const struct forecast *f, uint64_t id)
+static bool effects_add_end_of_session(const struct effects_context *f, uint64_t id)
 {
     if (!f->caller->is_settled(f->caller->context, id, /* whole= */ true)) {
         return false;
@@ -190,21 +190,21 @@ static bool forecast_end_of_session(const struct forecast *f, uint64_t id)
     }
     for (struct tree_link *link = tree_first(&session->openers); link != NULL;
          link = tree_next(link)) {
-        forecast_abandonment(f, opener_by_handle(link)->node);
+        effects_add_abandonment(f, opener_by_handle(link)->node);
     }
     for (struct tree_link *link = tree_first(&session->claims); link != NULL;
          link = tree_next(link)) {
-        forecast_abandonment(f, claim_by_handle(link)->node);
+        effects_add_abandonment(f, claim_by_handle(link)->node);
     }
     return true;
 }
 
-bool effects_session_close(const struct forecast *f, const struct lease_command *c)
+bool effects_session_close(const struct effects_context *f, const struct lease_command *c)
 {
-    return forecast_end_of_session(f, c->session);
+    return effects_add_end_of_session(f, c->session);
 }
 
-bool effects_session_expire(const struct forecast *f, const struct lease_command *c)
+bool effects_session_expire(const struct effects_context *f, const struct lease_command *c)
 {
-    return forecast_end_of_session(f, c->subject);
+    return effects_add_end_of_session(f, c->subject);
 }

@@ -113,26 +113,26 @@ void txn_end_results(struct lease_state *l, const struct writer *w,
     ret_result->results = bytes_of(l->results, l->results_size);
 }
 
-void txn_write_head(struct writer *w, bool succeeded, enum lease_part refused, uint32_t place,
-                    uint32_t count)
+void txn_write_head(struct writer *w, bool succeeded, enum lease_section refused,
+                    uint32_t index, uint32_t count)
 {
     write_u8(w, succeeded ? RESULT_SUCCEEDED : 0);
     write_u8(w, (uint8_t)refused);
-    write_u8(w, (uint8_t)place);
+    write_u8(w, (uint8_t)index);
     write_u8(w, (uint8_t)count);
 }
 
-struct lease_part_result txn_result_of(const struct lease_command *operation,
-                                       const struct lease_result *result)
+struct lease_op_result txn_result_of(const struct lease_command *operation,
+                                     const struct lease_result *result)
 {
-    struct lease_part_result part = {.stat = result->stat, .created = result->created};
+    struct lease_op_result op_result = {.stat = result->stat, .created = result->created};
     if (operation->type == LEASE_CMD_GET && result->stat.content_generation > 0) {
-        part.content = result->results.size > 0 ? result->results : bytes_of("", 0);
+        op_result.content = result->results.size > 0 ? result->results : bytes_of("", 0);
     }
-    return part;
+    return op_result;
 }
 
-void txn_write_result(struct writer *w, const struct lease_part_result *result)
+void txn_write_result(struct writer *w, const struct lease_op_result *result)
 {
     const bool has_stat = result->stat.instance != 0;
     const bool has_content = result->content.data != NULL;
@@ -147,11 +147,11 @@ void txn_write_result(struct writer *w, const struct lease_part_result *result)
 }
 
 static enum lease_rc refuse(struct lease_state *l, enum lease_rc rc, bool succeeded,
-                            enum lease_part part, uint32_t place,
+                            enum lease_section section, uint32_t index,
                             struct lease_result *ret_result)
 {
     struct writer w = txn_begin_results(l, RESULTS_HEAD);
-    txn_write_head(&w, succeeded, part, place, /* count= */ 0);
+    txn_write_head(&w, succeeded, section, index, /* count= */ 0);
     txn_end_results(l, &w, ret_result);
     return rc;
 }
@@ -160,16 +160,16 @@ struct lease_txn_result lease_txn_result(struct bytes results)
 {
     struct lease_txn_result result = {.reader = reader_over(results)};
     result.succeeded = read_u8(&result.reader) == RESULT_SUCCEEDED;
-    result.refused = (enum lease_part)read_u8(&result.reader);
-    result.place = read_u8(&result.reader);
+    result.refused = (enum lease_section)read_u8(&result.reader);
+    result.index = read_u8(&result.reader);
     result.count = read_u8(&result.reader);
     return result;
 }
 
-void lease_next_result(struct lease_txn_result *results, struct lease_part_result *ret_result)
+void lease_next_result(struct lease_txn_result *results, struct lease_op_result *ret_result)
 {
     const uint8_t flags = read_u8(&results->reader);
-    *ret_result = (struct lease_part_result){.created = (flags & RESULT_CREATED) != 0};
+    *ret_result = (struct lease_op_result){.created = (flags & RESULT_CREATED) != 0};
     if ((flags & RESULT_STAT) != 0) {
         ret_result->stat = stat_decode(&results->reader);
     }
@@ -200,7 +200,7 @@ static enum lease_rc check_recreation(const struct lease_state *l,
             struct lease_command in_directory = *operation;
             in_directory.path = lease_directory_of(deleted->paths[i]);
             in_directory.sequential = false;
-            rc = machine_check_part(l, &in_directory, granted);
+            rc = machine_check_op(l, &in_directory, granted);
         }
     }
     return rc;
@@ -209,18 +209,18 @@ static enum lease_rc check_recreation(const struct lease_state *l,
 /* The transaction's principal needs all of them, also those for the operations that will not be
  * executed. So a missing right shows at the first use, and not only when a condition fails. */
 enum lease_rc txn_find_denied(const struct lease_state *l, const struct lease_command *c,
-                              enum lease_part *ret_part, uint32_t *ret_place)
+                              enum lease_section *ret_section, uint32_t *ret_index)
 {
-    struct lease_parts parts = lease_parts_of(c);
+    struct lease_txn_reader body = lease_txn_reader_of(c);
     const unsigned version = lease_command_version(c);
     struct granted granted;
     granted.count = 0;
     enum lease_rc rc = LEASE_OK;
-    *ret_part = LEASE_PART_IF;
-    for (uint32_t i = 0; i < parts.conditions && rc == LEASE_OK; i++) {
+    *ret_section = LEASE_SECTION_IF;
+    for (uint32_t i = 0; i < body.conditions && rc == LEASE_OK; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
-        *ret_place = i;
+        lease_next_condition(&body, &condition);
+        *ret_index = i;
         rc = condition.test == LEASE_IF_HELD
                  ? guard_check_right(l, &condition.guard, c->principal, version, &granted)
                  : acl_check_path(l, condition.path, c->principal, LEASE_READ, version,
@@ -228,13 +228,13 @@ enum lease_rc txn_find_denied(const struct lease_state *l, const struct lease_co
     }
     struct deleted deleted;
     deleted.count = 0;
-    for (uint32_t i = 0; i < parts.then + parts.otherwise && rc == LEASE_OK; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise && rc == LEASE_OK; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
-        *ret_part = i < parts.then ? LEASE_PART_THEN : LEASE_PART_ELSE;
-        *ret_place = i < parts.then ? i : i - parts.then;
-        deleted.count = *ret_place == 0 ? 0 : deleted.count;
-        rc = machine_check_part(l, &operation, &granted);
+        lease_next_operation(&body, &operation);
+        *ret_section = i < body.then ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE;
+        *ret_index = i < body.then ? i : i - body.then;
+        deleted.count = *ret_index == 0 ? 0 : deleted.count;
+        rc = machine_check_op(l, &operation, &granted);
         rc = rc == LEASE_OK ? check_recreation(l, &operation, &deleted, &granted) : rc;
         if (operation.type == LEASE_CMD_DELETE) {
             deleted.paths[deleted.count++] = operation.path;
@@ -245,9 +245,9 @@ enum lease_rc txn_find_denied(const struct lease_state *l, const struct lease_co
 
 enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_command *c)
 {
-    enum lease_part part;
-    uint32_t place;
-    return txn_find_denied(l, c, &part, &place);
+    enum lease_section section;
+    uint32_t index;
+    return txn_find_denied(l, c, &section, &index);
 }
 
 /* --------------------------------------------------------------- execution */
@@ -271,38 +271,37 @@ static void execute(struct lease_state *l, const struct lease_at *at,
                     const struct lease_command *c, struct session *session, struct writer *w)
 {
     struct lease_result result = {.created = c->type == LEASE_CMD_CREATE};
-    const enum lease_rc rc = machine_execute_part(l, at, c, session, &result);
+    const enum lease_rc rc = machine_execute_op(l, at, c, session, &result);
     assert(rc == LEASE_OK); /* The plan has accepted it. */
     (void)rc;
-    const struct lease_part_result part = txn_result_of(c, &result);
-    txn_write_result(w, &part);
+    const struct lease_op_result op_result = txn_result_of(c, &result);
+    txn_write_result(w, &op_result);
 }
 
-/* `parts` is at the first operation. */
-static struct txn_list choose_list(struct lease_parts parts, bool succeeded)
+/* `body` is at the first operation. */
+static struct txn_list choose_list(struct lease_txn_reader body, bool succeeded)
 {
     struct lease_command skipped;
-    for (uint32_t i = 0; i < parts.then && !succeeded; i++) {
-        lease_next_operation(&parts, &skipped);
+    for (uint32_t i = 0; i < body.then && !succeeded; i++) {
+        lease_next_operation(&body, &skipped);
     }
-    return (struct txn_list){.next = parts,
-                             .count = succeeded ? parts.then : parts.otherwise,
-                             .succeeded = succeeded};
+    return (struct txn_list){
+        .next = body, .count = succeeded ? body.then : body.otherwise, .succeeded = succeeded};
 }
 
 struct txn_list txn_list_of(const struct lease_command *c, bool succeeded)
 {
-    struct lease_parts parts = lease_parts_of(c);
+    struct lease_txn_reader body = lease_txn_reader_of(c);
     struct lease_condition skipped;
-    for (uint32_t i = 0; i < parts.conditions; i++) {
-        lease_next_condition(&parts, &skipped);
+    for (uint32_t i = 0; i < body.conditions; i++) {
+        lease_next_condition(&body, &skipped);
     }
-    return choose_list(parts, succeeded);
+    return choose_list(body, succeeded);
 }
 
 /* The directories of deleted nodes may be abandoned now. */
 static void delete_abandoned(struct lease_state *l, const struct lease_at *at,
-                             struct lease_parts operations, uint32_t count)
+                             struct lease_txn_reader operations, uint32_t count)
 {
     for (; count > 0; count--) {
         struct lease_command operation;
@@ -320,9 +319,9 @@ void txn_execute(struct lease_state *l, const struct lease_at *at, struct txn_li
 {
     struct writer w =
         txn_begin_results(l, RESULTS_HEAD + list.count * (size_t)RESULT_MAX + read_bytes);
-    txn_write_head(&w, list.succeeded, LEASE_PART_NONE, /* place= */ 0, list.count);
+    txn_write_head(&w, list.succeeded, LEASE_SECTION_NONE, /* index= */ 0, list.count);
     l->is_txn = true;
-    struct lease_parts next = list.next;
+    struct lease_txn_reader next = list.next;
     for (uint32_t i = 0; i < list.count; i++) {
         struct lease_command operation;
         lease_next_operation(&next, &operation);
@@ -337,25 +336,25 @@ enum lease_rc machine_txn(struct lease_state *l, const struct lease_at *at,
                           const struct lease_command *c, struct session *session,
                           struct lease_result *ret_result)
 {
-    enum lease_part part;
-    uint32_t place = 0;
-    enum lease_rc rc = txn_find_denied(l, c, &part, &place);
+    enum lease_section section;
+    uint32_t index = 0;
+    enum lease_rc rc = txn_find_denied(l, c, &section, &index);
     if (rc != LEASE_OK) {
-        return refuse(l, rc, /* succeeded= */ false, part, place, ret_result);
+        return refuse(l, rc, /* succeeded= */ false, section, index, ret_result);
     }
-    struct lease_parts parts = lease_parts_of(c);
+    struct lease_txn_reader body = lease_txn_reader_of(c);
     bool succeeded = true;
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
         succeeded = succeeded && txn_is_met(l, &condition, session);
     }
-    const struct txn_list list = choose_list(parts, succeeded);
+    const struct txn_list list = choose_list(body, succeeded);
 
     struct plan plan;
     plan_begin(&plan, l, session, list.count);
-    struct lease_parts next = list.next;
-    for (place = 0; place < list.count && rc == LEASE_OK; place++) {
+    struct lease_txn_reader next = list.next;
+    for (index = 0; index < list.count && rc == LEASE_OK; index++) {
         struct lease_command operation;
         lease_next_operation(&next, &operation);
         rc = guard_check(l, &operation.guard, session);
@@ -365,8 +364,8 @@ enum lease_rc machine_txn(struct lease_state *l, const struct lease_at *at,
     l->entry_reads += rc == LEASE_OK ? read_bytes : 0;
     plan_end(&plan);
     if (rc != LEASE_OK) {
-        return refuse(l, rc, succeeded, succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE,
-                      place - 1, ret_result);
+        return refuse(l, rc, succeeded, succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE,
+                      index - 1, ret_result);
     }
     txn_execute(l, at, list, session, read_bytes, ret_result);
     return LEASE_OK;
@@ -376,24 +375,24 @@ enum lease_rc machine_txn(struct lease_state *l, const struct lease_at *at,
 
 bool txn_deletes(const struct lease_command *c)
 {
-    struct lease_parts parts = txn_list_of(c, /* succeeded= */ true).next;
+    struct lease_txn_reader body = txn_list_of(c, /* succeeded= */ true).next;
     struct lease_command operation = {.type = LEASE_CMD_GET};
-    for (uint32_t i = 0; i < parts.then + parts.otherwise && operation.type != LEASE_CMD_DELETE;
+    for (uint32_t i = 0; i < body.then + body.otherwise && operation.type != LEASE_CMD_DELETE;
          i++) {
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
     }
     return operation.type == LEASE_CMD_DELETE;
 }
 
-bool effects_txn(const struct forecast *f, const struct lease_command *c)
+bool effects_txn(const struct effects_context *f, const struct lease_command *c)
 {
     const bool may_recreate = txn_deletes(c); /* What an operation before has deleted. */
-    struct lease_parts parts = txn_list_of(c, /* succeeded= */ true).next;
+    struct lease_txn_reader body = txn_list_of(c, /* succeeded= */ true).next;
     struct lease_command operation;
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
-        lease_next_operation(&parts, &operation);
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
+        lease_next_operation(&body, &operation);
         if (operation.type == LEASE_CMD_PUT && may_recreate) {
-            forecast_creation(f, operation.path);
+            effects_add_creation(f, operation.path);
         } else if (operation.type != LEASE_CMD_GET) {
             lease_effects(f->l, &operation, f->caller);
         }

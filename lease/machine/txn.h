@@ -3,7 +3,7 @@
  * txn.h -- the steps of a transaction.
  *
  * machine_txn() takes them in one command.  A transaction between cells takes the last one in a
- * later command; see span/.
+ * later command; see twophase/.
  */
 #ifndef LEASE_MACHINE_TXN_H
 #define LEASE_MACHINE_TXN_H
@@ -12,7 +12,7 @@
 
 /* Like txn_check_rights(); also returns the part that lacks a right. */
 enum lease_rc txn_find_denied(const struct lease_state *l, const struct lease_command *c,
-                              enum lease_part *ret_part, uint32_t *ret_place);
+                              enum lease_section *ret_section, uint32_t *ret_index);
 
 /* `session` is NULL if the transaction has none. */
 bool txn_is_met(const struct lease_state *l, const struct lease_condition *c,
@@ -20,7 +20,7 @@ bool txn_is_met(const struct lease_state *l, const struct lease_condition *c,
 
 /* One of the two lists of operations. */
 struct txn_list {
-    struct lease_parts next; /* For lease_next_operation(). */
+    struct lease_txn_reader next; /* For lease_next_operation(). */
     uint32_t count;
     bool succeeded;
 };
@@ -37,13 +37,13 @@ void txn_execute(struct lease_state *l, const struct lease_at *at, struct txn_li
 
 /* Write what lease_txn_result() and lease_next_result() read.  `content.data` of a result is
  * NULL unless the operation returns content. */
-void txn_write_head(struct writer *w, bool succeeded, enum lease_part refused, uint32_t place,
-                    uint32_t count);
-void txn_write_result(struct writer *w, const struct lease_part_result *result);
+void txn_write_head(struct writer *w, bool succeeded, enum lease_section refused,
+                    uint32_t index, uint32_t count);
+void txn_write_result(struct writer *w, const struct lease_op_result *result);
 
 /* The result of an operation, from the node's metadata and content after it. */
-struct lease_part_result txn_result_of(const struct lease_command *operation,
-                                       const struct lease_result *result);
+struct lease_op_result txn_result_of(const struct lease_command *operation,
+                                     const struct lease_result *result);
 
 /* Memory for `results` of the current command, and the end of writing them. */
 struct writer txn_begin_results(struct lease_state *l, size_t size);

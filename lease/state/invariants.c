@@ -243,7 +243,7 @@ static size_t memory_of(struct record *record)
         return group_record_size(record);
     case RECORD_RESERVATION:
     case RECORD_DECISION:
-        return span_record_size(record);
+        return twophase_record_size(record);
     }
     assert(/* every kind is handled above */ false);
     return 0;
@@ -309,7 +309,7 @@ static void check_records(const struct lease_state *l, enum record_kind kind, st
             break;
         case RECORD_GROUP:
             /* While a state is loaded, rows may still be missing. */
-            assert(l->slot == 0 || (group_consistent(l) && spans_consistent(l)));
+            assert(l->slot == 0 || (group_consistent(l) && twophase_consistent(l)));
             break;
         case RECORD_BINDING:
             assert(session_find(l, record->key.id) != NULL);

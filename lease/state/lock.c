@@ -379,7 +379,7 @@ static void detach(struct lease_state *l, const struct lease_at *at, struct sess
         machine_raise_revision(l);
         history_append_claim(l, at, session, claim, LEASE_RELEASED, failed);
     }
-    if (l->spans.reservations > 0 && claim->state != CLAIM_WAITS) {
+    if (l->twophase.reservations > 0 && claim->state != CLAIM_WAITS) {
         reserved_lock_lost(l, claim->node);
     }
     leave_state(l, session, claim);
@@ -507,7 +507,7 @@ static bool may_hold(const struct lease_state *l, const struct session *session,
 
 void lock_serve_queue(struct lease_state *l, const struct lease_at *at, struct node *node)
 {
-    const bool is_reserved = l->spans.reservations > 0 && reserved_lock(l, node);
+    const bool is_reserved = l->twophase.reservations > 0 && reserved_lock(l, node);
     /* The struct lock is freed with its last claim, so read node->lock again each time. */
     while (!is_reserved && node->lock != NULL && node->lock->first_waiting != NULL) {
         struct claim *claim = node->lock->first_waiting;

@@ -116,17 +116,17 @@ static struct bytes cause(const struct lease_state *l)
 static bool bytes_allowed(const struct lease_state *l, uint64_t more)
 {
     return more == 0 ||
-           l->counts.content_bytes + (uint64_t)(l->planned_bytes + l->spans.bytes) + more <=
+           l->counts.content_bytes + (uint64_t)(l->planned_bytes + l->twophase.bytes) + more <=
                l->limits.content_bytes;
 }
 
 enum lease_rc node_create_allowed(const struct lease_state *l, const struct node *directory,
                                   uint64_t content_size)
 {
-    if (l->spans.executing) {
+    if (l->twophase.executing) {
         return LEASE_OK;
     }
-    return l->counts.nodes + (uint64_t)(l->planned_nodes + l->spans.nodes) < l->limits.nodes &&
+    return l->counts.nodes + (uint64_t)(l->planned_nodes + l->twophase.nodes) < l->limits.nodes &&
                    bytes_allowed(l, content_size)
                ? quota_check(l, directory, cause(l), /* nodes= */ 1, content_size)
                : LEASE_LIMIT;
@@ -136,7 +136,7 @@ enum lease_rc node_size_allowed(const struct lease_state *l, const struct node *
                                 uint64_t new_size)
 {
     /* A file may always shrink, even if the cell is above a limit that was lowered. */
-    if (new_size <= node->content_size || l->spans.executing) {
+    if (new_size <= node->content_size || l->twophase.executing) {
         return LEASE_OK;
     }
     const uint64_t more = new_size - node->content_size;

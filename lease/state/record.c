@@ -150,7 +150,7 @@ void record_encode(const struct record *record, struct writer *w, struct bytes *
         break;
     case RECORD_RESERVATION:
     case RECORD_DECISION:
-        span_record_encode(record, w, ret_tail);
+        twophase_record_encode(record, w, ret_tail);
         break;
     }
     assert(!w->failed);
@@ -284,7 +284,7 @@ static void release(struct lease_state *l, struct record *record)
         break;
     case RECORD_RESERVATION:
     case RECORD_DECISION:
-        memory_release(l, record, span_record_size(record));
+        memory_release(l, record, twophase_record_size(record));
         break;
     }
 }

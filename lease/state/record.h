@@ -27,7 +27,7 @@ enum record_kind {
     RECORD_NAME = 11,
     RECORD_BINDING = 12,
     RECORD_PIECE = 13,
-    RECORD_RESERVATION = 14, /* This and the next: from PAXOS_LEVEL_SPANS on; see span/. */
+    RECORD_RESERVATION = 14, /* This and the next: from PAXOS_LEVEL_TWOPHASE on; see twophase/. */
     RECORD_DECISION = 15,
     RECORD_KIND_LAST = RECORD_DECISION,
 };

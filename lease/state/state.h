@@ -45,8 +45,8 @@ struct lock_order {
     uint32_t capacity;
 };
 
-/* Derived from reservations and decisions; see span/internal.h. */
-struct span_index {
+/* Derived from reservations and decisions; see twophase/internal.h. */
+struct twophase_index {
     uint64_t reservations, decisions;
     uint64_t shares_bytes;
     int64_t nodes, bytes; /* What the reservations may add. */
@@ -84,7 +84,7 @@ struct lease_state {
     struct lock_order held;                    /* The locks that are held. */
     struct lock_order awaited;                 /* The locks with waiters. */
     struct group *group;                       /* NULL: the cell was never part of a group. */
-    struct span_index spans;
+    struct twophase_index twophase;
 
     unsigned version;                   /* Of the current command. */
     uint8_t cause[LEASE_PRINCIPAL_MAX]; /* See machine_set_cause(). */

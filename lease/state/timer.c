@@ -187,12 +187,12 @@ enum lease_rc machine_clock(struct lease_state *l, const struct lease_at *at,
     return LEASE_OK;
 }
 
-bool effects_node_old(const struct forecast *f, const struct lease_command *c)
+bool effects_node_old(const struct effects_context *f, const struct lease_command *c)
 {
     const struct node *node = node_find_instance(f->l, c->subject);
     uint8_t path[LEASE_PATH_MAX];
     if (node != NULL && node->timed) {
-        forecast_deletion(f, bytes_of(path, node_path(node, path)));
+        effects_add_deletion(f, bytes_of(path, node_path(node, path)));
     }
     return true;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * finish.c -- LEASE_CMD_SPAN_STEP: a reservation ends, and its share is executed or not.
+ * finish.c -- LEASE_CMD_TWOPHASE_STEP: a reservation ends, and its share is executed or not.
  *
  * An order must quote the number of the reservation, which ends with it.  So a late or repeated
  * order finds nothing.
@@ -27,18 +27,18 @@ static void execute_share(struct lease_state *l, const struct lease_at *at,
     voted.wall_ms = r->view.wall_ms;
     const uint64_t instances = l->counters.instances;
     l->counters.instances = r->terms.instances;
-    l->spans.executing = true;
+    l->twophase.executing = true;
     txn_execute(l, &voted, txn_list_of(&share, succeeded),
                 r->view.session == 0 ? NULL : session_find(l, r->view.session),
                 LEASE_TXN_READS_MAX, ret_result);
-    l->spans.executing = false;
+    l->twophase.executing = false;
     assert(l->counters.instances <= instances);
     l->counters.instances = instances;
 }
 
 /* Grants the locks and deletes the abandoned nodes that the reservation has held back. */
-static void catch_up(struct lease_state *l, const struct lease_at *at,
-                     const struct reservation *r)
+static void run_deferred(struct lease_state *l, const struct lease_at *at,
+                         const struct reservation *r)
 {
     for (uint32_t i = 0; i < r->view.names; i++) {
         struct bytes path = r->names[i].path;
@@ -59,16 +59,17 @@ static void end_reservation(struct lease_state *l, const struct lease_at *at,
     if (commits) {
         execute_share(l, at, r, succeeded, ret_result);
     }
-    catch_up(l, at, r);
+    run_deferred(l, at, r);
     record_removed(l, &r->record);
 }
 
 /* The reservation that the message quotes; NULL: it has ended. */
-static struct reservation *quoted(const struct lease_state *l, const struct span_message *m)
+static struct reservation *reservation_for(const struct lease_state *l,
+                                           const struct twophase_message *m)
 {
     struct reservation *r = reservation_find(l, m->id);
     return r != NULL && r->view.number == m->reservation &&
-                   r->view.at_home == (m->step == SPAN_DECIDE)
+                   r->view.is_coordinator == (m->step == TWOPHASE_DECIDE)
                ? r
                : NULL;
 }
@@ -97,8 +98,9 @@ static enum lease_rc check_request(const struct lease_state *l, const struct res
                : LEASE_OK;
 }
 
-static enum lease_rc judge(const struct lease_state *l, const struct lease_at *at,
-                           const struct reservation *r, const struct span_decision *decision)
+static enum lease_rc check_decision(const struct lease_state *l, const struct lease_at *at,
+                                    const struct reservation *r,
+                                    const struct twophase_decision *decision)
 {
     const enum lease_rc rc = check_request(l, r);
     if (rc != LEASE_OK) {
@@ -106,7 +108,7 @@ static enum lease_rc judge(const struct lease_state *l, const struct lease_at *a
     }
     /* A cell that the map lacks would count as one that has applied its share. */
     for (uint32_t i = 0; i < decision->count; i++) {
-        if (group_cell_by_id(&l->group->map, decision->parties[i].cell) == NULL) {
+        if (group_cell_by_id(&l->group->map, decision->participants[i].cell) == NULL) {
             return LEASE_PAUSED;
         }
     }
@@ -119,14 +121,14 @@ static enum lease_rc judge(const struct lease_state *l, const struct lease_at *a
 
 /* The result is that for the client. */
 static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
-                            const struct span_message *m, struct lease_result *ret_result)
+                            const struct twophase_message *m, struct lease_result *ret_result)
 {
-    struct reservation *r = quoted(l, m);
-    struct span_decision decision;
-    if (r == NULL || !span_decision_decode(m->data, &decision)) {
+    struct reservation *r = reservation_for(l, m);
+    struct twophase_decision decision;
+    if (r == NULL || !twophase_decision_decode(m->data, &decision)) {
         return LEASE_PAUSED;
     }
-    enum lease_rc rc = judge(l, at, r, &decision);
+    enum lease_rc rc = check_decision(l, at, r, &decision);
     rc = rc == LEASE_OK && !accepts(r, m->succeeded) ? LEASE_PAUSED : rc;
     const bool is_final = rc == decision.rc && outcome_is_storable((uint8_t)rc) &&
                           check_request(l, r) == LEASE_OK;
@@ -138,7 +140,7 @@ static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
                                                  .id = m->id,
                                                  .succeeded = m->succeeded,
                                                  .count = decision.count,
-                                                 .parties = decision.parties});
+                                                 .participants = decision.participants});
     }
     ret_result->rc = rc;
     ret_result->was_ending = rc == LEASE_NO_SESSION && session_find(l, session) != NULL;
@@ -160,24 +162,24 @@ static void forget(struct lease_state *l, struct bytes numbers)
 
 /* ----------------------------------------------------------------- commands */
 
-enum lease_rc machine_span_step(struct lease_state *l, const struct lease_at *at,
-                                const struct lease_command *c, struct session *session,
-                                struct lease_result *ret_result)
+enum lease_rc machine_twophase_step(struct lease_state *l, const struct lease_at *at,
+                                    const struct lease_command *c, struct session *session,
+                                    struct lease_result *ret_result)
 {
     (void)session;
-    struct span_message m;
-    if (!span_message_decode(c->content, &m)) {
+    struct twophase_message m;
+    if (!twophase_message_decode(c->content, &m)) {
         return LEASE_OK;
     }
-    if (m.step == SPAN_DECIDE) {
+    if (m.step == TWOPHASE_DECIDE) {
         return decide(l, at, &m, ret_result);
     }
-    struct reservation *r = quoted(l, &m);
-    if (m.step == SPAN_FORGET) {
+    struct reservation *r = reservation_for(l, &m);
+    if (m.step == TWOPHASE_FORGET) {
         forget(l, m.data);
-    } else if (r != NULL && (m.step == SPAN_COMMIT || m.step == SPAN_ABORT)) {
-        end_reservation(l, at, r, m.step == SPAN_COMMIT && accepts(r, m.succeeded), m.succeeded,
-                        ret_result);
+    } else if (r != NULL && (m.step == TWOPHASE_COMMIT || m.step == TWOPHASE_ABORT)) {
+        end_reservation(l, at, r, m.step == TWOPHASE_COMMIT && accepts(r, m.succeeded),
+                        m.succeeded, ret_result);
     }
     return LEASE_OK;
 }
@@ -194,12 +196,13 @@ static bool has_missing_top(const struct lease_state *l, const struct reservatio
     return false;
 }
 
-bool spans_free_missing_tops(struct lease_state *l, const struct lease_at *at, uint64_t lost)
+bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at, uint64_t lost)
 {
     bool all_free = true;
     for (struct reservation *r = reservation_after(l, 0), *next; r != NULL; r = next) {
         next = reservation_after(l, r->view.number);
-        if (has_missing_top(l, r) && r->view.id.home == lost && !r->view.at_home) {
+        if (has_missing_top(l, r) && r->view.id.coordinator == lost &&
+            !r->view.is_coordinator) {
             end_reservation(l, at, r, /* commits= */ false, /* succeeded= */ false,
                             /* ret_result= */ NULL);
         } else {
@@ -211,7 +214,7 @@ bool spans_free_missing_tops(struct lease_state *l, const struct lease_at *at, u
 
 /* The conversion changes what the shares were checked against, and their names may have moved
  * since.  Decisions stay, because other cells may still wait for them. */
-void spans_restored(struct lease_state *l)
+void twophase_restored(struct lease_state *l)
 {
     const struct lease_at at = {.slot = l->slot};
     struct reservation *r;

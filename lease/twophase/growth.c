@@ -23,8 +23,8 @@ static const struct node *existing_above(const struct lease_state *l, struct byt
 static void charge_growth(struct lease_state *l, struct bytes path, struct bytes owner,
                           int64_t nodes, int64_t bytes)
 {
-    l->spans.nodes += nodes;
-    l->spans.bytes += bytes;
+    l->twophase.nodes += nodes;
+    l->twophase.bytes += bytes;
     quota_reserve(l, existing_above(l, path), owner, nodes, bytes);
 }
 
@@ -46,10 +46,10 @@ void growth_count(struct lease_state *l, const struct reservation *r, int sign)
 {
     const struct lease_command share = share_of(&r->view);
     const bool may_recreate = txn_deletes(&share);
-    struct lease_parts parts = txn_list_of(&share, /* succeeded= */ true).next;
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+    struct lease_txn_reader body = txn_list_of(&share, /* succeeded= */ true).next;
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
         if (operation.type == LEASE_CMD_PUT || operation.type == LEASE_CMD_CREATE) {
             count_write(l, &operation, may_recreate, sign);
         }

@@ -2,8 +2,8 @@
  *
  * internal.h -- the records of spans, and what the rest of lease/ calls.
  *
- *     prepare.c   LEASE_CMD_SPAN, LEASE_CMD_RESERVE: a share is checked, reserved, and votes
- *     finish.c    LEASE_CMD_SPAN_STEP: a reservation ends
+ *     prepare.c   START, RESERVE: a share is checked, reserved, and votes
+ *     finish.c    LEASE_CMD_TWOPHASE_STEP: a reservation ends
  *     names.c     the reserved names, and what they forbid
  *     growth.c    what reservations count against quotas and limits
  *     records.c   reservations and decisions, and their rows
@@ -14,7 +14,7 @@
 #define LEASE_TWOPHASE_INTERNAL_H
 
 #include "lease/group/internal.h"
-#include "lease/twophase/span.h"
+#include "lease/twophase/twophase.h"
 
 struct reserved_name {
     struct tree_link
@@ -28,7 +28,7 @@ struct reserved_name {
 enum { ACCEPTS_ELSE = 1, ACCEPTS_THEN = 2 };
 
 /* What a vote has fixed. */
-struct terms {
+struct vote_terms {
     uint64_t instances; /* The share's new nodes get the instances above this one. */
     uint8_t accepted;   /* The lists that can be executed. */
 };
@@ -39,11 +39,11 @@ struct reservation {
     struct tree_link by_id;
     struct tree_link by_request;   /* Only at home, and with a session. */
     struct lease_reservation view; /* Its byte strings follow `names`. */
-    struct terms terms;
+    struct vote_terms terms;
     uint64_t checksum; /* Of the share. */
     /* A lock that it has read has lost a holder since.  The span takes effect before that, so
      * readers must wait as if it wrote all its names. */
-    bool is_overtaken;
+    bool holder_lost;
     size_t size; /* Of this struct with all that follows it. */
     struct reserved_name names[];
 };
@@ -52,10 +52,10 @@ struct reservation {
 struct decision {
     struct record record;
     struct tree_link by_id;
-    struct span_id id;
+    struct twophase_id id;
     bool succeeded;
     uint32_t count;
-    struct span_party parties[];
+    struct twophase_participant participants[];
 };
 
 static inline struct reservation *reservation_of(struct record *record)
@@ -71,12 +71,12 @@ static inline struct reservation *reservation_after(const struct lease_state *l,
 static inline struct lease_command share_of(const struct lease_reservation *view)
 {
     return (struct lease_command){
-        .type = LEASE_CMD_TXN, .principal = view->principal, .parts = view->share};
+        .type = LEASE_CMD_TXN, .principal = view->principal, .txn_body = view->share};
 }
 
 /* ------------------------------------------------- for the rest of lease/ */
 
-machine_execute machine_span, machine_reserve, machine_span_step;
+machine_execute machine_twophase_start, machine_reserve, machine_twophase_step;
 
 /* Has a reservation exactly this node, so that its lock must not be granted? */
 bool reserved_lock(const struct lease_state *l, const struct node *node);
@@ -89,10 +89,11 @@ void reserved_lock_lost(struct lease_state *l, const struct node *node);
 
 /* Aborts the reservations of the lost home that have a top-level name which doesn't exist.
  * False: other homes have such reservations. */
-bool spans_free_missing_tops(struct lease_state *l, const struct lease_at *at, uint64_t lost);
+bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at,
+                                uint64_t lost);
 
 /* Is this cell the home of a reservation or a decision? */
-bool spans_have_home_here(const struct lease_state *l);
+bool twophase_coordinates_any(const struct lease_state *l);
 
 /* The open span of this request; NULL: there is none. */
 struct reservation *reservation_of_request(const struct lease_state *l, uint64_t session,
@@ -103,23 +104,24 @@ struct reservation *reservation_of_request(const struct lease_state *l, uint64_t
 void growth_count_all(struct lease_state *l, int sign);
 
 /* Call when the state becomes that of a new cell, while all locks are closed. */
-void spans_restored(struct lease_state *l);
+void twophase_restored(struct lease_state *l);
 
 /* For records of the kinds from RECORD_RESERVATION on. */
-void span_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail);
-size_t span_record_size(const struct record *record);
-bool span_record_load(struct lease_state *l, struct record_key key, struct reader *r);
+void twophase_record_encode(const struct record *record, struct writer *w,
+                            struct bytes *ret_tail);
+size_t twophase_record_size(const struct record *record);
+bool twophase_record_load(struct lease_state *l, struct record_key key, struct reader *r);
 
 /* Do the records fit the indices and the group?  For the end of a load, and lease_check(). */
-bool spans_consistent(const struct lease_state *l);
+bool twophase_consistent(const struct lease_state *l);
 
 /* --------------------------------------------------------------- records.c */
 
 /* Copies the view's byte strings.  The share must be valid, and no reservation may forbid it.
  */
 struct reservation *reservation_add(struct lease_state *l, const struct lease_reservation *view,
-                                    struct terms terms, bool is_overtaken);
-struct reservation *reservation_find(const struct lease_state *l, struct span_id id);
+                                    struct vote_terms terms, bool holder_lost);
+struct reservation *reservation_find(const struct lease_state *l, struct twophase_id id);
 
 /* Frees the names and the growth.  The record stays, so that its share can be executed. */
 void reservation_unlink(struct lease_state *l, struct reservation *r);

@@ -8,7 +8,7 @@
 #include "paxos/base/pure.h"
 
 enum {
-    SPAN_FORMAT = 1,
+    TWOPHASE_FORMAT = 1,
     FIXED_MAX = 160, /* Bytes of an encoding besides its strings and lists. */
 };
 
@@ -27,19 +27,19 @@ static struct group_ticket ticket_decode(struct reader *r)
 
 /* ---------------------------------------------------------------- messages */
 
-size_t span_message_size(const struct span_message *message)
+size_t twophase_message_size(const struct twophase_message *message)
 {
     return FIXED_MAX + message->principal.size + message->label.size + message->data.size;
 }
 
-void span_message_encode(const struct span_message *message, struct writer *w)
+void twophase_message_encode(const struct twophase_message *message, struct writer *w)
 {
-    const struct span_message *m = message;
+    const struct twophase_message *m = message;
     const uint64_t numbers[] = {
-        m->from,        m->to,      m->id.home,        m->id.epoch,       m->id.number,
+        m->from,        m->to,      m->id.coordinator, m->id.epoch,       m->id.number,
         m->reservation, m->session, m->secret_hash[0], m->secret_hash[1], m->rank.since_ms,
         m->rank.key};
-    write_u8(w, SPAN_FORMAT);
+    write_u8(w, TWOPHASE_FORMAT);
     write_u8(w, (uint8_t)m->step);
     write_u8(w, m->succeeded);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
@@ -51,18 +51,18 @@ void span_message_encode(const struct span_message *message, struct writer *w)
     write_bytes(w, m->data);
 }
 
-bool span_message_decode(struct bytes bytes, struct span_message *ret_message)
+bool twophase_message_decode(struct bytes bytes, struct twophase_message *ret_message)
 {
-    struct span_message *m = ret_message;
+    struct twophase_message *m = ret_message;
     uint64_t *const numbers[] = {
-        &m->from,        &m->to,      &m->id.home,        &m->id.epoch,       &m->id.number,
+        &m->from,        &m->to,      &m->id.coordinator, &m->id.epoch,       &m->id.number,
         &m->reservation, &m->session, &m->secret_hash[0], &m->secret_hash[1], &m->rank.since_ms,
         &m->rank.key};
     struct reader r = reader_over(bytes);
     const uint8_t format = read_u8(&r);
     const uint8_t step = read_u8(&r);
     const uint8_t succeeded = read_u8(&r);
-    m->step = (enum span_step)step;
+    m->step = (enum twophase_step)step;
     m->succeeded = succeeded != 0;
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         *numbers[i] = read_u64(&r);
@@ -71,14 +71,14 @@ bool span_message_decode(struct bytes bytes, struct span_message *ret_message)
     m->principal = read_short(&r);
     m->label = read_short(&r);
     m->data = read_bytes(&r);
-    return read_done(&r) && format == SPAN_FORMAT && step >= SPAN_PREPARE &&
-           step <= SPAN_STEP_LAST && succeeded <= 1 && bytes.size <= SPAN_MESSAGE_MAX &&
+    return read_done(&r) && format == TWOPHASE_FORMAT && step >= TWOPHASE_PREPARE &&
+           step <= TWOPHASE_STEP_LAST && succeeded <= 1 && bytes.size <= TWOPHASE_MESSAGE_MAX &&
            m->principal.size <= LEASE_PRINCIPAL_MAX && m->label.size <= LEASE_LABEL_MAX;
 }
 
-const char *span_step_text(enum span_step step)
+const char *twophase_step_text(enum twophase_step step)
 {
-    static const char *const texts[SPAN_STEP_LAST + 1] = {
+    static const char *const texts[TWOPHASE_STEP_LAST + 1] = {
         "",    "prepare", "vote", "commit", "abort",  "done",
         "ask", "ping",    "pong", "take",   "decide", "forget"};
     return texts[step];
@@ -86,26 +86,26 @@ const char *span_step_text(enum span_step step)
 
 /* ------------------------------------------------------------------- votes */
 
-static void branch_encode(const struct span_branch *branch, struct writer *w)
+static void branch_encode(const struct twophase_branch *branch, struct writer *w)
 {
     write_u8(w, (uint8_t)branch->rc);
     write_bytes(w, branch->results);
 }
 
-static bool branch_decode(struct reader *r, struct span_branch *ret_branch)
+static bool branch_decode(struct reader *r, struct twophase_branch *ret_branch)
 {
     const uint8_t rc = read_u8(r);
     ret_branch->rc = (enum lease_rc)rc;
     ret_branch->results = read_bytes(r);
-    return rc <= LEASE_RC_LAST && ret_branch->results.size <= SPAN_RESULTS_MAX;
+    return rc <= LEASE_RC_LAST && ret_branch->results.size <= TWOPHASE_RESULTS_MAX;
 }
 
-size_t span_vote_size(const struct span_vote *vote)
+size_t twophase_vote_size(const struct twophase_vote *vote)
 {
     return FIXED_MAX + vote->top.size + vote->then.results.size + vote->otherwise.results.size;
 }
 
-void span_vote_encode(const struct span_vote *vote, struct writer *w)
+void twophase_vote_encode(const struct twophase_vote *vote, struct writer *w)
 {
     write_u8(w, (uint8_t)vote->rc);
     write_u8(w, vote->outcome);
@@ -118,11 +118,11 @@ void span_vote_encode(const struct span_vote *vote, struct writer *w)
     branch_encode(&vote->otherwise, w);
 }
 
-bool span_vote_decode(struct bytes bytes, struct span_vote *ret_vote)
+bool twophase_vote_decode(struct bytes bytes, struct twophase_vote *ret_vote)
 {
     struct reader r = reader_over(bytes);
     const uint8_t rc = read_u8(&r);
-    *ret_vote = (struct span_vote){.rc = (enum lease_rc)rc};
+    *ret_vote = (struct twophase_vote){.rc = (enum lease_rc)rc};
     ret_vote->outcome = read_u8(&r);
     ret_vote->pause = read_u8(&r);
     ret_vote->top = read_short(&r);
@@ -137,44 +137,48 @@ bool span_vote_decode(struct bytes bytes, struct span_vote *ret_vote)
 
 /* --------------------------------------------------------------- decisions */
 
-size_t span_decision_size(const struct span_decision *decision)
+size_t twophase_decision_size(const struct twophase_decision *decision)
 {
-    return FIXED_MAX + decision->results.size + decision->count * sizeof *decision->parties;
+    return FIXED_MAX + decision->results.size +
+           decision->count * sizeof *decision->participants;
 }
 
-void span_parties_encode(const struct span_party *parties, uint32_t count, struct writer *w)
+void twophase_participants_encode(const struct twophase_participant *participants,
+                                  uint32_t count, struct writer *w)
 {
     write_u8(w, (uint8_t)count);
     for (uint32_t i = 0; i < count; i++) {
-        write_u64(w, parties[i].cell);
-        write_u64(w, parties[i].reservation);
+        write_u64(w, participants[i].cell);
+        write_u64(w, participants[i].reservation);
     }
 }
 
-bool span_parties_decode(struct reader *r, struct span_party ret_parties[GROUP_CELLS_MAX],
-                         uint32_t *ret_count)
+bool twophase_participants_decode(struct reader *r,
+                                  struct twophase_participant ret_participants[GROUP_CELLS_MAX],
+                                  uint32_t *ret_count)
 {
     *ret_count = read_u8(r);
     for (uint32_t i = 0; i < *ret_count && i < GROUP_CELLS_MAX; i++) {
-        ret_parties[i].cell = read_u64(r);
-        ret_parties[i].reservation = read_u64(r);
+        ret_participants[i].cell = read_u64(r);
+        ret_participants[i].reservation = read_u64(r);
     }
     return *ret_count < GROUP_CELLS_MAX;
 }
 
-void span_decision_encode(const struct span_decision *decision, struct writer *w)
+void twophase_decision_encode(const struct twophase_decision *decision, struct writer *w)
 {
-    branch_encode(&(struct span_branch){.rc = decision->rc, .results = decision->results}, w);
-    span_parties_encode(decision->parties, decision->count, w);
+    branch_encode(&(struct twophase_branch){.rc = decision->rc, .results = decision->results},
+                  w);
+    twophase_participants_encode(decision->participants, decision->count, w);
 }
 
-bool span_decision_decode(struct bytes bytes, struct span_decision *ret_decision)
+bool twophase_decision_decode(struct bytes bytes, struct twophase_decision *ret_decision)
 {
     struct reader r = reader_over(bytes);
-    struct span_branch outcome;
+    struct twophase_branch outcome;
     const bool valid = branch_decode(&r, &outcome);
     ret_decision->rc = outcome.rc;
     ret_decision->results = outcome.results;
-    return span_parties_decode(&r, ret_decision->parties, &ret_decision->count) && valid &&
-           read_done(&r);
+    return twophase_participants_decode(&r, ret_decision->participants, &ret_decision->count) &&
+           valid && read_done(&r);
 }

@@ -12,29 +12,29 @@
 
 /* ------------------------------------------------------- names of a command */
 
-static uint32_t add_name(struct span_name *names, uint32_t count, struct bytes path,
-                         enum span_use use)
+static uint32_t add_name(struct twophase_name *names, uint32_t count, struct bytes path,
+                         enum twophase_use use)
 {
-    assert(count < SPAN_NAMES_MAX);
-    names[count] = (struct span_name){.path = path, .use = use};
+    assert(count < TWOPHASE_NAMES_MAX);
+    names[count] = (struct twophase_name){.path = path, .use = use};
     return count + 1;
 }
 
 /* 0: the command names no node. */
-static enum span_use use_of(enum lease_command_type type)
+static enum twophase_use use_of(enum lease_command_type type)
 {
     if (type == LEASE_CMD_PUT || type == LEASE_CMD_CREATE || type == LEASE_CMD_DELETE ||
         type == LEASE_CMD_SET_ACL) {
-        return SPAN_WRITES;
+        return TWOPHASE_WRITES;
     }
     if (type == LEASE_CMD_OPEN || type == LEASE_CMD_CLOSE || type == LEASE_CMD_ACQUIRE ||
         type == LEASE_CMD_RELEASE) {
-        return SPAN_LOCKS;
+        return TWOPHASE_LOCKS;
     }
-    return type == LEASE_CMD_GET ? SPAN_READS : (enum span_use)0;
+    return type == LEASE_CMD_GET ? TWOPHASE_READS : (enum twophase_use)0;
 }
 
-static uint32_t add_names_of(struct span_name *names, uint32_t count,
+static uint32_t add_names_of(struct twophase_name *names, uint32_t count,
                              const struct lease_command *c)
 {
     if (use_of(c->type) != 0) {
@@ -43,31 +43,31 @@ static uint32_t add_names_of(struct span_name *names, uint32_t count,
                          use_of(c->type));
     }
     if (c->type == LEASE_CMD_OPEN) { /* It returns the metadata. */
-        count = add_name(names, count, c->path, SPAN_READS);
+        count = add_name(names, count, c->path, TWOPHASE_READS);
     }
     return c->guard.path.data == NULL ? count
-                                      : add_name(names, count, c->guard.path, SPAN_READS);
+                                      : add_name(names, count, c->guard.path, TWOPHASE_READS);
 }
 
 uint32_t lease_names_of(const struct lease_command *command,
-                        struct span_name ret_names[SPAN_NAMES_MAX])
+                        struct twophase_name ret_names[TWOPHASE_NAMES_MAX])
 {
-    if (!lease_command_has_parts(command)) {
+    if (!lease_command_is_txn(command)) {
         return add_names_of(ret_names, 0, command);
     }
-    struct lease_parts parts = lease_parts_of(command);
+    struct lease_txn_reader body = lease_txn_reader_of(command);
     uint32_t count = 0;
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition c;
-        lease_next_condition(&parts, &c);
+        lease_next_condition(&body, &c);
         /* A lock whose holder has failed is not free for others until the decision. */
         const bool asks_if_free = c.test == LEASE_IF_LOCKED || c.test == LEASE_IF_FREE;
         count = add_name(ret_names, count, lease_condition_path(&c),
-                         asks_if_free ? SPAN_LOCKS : SPAN_READS);
+                         asks_if_free ? TWOPHASE_LOCKS : TWOPHASE_READS);
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
         count = add_names_of(ret_names, count, &operation);
     }
     return count;
@@ -75,7 +75,7 @@ uint32_t lease_names_of(const struct lease_command *command,
 
 bool lease_share_is_placed(const struct lease_command *share)
 {
-    struct span_name names[SPAN_NAMES_MAX];
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(share, names);
     for (uint32_t i = 0; i < count; i++) {
         if (lease_path_check(names[i].path) != LEASE_OK ||
@@ -107,15 +107,15 @@ static int compare_key(const void *key, const struct tree_link *link)
 
 static struct tree *tree_of(struct lease_state *l, const struct reservation *r, bool written)
 {
-    return written || r->is_overtaken ? &l->spans.written : &l->spans.read;
+    return written || r->holder_lost ? &l->twophase.written : &l->twophase.read;
 }
 
 static void add_once(struct lease_state *l, struct reservation *r, struct bytes path,
                      bool written)
 {
     const struct name_key key = {.path = path, .number = r->view.number};
-    if (tree_find(&l->spans.written, &key, compare_key) == NULL &&
-        tree_find(&l->spans.read, &key, compare_key) == NULL) {
+    if (tree_find(&l->twophase.written, &key, compare_key) == NULL &&
+        tree_find(&l->twophase.read, &key, compare_key) == NULL) {
         struct reserved_name *name = &r->names[r->view.names++];
         *name = (struct reserved_name){.path = path, .number = key.number, .written = written};
         tree_insert(tree_of(l, r, written), &key, &name->by_path, compare_key);
@@ -125,11 +125,11 @@ static void add_once(struct lease_state *l, struct reservation *r, struct bytes 
 void reserved_names_add(struct lease_state *l, struct reservation *r)
 {
     const struct lease_command share = share_of(&r->view);
-    struct span_name names[SPAN_NAMES_MAX];
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(&share, names);
     r->view.names = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (names[i].use == SPAN_WRITES) {
+        if (names[i].use == TWOPHASE_WRITES) {
             add_once(l, r, names[i].path, /* written= */ true);
         }
     }
@@ -189,28 +189,29 @@ static uint64_t find_related(const struct tree *tree, struct bytes path)
     return number != 0 ? number : find_below(tree, path);
 }
 
-uint64_t lease_reserved(const struct lease_state *l, struct bytes path, enum span_use use)
+uint64_t lease_reserved(const struct lease_state *l, struct bytes path, enum twophase_use use)
 {
-    const struct span_index *spans = &l->spans;
-    if (spans->reservations == 0) {
+    const struct twophase_index *twophase = &l->twophase;
+    if (twophase->reservations == 0) {
         return 0;
     }
-    const uint64_t writer = use == SPAN_LOCKS ? find_at_or_above(&spans->written, path)
-                                              : find_related(&spans->written, path);
-    if (writer != 0 || use == SPAN_READS) {
+    const uint64_t writer = use == TWOPHASE_LOCKS ? find_at_or_above(&twophase->written, path)
+                                                  : find_related(&twophase->written, path);
+    if (writer != 0 || use == TWOPHASE_READS) {
         return writer;
     }
-    return use == SPAN_LOCKS ? find_at(&spans->read, path) : find_related(&spans->read, path);
+    return use == TWOPHASE_LOCKS ? find_at(&twophase->read, path)
+                                 : find_related(&twophase->read, path);
 }
 
 bool lease_reserved_near(const struct lease_state *l, struct bytes path)
 {
-    return lease_reserved(l, path, SPAN_WRITES) != 0;
+    return lease_reserved(l, path, TWOPHASE_WRITES) != 0;
 }
 
 /* A reservation that puts off a grant of the path's lock, or the deletion of its node or of the
  * nearest directory.  Spans that only read the name would otherwise take turns for ever. */
-static uint64_t find_putting_off(const struct lease_state *l, struct bytes path)
+static uint64_t find_deferring(const struct lease_state *l, struct bytes path)
 {
     struct node *node = NULL;
     bool exists = true;
@@ -222,23 +223,23 @@ static uint64_t find_putting_off(const struct lease_state *l, struct bytes path)
     const bool is_due = waiter != NULL
                             ? lock_compatible(l, node->lock, (enum lease_mode)waiter->mode)
                             : node_abandoned(node);
-    return is_due ? lease_reserved(l, path, SPAN_WRITES) : 0;
+    return is_due ? lease_reserved(l, path, TWOPHASE_WRITES) : 0;
 }
 
 uint64_t lease_reserved_against(const struct lease_state *l,
                                 const struct lease_command *command)
 {
-    if (l->spans.reservations == 0) {
+    if (l->twophase.reservations == 0) {
         return 0;
     }
-    struct span_name names[SPAN_NAMES_MAX];
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(command, names);
 
     struct node *node;
     const bool may_create = (command->type == LEASE_CMD_ACQUIRE && command->create) ||
                             (command->type == LEASE_CMD_OPEN && command->kind != 0);
     if (may_create && node_find(l, command->path, &node) != LEASE_OK) {
-        names[0].use = SPAN_WRITES;
+        names[0].use = TWOPHASE_WRITES;
     }
     uint8_t buffer[NUMBERED_PATH_MAX];
     if (command->sequential) { /* So a queue can be filled while spans take its items. */
@@ -247,11 +248,11 @@ uint64_t lease_reserved_against(const struct lease_state *l,
         names[0].path = node_find(l, path, &node) == LEASE_OK ? names[0].path : path;
     }
     const bool reserves = command->type == LEASE_CMD_RESERVE ||
-                          (command->type == LEASE_CMD_SPAN && command->subject != 0);
+                          (command->type == LEASE_CMD_TWOPHASE_START && command->subject != 0);
     uint64_t number = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t other = lease_reserved(l, names[i].path, names[i].use);
-        other = other == 0 && reserves ? find_putting_off(l, names[i].path) : other;
+        other = other == 0 && reserves ? find_deferring(l, names[i].path) : other;
         /* The oldest one shows whether the command can hope for a turn soon. */
         number = other != 0 && (number == 0 || other < number) ? other : number;
     }
@@ -260,14 +261,14 @@ uint64_t lease_reserved_against(const struct lease_state *l,
 
 static bool has_node(const struct lease_state *l, const struct node *node, bool or_below)
 {
-    if (l->spans.reservations == 0) {
+    if (l->twophase.reservations == 0) {
         return false;
     }
     uint8_t text[LEASE_PATH_MAX];
     const struct bytes path = bytes_of(text, node_path(node, text));
-    return find_at(&l->spans.written, path) != 0 || find_at(&l->spans.read, path) != 0 ||
-           (or_below && (find_below(&l->spans.written, path) != 0 ||
-                         find_below(&l->spans.read, path) != 0));
+    return find_at(&l->twophase.written, path) != 0 || find_at(&l->twophase.read, path) != 0 ||
+           (or_below && (find_below(&l->twophase.written, path) != 0 ||
+                         find_below(&l->twophase.read, path) != 0));
 }
 
 bool reserved_lock(const struct lease_state *l, const struct node *node)
@@ -285,10 +286,10 @@ void reserved_lock_lost(struct lease_state *l, const struct node *node)
     uint8_t text[LEASE_PATH_MAX];
     const struct bytes path = bytes_of(text, node_path(node, text));
     uint64_t number;
-    while ((number = find_at(&l->spans.read, path)) != 0) {
+    while ((number = find_at(&l->twophase.read, path)) != 0) {
         struct reservation *r = reservation_after(l, number - 1);
         reserved_names_remove(l, r);
-        r->is_overtaken = true;
+        r->holder_lost = true;
         reserved_names_add(l, r);
         record_changed(l, &r->record);
     }

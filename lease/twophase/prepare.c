@@ -14,8 +14,8 @@
 /* ------------------------------------------------------------------ results */
 
 /* Updates what no check reads in the plan's copy of the node, and returns the result. */
-static struct lease_part_result predict(struct plan *plan, const struct lease_at *at,
-                                        const struct lease_command *c)
+static struct lease_op_result predict(struct plan *plan, const struct lease_at *at,
+                                      const struct lease_command *c)
 {
     struct node *node = plan->subject;
     struct lease_result result = {.created = plan->created};
@@ -43,7 +43,7 @@ static size_t results_size(const struct lease_state *l, struct txn_list list)
         struct node *node;
         lease_next_operation(&list.next, &c);
         if (c.type == LEASE_CMD_GET) {
-            reads += list.next.txn->parts.size +
+            reads += list.next.txn->txn_body.size +
                      (node_find(l, c.path, &node) == LEASE_OK ? node->content_size : 0);
         }
     }
@@ -52,34 +52,34 @@ static size_t results_size(const struct lease_state *l, struct txn_list list)
 }
 
 /* What the plans of a share's lists have found. */
-struct findings {
+struct plan_summary {
     uint64_t last_instance; /* That one of them needs. */
     uint8_t accepted;
-    bool skipped_mortal; /* See struct plan. */
+    bool skipped_transient_name; /* See struct plan. */
 };
 
 /* Plans the list, and writes its results. */
-static struct span_branch plan_branch(struct lease_state *l, const struct lease_at *at,
-                                      struct txn_list list, const struct session *session,
-                                      struct writer w, struct findings *found)
+static struct twophase_branch plan_branch(struct lease_state *l, const struct lease_at *at,
+                                          struct txn_list list, const struct session *session,
+                                          struct writer w, struct plan_summary *found)
 {
     const struct writer empty = w;
     struct plan plan;
     plan_begin(&plan, l, session, list.count);
-    txn_write_head(&w, list.succeeded, LEASE_PART_NONE, /* place= */ 0, list.count);
+    txn_write_head(&w, list.succeeded, LEASE_SECTION_NONE, /* index= */ 0, list.count);
     enum lease_rc rc = LEASE_OK;
-    for (uint32_t place = 0; place < list.count && rc == LEASE_OK; place++) {
+    for (uint32_t index = 0; index < list.count && rc == LEASE_OK; index++) {
         struct lease_command operation;
         lease_next_operation(&list.next, &operation);
         rc = guard_check(l, &operation.guard, session);
         rc = rc == LEASE_OK ? plan_operation(&plan, &operation) : rc;
         if (rc == LEASE_OK) {
-            const struct lease_part_result result = predict(&plan, at, &operation);
+            const struct lease_op_result result = predict(&plan, at, &operation);
             txn_write_result(&w, &result);
         } else {
             w = empty;
             txn_write_head(&w, list.succeeded,
-                           list.succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE, place, 0);
+                           list.succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, index, 0);
         }
     }
     if (rc == LEASE_OK) {
@@ -87,20 +87,21 @@ static struct span_branch plan_branch(struct lease_state *l, const struct lease_
         found->last_instance =
             plan.instances > found->last_instance ? plan.instances : found->last_instance;
         found->accepted |= list.succeeded ? ACCEPTS_THEN : ACCEPTS_ELSE;
-        found->skipped_mortal = found->skipped_mortal || plan.skipped_mortal;
+        found->skipped_transient_name =
+            found->skipped_transient_name || plan.skipped_transient_name;
     }
     plan_end(&plan);
     assert(!w.failed);
-    return (struct span_branch){.rc = rc, .results = bytes_of(w.data, w.size)};
+    return (struct twophase_branch){.rc = rc, .results = bytes_of(w.data, w.size)};
 }
 
 /* -------------------------------------------------------------------- votes */
 
-static void put_vote(struct lease_state *l, const struct span_vote *vote,
+static void put_vote(struct lease_state *l, const struct twophase_vote *vote,
                      struct lease_result *ret_result)
 {
-    struct writer w = txn_begin_results(l, span_vote_size(vote));
-    span_vote_encode(vote, &w);
+    struct writer w = txn_begin_results(l, twophase_vote_size(vote));
+    twophase_vote_encode(vote, &w);
     txn_end_results(l, &w, ret_result);
 }
 
@@ -108,28 +109,28 @@ static void put_vote(struct lease_state *l, const struct span_vote *vote,
 static bool check_share_rights(struct lease_state *l, const struct lease_command *c,
                                struct lease_result *ret_result)
 {
-    enum lease_part part;
-    uint32_t place = 0;
-    const enum lease_rc rc = txn_find_denied(l, c, &part, &place);
+    enum lease_section section;
+    uint32_t index = 0;
+    const enum lease_rc rc = txn_find_denied(l, c, &section, &index);
     if (rc != LEASE_OK) {
         uint8_t head[RESULTS_HEAD];
         struct writer w = writer_over(head, sizeof head);
-        txn_write_head(&w, /* succeeded= */ false, part, place, 0);
-        put_vote(l, &(struct span_vote){.rc = rc, .then.results = bytes_of(head, w.size)},
+        txn_write_head(&w, /* succeeded= */ false, section, index, 0);
+        put_vote(l, &(struct twophase_vote){.rc = rc, .then.results = bytes_of(head, w.size)},
                  ret_result);
     }
     return rc == LEASE_OK;
 }
 
-static struct findings vote_on(struct lease_state *l, const struct lease_at *at,
-                               const struct lease_command *c, const struct session *session,
-                               struct lease_result *ret_result)
+static struct plan_summary vote_on(struct lease_state *l, const struct lease_at *at,
+                                   const struct lease_command *c, const struct session *session,
+                                   struct lease_result *ret_result)
 {
-    struct span_vote vote = {.rc = LEASE_OK};
-    struct lease_parts parts = lease_parts_of(c);
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    struct twophase_vote vote = {.rc = LEASE_OK};
+    struct lease_txn_reader body = lease_txn_reader_of(c);
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
         vote.unmet[i / 8] |= (uint8_t)(txn_is_met(l, &condition, session) ? 0 : 1u << i % 8);
     }
     const struct txn_list then = txn_list_of(c, /* succeeded= */ true);
@@ -137,7 +138,7 @@ static struct findings vote_on(struct lease_state *l, const struct lease_at *at,
     const size_t half = results_size(l, then);
     const size_t size = half + results_size(l, otherwise);
     uint8_t *room = memory_allocate(l, size);
-    struct findings found = {.last_instance = l->counters.instances};
+    struct plan_summary found = {.last_instance = l->counters.instances};
     vote.then = plan_branch(l, at, then, session, writer_over(room, half), &found);
     vote.otherwise =
         plan_branch(l, at, otherwise, session, writer_over(room + half, size - half), &found);
@@ -150,20 +151,21 @@ static struct findings vote_on(struct lease_state *l, const struct lease_at *at,
 /* `token` of the result is the number of the reservation.  False: a numbered name might get
  * another number than the vote has.  The next attempt begins behind the names in the way. */
 static bool reserve(struct lease_state *l, const struct lease_at *at,
-                    struct lease_reservation view, struct findings found,
+                    struct lease_reservation view, struct plan_summary found,
                     struct lease_result *ret_result)
 {
-    const struct terms terms = {.instances = l->counters.instances, .accepted = found.accepted};
+    const struct vote_terms terms = {.instances = l->counters.instances,
+                                     .accepted = found.accepted};
     l->counters_changed = l->counters_changed || found.last_instance != l->counters.instances;
     l->counters.instances = found.last_instance;
-    if (found.skipped_mortal) {
+    if (found.skipped_transient_name) {
         ret_result->results = bytes_of(NULL, 0);
         return false;
     }
     view.number = group_next_number(l);
     view.wall_ms = at->wall_ms;
     record_changed(l, &l->group->record);
-    reservation_add(l, &view, terms, /* is_overtaken= */ false);
+    reservation_add(l, &view, terms, /* holder_lost= */ false);
     ret_result->token = view.number;
     return true;
 }
@@ -172,10 +174,10 @@ static bool reserve(struct lease_state *l, const struct lease_at *at,
 
 /* May this cell execute or reserve the share now?  `ret_top` is the name that it doesn't serve.
  */
-static struct lease_placement place_share(const struct lease_state *l,
+static struct lease_placement check_placement(const struct lease_state *l,
                                           const struct lease_command *c, struct bytes *ret_top)
 {
-    struct span_name names[SPAN_NAMES_MAX];
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(c, names);
     for (uint32_t i = 0; i < count; i++) {
         *ret_top = group_top(names[i].path);
@@ -192,11 +194,11 @@ static struct lease_placement place_share(const struct lease_state *l,
 
 static bool has_room(const struct lease_state *l, const struct lease_command *c)
 {
-    return l->spans.reservations < SPAN_RESERVATIONS_MAX &&
-           l->spans.shares_bytes + c->parts.size <= SPAN_RESERVED_BYTES_MAX;
+    return l->twophase.reservations < TWOPHASE_RESERVATIONS_MAX &&
+           l->twophase.shares_bytes + c->txn_body.size <= TWOPHASE_RESERVED_BYTES_MAX;
 }
 
-static enum lease_rc pause_span(struct lease_state *l, enum lease_pause why)
+static enum lease_rc pause_txn(struct lease_state *l, enum lease_pause why)
 {
     l->group->refusal = group_paused(l->group, why);
     return LEASE_PAUSED;
@@ -204,49 +206,51 @@ static enum lease_rc pause_span(struct lease_state *l, enum lease_pause why)
 
 /* --------------------------------------------------------------------- home */
 
-static enum lease_rc open_span(struct lease_state *l, const struct lease_at *at,
+static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
                                const struct lease_command *c, const struct session *session,
                                struct lease_result *ret_result)
 {
     const struct group *g = l->group;
-    const struct span_id id = {.home = g->cell, .epoch = at->epoch, .number = c->subject};
+    const struct twophase_id id = {
+        .coordinator = g->cell, .epoch = at->epoch, .number = c->subject};
     struct lease_decision known;
     /* The other cells can't ask one that has left the map. */
     if (g->membership != GROUP_MEMBER || group_is_leaving(l)) {
-        return pause_span(l, LEASE_PAUSE_SEALED);
+        return pause_txn(l, LEASE_PAUSE_SEALED);
     }
-    if (!has_room(l, c) || l->spans.reservations + l->spans.decisions >= SPAN_DECISIONS_MAX ||
+    if (!has_room(l, c) ||
+        l->twophase.reservations + l->twophase.decisions >= TWOPHASE_DECISIONS_MAX ||
         reservation_find(l, id) != NULL || lease_decision_find(l, id, &known)) {
-        return pause_span(l, LEASE_PAUSE_UNDECIDED);
+        return pause_txn(l, LEASE_PAUSE_UNDECIDED);
     }
     /* Without the rights nothing is reserved.  The decision stores that refusal like others. */
     const bool allowed = check_share_rights(l, c, ret_result);
     const struct lease_reservation view = {
         .id = id,
-        .at_home = true,
-        .home = group_cell_by_id(&g->map, g->cell)->name,
+        .is_coordinator = true,
+        .coordinator = group_cell_by_id(&g->map, g->cell)->name,
         .principal = c->principal,
         .label = session == NULL ? bytes_of(NULL, 0) : session_label(session),
         .session = c->session,
         .request = c->request,
-        .share = allowed ? c->parts : lease_no_parts(),
+        .share = allowed ? c->txn_body : lease_empty_txn_body(),
     };
-    const struct findings found =
+    const struct plan_summary found =
         allowed ? vote_on(l, at, c, session, ret_result)
-                : (struct findings){.last_instance = l->counters.instances};
+                : (struct plan_summary){.last_instance = l->counters.instances};
     return reserve(l, at, view, found, ret_result) ? LEASE_WAITING
-                                                   : pause_span(l, LEASE_PAUSE_RESERVED);
+                                                   : pause_txn(l, LEASE_PAUSE_RESERVED);
 }
 
-enum lease_rc machine_span(struct lease_state *l, const struct lease_at *at,
-                           const struct lease_command *c, struct session *session,
-                           struct lease_result *ret_result)
+enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_at *at,
+                                     const struct lease_command *c, struct session *session,
+                                     struct lease_result *ret_result)
 {
     if (!lease_in_group(l) && c->subject == 0) {
         return machine_txn(l, at, c, session, ret_result); /* The cell was about to join one. */
     }
     if (!lease_in_group(l) || !lease_share_is_placed(c)) {
-        return LEASE_SPANS;
+        return LEASE_SEVERAL_TOP_NAMES;
     }
     const struct reservation *open =
         session == NULL ? NULL : reservation_of_request(l, c->session, c->request);
@@ -258,30 +262,31 @@ enum lease_rc machine_span(struct lease_state *l, const struct lease_at *at,
     if (rc != LEASE_OK) {
         return rc;
     }
-    if (c->token == LEASE_TOO_LARGE || (c->subject != 0 && c->parts.size > SPAN_SHARE_MAX)) {
+    if (c->token == LEASE_TOO_LARGE ||
+        (c->subject != 0 && c->txn_body.size > TWOPHASE_SHARE_MAX)) {
         return LEASE_TOO_LARGE;
     }
     if (c->token != LEASE_OK) {
-        return pause_span(l,
-                          c->subject_request != 0 ? LEASE_PAUSE_SILENT : LEASE_PAUSE_OUTRANKED);
+        return pause_txn(l,
+                         c->subject_request != 0 ? LEASE_PAUSE_SILENT : LEASE_PAUSE_OUTRANKED);
     }
     struct bytes top;
-    l->group->refusal = place_share(l, c, &top);
+    l->group->refusal = check_placement(l, c, &top);
     if (l->group->refusal.rc == LEASE_MOVED) { /* After the master has divided it. */
-        return pause_span(l, LEASE_PAUSE_MOVING);
+        return pause_txn(l, LEASE_PAUSE_MOVING);
     }
     if (l->group->refusal.rc != LEASE_OK) {
         return l->group->refusal.rc;
     }
     return c->subject == 0 ? machine_txn(l, at, c, session, ret_result)
-                           : open_span(l, at, c, session, ret_result);
+                           : start_txn(l, at, c, session, ret_result);
 }
 
 /* -------------------------------------------------------------- participant */
 
 /* The client's session here, if the message proves that it is the client's; else NULL. */
 static const struct session *session_of_client(const struct lease_state *l,
-                                               const struct span_message *m)
+                                               const struct twophase_message *m)
 {
     const struct session *session = m->session == 0 ? NULL : session_find(l, m->session);
     const bool proven =
@@ -297,43 +302,44 @@ enum lease_rc machine_reserve(struct lease_state *l, const struct lease_at *at,
                               struct lease_result *ret_result)
 {
     (void)session;
-    struct span_message m;
+    struct twophase_message m;
     struct lease_decision known;
     const struct group *g = l->group;
-    if (!lease_in_group(l) || !span_message_decode(c->content, &m) || m.to != g->cell ||
-        m.id.home == g->cell || c->parts.size > SPAN_SHARE_MAX || !lease_share_is_placed(c) ||
-        reservation_find(l, m.id) != NULL || lease_decision_find(l, m.id, &known)) {
+    if (!lease_in_group(l) || !twophase_message_decode(c->content, &m) || m.to != g->cell ||
+        m.id.coordinator == g->cell || c->txn_body.size > TWOPHASE_SHARE_MAX ||
+        !lease_share_is_placed(c) || reservation_find(l, m.id) != NULL ||
+        lease_decision_find(l, m.id, &known)) {
         return LEASE_OK;
     }
-    const struct group_cell *home =
-        g->membership == GROUP_ALONE ? NULL : group_cell_by_id(&g->map, m.id.home);
+    const struct group_cell *coordinator =
+        g->membership == GROUP_ALONE ? NULL : group_cell_by_id(&g->map, m.id.coordinator);
     struct bytes top;
-    struct lease_placement place = place_share(l, c, &top);
-    if (place.rc == LEASE_OK && (home == NULL || g->membership != GROUP_MEMBER)) {
+    struct lease_placement place = check_placement(l, c, &top);
+    if (place.rc == LEASE_OK && (coordinator == NULL || g->membership != GROUP_MEMBER)) {
         place = group_paused(g, LEASE_PAUSE_SEALED);
     } else if (place.rc == LEASE_OK && !has_room(l, c)) {
         place = group_paused(g, LEASE_PAUSE_UNDECIDED);
     }
     l->group->refusal = place;
     if (place.rc != LEASE_OK) {
-        const struct span_vote vote = {.rc = place.rc,
-                                       .pause = (uint8_t)place.pause,
-                                       .top = top,
-                                       .cell = place.cell,
-                                       .ticket = place.ticket};
+        const struct twophase_vote vote = {.rc = place.rc,
+                                           .pause = (uint8_t)place.pause,
+                                           .top = top,
+                                           .cell = place.cell,
+                                           .ticket = place.ticket};
         put_vote(l, &vote, ret_result);
-    } else if (home != NULL && check_share_rights(l, c, ret_result)) {
+    } else if (coordinator != NULL && check_share_rights(l, c, ret_result)) {
         const struct session *client = session_of_client(l, &m);
         const struct lease_reservation view = {.id = m.id,
-                                               .home = home->name,
+                                               .coordinator = coordinator->name,
                                                .principal = c->principal,
                                                .label = m.label,
                                                .session = client == NULL ? 0 : m.session,
-                                               .share = c->parts};
+                                               .share = c->txn_body};
         if (!reserve(l, at, view, vote_on(l, at, c, client, ret_result), ret_result)) {
             put_vote(l,
-                     &(struct span_vote){.rc = pause_span(l, LEASE_PAUSE_RESERVED),
-                                         .pause = LEASE_PAUSE_RESERVED},
+                     &(struct twophase_vote){.rc = pause_txn(l, LEASE_PAUSE_RESERVED),
+                                             .pause = LEASE_PAUSE_RESERVED},
                      ret_result);
         }
     }

@@ -3,7 +3,7 @@
  * records.c -- reservations and decisions: their indices, rows and invariants.
  *
  *     id            u64 home | u64 epoch | u64 number
- *     reservation   id | u8 at_home, is_overtaken, accepted |
+ *     reservation   id | u8 is_coordinator, holder_lost, accepted |
  *                   u64 session, request, wall_ms, instances |
  *                   u8 length, name of the home, the principal and the label |
  *                   u64 checksum | u32 size | the share
@@ -16,9 +16,10 @@
 
 /* ------------------------------------------------------------------ indices */
 
-static int compare_ids(const struct span_id *a, const struct span_id *b)
+static int compare_ids(const struct twophase_id *a, const struct twophase_id *b)
 {
-    return a->home != b->home     ? tree_compare_numbers(a->home, b->home)
+    return a->coordinator != b->coordinator
+               ? tree_compare_numbers(a->coordinator, b->coordinator)
            : a->epoch != b->epoch ? tree_compare_numbers(a->epoch, b->epoch)
                                   : tree_compare_numbers(a->number, b->number);
 }
@@ -44,7 +45,7 @@ static int compare_request(const void *view, const struct tree_link *link)
 
 static bool has_request(const struct lease_reservation *view)
 {
-    return view->at_home && view->session != 0;
+    return view->is_coordinator && view->session != 0;
 }
 
 /* ------------------------------------------------------------- reservations */
@@ -59,54 +60,54 @@ static void copy_to(struct writer *w, struct bytes *bytes)
 }
 
 struct reservation *reservation_add(struct lease_state *l, const struct lease_reservation *view,
-                                    struct terms terms, bool is_overtaken)
+                                    struct vote_terms terms, bool holder_lost)
 {
     const struct lease_command share = share_of(view);
-    struct span_name names[SPAN_NAMES_MAX];
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(&share, names);
     const size_t text =
-        view->home.size + view->principal.size + view->label.size + view->share.size;
+        view->coordinator.size + view->principal.size + view->label.size + view->share.size;
     const size_t size =
         sizeof(struct reservation) + count * sizeof(struct reserved_name) + text;
     struct reservation *r = memory_allocate(l, size);
     *r = (struct reservation){.view = *view,
                               .terms = terms,
                               .checksum = content_checksum(view->share),
-                              .is_overtaken = is_overtaken,
+                              .holder_lost = holder_lost,
                               .size = size};
     struct writer w = writer_over((uint8_t *)r + size - text, text);
-    copy_to(&w, &r->view.home);
+    copy_to(&w, &r->view.coordinator);
     copy_to(&w, &r->view.principal);
     copy_to(&w, &r->view.label);
     copy_to(&w, &r->view.share);
 
-    tree_insert(&l->spans.reservation_ids, &view->id, &r->by_id, compare_reservation);
+    tree_insert(&l->twophase.reservation_ids, &view->id, &r->by_id, compare_reservation);
     if (has_request(view)) {
-        tree_insert(&l->spans.requests, view, &r->by_request, compare_request);
+        tree_insert(&l->twophase.requests, view, &r->by_request, compare_request);
     }
     reserved_names_add(l, r);
     growth_count(l, r, 1);
-    l->spans.reservations++;
-    l->spans.shares_bytes += view->share.size;
+    l->twophase.reservations++;
+    l->twophase.shares_bytes += view->share.size;
     record_added(l, &r->record, (struct record_key){RECORD_RESERVATION, view->number, 0});
     return r;
 }
 
 void reservation_unlink(struct lease_state *l, struct reservation *r)
 {
-    tree_remove(&l->spans.reservation_ids, &r->by_id);
+    tree_remove(&l->twophase.reservation_ids, &r->by_id);
     if (has_request(&r->view)) {
-        tree_remove(&l->spans.requests, &r->by_request);
+        tree_remove(&l->twophase.requests, &r->by_request);
     }
     reserved_names_remove(l, r);
     growth_count(l, r, -1);
-    l->spans.reservations--;
-    l->spans.shares_bytes -= r->view.share.size;
+    l->twophase.reservations--;
+    l->twophase.shares_bytes -= r->view.share.size;
 }
 
-struct reservation *reservation_find(const struct lease_state *l, struct span_id id)
+struct reservation *reservation_find(const struct lease_state *l, struct twophase_id id)
 {
-    struct tree_link *link = tree_find(&l->spans.reservation_ids, &id, compare_reservation);
+    struct tree_link *link = tree_find(&l->twophase.reservation_ids, &id, compare_reservation);
     return link == NULL ? NULL : tree_entry(link, struct reservation, by_id);
 }
 
@@ -114,7 +115,7 @@ struct reservation *reservation_of_request(const struct lease_state *l, uint64_t
                                            uint64_t request)
 {
     const struct lease_reservation key = {.session = session, .request = request};
-    struct tree_link *link = tree_find(&l->spans.requests, &key, compare_request);
+    struct tree_link *link = tree_find(&l->twophase.requests, &key, compare_request);
     return link == NULL ? NULL : tree_entry(link, struct reservation, by_request);
 }
 
@@ -127,16 +128,16 @@ static struct decision *decision_of(struct record *record)
 
 static size_t decision_size(uint32_t count)
 {
-    return sizeof(struct decision) + count * sizeof(struct span_party);
+    return sizeof(struct decision) + count * sizeof(struct twophase_participant);
 }
 
 struct decision *decision_add(struct lease_state *l, const struct lease_decision *view)
 {
     struct decision *d = memory_allocate(l, decision_size(view->count));
     *d = (struct decision){.id = view->id, .succeeded = view->succeeded, .count = view->count};
-    memcpy(d->parties, view->parties, view->count * sizeof *view->parties);
-    tree_insert(&l->spans.decision_ids, &d->id, &d->by_id, compare_decision);
-    l->spans.decisions++;
+    memcpy(d->participants, view->participants, view->count * sizeof *view->participants);
+    tree_insert(&l->twophase.decision_ids, &d->id, &d->by_id, compare_decision);
+    l->twophase.decisions++;
     record_added(l, &d->record, (struct record_key){RECORD_DECISION, view->number, 0});
     return d;
 }
@@ -146,18 +147,18 @@ void decision_remove(struct lease_state *l, uint64_t number)
     struct decision *d =
         decision_of(record_find(l, (struct record_key){RECORD_DECISION, number, 0}));
     if (d != NULL) {
-        tree_remove(&l->spans.decision_ids, &d->by_id);
-        l->spans.decisions--;
+        tree_remove(&l->twophase.decision_ids, &d->by_id);
+        l->twophase.decisions--;
         record_removed(l, &d->record);
     }
 }
 
 /* ------------------------------------------------------------------ queries */
 
-struct lease_span_counts lease_span_counts(const struct lease_state *l)
+struct lease_twophase_counts lease_twophase_counts(const struct lease_state *l)
 {
-    return (struct lease_span_counts){.reservations = l->spans.reservations,
-                                      .decisions = l->spans.decisions};
+    return (struct lease_twophase_counts){.reservations = l->twophase.reservations,
+                                          .decisions = l->twophase.decisions};
 }
 
 bool lease_reservation_next(const struct lease_state *l, uint64_t after,
@@ -186,7 +187,7 @@ static bool view_decision(const struct decision *d, struct lease_decision *ret_d
                                                 .id = d->id,
                                                 .succeeded = d->succeeded,
                                                 .count = d->count,
-                                                .parties = d->parties};
+                                                .participants = d->participants};
     }
     return d != NULL;
 }
@@ -199,37 +200,37 @@ bool lease_decision_next(const struct lease_state *l, uint64_t after,
         ret_decision);
 }
 
-bool lease_decision_find(const struct lease_state *l, struct span_id id,
+bool lease_decision_find(const struct lease_state *l, struct twophase_id id,
                          struct lease_decision *ret_decision)
 {
-    const struct tree_link *link = tree_find(&l->spans.decision_ids, &id, compare_decision);
+    const struct tree_link *link = tree_find(&l->twophase.decision_ids, &id, compare_decision);
     return view_decision(link == NULL ? NULL : tree_entry(link, const struct decision, by_id),
                          ret_decision);
 }
 
-bool spans_have_home_here(const struct lease_state *l)
+bool twophase_coordinates_any(const struct lease_state *l)
 {
     const struct reservation *r = reservation_after(l, 0);
-    while (r != NULL && !r->view.at_home) {
+    while (r != NULL && !r->view.is_coordinator) {
         r = reservation_after(l, r->view.number);
     }
-    return r != NULL || l->spans.decisions > 0;
+    return r != NULL || l->twophase.decisions > 0;
 }
 
 /* --------------------------------------------------------------------- rows */
 
-static void id_encode(struct span_id id, bool flag, struct writer *w)
+static void id_encode(struct twophase_id id, bool flag, struct writer *w)
 {
     write_u8(w, RECORD_VERSION);
-    write_u64(w, id.home);
+    write_u64(w, id.coordinator);
     write_u64(w, id.epoch);
     write_u64(w, id.number);
     write_u8(w, flag);
 }
 
-static bool id_decode(struct reader *r, struct span_id *ret_id, bool *ret_flag)
+static bool id_decode(struct reader *r, struct twophase_id *ret_id, bool *ret_flag)
 {
-    ret_id->home = read_u64(r);
+    ret_id->coordinator = read_u64(r);
     ret_id->epoch = read_u64(r);
     ret_id->number = read_u64(r);
     const uint8_t flag = read_u8(r);
@@ -237,23 +238,24 @@ static bool id_decode(struct reader *r, struct span_id *ret_id, bool *ret_flag)
     return flag <= 1;
 }
 
-void span_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail)
+void twophase_record_encode(const struct record *record, struct writer *w,
+                            struct bytes *ret_tail)
 {
     if (record->key.kind == RECORD_DECISION) {
         const struct decision *d = tree_entry(record, const struct decision, record);
         id_encode(d->id, d->succeeded, w);
-        span_parties_encode(d->parties, d->count, w);
+        twophase_participants_encode(d->participants, d->count, w);
         return;
     }
     const struct reservation *r = tree_entry(record, const struct reservation, record);
-    id_encode(r->view.id, r->view.at_home, w);
-    write_u8(w, r->is_overtaken);
+    id_encode(r->view.id, r->view.is_coordinator, w);
+    write_u8(w, r->holder_lost);
     write_u8(w, r->terms.accepted);
     write_u64(w, r->view.session);
     write_u64(w, r->view.request);
     write_u64(w, r->view.wall_ms);
     write_u64(w, r->terms.instances);
-    write_short(w, r->view.home);
+    write_short(w, r->view.coordinator);
     write_short(w, r->view.principal);
     write_short(w, r->view.label);
     write_u64(w, r->checksum);
@@ -261,7 +263,7 @@ void span_record_encode(const struct record *record, struct writer *w, struct by
     *ret_tail = r->view.share;
 }
 
-size_t span_record_size(const struct record *record)
+size_t twophase_record_size(const struct record *record)
 {
     return record->key.kind == RECORD_DECISION
                ? decision_size(tree_entry(record, const struct decision, record)->count)
@@ -271,44 +273,45 @@ size_t span_record_size(const struct record *record)
 static struct record *load_reservation(struct lease_state *l, uint64_t number, struct reader *r)
 {
     struct lease_reservation view = {.number = number};
-    const bool has_id = id_decode(r, &view.id, &view.at_home);
-    const uint8_t is_overtaken = read_u8(r);
-    struct terms terms = {.accepted = read_u8(r)};
+    const bool has_id = id_decode(r, &view.id, &view.is_coordinator);
+    const uint8_t holder_lost = read_u8(r);
+    struct vote_terms terms = {.accepted = read_u8(r)};
     view.session = read_u64(r);
     view.request = read_u64(r);
     view.wall_ms = read_u64(r);
     terms.instances = read_u64(r);
-    view.home = read_short(r);
+    view.coordinator = read_short(r);
     view.principal = read_short(r);
     view.label = read_short(r);
     const uint64_t checksum = read_u64(r);
     view.share = read_bytes(r);
     const struct lease_command share = share_of(&view);
     const bool valid =
-        has_id && is_overtaken <= 1 && terms.accepted <= (ACCEPTS_THEN | ACCEPTS_ELSE) &&
+        has_id && holder_lost <= 1 && terms.accepted <= (ACCEPTS_THEN | ACCEPTS_ELSE) &&
         read_done(r) && terms.instances >= 1 && terms.instances <= l->counters.instances &&
-        group_name_valid(view.home) && view.principal.size <= LEASE_PRINCIPAL_MAX &&
-        view.label.size <= LEASE_LABEL_MAX && view.share.size <= SPAN_SHARE_MAX &&
-        checksum == content_checksum(view.share) && lease_parts_valid(&share) &&
+        group_name_valid(view.coordinator) && view.principal.size <= LEASE_PRINCIPAL_MAX &&
+        view.label.size <= LEASE_LABEL_MAX && view.share.size <= TWOPHASE_SHARE_MAX &&
+        checksum == content_checksum(view.share) && lease_txn_body_valid(&share) &&
         lease_share_is_placed(&share) && reservation_find(l, view.id) == NULL &&
         !(has_request(&view) && reservation_of_request(l, view.session, view.request) != NULL);
-    return valid ? &reservation_add(l, &view, terms, is_overtaken != 0)->record : NULL;
+    return valid ? &reservation_add(l, &view, terms, holder_lost != 0)->record : NULL;
 }
 
 static struct record *load_decision(struct lease_state *l, uint64_t number, struct reader *r)
 {
-    struct span_party parties[GROUP_CELLS_MAX];
-    struct lease_decision view = {.number = number, .parties = parties};
+    struct twophase_participant participants[GROUP_CELLS_MAX];
+    struct lease_decision view = {.number = number, .participants = participants};
     struct lease_decision known;
     const bool valid =
         id_decode(r, &view.id, &view.succeeded) &&
-        span_parties_decode(r, parties, &view.count) && read_done(r) && view.count > 0 &&
-        !lease_decision_find(l, view.id, &known) && reservation_find(l, view.id) == NULL &&
+        twophase_participants_decode(r, participants, &view.count) && read_done(r) &&
+        view.count > 0 && !lease_decision_find(l, view.id, &known) &&
+        reservation_find(l, view.id) == NULL &&
         record_find(l, (struct record_key){RECORD_RESERVATION, number, 0}) == NULL;
     return valid ? &decision_add(l, &view)->record : NULL;
 }
 
-bool span_record_load(struct lease_state *l, struct record_key key, struct reader *r)
+bool twophase_record_load(struct lease_state *l, struct record_key key, struct reader *r)
 {
     if (l->group == NULL || key.sub != 0 || key.id == 0 || key.id > l->group->numbers) {
         return false;
@@ -325,9 +328,9 @@ bool span_record_load(struct lease_state *l, struct record_key key, struct reade
 
 /* L26  Only a member has reservations.  It serves all their names, and none is frozen.  Without
  *      a reservation, no growth is counted. */
-bool spans_consistent(const struct lease_state *l)
+bool twophase_consistent(const struct lease_state *l)
 {
-    const struct span_index *spans = &l->spans;
+    const struct twophase_index *twophase = &l->twophase;
     uint64_t count = 0;
     uint64_t bytes = 0;
     for (const struct reservation *r = reservation_after(l, 0); r != NULL;
@@ -341,8 +344,8 @@ bool spans_consistent(const struct lease_state *l)
         count++;
         bytes += r->view.share.size;
     }
-    return count == spans->reservations && bytes == spans->shares_bytes &&
+    return count == twophase->reservations && bytes == twophase->shares_bytes &&
            (count > 0 ? l->group->membership == GROUP_MEMBER
-                      : spans->nodes == 0 && spans->bytes == 0 && spans->written.root == NULL &&
-                            spans->read.root == NULL);
+                      : twophase->nodes == 0 && twophase->bytes == 0 &&
+                            twophase->written.root == NULL && twophase->read.root == NULL);
 }

@@ -7,103 +7,105 @@
 
 static_assert(GROUP_CELLS_MAX <= 32, "a set of voters has 32 bits");
 
-static uint32_t parts_count(const struct span_layout *layout)
+static uint32_t elements_count(const struct twophase_layout *layout)
 {
     return (uint32_t)layout->conditions + layout->then + layout->otherwise;
 }
 
-static enum lease_part part_of(const struct span_layout *layout, uint32_t index)
+static enum lease_section section_of(const struct twophase_layout *layout, uint32_t index)
 {
-    return index < layout->conditions                            ? LEASE_PART_IF
-           : index < (uint32_t)layout->conditions + layout->then ? LEASE_PART_THEN
-                                                                 : LEASE_PART_ELSE;
+    return index < layout->conditions                            ? LEASE_SECTION_IF
+           : index < (uint32_t)layout->conditions + layout->then ? LEASE_SECTION_THEN
+                                                                 : LEASE_SECTION_ELSE;
 }
 
-static uint32_t first_of(const struct span_layout *layout, enum lease_part part)
+static uint32_t first_of(const struct twophase_layout *layout, enum lease_section section)
 {
-    return (part > LEASE_PART_IF ? layout->conditions : 0u) +
-           (part > LEASE_PART_THEN ? layout->then : 0u);
+    return (section > LEASE_SECTION_IF ? layout->conditions : 0u) +
+           (section > LEASE_SECTION_THEN ? layout->then : 0u);
 }
 
-static bool has_foreign_guard(const struct span_layout *layout, uint32_t index)
+static bool has_foreign_guard(const struct twophase_layout *layout, uint32_t index)
 {
     return layout->guard_voter[index] != layout->voter[index];
 }
 
 /* Has this part an element in that part of the voter's share? */
-static bool is_in_share(const struct span_layout *layout, uint32_t index, uint32_t voter,
-                        enum lease_part part)
+static bool is_in_share(const struct twophase_layout *layout, uint32_t index, uint32_t voter,
+                        enum lease_section section)
 {
     return layout->voter[index] == voter
-               ? part_of(layout, index) == part
-               : layout->guard_voter[index] == voter && part == LEASE_PART_IF;
+               ? section_of(layout, index) == section
+               : layout->guard_voter[index] == voter && section == LEASE_SECTION_IF;
 }
 
 /* ---------------------------------------------------------------- dividing */
 
-void span_layout_make(const struct lease_command *txn,
-                      uint32_t (*voter_of)(void *context, struct bytes top), void *context,
-                      struct span_layout *ret_layout)
+void twophase_layout_make(const struct lease_command *txn,
+                          uint32_t (*voter_of)(void *context, struct bytes top), void *context,
+                          struct twophase_layout *ret_layout)
 {
-    struct lease_parts parts = lease_parts_of(txn);
-    struct span_layout *layout = ret_layout;
-    *layout = (struct span_layout){.conditions = (uint8_t)parts.conditions,
-                                   .then = (uint8_t)parts.then,
-                                   .otherwise = (uint8_t)parts.otherwise};
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
+    struct twophase_layout *layout = ret_layout;
+    *layout = (struct twophase_layout){.conditions = (uint8_t)body.conditions,
+                                       .then = (uint8_t)body.then,
+                                       .otherwise = (uint8_t)body.otherwise};
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition c;
-        lease_next_condition(&parts, &c);
+        lease_next_condition(&body, &c);
         layout->voter[i] = (uint8_t)voter_of(context, group_top(lease_condition_path(&c)));
         layout->guard_voter[i] = layout->voter[i];
     }
-    for (uint32_t i = parts.conditions; i < parts_count(layout); i++) {
+    for (uint32_t i = body.conditions; i < elements_count(layout); i++) {
         struct lease_command c;
-        lease_next_operation(&parts, &c);
+        lease_next_operation(&body, &c);
         const uint32_t voter = voter_of(context, group_top(c.path));
         layout->voter[i] = (uint8_t)voter;
         layout->guard_voter[i] =
             (uint8_t)(c.guard.path.data == NULL ? voter
                                                 : voter_of(context, group_top(c.guard.path)));
         if (c.type != LEASE_CMD_GET) {
-            layout->writers[part_of(layout, i) == LEASE_PART_THEN] |= UINT32_C(1) << voter;
+            layout->writers[section_of(layout, i) == LEASE_SECTION_THEN] |= UINT32_C(1)
+                                                                            << voter;
         }
     }
 }
 
-static uint32_t count_in_share(const struct span_layout *layout, uint32_t voter,
-                               enum lease_part part)
+static uint32_t count_in_share(const struct twophase_layout *layout, uint32_t voter,
+                               enum lease_section section)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < parts_count(layout); i++) {
-        count += is_in_share(layout, i, voter, part);
+    for (uint32_t i = 0; i < elements_count(layout); i++) {
+        count += is_in_share(layout, i, voter, section);
     }
     return count;
 }
 
-void span_share_encode(const struct lease_command *txn, const struct span_layout *layout,
-                       uint32_t voter, struct writer *w)
+void twophase_share_encode(const struct lease_command *txn,
+                           const struct twophase_layout *layout, uint32_t voter,
+                           struct writer *w)
 {
-    lease_parts_begin(w, count_in_share(layout, voter, LEASE_PART_IF),
-                      count_in_share(layout, voter, LEASE_PART_THEN),
-                      count_in_share(layout, voter, LEASE_PART_ELSE));
-    struct lease_parts parts = lease_parts_of(txn);
+    lease_txn_body_begin(w, count_in_share(layout, voter, LEASE_SECTION_IF),
+                         count_in_share(layout, voter, LEASE_SECTION_THEN),
+                         count_in_share(layout, voter, LEASE_SECTION_ELSE));
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
     struct lease_condition condition;
     struct lease_command operation;
-    for (uint32_t i = 0; i < parts.conditions; i++) {
-        lease_next_condition(&parts, &condition);
+    for (uint32_t i = 0; i < body.conditions; i++) {
+        lease_next_condition(&body, &condition);
         if (layout->voter[i] == voter) {
             lease_condition_encode(&condition, w);
         }
     }
-    struct lease_parts operations = parts;
-    for (uint32_t i = parts.conditions; i < parts_count(layout); i++) {
-        lease_next_operation(&parts, &operation);
-        if (is_in_share(layout, i, voter, LEASE_PART_IF)) {
+    struct lease_txn_reader operations = body;
+    for (uint32_t i = body.conditions; i < elements_count(layout); i++) {
+        lease_next_operation(&body, &operation);
+        if (is_in_share(layout, i, voter, LEASE_SECTION_IF)) {
             lease_condition_encode(
                 &(struct lease_condition){.test = LEASE_IF_HELD, .guard = operation.guard}, w);
         }
     }
-    for (uint32_t i = parts.conditions; i < parts_count(layout); i++) {
+    for (uint32_t i = body.conditions; i < elements_count(layout); i++) {
         lease_next_operation(&operations, &operation);
         if (has_foreign_guard(layout, i)) {
             operation.guard = (struct lease_guard){0};
@@ -114,19 +116,19 @@ void span_share_encode(const struct lease_command *txn, const struct span_layout
     }
 }
 
-void span_outline_encode(const struct lease_command *txn, struct writer *w)
+void twophase_outline_encode(const struct lease_command *txn, struct writer *w)
 {
-    struct lease_parts parts = lease_parts_of(txn);
-    lease_parts_begin(w, parts.conditions, parts.then, parts.otherwise);
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
+    lease_txn_body_begin(w, body.conditions, body.then, body.otherwise);
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
         condition.content.size = 0;
         lease_condition_encode(&condition, w);
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
         operation.content.size = 0;
         lease_operation_encode(&operation, w);
     }
@@ -148,13 +150,13 @@ static void note_refusal(struct refusal *first, enum lease_rc rc, uint32_t index
 }
 
 /* Notes the part that the voter's results name. */
-static void note_refusal_of(struct refusal *first, const struct span_layout *layout,
+static void note_refusal_of(struct refusal *first, const struct twophase_layout *layout,
                             uint32_t voter, enum lease_rc rc, struct bytes results)
 {
     const struct lease_txn_result head = lease_txn_result(results);
-    uint32_t place = 0;
-    for (uint32_t i = 0; i < parts_count(layout) && outcome_is_storable((uint8_t)rc); i++) {
-        if (is_in_share(layout, i, voter, head.refused) && place++ == head.place) {
+    uint32_t index = 0;
+    for (uint32_t i = 0; i < elements_count(layout) && outcome_is_storable((uint8_t)rc); i++) {
+        if (is_in_share(layout, i, voter, head.refused) && index++ == head.index) {
             note_refusal(first, rc, i);
             return;
         }
@@ -162,10 +164,10 @@ static void note_refusal_of(struct refusal *first, const struct span_layout *lay
     *first = (struct refusal){.rc = LEASE_PAUSED};
 }
 
-static uint32_t voters_count(const struct span_layout *layout)
+static uint32_t voters_count(const struct twophase_layout *layout)
 {
     uint32_t last = 0;
-    for (uint32_t i = 0; i < parts_count(layout); i++) {
+    for (uint32_t i = 0; i < elements_count(layout); i++) {
         last = layout->voter[i] > last ? layout->voter[i] : last;
         last = layout->guard_voter[i] > last ? layout->guard_voter[i] : last;
     }
@@ -174,12 +176,12 @@ static uint32_t voters_count(const struct span_layout *layout)
 
 /* Sets `ret_unmet` for each condition and each foreign guard that doesn't hold.  True: all
  * conditions hold. */
-static bool find_unmet(const struct span_layout *layout, const struct span_vote *votes,
+static bool find_unmet(const struct twophase_layout *layout, const struct twophase_vote *votes,
                        bool ret_unmet[LEASE_TXN_MAX])
 {
     uint32_t next[GROUP_CELLS_MAX] = {0};
     bool succeeded = true;
-    for (uint32_t i = 0; i < parts_count(layout); i++) {
+    for (uint32_t i = 0; i < elements_count(layout); i++) {
         const uint32_t voter = layout->guard_voter[i];
         if (i < layout->conditions || has_foreign_guard(layout, i)) {
             const uint32_t bit = next[voter]++;
@@ -190,7 +192,7 @@ static bool find_unmet(const struct span_layout *layout, const struct span_vote 
     return succeeded;
 }
 
-static const struct span_branch *branch_of(const struct span_vote *vote, bool succeeded)
+static const struct twophase_branch *branch_of(const struct twophase_vote *vote, bool succeeded)
 {
     return succeeded ? &vote->then : &vote->otherwise;
 }
@@ -206,19 +208,20 @@ static bool is_plausible(const struct lease_stat *stat)
 }
 
 /* Writes the results in the order of the operations. */
-static struct refusal merge(const struct span_layout *layout, const struct span_vote *votes,
-                            bool succeeded, struct writer *w)
+static struct refusal merge(const struct twophase_layout *layout,
+                            const struct twophase_vote *votes, bool succeeded, struct writer *w)
 {
     struct lease_txn_result results[GROUP_CELLS_MAX] = {{0}};
     for (uint32_t voter = 0; voter < voters_count(layout); voter++) {
         results[voter] = lease_txn_result(branch_of(&votes[voter], succeeded)->results);
     }
-    const uint32_t first = first_of(layout, succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE);
+    const uint32_t first =
+        first_of(layout, succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE);
     const uint32_t count = succeeded ? layout->then : layout->otherwise;
     size_t read_bytes = 0;
-    txn_write_head(w, succeeded, LEASE_PART_NONE, /* place= */ 0, count);
+    txn_write_head(w, succeeded, LEASE_SECTION_NONE, /* index= */ 0, count);
     for (uint32_t i = first; i < first + count; i++) {
-        struct lease_part_result result;
+        struct lease_op_result result;
         lease_next_result(&results[layout->voter[i]], &result);
         read_bytes += result.content.size;
         if (results[layout->voter[i]].reader.failed || !is_plausible(&result.stat)) {
@@ -233,18 +236,18 @@ static struct refusal merge(const struct span_layout *layout, const struct span_
 }
 
 /* As in one cell, an operation's guard is checked before the operation. */
-static struct refusal check_list(const struct span_layout *layout,
-                                 const struct span_vote *votes, bool succeeded,
+static struct refusal check_list(const struct twophase_layout *layout,
+                                 const struct twophase_vote *votes, bool succeeded,
                                  const bool unmet[LEASE_TXN_MAX])
 {
     struct refusal first = {.rc = LEASE_OK};
-    for (uint32_t i = layout->conditions; i < parts_count(layout); i++) {
-        if (unmet[i] && (part_of(layout, i) == LEASE_PART_THEN) == succeeded) {
+    for (uint32_t i = layout->conditions; i < elements_count(layout); i++) {
+        if (unmet[i] && (section_of(layout, i) == LEASE_SECTION_THEN) == succeeded) {
             note_refusal(&first, LEASE_NOT_HELD, i);
         }
     }
     for (uint32_t voter = 0; voter < voters_count(layout); voter++) {
-        const struct span_branch *branch = branch_of(&votes[voter], succeeded);
+        const struct twophase_branch *branch = branch_of(&votes[voter], succeeded);
         if (branch->rc != LEASE_OK) {
             note_refusal_of(&first, layout, voter, branch->rc, branch->results);
         }
@@ -252,8 +255,8 @@ static struct refusal check_list(const struct span_layout *layout,
     return first;
 }
 
-enum lease_rc span_join(const struct span_layout *layout, const struct span_vote *votes,
-                        struct writer *w)
+enum lease_rc twophase_join(const struct twophase_layout *layout,
+                            const struct twophase_vote *votes, struct writer *w)
 {
     const struct writer empty = *w;
     struct refusal first = {.rc = LEASE_OK};
@@ -268,9 +271,9 @@ enum lease_rc span_join(const struct span_layout *layout, const struct span_vote
     first = first.rc == LEASE_OK ? check_list(layout, votes, succeeded, unmet) : first;
     first = first.rc == LEASE_OK ? merge(layout, votes, succeeded, w) : first;
     if (first.rc != LEASE_OK) {
-        const enum lease_part part = part_of(layout, first.index);
+        const enum lease_section section = section_of(layout, first.index);
         *w = empty;
-        txn_write_head(w, succeeded, part, first.index - first_of(layout, part), 0);
+        txn_write_head(w, succeeded, section, first.index - first_of(layout, section), 0);
     }
     return first.rc;
 }

@@ -12,7 +12,7 @@
 #include "lease/twophase/message.h"
 
 /* Which *voter*, numbered from 0, has each part.  Conditions come first, then both lists. */
-struct span_layout {
+struct twophase_layout {
     uint8_t conditions, then, otherwise;
     uint8_t voter[LEASE_TXN_MAX];
     uint8_t guard_voter[LEASE_TXN_MAX]; /* The same as `voter` if there is no guard. */
@@ -20,20 +20,21 @@ struct span_layout {
 };
 
 /* `voter_of` returns a number below GROUP_CELLS_MAX for a top-level name. */
-void span_layout_make(const struct lease_command *txn,
-                      uint32_t (*voter_of)(void *context, struct bytes top), void *context,
-                      struct span_layout *ret_layout);
+void twophase_layout_make(const struct lease_command *txn,
+                          uint32_t (*voter_of)(void *context, struct bytes top), void *context,
+                          struct twophase_layout *ret_layout);
 
-/* Both need room for `txn->parts.size + LEASE_TXN_MAX` bytes.  The outline is the whole
+/* Both need room for `txn->txn_body.size + LEASE_TXN_MAX` bytes.  The outline is the whole
  * transaction without its contents, which is enough to explain its results. */
-void span_share_encode(const struct lease_command *txn, const struct span_layout *layout,
-                       uint32_t voter, struct writer *w);
-void span_outline_encode(const struct lease_command *txn, struct writer *w);
+void twophase_share_encode(const struct lease_command *txn,
+                           const struct twophase_layout *layout, uint32_t voter,
+                           struct writer *w);
+void twophase_outline_encode(const struct lease_command *txn, struct writer *w);
 
 /* Writes the results of the whole transaction, and returns its outcome.  `votes` has one for
  * each voter, and none of them is LEASE_MOVED or LEASE_PAUSED.  LEASE_PAUSED: a vote doesn't
  * fit its share.  `w` needs room for the results of all votes. */
-enum lease_rc span_join(const struct span_layout *layout, const struct span_vote *votes,
-                        struct writer *w);
+enum lease_rc twophase_join(const struct twophase_layout *layout,
+                            const struct twophase_vote *votes, struct writer *w);
 
 #endif

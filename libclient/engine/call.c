@@ -627,7 +627,7 @@ void call_tick(struct call *c, uint64_t now_ms)
             link_explain_wait(c->engine);
         }
         if (c->engine->group != NULL) {
-            span_call_timed_out(c);
+            twophase_call_timed_out(c);
         }
         call_end(c, now_ms,
                  call_abandoned_rc(c, c->too_old ? LOCKD_E_TOO_OLD : LOCKD_E_UNAVAILABLE));

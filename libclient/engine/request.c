@@ -16,7 +16,7 @@ enum {
     CONTENT_MAX_BYTES = 256 * 1024, /* Fits into a line in either encoding. */
     SESSION_BYTES = 1024,           /* What the engine adds to a line for the session. */
     /* The same for `home` and `sessions` of a transaction between cells. */
-    SPAN_BYTES = 2 * NAME_MAX_BYTES + 128 * WIRE_PARTNERS_MAX,
+    TWOPHASE_BYTES = 2 * NAME_MAX_BYTES + 128 * WIRE_PARTNERS_MAX,
 };
 
 static uint32_t operations_count(const struct wire_request *r)
@@ -151,14 +151,14 @@ static enum lockd_rc check_texts(const struct wire_request *r)
  * to find out. */
 static enum lockd_rc check_length(const struct wire_request *txn)
 {
-    if (2 * request_bytes(txn) + SESSION_BYTES + SPAN_BYTES <= WIRE_LINE_MAX) {
+    if (2 * request_bytes(txn) + SESSION_BYTES + TWOPHASE_BYTES <= WIRE_LINE_MAX) {
         return LOCKD_OK;
     }
     struct wire_buffer line = {.data = NULL};
     struct wire_request r = *txn;
     r.id = (struct wire_text){.data = "0", .size = 1};
     wire_print_request(&line, &r);
-    const size_t added = SESSION_BYTES + (request_spans(txn) ? SPAN_BYTES : 0);
+    const size_t added = SESSION_BYTES + (request_needs_twophase(txn) ? TWOPHASE_BYTES : 0);
     const bool fits = line.size + added <= WIRE_LINE_MAX;
     const bool failed = line.failed;
     wire_buffer_free(&line);

@@ -23,8 +23,8 @@ static void on_committed(struct call *c, uint64_t now_ms, const struct wire_repl
             result->rc = LOCKD_E_NO_NODE;
         }
     }
-    if (c->engine->group != NULL && request_spans(r)) {
-        span_call_committed(c, now_ms, operations, expected);
+    if (c->engine->group != NULL && request_needs_twophase(r)) {
+        twophase_call_committed(c, now_ms, operations, expected);
     }
     if (reply->group_epoch == 0 || !copies_take_over(c, now_ms, reply)) {
         call_end(c, now_ms, c->answer->public.rc);

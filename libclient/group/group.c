@@ -22,14 +22,14 @@ static struct bytes name_of(const struct engine *e)
 
 bool group_prepare(struct call *c)
 {
-    span_call_wrap(c);
+    twophase_call_wrap(c);
     return c->session == NULL || lane_attach(c);
 }
 
 static void wrap_all(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
-        span_call_wrap(LIST_ELEMENT(at, struct call, at));
+        twophase_call_wrap(LIST_ELEMENT(at, struct call, at));
     }
 }
 
@@ -65,8 +65,9 @@ static bool begin(struct engine *home, uint64_t now_ms)
 
 void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *request)
 {
-    if (e->group == NULL && (request_spans(request) || request_guard_spans(request))) {
-        e->member.expects_spans = true;
+    if (e->group == NULL &&
+        (request_needs_twophase(request) || request_guard_needs_twophase(request))) {
+        e->member.expects_twophase = true;
         if (e->member.group_epoch != 0) {
             (void)begin(e, now_ms); /* Otherwise the call will lack memory too. */
         }
@@ -249,7 +250,7 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     if (e->config.only_cell != NULL) {
         return NULL;
     }
-    const bool begins = e->group == NULL && (!e->config.only_given || e->member.expects_spans);
+    const bool begins = e->group == NULL && (!e->config.only_given || e->member.expects_twophase);
     if (begins && !begin(e, now_ms)) {
         return "out of memory";
     }
@@ -308,8 +309,8 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
         refusal_paused(c, now_ms, reply);
         return true;
     }
-    return request_spans(&c->request) ? span_call_answered(c, now_ms, reply)
-                                      : span_call_wrap_refused(c, now_ms, reply);
+    return request_needs_twophase(&c->request) ? twophase_call_answered(c, now_ms, reply)
+                                      : twophase_call_wrap_refused(c, now_ms, reply);
 }
 
 /* -------------------------------------------------------------------- update */

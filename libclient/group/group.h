@@ -8,7 +8,7 @@
  *     route.c       which engine has a name, and how a call gets there
  *     refusal.c     `moved` and `paused`
  *     lane.c        the order of a session's commands to one top-level name
- *     span.c        a transaction with several top-level names
+ *     twophase.c        a transaction with several top-level names
  *     unapplied.c   its writes, until their cells have applied them
  *     parts.c       a session as a set of parts, one for each cell
  *     update.c      the state of such a session, and its end

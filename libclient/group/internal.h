@@ -130,24 +130,24 @@ void route_hold(struct call *c);
 void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
-/* span.c */
+/* twophase.c */
 /* Like wire_txn_next_name(), but yields only the first name below each top-level name. */
 bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name);
 /* Whether it is a plain write that would span as a transaction, because of its lock. */
-bool request_guard_spans(const struct wire_request *r);
+bool request_guard_needs_twophase(const struct wire_request *r);
 /* Makes such a write a transaction, if no cell may have received it.  It must have no lane. */
-void span_call_wrap(struct call *c);
+void twophase_call_wrap(struct call *c);
 /* The same for one that was sent before the client knew of the group, and is refused now. True:
  * it has dealt with the call. */
-bool span_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 /* These take a call whose request spans.  The first returns the name that is best as `home`. */
-struct wire_text span_call_home(const struct call *c);
+struct wire_text twophase_call_coordinating_name(const struct call *c);
 /* For a client without a map: makes the next top-level name `home`.  False: there is none. */
-bool span_call_try_next_home(struct call *c);
+bool twophase_call_try_next_coordinator(struct call *c);
 /* The caller must send the call at once. */
-void span_call_add_sessions(struct call *c);
+void twophase_call_add_sessions(struct call *c);
 /* True: it has dealt with the call. */
-bool span_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 /* unapplied.c */
 /* The home has committed these operations of the call, whose request spans. */

@@ -123,7 +123,7 @@ bool lane_attach(struct call *c)
     if (name.size == 0 || !operation_is(c->request.method, OP_IS_COMMAND)) {
         return true;
     }
-    if (request_spans(&c->request)) {
+    if (request_needs_twophase(&c->request)) {
         return add_places(c);
     }
     c->places = &c->only_place;

@@ -108,7 +108,7 @@ static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
                              : random_between(&c->engine->endpoints, reply->retry_ms - half_ms,
                                               reply->retry_ms + half_ms);
     c->refusals++;
-    if (cells_ms > 0 && request_spans(&c->request)) {
+    if (cells_ms > 0 && request_needs_twophase(&c->request)) {
         return cells_ms;
     }
     const uint64_t own_ms = group_pause_ms(c->engine, c->refusals);
@@ -159,7 +159,7 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
         c->refusals = c->hops = 0; /* It has waited for a lock, and this is another move. */
     }
     if (!group_follow(c->engine, now_ms, route_name(c), reply)) {
-        if (!request_spans(&c->request) || !span_call_try_next_home(c)) {
+        if (!request_needs_twophase(&c->request) || !twophase_call_try_next_coordinator(c)) {
             refuse_to_leave(c, now_ms);
         } else if (!ends_here(c, now_ms)) {
             group_enqueue(c, /* front= */ false);
@@ -186,7 +186,7 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
 static void keep_quiet(const struct call *c, uint64_t now_ms)
 {
     if (c->session == NULL || !operation_is(c->request.method, OP_IS_COMMAND) ||
-        request_spans(&c->request)) {
+        request_needs_twophase(&c->request)) {
         return;
     }
     const uint64_t trip_ms = now_ms - c->sent_ms + 1;

@@ -142,8 +142,8 @@ static bool must_stay(const struct call *c)
 /* False: the engine or the part can't be made now. */
 static bool move_to_its_engine(struct call *c)
 {
-    if (request_spans(&c->request)) {
-        c->request.home = span_call_home(c);
+    if (request_needs_twophase(&c->request)) {
+        c->request.home = twophase_call_coordinating_name(c);
     }
     struct engine *to = lane_engine(c);
     to = to != NULL ? to : group_engine_of_name(c->engine, route_name(c));
@@ -242,8 +242,8 @@ bool group_admits(struct call *c, uint64_t now_ms)
         return false;
     }
     guard_leaders_write(c);
-    if (request_spans(&c->request)) {
-        span_call_add_sessions(c);
+    if (request_needs_twophase(&c->request)) {
+        twophase_call_add_sessions(c);
     }
     return true;
 }
@@ -258,7 +258,7 @@ static bool needs_route(struct call *c)
         return false;
     }
     const struct wire_text name =
-        request_spans(&c->request) ? span_call_home(c) : route_name(c);
+        request_needs_twophase(&c->request) ? twophase_call_coordinating_name(c) : route_name(c);
     const struct engine *to = group_engine_of_name(c->engine, name);
     return to != NULL && to != c->engine;
 }

@@ -16,7 +16,7 @@ struct member {
     uint64_t offered;       /* Hash of the endpoints that the map has for the cell. */
     bool must_confirm;      /* Sequential reads go to the master, until it has answered one. */
     uint64_t confirm_after; /* Requests sent before that began; their answers don't count. */
-    bool expects_spans;     /* With `only_given`: the program has made such a transaction. */
+    bool expects_twophase;     /* With `only_given`: the program has made such a transaction. */
     struct call *take;      /* group.take; NULL: none is under way. */
 };
 
@@ -114,15 +114,15 @@ void lane_detach(struct call *c);
 /* Makes the call the last of its lanes. */
 void lane_join(struct call *c);
 
-/* -------------------------------------------------------------------- span.c */
+/* -------------------------------------------------------------------- twophase.c */
 
 /* Whether it is a transaction with several top-level names, all of which the map places. */
-bool request_spans(const struct wire_request *r);
+bool request_needs_twophase(const struct wire_request *r);
 /* The call's deadline has passed.  If it is such a transaction, names the silent cell. */
-void span_call_timed_out(struct call *c);
+void twophase_call_timed_out(struct call *c);
 /* Its home has executed these operations, and the answer is filled. */
-void span_call_committed(struct call *c, uint64_t now_ms, const struct wire_request *operations,
-                         uint32_t count);
+void twophase_call_committed(struct call *c, uint64_t now_ms, const struct wire_request *operations,
+                             uint32_t count);
 
 /* ------------------------------------------------------------------- parts.c */
 

@@ -165,7 +165,7 @@ static bool is_logged(const struct audit *a, enum operation method, enum wire_er
         method == OP_CLIENT_IDENTIFY) {
         return error == WIRE_DENIED;
     }
-    if (method == OP_GROUP_RELAY) { /* See span.h. */
+    if (method == OP_GROUP_RELAY) { /* See twophase.h. */
         return error == WIRE_DENIED || error == WIRE_INVALID_PARAMS;
     }
     if (error != WIRE_OK || operation_is(method, OP_IS_COMMAND | OP_IS_ADMIN)) {

@@ -15,7 +15,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/read_levels.h"
 #include "lockd/core/reads.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/hash.h"

@@ -143,9 +143,9 @@ static struct usage *usage_of(const struct service *s, uint64_t client)
 static uint16_t cost_of(const struct pending *pending, const struct lease_command *command)
 {
     uint32_t cost = 1 + pending->size / BACKLOG_COST_BYTES + pending->reads_kib;
-    if (lease_command_has_parts(command)) {
-        const struct lease_parts parts = lease_parts_of(command);
-        cost += parts.then > parts.otherwise ? parts.then : parts.otherwise;
+    if (lease_command_is_txn(command)) {
+        const struct lease_txn_reader body = lease_txn_reader_of(command);
+        cost += body.then > body.otherwise ? body.then : body.otherwise;
     }
     assert(cost <= UINT16_MAX);
     return (uint16_t)cost;

@@ -32,7 +32,7 @@
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/snapshots.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
 
@@ -237,8 +237,8 @@ void commands_make(const struct service_request *request, struct bytes path,
  * commands of transactions between cells. */
 static bool must_wait_anyway(const struct service *s, const struct lease_command *command)
 {
-    if (command->type >= LEASE_CMD_SPAN && command->type <= LEASE_CMD_SPAN_STEP) {
-        return spans_can_wait(s, command);
+    if (command->type >= LEASE_CMD_TWOPHASE_START && command->type <= LEASE_CMD_TWOPHASE_STEP) {
+        return twophase_may_delay(s, command);
     }
     return command->type == LEASE_CMD_ACQUIRE && command->wait &&
            lease_acquire_would_wait(s->state, command->path, command->mode);
@@ -360,14 +360,14 @@ void commands_request(struct service *s, const struct service_request *request,
     if (command.type == LEASE_CMD_GROUP) {
         command.subject = s->cell_id;
         /* The order may seal the cell, so a later transaction may be applied in a group. */
-        s->may_join = s->level >= PAXOS_LEVEL_SPANS;
+        s->may_join = s->level >= PAXOS_LEVEL_TWOPHASE;
     }
     enum service_outcome outcome = SERVICE_DONE;
     struct bytes refused = request->guard.path;
     if (!guard_path(s, &request->guard, &command.guard)) {
         outcome = SERVICE_BAD_NAME;
     } else if (request->op == OP_NODE_TXN) {
-        outcome = txn_encode(s, request, &command.parts, &refused);
+        outcome = txn_encode(s, request, &command.txn_body, &refused);
     }
     if (outcome != SERVICE_DONE) {
         /* The request is borrowed only for this call. */
@@ -377,9 +377,9 @@ void commands_request(struct service *s, const struct service_request *request,
         return;
     }
     const bool joined = request->op == OP_LOCK_ACQUIRE && locks_join(s, request, &command);
-    const bool spans = request->op == OP_NODE_TXN && (s->in_group || s->may_join) &&
-                       spans_request(s, request, &command);
-    if (!joined && !spans) {
+    const bool is_twophase = request->op == OP_NODE_TXN && (s->in_group || s->may_join) &&
+                       twophase_request(s, request, &command);
+    if (!joined && !is_twophase) {
         commands_queue(s, request, &command);
     }
 }
@@ -467,7 +467,7 @@ static void answer_command(struct service *s, const struct lease_at *at,
                            const struct lease_result *result)
 {
     const struct pending p = take(s);
-    if ((command->type == LEASE_CMD_SPAN && spans_opened(s, &p, command, result)) ||
+    if ((command->type == LEASE_CMD_TWOPHASE_START && twophase_started(s, &p, command, result)) ||
         p.op == 0) {
         return;
     }
@@ -486,7 +486,7 @@ static void answer_command(struct service *s, const struct lease_at *at,
         order_answer(s, result, reply);
     } else if (s->in_group) {
         group_direct_command(s, command, reply);
-        spans_answered(s, command, reply);
+        twophase_answered(s, command, reply);
     }
     if (command->type == LEASE_CMD_SESSION_OPEN && command->cache && result->rc == LEASE_OK) {
         reply->cache_ms = cache_opened(s, p.client, result->session, result->lease_ms);
@@ -569,7 +569,7 @@ static void on_applied(void *context, const struct lease_at *at,
         ownership_applied(s, command, result);
         if (s->in_group || command->type == LEASE_CMD_GROUP) {
             orders_applied(s, command);
-            spans_applied(s, at, command, result);
+            twophase_applied(s, at, command, result);
         }
     }
 }

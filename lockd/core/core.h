@@ -23,7 +23,7 @@
  *     ownership.h      sessions and locks in the log
  *     overview.h       what an operator looks at first
  *     group.h          the cell as a part of a group
- *     twophase/spans.h     transactions between cells
+ *     twophase/twophase.h     transactions between cells
  *     members.h        changes of the members and of the master
  *     snapshots.h      snapshot pieces, trimming of the log
  *     wrapped.h        snapshot pieces for clients of an older level
@@ -103,13 +103,13 @@ struct service {
     struct reads *reads;
     struct sessions *sessions;
     struct snapshots *snapshots;
-    struct spans *spans;
+    struct twophase *twophase;
     struct stretch *stretch;
     struct tables *tables;
     struct waiting *waiting;
     struct watches *watches;
 
-    uint8_t *txn_parts;      /* `batch_bytes`, in which a transaction is encoded; NULL: there
+    uint8_t *txn_body;      /* `batch_bytes`, in which a transaction is encoded; NULL: there
                               * was none yet. */
     struct kept_bytes *kept; /* What replies of this turn borrow; see txn.h. */
 

@@ -134,10 +134,10 @@ static void note_changed(struct service *s, struct bytes path)
  * and a file that has expired is deleted when it loses its last claim. */
 static bool changes_others(enum lease_command_type type)
 {
-    return type == LEASE_CMD_TXN || type == LEASE_CMD_NODE_OLD || type == LEASE_CMD_SPAN ||
-           type == LEASE_CMD_SESSION_CLOSE || type == LEASE_CMD_SESSION_EXPIRE ||
-           type == LEASE_CMD_CANCEL || type == LEASE_CMD_TIMEOUT ||
-           type == LEASE_CMD_DELAY_OVER;
+    return type == LEASE_CMD_TXN || type == LEASE_CMD_NODE_OLD ||
+           type == LEASE_CMD_TWOPHASE_START || type == LEASE_CMD_SESSION_CLOSE ||
+           type == LEASE_CMD_SESSION_EXPIRE || type == LEASE_CMD_CANCEL ||
+           type == LEASE_CMD_TIMEOUT || type == LEASE_CMD_DELAY_OVER;
 }
 
 /* If the last command changed nothing, this notes the changes of an earlier one again.  That

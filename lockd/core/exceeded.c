@@ -32,7 +32,7 @@ static void find_space(struct service *s, const struct lease_command *c,
 {
     const struct lease_limits *limits = &s->config.limits;
     const struct lease_counts counts = lease_counts(s->state);
-    const uint64_t bytes = counts.content_bytes + c->content.size + c->parts.size;
+    const uint64_t bytes = counts.content_bytes + c->content.size + c->txn_body.size;
     if (bytes > limits->content_bytes || (double)bytes / (double)limits->content_bytes >
                                              (double)counts.nodes / (double)limits->nodes) {
         exceeded_set(s, reply, SERVICE_LIMIT_CONTENT, limits->content_bytes);
@@ -70,7 +70,7 @@ static void find_outcomes(struct service *s, const struct lease_command *c,
                           struct service_reply *reply)
 {
     struct lease_session session;
-    if (lease_command_has_parts(c) && lease_session_get(s->state, c->session, &session) &&
+    if (lease_command_is_txn(c) && lease_session_get(s->state, c->session, &session) &&
         session.results < LEASE_OUTCOMES_MAX) {
         exceeded_set(s, reply, SERVICE_LIMIT_RESULTS, LEASE_RESULTS_BYTES_MAX);
     } else {
@@ -81,17 +81,17 @@ static void find_outcomes(struct service *s, const struct lease_command *c,
 void exceeded_by_command(struct service *s, const struct lease_command *command,
                          struct service_reply *reply)
 {
-    const bool spans = command == NULL || command->type == LEASE_CMD_SPAN;
+    const bool is_twophase = command == NULL || command->type == LEASE_CMD_TWOPHASE_START;
     if (reply->rc == LEASE_OUTCOMES_FULL && command != NULL) {
         find_outcomes(s, command, reply);
     } else if (reply->rc == LEASE_TOO_LARGE && txn_refused_get(reply)) {
         exceeded_set(s, reply, SERVICE_LIMIT_READS, LEASE_TXN_READS_MAX);
-    } else if (reply->rc == LEASE_TOO_LARGE && spans) {
-        exceeded_set(s, reply, SERVICE_LIMIT_SHARE, SPAN_SHARE_MAX);
+    } else if (reply->rc == LEASE_TOO_LARGE && is_twophase) {
+        exceeded_set(s, reply, SERVICE_LIMIT_SHARE, TWOPHASE_SHARE_MAX);
     } else if (reply->rc == LEASE_LIMIT && txn_refused_get(reply)) {
         exceeded_set(s, reply, SERVICE_LIMIT_ENTRY_READS, LEASE_ENTRY_READS_MAX);
-    } else if (reply->rc == LEASE_LIMIT && spans) {
-        set_both(s, reply, SERVICE_LIMIT_SPAN_SPACE, s->config.limits.nodes,
+    } else if (reply->rc == LEASE_LIMIT && is_twophase) {
+        set_both(s, reply, SERVICE_LIMIT_TWOPHASE_SPACE, s->config.limits.nodes,
                  s->config.limits.content_bytes);
     } else if (reply->rc == LEASE_LIMIT) {
         find_count(s, command, reply);

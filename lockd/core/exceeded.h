@@ -14,7 +14,7 @@
 void exceeded_set(struct service *s, struct service_reply *reply, enum service_limit limit,
                   uint64_t value);
 
-/* For a command that the state has refused.  Call it when `reply->parts` and `reply->results`
+/* For a command that the state has refused.  Call it when `reply->txn_body` and `reply->results`
  * are set.  `command` is NULL for a transaction between cells. */
 void exceeded_by_command(struct service *s, const struct lease_command *command,
                          struct service_reply *reply);

@@ -187,10 +187,10 @@ static void list_sessions(struct service *s, struct viewer *viewer)
 void overview_status(const struct service *s, struct service_status *status)
 {
     struct lease_reservation oldest;
-    status->spans = lease_span_counts(s->state);
+    status->twophase = lease_twophase_counts(s->state);
     if (lease_reservation_next(s->state, /* after= */ 0, &oldest)) {
         status->reserved_ms = s->wall_ms > oldest.wall_ms ? s->wall_ms - oldest.wall_ms : 0;
-        status->reserved_home = oldest.home;
+        status->reserved_coordinator = oldest.coordinator;
     }
 }
 

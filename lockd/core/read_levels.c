@@ -24,7 +24,7 @@
 #include "lockd/core/access.h"
 #include "lockd/core/core.h"
 #include "lockd/core/reads.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

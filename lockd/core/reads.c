@@ -20,7 +20,7 @@
 #include "lockd/core/queue.h"
 #include "lockd/core/session_list.h"
 #include "lockd/core/sessions.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -203,7 +203,7 @@ void read_fill(struct service *s, struct pending_read *read,
     copy_bytes(names, path);
     copy_bytes(names + path.size, after);
     if (s->in_group && request->level <= SERVICE_LEASE && request->op != OP_GROUP_QUERY) {
-        spans_read_arrived(s, path);
+        twophase_read_arrived(s, path);
     }
 }
 

@@ -24,7 +24,7 @@
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/snapshots.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/stretch.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
@@ -74,7 +74,7 @@ void service_update_mastership(struct service *s)
         watchers_lost(s);
         caches_lost(s);
         members_lost(s);
-        spans_lost(s);
+        twophase_lost(s);
     }
     if (epoch != 0) {
         ownership_begin(s);
@@ -82,7 +82,7 @@ void service_update_mastership(struct service *s)
         orders_begin(s);
         watches_begin(s);
         caches_begin(s);
-        spans_begin(s);
+        twophase_begin(s);
     }
 }
 
@@ -291,7 +291,7 @@ static void forget_all(struct service *s)
     members_forget(s);
     backups_forget(s);
     overviews_forget(s);
-    spans_forget(s);
+    twophase_forget(s);
     for (uint32_t i = 0; i < s->forgotten_count; i++) {
         caches_forget(s, s->forgotten[i]);
         waiting_forget(s, s->forgotten[i]);
@@ -490,7 +490,7 @@ static uint64_t wake_at(const struct service *s)
     at_ms = min_of(at_ms, events_wake_ms(s));
     at_ms = min_of(at_ms, caches_wake_ms(s));
     at_ms = min_of(at_ms, levels_wake_ms(s));
-    at_ms = s->in_group ? min_of(at_ms, spans_wake_ms(s)) : at_ms;
+    at_ms = s->in_group ? min_of(at_ms, twophase_wake_ms(s)) : at_ms;
     /* An earlier time than now would make the next turn count as late. */
     return at_ms > s->now_ms ? at_ms : s->now_ms;
 }
@@ -511,7 +511,7 @@ static void propose(struct service *s, uint64_t wall_ms)
     }
     sessions_add_away(s, late_ms(s));
     if (s->in_group) {
-        spans_tick(s);
+        twophase_tick(s);
     }
     cache_release(s);
     backlog_release(s);
@@ -574,8 +574,8 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     s->output.ownership = ownership_of_turn(s, &s->output.ownership_count);
     s->output.revoked = credentials_revoked(s, &s->output.revoked_count);
     if (s->in_group) {
-        s->output.relays = spans_relays(s, &s->output.relays_count);
-        s->output.more = s->output.more || spans_may_begin(s, ready);
+        s->output.relays = twophase_relays(s, &s->output.relays_count);
+        s->output.more = s->output.more || twophase_may_begin(s, ready);
     }
     s->wake_at_ms = wake_at(s);
     s->output.wake_at_ms = s->wake_at_ms;
@@ -592,7 +592,7 @@ void service_advance(struct service *s)
     credentials_recycle(s);
     reads_recycle(s);
     locks_recycle(s);
-    spans_recycle(s);
+    twophase_recycle(s);
     kept_recycle(s);
     events_recycle(s);
     waiting_recycle(s);

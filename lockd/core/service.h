@@ -18,7 +18,7 @@
 
 #include "lease/group/group.h"
 #include "lease/lease.h"
-#include "lease/twophase/span.h"
+#include "lease/twophase/twophase.h"
 #include "lockd/store/store.h"
 #include "lease/api/operation.h"
 #include "paxos/paxos.h"
@@ -256,7 +256,8 @@ struct service_txn {
     uint32_t otherwise_count;
 
     /* Only if the names have several first components, in a group. */
-    struct bytes home; /* The cell must serve this name, or the reply is LEASE_MOVED for it.
+    struct bytes
+        coordinating_name; /* The cell must serve this name, or the reply is LEASE_MOVED for it.
                         * Empty: the name of the first operation. */
     const struct service_partner *partners; /* At most GROUP_CELLS_MAX. */
     uint32_t partners_count;
@@ -335,9 +336,9 @@ struct service_status {
     uint64_t group_epoch;   /* Of that map. */
     bool sealed;            /* A change of the map is under way. */
     enum group_membership group_membership;
-    struct lease_span_counts spans;
+    struct lease_twophase_counts twophase;
     uint64_t reserved_ms;       /* The age of the oldest reservation, by the wall clock. */
-    struct bytes reserved_home; /* The name of its home cell; borrowed from the state. */
+    struct bytes reserved_coordinator; /* The name of its home cell; borrowed from the state. */
     uint64_t now_ms;
 };
 
@@ -424,7 +425,7 @@ enum service_limit {
     SERVICE_LIMIT_SHARE,       /* One cell's part of a transaction between cells. */
     SERVICE_LIMIT_NODES,       /* Of the cell. */
     SERVICE_LIMIT_CONTENT,
-    SERVICE_LIMIT_SPAN_SPACE, /* Either of these, in any cell of a transaction. */
+    SERVICE_LIMIT_TWOPHASE_SPACE, /* Either of these, in any cell of a transaction. */
     SERVICE_LIMIT_SESSIONS,
     SERVICE_LIMIT_OPENS,
     SERVICE_LIMIT_CLAIMS,
@@ -443,7 +444,7 @@ enum service_limit {
 struct service_exceeded {
     enum service_limit limit;
     uint64_t value;
-    uint64_t bytes; /* SPAN_SPACE, COMMAND_QUEUE: they limit a size too. */
+    uint64_t bytes; /* TWOPHASE_SPACE, COMMAND_QUEUE: they limit a size too. */
 };
 
 /* watch/delayed.c must copy what a member points to. */
@@ -513,7 +514,7 @@ struct service_reply {
                                        * unknown, or the client may not see it. */
     struct bytes numbered;            /* CREATE of a numbered node: its path without the number,
                                        * which is the instance.  `data` NULL: it is none. */
-    struct bytes parts;               /* TXN: see struct lease_parts. */
+    struct bytes txn_body;               /* TXN: see struct lease_txn_reader. */
     struct bytes results; /* TXN: see lease_txn_result().  Also if it was refused. */
     struct lease_origin origin;         /* STAT. */
     const struct lease_more *more_stat; /* STAT, if a quota counts the node; else NULL. */

@@ -386,9 +386,9 @@ void sessions_applied(struct service *s, const struct lease_at *at,
     case LEASE_CMD_SET_QUOTA:
     case LEASE_CMD_GROUP:
     case LEASE_CMD_BIND:
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
+    case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
         return;
     }

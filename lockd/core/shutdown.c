@@ -11,7 +11,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/watch/watches.h"
 
@@ -45,7 +45,7 @@ static uint64_t release_at_ms(const struct service *s)
 {
     const bool drained = commands_unproposed(s) == 0 && backlog_count(s) == 0 &&
                          caches_held(s) == 0 && !reads_wait(s) && !keepalives_wait(s) &&
-                         !watches_wait(s) && !spans_wait(s);
+                         !watches_wait(s) && !twophase_has_waiters(s);
     return s->epoch == 0 || drained ? s->now_ms : s->release_by_ms;
 }
 

@@ -186,13 +186,13 @@ static uint32_t level_of(const struct paxos_part *part)
     return part->members.count == 1 ? paxos_level : part->members.level;
 }
 
-/* Below PAXOS_LEVEL_SPANS the level itself shows that a member can't restore a wrapper, and
+/* Below PAXOS_LEVEL_TWOPHASE the level itself shows that a member can't restore a wrapper, and
  * above it that all can. */
 static bool needs_wrapper(const struct service *s, const struct backup *backup, uint32_t level)
 {
     return level > backup->max_level &&
-           (level > PAXOS_LEVEL_SPANS ||
-            (level == PAXOS_LEVEL_SPANS && !s->snapshots->old_builds));
+           (level > PAXOS_LEVEL_TWOPHASE ||
+            (level == PAXOS_LEVEL_TWOPHASE && !s->snapshots->old_builds));
 }
 
 /* Fills `backup->part`.  False: the snapshot has no piece at the requested position. */

@@ -21,7 +21,7 @@
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/snapshots.h"
-#include "lockd/core/twophase/spans.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/stretch.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
@@ -37,7 +37,7 @@ static void (*const inits[])(struct service *s) = {
     access_init,   commands_init, reads_init,   levels_init,    locks_init,
     stretch_init,  sessions_init, waiting_init, members_init,   snapshots_init,
     tables_init,   watchers_init, caches_init,  ownership_init, credentials_init,
-    overview_init, group_init,    orders_init,  spans_init,     backlog_init,
+    overview_init, group_init,    orders_init,  twophase_init,     backlog_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -75,7 +75,7 @@ void service_free(struct service *s)
         return;
     }
     backlog_free(s);
-    spans_free(s);
+    twophase_free(s);
     txn_free(s);
     orders_free(s);
     group_destroy(s);

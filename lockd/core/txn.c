@@ -46,8 +46,8 @@ void kept_recycle(struct service *s)
 void txn_free(struct service *s)
 {
     kept_recycle(s);
-    if (s->txn_parts != NULL) {
-        table_free(s, s->txn_parts, s->batch_bytes, 1);
+    if (s->txn_body != NULL) {
+        table_free(s, s->txn_body, s->batch_bytes, 1);
     }
 }
 
@@ -95,20 +95,20 @@ bool txn_grows(const struct service_request *request)
 
 uint16_t txn_reads_kib(const struct service *s, const struct lease_command *command)
 {
-    if (!lease_command_has_parts(command)) {
+    if (!lease_command_is_txn(command)) {
         return 0;
     }
-    struct lease_parts parts = lease_parts_of(command);
+    struct lease_txn_reader body = lease_txn_reader_of(command);
     uint64_t size = lease_stored_results(s->state, command->session, command->request);
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
         struct lease_stat stat;
         struct bytes content;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
         if (operation.type == LEASE_CMD_GET &&
             lease_get(s->state, operation.path, &stat, &content) == LEASE_OK) {
             size += content.size;
@@ -157,18 +157,18 @@ static enum service_outcome encode_operation(const struct service *s,
 }
 
 enum service_outcome txn_encode(struct service *s, const struct service_request *request,
-                                struct bytes *ret_parts, struct bytes *ret_name)
+                                struct bytes *ret_body, struct bytes *ret_name)
 {
     const struct service_txn *txn = request->txn;
     *ret_name = bytes_of(NULL, 0);
     if (txn->conditions_count + txn->then_count + txn->otherwise_count > LEASE_TXN_MAX) {
         return SERVICE_TOO_LARGE;
     }
-    if (s->txn_parts == NULL) {
-        s->txn_parts = table_new(s, s->batch_bytes, 1);
+    if (s->txn_body == NULL) {
+        s->txn_body = table_new(s, s->batch_bytes, 1);
     }
-    struct writer w = writer_over(s->txn_parts, s->batch_bytes);
-    lease_parts_begin(&w, txn->conditions_count, txn->then_count, txn->otherwise_count);
+    struct writer w = writer_over(s->txn_body, s->batch_bytes);
+    lease_txn_body_begin(&w, txn->conditions_count, txn->then_count, txn->otherwise_count);
     for (uint32_t i = 0; i < txn->conditions_count; i++) {
         if (!encode_condition(s, &txn->conditions[i], &w, ret_name)) {
             return SERVICE_BAD_NAME;
@@ -181,7 +181,7 @@ enum service_outcome txn_encode(struct service *s, const struct service_request 
     for (uint32_t i = 0; i < txn->otherwise_count && outcome == SERVICE_DONE; i++) {
         outcome = encode_operation(s, &txn->otherwise[i], &w, ret_name);
     }
-    *ret_parts = bytes_of(w.data, w.size);
+    *ret_body = bytes_of(w.data, w.size);
     return outcome == SERVICE_DONE && w.failed ? SERVICE_TOO_LARGE : outcome;
 }
 
@@ -192,19 +192,19 @@ enum service_outcome txn_encode(struct service *s, const struct service_request 
  * nothing to the new operations. */
 static bool results_fit(struct bytes encoded, struct bytes results)
 {
-    const struct lease_command txn = {.parts = encoded};
-    const struct lease_parts parts = lease_parts_of(&txn);
+    const struct lease_command txn = {.txn_body = encoded};
+    const struct lease_txn_reader body = lease_txn_reader_of(&txn);
     const struct lease_txn_result result = lease_txn_result(results);
-    const uint32_t operations = result.succeeded ? parts.then : parts.otherwise;
+    const uint32_t operations = result.succeeded ? body.then : body.otherwise;
     switch (result.refused) {
-    case LEASE_PART_NONE:
+    case LEASE_SECTION_NONE:
         return result.count == operations;
-    case LEASE_PART_IF:
-        return result.place < parts.conditions;
-    case LEASE_PART_THEN:
-        return result.place < parts.then;
-    case LEASE_PART_ELSE:
-        return result.place < parts.otherwise;
+    case LEASE_SECTION_IF:
+        return result.index < body.conditions;
+    case LEASE_SECTION_THEN:
+        return result.index < body.then;
+    case LEASE_SECTION_ELSE:
+        return result.index < body.otherwise;
     }
     return false;
 }
@@ -214,26 +214,26 @@ static bool find_refused(const struct lease_command *txn, struct bytes results,
                          struct lease_command *ret_operation)
 {
     const struct lease_txn_result result = lease_txn_result(results);
-    if (results.size == 0 || result.refused < LEASE_PART_THEN) {
+    if (results.size == 0 || result.refused < LEASE_SECTION_THEN) {
         return false;
     }
-    struct lease_parts parts = lease_parts_of(txn);
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
     struct lease_condition condition;
-    for (uint32_t i = 0; i < parts.conditions; i++) {
-        lease_next_condition(&parts, &condition);
+    for (uint32_t i = 0; i < body.conditions; i++) {
+        lease_next_condition(&body, &condition);
     }
-    uint32_t skipped = result.place + (result.refused == LEASE_PART_ELSE ? parts.then : 0);
+    uint32_t skipped = result.index + (result.refused == LEASE_SECTION_ELSE ? body.then : 0);
     do {
-        lease_next_operation(&parts, ret_operation);
+        lease_next_operation(&body, ret_operation);
     } while (skipped-- > 0);
     return true;
 }
 
 bool txn_refused_get(const struct service_reply *reply)
 {
-    const struct lease_command txn = {.parts = reply->parts};
+    const struct lease_command txn = {.txn_body = reply->txn_body};
     struct lease_command refused;
-    return reply->results.size > 0 && results_fit(reply->parts, reply->results) &&
+    return reply->results.size > 0 && results_fit(reply->txn_body, reply->results) &&
            find_refused(&txn, reply->results, &refused) && refused.type == LEASE_CMD_GET;
 }
 
@@ -244,7 +244,7 @@ static bool find_quota(const struct service *s, const struct lease_command *comm
 {
     struct lease_command refused = *command;
     return lease_quota_refusing(s->state, ret_quota) ||
-           ((!lease_command_has_parts(command) || find_refused(command, results, &refused)) &&
+           ((!lease_command_is_txn(command) || find_refused(command, results, &refused)) &&
             lease_quota_forbidding(s->state, refused.path, refused.principal,
                                    refused.content.size, ret_quota));
 }
@@ -266,9 +266,9 @@ static void explain_quota(struct service *s, const struct lease_command *command
 void txn_explain(struct service *s, const struct lease_command *command,
                  const struct lease_result *result, struct service_reply *reply)
 {
-    if (lease_command_has_parts(command)) {
-        reply->parts = lease_whole_parts(command);
-        if (result->results.size > 0 && results_fit(reply->parts, result->results)) {
+    if (lease_command_is_txn(command)) {
+        reply->txn_body = lease_full_txn_body(command);
+        if (result->results.size > 0 && results_fit(reply->txn_body, result->results)) {
             reply->results = keep_copy(s, result->results);
         }
     } else if (command->type == LEASE_CMD_CREATE && command->sequential) {
@@ -278,7 +278,7 @@ void txn_explain(struct service *s, const struct lease_command *command,
     }
     /* A span may have been refused by the quota of another cell. */
     if (result->rc == LEASE_QUOTA &&
-        (command->type != LEASE_CMD_SPAN || command->subject == 0)) {
+        (command->type != LEASE_CMD_TWOPHASE_START || command->subject == 0)) {
         explain_quota(s, command, reply);
     } else if (result->rc != LEASE_OK) {
         exceeded_by_command(s, command, reply);

@@ -17,7 +17,7 @@ bool needs_newer_members(const struct service *s, const struct service_request *
 /* Encodes the parts of a transaction; borrowed until the next call.  SERVICE_DONE, or why it
  * can't be proposed.  `ret_name` is the name that is not valid. */
 enum service_outcome txn_encode(struct service *s, const struct service_request *request,
-                                struct bytes *ret_parts, struct bytes *ret_name);
+                                struct bytes *ret_body, struct bytes *ret_name);
 
 /* May the transaction need more space than it frees?  A session's results are stored. */
 bool txn_grows(const struct service_request *request);

@@ -129,7 +129,7 @@ enum wire_error gateway_refusal(enum lease_rc rc)
         return WIRE_STALE_HANDLE;
     case LEASE_IS_ROOT:
     case LEASE_BAD_PATH:
-    case LEASE_SPANS:
+    case LEASE_SEVERAL_TOP_NAMES:
         return WIRE_BAD_NAME;
     case LEASE_LIMIT:
     case LEASE_OUTCOMES_FULL:
@@ -179,7 +179,7 @@ static bool needs_message(enum lease_rc rc)
            rc == LEASE_QUOTA;
 }
 
-static const char *spans_text(enum operation op)
+static const char *several_top_names_text(enum operation op)
 {
     if (op == OP_WATCH_ADD) {
         return "the children of a group's root directory are in several cells; watch each "
@@ -212,8 +212,8 @@ static void put_refused(struct gateway *g, const struct service_reply *in,
         out->message = gateway_text("an operator has ended the session");
     } else if (in->exceeded != NULL) {
         gateway_put_exceeded(g, in->exceeded, out);
-    } else if (in->rc == LEASE_SPANS) {
-        out->message = gateway_text(spans_text(in->op));
+    } else if (in->rc == LEASE_SEVERAL_TOP_NAMES) {
+        out->message = gateway_text(several_top_names_text(in->op));
     } else if (in->directions != NULL) {
         gateway_put_detour(g, in, out);
     } else if (needs_message(in->rc)) {

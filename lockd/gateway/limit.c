@@ -35,7 +35,7 @@ static const struct {
                              " nodes; not executed, delete some first", NULL},
     [SERVICE_LIMIT_CONTENT] = {"a cell has at most ", true,
                                " of content; not executed, delete some files first", NULL},
-    [SERVICE_LIMIT_SPAN_SPACE] = {"a cell of the transaction is full: each has at most ", false,
+    [SERVICE_LIMIT_TWOPHASE_SPACE] = {"a cell of the transaction is full: each has at most ", false,
                                   " nodes and ",
                                   " of content; not executed, delete some files first"},
     [SERVICE_LIMIT_SESSIONS] = {"a cell has at most ", false,

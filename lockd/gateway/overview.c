@@ -104,7 +104,7 @@ static void put_reservations(struct gateway *g, const struct service_overview *i
                 .written = r->names[k].written};
         }
         g->reservations[i] = (struct wire_reservation){
-            .home = gateway_wire_text(r->reservation.home),
+            .home = gateway_wire_text(r->reservation.coordinator),
             .label = gateway_wire_text(r->reservation.label),
             .principal = gateway_wire_text(r->reservation.principal),
             .for_ms = elapsed_ms(r->reservation.wall_ms, in->wall_ms),

@@ -92,7 +92,7 @@ void gateway_take_txn(struct gateway *g, const struct wire_request *in,
         .then_count = in->then_count,
         .otherwise = g->operations + in->then_count,
         .otherwise_count = in->otherwise_count,
-        .home = gateway_bytes(in->home),
+        .coordinating_name = gateway_bytes(in->home),
         .partners = g->partners,
         .partners_count = in->partners_count,
     };
@@ -117,10 +117,10 @@ struct wire_text gateway_numbered(const struct gateway *g, struct bytes path, ui
 }
 
 /* The operations that were executed; `ret_count` is how many these are. */
-static struct lease_parts operations_of(const struct lease_command *txn, bool succeeded,
-                                        uint32_t *ret_count)
+static struct lease_txn_reader operations_of(const struct lease_command *txn, bool succeeded,
+                                             uint32_t *ret_count)
 {
-    struct lease_parts parts = lease_parts_of(txn);
+    struct lease_txn_reader parts = lease_txn_reader_of(txn);
     for (uint32_t i = 0; i < parts.conditions; i++) {
         struct lease_condition condition;
         lease_next_condition(&parts, &condition);
@@ -137,14 +137,14 @@ static struct lease_parts operations_of(const struct lease_command *txn, bool su
  * first one, and the operations here are not theirs. */
 void gateway_put_txn(struct gateway *g, const struct service_reply *in, struct wire_reply *out)
 {
-    const struct lease_command txn = {.type = LEASE_CMD_TXN, .parts = in->parts};
+    const struct lease_command txn = {.type = LEASE_CMD_TXN, .txn_body = in->txn_body};
     struct lease_txn_result results = lease_txn_result(in->results);
     uint32_t known = 0;
-    struct lease_parts operations = operations_of(&txn, results.succeeded, &known);
+    struct lease_txn_reader operations = operations_of(&txn, results.succeeded, &known);
     assert(results.count <= LEASE_TXN_MAX);
     for (uint32_t i = 0; i < results.count; i++) {
         struct lease_command operation = {.type = LEASE_CMD_GET};
-        struct lease_part_result result;
+        struct lease_op_result result;
         lease_next_result(&results, &result);
         if (i < known) {
             lease_next_operation(&operations, &operation);
@@ -198,9 +198,9 @@ void gateway_put_more(struct gateway *g, const struct lease_more *more, struct w
 
 /* ------------------------------------------------------------------ reasons */
 
-static const char *part_name(enum lease_part part)
+static const char *part_name(enum lease_section part)
 {
-    return part == LEASE_PART_IF ? "if" : part == LEASE_PART_THEN ? "then" : "else";
+    return part == LEASE_SECTION_IF ? "if" : part == LEASE_SECTION_THEN ? "then" : "else";
 }
 
 /* Names the limits, and how much of them is used.  The write may exceed either. */
@@ -245,25 +245,25 @@ static void explain_places(struct gateway *g, uint32_t places, struct wire_reply
 static struct bytes refused_path(const struct service_reply *in,
                                  const struct lease_txn_result *result)
 {
-    const struct lease_command txn = {.type = LEASE_CMD_TXN, .parts = in->parts};
-    struct lease_parts parts = lease_parts_of(&txn);
+    const struct lease_command txn = {.type = LEASE_CMD_TXN, .txn_body = in->txn_body};
+    struct lease_txn_reader parts = lease_txn_reader_of(&txn);
     struct lease_condition condition = {.test = LEASE_IF_EXISTS};
     struct lease_command operation = {.type = LEASE_CMD_GET};
-    const bool is_condition = result->refused == LEASE_PART_IF;
-    const uint32_t before = result->refused == LEASE_PART_ELSE ? parts.then : 0;
+    const bool is_condition = result->refused == LEASE_SECTION_IF;
+    const uint32_t before = result->refused == LEASE_SECTION_ELSE ? parts.then : 0;
     const uint32_t count = is_condition                         ? parts.conditions
-                           : result->refused == LEASE_PART_THEN ? parts.then
+                           : result->refused == LEASE_SECTION_THEN ? parts.then
                                                                 : parts.otherwise;
-    if (result->place >= count) {
+    if (result->index >= count) {
         return bytes_of(NULL, 0);
     }
-    for (uint32_t i = 0; i < (is_condition ? result->place + 1 : parts.conditions); i++) {
+    for (uint32_t i = 0; i < (is_condition ? result->index + 1 : parts.conditions); i++) {
         lease_next_condition(&parts, &condition);
     }
     if (is_condition) {
         return condition.test == LEASE_IF_HELD ? condition.guard.path : condition.path;
     }
-    for (uint32_t i = 0; i <= before + result->place; i++) {
+    for (uint32_t i = 0; i <= before + result->index; i++) {
         lease_next_operation(&parts, &operation);
     }
     return in->rc == LEASE_NOT_HELD ? operation.guard.path : operation.path;
@@ -284,10 +284,10 @@ static void explain_part(struct gateway *g, const struct service_reply *in,
     assert(reason.size < sizeof why);
     memcpy(why, reason.data, reason.size);
     out->refused_part = gateway_text(part_name(result->refused));
-    out->refused_place = result->place;
+    out->refused_place = result->index;
     const int size =
         snprintf(g->message, sizeof g->message, "%s[%lu]%s%.*s: %.*s",
-                 part_name(result->refused), (unsigned long)result->place,
+                 part_name(result->refused), (unsigned long)result->index,
                  name.size > 0 ? ", " : "", (int)name.size, name.data, (int)reason.size, why);
     assert(size > 0 && (size_t)size < sizeof g->message);
     out->message = (struct wire_text){.data = g->message, .size = (size_t)size};
@@ -306,7 +306,7 @@ void gateway_put_reason(struct gateway *g, const struct service_reply *in,
         out->message = gateway_text("the lock on which the write depends is not held");
     }
     const struct lease_txn_result result = lease_txn_result(in->results);
-    if (in->results.size > 0 && result.refused != LEASE_PART_NONE) {
+    if (in->results.size > 0 && result.refused != LEASE_SECTION_NONE) {
         explain_part(g, in, &result, out);
     }
 }

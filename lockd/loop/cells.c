@@ -8,7 +8,7 @@
  */
 #include "lockd/loop/internal.h"
 
-#include "lockd/audit/span.h"
+#include "lockd/audit/twophase.h"
 #include "lockd/os/clock.h"
 
 #include <stdio.h>
@@ -17,7 +17,7 @@
 enum { ENVELOPE_BYTES = 1024 }; /* JSON around a message. */
 
 /* A message has bytes that are 0, so it is sent in base64. */
-static_assert((SPAN_MESSAGE_MAX + 2) / 3 * 4 + ENVELOPE_BYTES <= WIRE_LINE_MAX,
+static_assert((TWOPHASE_MESSAGE_MAX + 2) / 3 * 4 + ENVELOPE_BYTES <= WIRE_LINE_MAX,
               "each message fits into a line");
 
 /* ------------------------------------------------------------------- sending */
@@ -163,7 +163,7 @@ void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t 
     const char *principal = replica != NULL ? replica : clients_principal(l->clients, client);
     const struct bytes content = bytes_of(request->content.data, request->content.size);
     struct service_reply reply = {.op = OP_GROUP_RELAY};
-    struct span_message message;
+    struct twophase_message message;
     struct wire_reply wire;
     char text[LOOP_WARNING_MAX];
     reply.outcome =
@@ -171,8 +171,8 @@ void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t 
     if (reply.outcome != SERVICE_DONE) {
         explain(l, principal, &reply, text);
         audit_request(l->audit, client, tag, principal, request);
-    } else if (span_message_decode(content, &message)) {
-        audit_span(l->audit, client, principal, service_state(l->service), &message);
+    } else if (twophase_message_decode(content, &message)) {
+        audit_twophase(l->audit, client, principal, service_state(l->service), &message);
         reply.detail = routes_heard(l->routes, message.from);
         reply.outcome = reply.detail != NULL ? SERVICE_NOT_POSSIBLE : SERVICE_DONE;
     }

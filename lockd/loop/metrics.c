@@ -121,11 +121,11 @@ static void put_cell(struct view *v)
           "1 while the group's map is being changed, and no top-level name can be created.");
     gauge(v, "lockd_group_restored", v->status.group_membership == GROUP_RESTORED,
           "1 while a restored cell serves no name, because its group has not added it again.");
-    gauge(v, "lockd_reservations", (double)v->status.spans.reservations,
+    gauge(v, "lockd_reservations", (double)v->status.twophase.reservations,
           "Transactions between cells that have reserved names in this cell.");
     gauge(v, "lockd_reservation_oldest_seconds", (double)v->status.reserved_ms / 1000,
           "How long the oldest of them has waited for its decision.");
-    gauge(v, "lockd_decisions", (double)v->status.spans.decisions,
+    gauge(v, "lockd_decisions", (double)v->status.twophase.decisions,
           "Transactions that this cell has committed, and other cells have yet to confirm.");
     put_members(v);
     put_peers(v);

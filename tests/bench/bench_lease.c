@@ -222,7 +222,7 @@ static void log_txn(void *context)
     static uint8_t parts[COMMAND_MAX / 2];
     char name[DEEP_NAME];
     struct writer w = writer_over(parts, sizeof parts);
-    lease_parts_begin(&w, 0, LEASE_TXN_MAX, 0);
+    lease_txn_body_begin(&w, 0, LEASE_TXN_MAX, 0);
     for (uint32_t i = 0; i < LEASE_TXN_MAX; i++) {
         lease_operation_encode(&(struct lease_command){.type = LEASE_CMD_PUT,
                                                        .path = deep_name(i, name),
@@ -234,7 +234,7 @@ static void log_txn(void *context)
     assert(!w.failed);
     log_command(context, &(struct lease_command){.type = LEASE_CMD_TXN,
                                                  .principal = bytes_of("p", 1),
-                                                 .parts = bytes_of(parts, w.size)});
+                                                 .txn_body = bytes_of(parts, w.size)});
 }
 
 static void make_deep_directories(struct state *s)

@@ -286,7 +286,7 @@ static struct bytes pick_parts(const struct pair *p, struct reader *r, uint8_t *
     const uint32_t conditions = pick(r, 3);
     const uint32_t then = pick(r, 6);
     const uint32_t otherwise = pick(r, 3);
-    lease_parts_begin(&w, conditions, then, otherwise);
+    lease_txn_body_begin(&w, conditions, then, otherwise);
     for (uint32_t i = 0; i < conditions; i++) {
         const struct lease_condition condition = pick_condition(p, r);
         lease_condition_encode(&condition, &w);
@@ -327,7 +327,7 @@ static struct lease_command pick_newer(struct pair *p, struct reader *r, uint8_t
         break;
     default:
         c.type = LEASE_CMD_TXN;
-        c.parts = pick_parts(p, r, space, size);
+        c.txn_body = pick_parts(p, r, space, size);
     }
     if (session != 0) {
         c.principal = bytes_of("p", 1);

@@ -13,7 +13,7 @@
 #include "tests/fuzz/no_sums.h"
 
 #include "lease/load/salvage.h"
-#include "lease/twophase/span.h"
+#include "lease/twophase/twophase.h"
 
 enum { KEY_SIZE = 17, SLOT = 9, DELAYS_MAX = 64, WIDE_KEY = 0x80 };
 
@@ -110,36 +110,37 @@ static void keep_delay(void *context, const struct lease_delay *delay)
     }
 }
 
-static void apply_step(struct lease_state *l, struct span_message message)
+static void apply_step(struct lease_state *l, struct twophase_message message)
 {
     uint8_t space[256];
     struct writer w = writer_over(space, sizeof space);
-    span_message_encode(&message, &w);
-    apply(l, &(struct lease_command){.type = LEASE_CMD_SPAN_STEP,
+    twophase_message_encode(&message, &w);
+    apply(l, &(struct lease_command){.type = LEASE_CMD_TWOPHASE_STEP,
                                      .content = bytes_of(space, w.size)});
 }
 
 /* Reservations are aborted.  Only the digest shows that a share still fits the nodes. */
-static void end_spans(struct lease_state *l)
+static void end_twophase(struct lease_state *l)
 {
     uint8_t space[16];
     struct lease_reservation r = {.number = 0};
     while (lease_reservation_next(l, r.number, &r)) {
         struct writer w = writer_over(space, sizeof space);
-        span_decision_encode(&(struct span_decision){.rc = LEASE_PAUSED}, &w);
-        apply_step(l, (struct span_message){.step = r.at_home ? SPAN_DECIDE : SPAN_ABORT,
-                                            .id = r.id,
-                                            .reservation = r.number,
-                                            .data = bytes_of(space, w.size)});
+        twophase_decision_encode(&(struct twophase_decision){.rc = LEASE_PAUSED}, &w);
+        apply_step(l, (struct twophase_message){.step = r.is_coordinator ? TWOPHASE_DECIDE
+                                                                         : TWOPHASE_ABORT,
+                                                .id = r.id,
+                                                .reservation = r.number,
+                                                .data = bytes_of(space, w.size)});
     }
     struct lease_decision d = {.number = 0};
     while (lease_decision_next(l, d.number, &d)) {
         struct writer w = writer_over(space, sizeof space);
         write_u64(&w, d.number);
-        apply_step(l,
-                   (struct span_message){.step = SPAN_FORGET, .data = bytes_of(space, w.size)});
+        apply_step(
+            l, (struct twophase_message){.step = TWOPHASE_FORGET, .data = bytes_of(space, w.size)});
     }
-    assert(lease_span_counts(l).reservations + lease_span_counts(l).decisions == 0);
+    assert(lease_twophase_counts(l).reservations + lease_twophase_counts(l).decisions == 0);
 }
 
 static void end_all(struct lease_state *l)
@@ -165,7 +166,7 @@ static void end_all(struct lease_state *l)
                                          .subject_request = delays.delay[i].number,
                                          .epoch = epoch});
     }
-    end_spans(l);
+    end_twophase(l);
     const struct lease_counts counts = lease_counts(l);
     assert(counts.sessions == 0 && counts.held == 0 && counts.waiting == 0);
 }

@@ -31,7 +31,7 @@ fuzz_targets = {
   'pieces': {'link_with': shell_lib},
   'proc': {'link_with': clock_lib},
   'rows': {'link_with': lease_lib},
-  'span': {'link_with': shell_lib},
+  'twophase': {'link_with': shell_lib},
   'store': {'link_with': store_lib},
   'text': {'link_with': [lease_lib, wire_lib]},
   'txn_file': {'dependencies': fuzz_lockctl},

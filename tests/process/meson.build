@@ -9,8 +9,8 @@ subdir('properties')
 # lockd as it was one level ago: its own paxos_level comes before that of the library.
 lockd_previous_exe = executable('lockd-previous', '../../lockd/main.c', 'shims/previous_level.c',
   include_directories: root, link_with: shell_lib)
-lockd_before_spans_exe = executable('lockd-before-spans', '../../lockd/main.c',
-  'shims/before_spans.c', include_directories: root, link_with: shell_lib)
+lockd_before_twophase_exe = executable('lockd-before-twophase', '../../lockd/main.c',
+  'shims/before_twophase.c', include_directories: root, link_with: shell_lib)
 lockd_next_exe = executable('lockd-next', '../../lockd/main.c', 'shims/next_level.c',
   include_directories: root, link_with: shell_lib)
 change_state_exe = executable('change_state', 'shims/change_state.c', include_directories: root,
@@ -33,14 +33,14 @@ process_runner = files('run.py')
 slow_process_tests = [
   'daemon', 'upgrade', 'group', 'group_lost', 'job', 'released', 'trees', 'packages',
   'lockbench', 'conformance', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
-  'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'span_links', 'hostile',
+  'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'twophase_links', 'hostile',
   'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
-  'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_spans', 'diagnoses',
+  'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
 ]
 process_tests = slow_process_tests + [
   'ending', 'rollout', 'signals',
-  'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'span', 'audit', 'access',
+  'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
   'config', 'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http',
   'setup', 'lockdump', 'log', 'loops', 'operators', 'overview', 'page', 'superuser',
@@ -50,7 +50,7 @@ process_needs = [
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
-  fairness_noisy_exe, gate_lib, lockd_before_spans_exe,
+  fairness_noisy_exe, gate_lib, lockd_before_twophase_exe,
 ]
 rank = process_tests.length()
 foreach name : process_tests

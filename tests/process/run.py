@@ -23,7 +23,7 @@ PRIVILEGED = {
     "lockctl_users": "starts processes of other users, and makes namespaces",
     "packages": "runs the scripts of the packages",
     "recipes": "needs a network namespace",
-    "released_spans": "needs a network namespace",
+    "released_twophase": "needs a network namespace",
     "rollout": "makes a mount namespace",
     "signals": "makes PID namespaces",
     "superuser": "acts as root and as a second user",

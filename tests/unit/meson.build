@@ -15,7 +15,7 @@ foreach unit : [
     'keeper', 'lock', 'lock_model',
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
     'salvage',
-    'session', 'span', 'span_bounds', 'span_model', 'span_orders',
+    'session', 'twophase', 'twophase_bounds', 'twophase_model', 'twophase_orders',
     'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
   ['lockd/config', shell_lib, ['config', 'other_cells']],
@@ -28,7 +28,7 @@ foreach unit : [
     'credentials', 'delay', 'ending', 'exceeded', 'first_admin', 'group', 'group_cache',
     'group_watch',
     'level', 'limits', 'lock', 'open', 'operators', 'overview', 'ownership',
-    'queue', 'quota', 'service', 'session', 'session_list', 'span', 'span_others',
+    'queue', 'quota', 'service', 'session', 'session_list', 'twophase', 'twophase_others',
     'storm', 'timers', 'txn', 'watch', 'watch_bounds',
     'watch_fanout', 'watch_model', 'wrapped']],
   ['lockd/http', shell_lib, ['host']],
@@ -42,7 +42,7 @@ foreach unit : [
   ['libclient/engine', engine_libs,
    ['cache', 'cache_model', 'deletion', 'engine', 'handle', 'level', 'link', 'lock', 'model',
     'pause', 'raw', 'session', 'txn', 'watch', 'watch_model']],
-  ['libclient/group', engine_libs, ['route', 'session', 'span', 'spread', 'watch']],
+  ['libclient/group', engine_libs, ['route', 'session', 'twophase', 'spread', 'watch']],
   ['libclient/engine', wire_lib, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs],
    ['cached', 'callbacks', 'driver', 'fork', 'fork_mark', 'group', 'paused', 'txn']],
@@ -51,7 +51,7 @@ foreach unit : [
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',
     'check_session', 'check_txn']],
   ['tools', [], ['lockbench', 'stuck']],
-  ['tools', [mover_lib, lease_lib, paxos_lib], ['mover', 'mover_faults', 'mover_spans']],
+  ['tools', [mover_lib, lease_lib, paxos_lib], ['mover', 'mover_faults', 'mover_twophase']],
 ]
   foreach name : unit[2]
     forks = unit[0] == 'libclient/driver' and name in ['fork', 'group']

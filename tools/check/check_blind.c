@@ -153,7 +153,7 @@ static bool explains_refusal(const struct history *h, const struct history_op *o
     case LEASE_QUOTA:
     case LEASE_MOVED:
     case LEASE_PAUSED:
-    case LEASE_SPANS:
+    case LEASE_SEVERAL_TOP_NAMES:
         break;
     }
     return true; /* They don't depend on the state of this name. */

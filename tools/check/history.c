@@ -66,7 +66,7 @@ const struct lease_command *history_copy_command(struct history *h,
     copy.label = bytes_of(NULL, 0);
     copy.path = history_copy(h, command->path);
     copy.content = history_copy(h, command->content);
-    copy.parts = history_copy(h, command->parts);
+    copy.txn_body = history_copy(h, command->txn_body);
     copy.owner = history_copy(h, command->owner);
     copy.guard.path = copy_given(h, command->guard.path);
     for (int right = 0; right < LEASE_RIGHTS; right++) {

@@ -175,9 +175,9 @@ struct model_usage model_usage(const struct model *m, const struct model_quota *
 /* Encode the results of a transaction, so that they can be compared: first how it ended, then
  * the result of each operation. */
 enum { MODEL_RESULT_MAX = 1 + 1 + 10 * 8 + 1 + 4 }; /* Without the content. */
-void model_results_begin(struct writer *w, bool succeeded, enum lease_part refused,
+void model_results_begin(struct writer *w, bool succeeded, enum lease_section refused,
                          uint32_t place, uint32_t count);
-void model_result_encode(struct writer *w, const struct lease_part_result *result);
+void model_result_encode(struct writer *w, const struct lease_op_result *result);
 
 /* -------------------------------------------------------- inside the model */
 

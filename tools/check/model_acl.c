@@ -232,9 +232,9 @@ static bool has_right(const struct model *m, const struct lease_command *c)
     case LEASE_CMD_CLOCK:
     case LEASE_CMD_GROUP:
     case LEASE_CMD_BIND:
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
+    case LEASE_CMD_TWOPHASE_STEP:
         break;
     }
     return true;

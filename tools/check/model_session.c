@@ -234,9 +234,9 @@ static enum lease_rc execute(struct model_step *step, struct model_session *s,
     case LEASE_CMD_CLOCK:
     case LEASE_CMD_GROUP:
     case LEASE_CMD_BIND:
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
+    case LEASE_CMD_TWOPHASE_STEP:
         return execute_from_master(step);
     case LEASE_CMD_GET: /* Only a part of a transaction. */
     case LEASE_CMD_CONFIGURE:

@@ -69,7 +69,7 @@ static bool is_met(const struct model *m, const struct lease_condition *c, uint6
 
 /* ------------------------------------------------------------------- results */
 
-void model_results_begin(struct writer *w, bool succeeded, enum lease_part refused,
+void model_results_begin(struct writer *w, bool succeeded, enum lease_section refused,
                          uint32_t place, uint32_t count)
 {
     write_u8(w, succeeded);
@@ -78,7 +78,7 @@ void model_results_begin(struct writer *w, bool succeeded, enum lease_part refus
     write_u8(w, (uint8_t)count);
 }
 
-void model_result_encode(struct writer *w, const struct lease_part_result *result)
+void model_result_encode(struct writer *w, const struct lease_op_result *result)
 {
     const struct lease_stat *stat = &result->stat;
     write_u8(w, result->created);
@@ -108,7 +108,7 @@ struct parts {
 
 static void read_parts(const struct lease_command *txn, struct parts *ret_parts)
 {
-    struct lease_parts parts = lease_parts_of(txn);
+    struct lease_txn_reader parts = lease_txn_reader_of(txn);
     *ret_parts = (struct parts){
         .conditions_count = parts.conditions, .then = parts.then, .otherwise = parts.otherwise};
     for (uint32_t i = 0; i < parts.conditions; i++) {
@@ -120,7 +120,7 @@ static void read_parts(const struct lease_command *txn, struct parts *ret_parts)
 }
 
 static enum lease_rc refuse(struct model *m, enum lease_rc rc, bool succeeded,
-                            enum lease_part part, uint32_t place, struct model_outcome *outcome)
+                            enum lease_section part, uint32_t place, struct model_outcome *outcome)
 {
     uint8_t room[4];
     struct writer w = writer_over(room, sizeof room);
@@ -202,7 +202,7 @@ static void free_saved(const struct saved *saved)
 }
 
 static enum lease_rc get(const struct model *m, const struct lease_command *c,
-                         struct lease_part_result *result)
+                         struct lease_op_result *result)
 {
     const struct model_node *node = model_find(m, c->path);
     if (c->if_instance != LEASE_ANY && (node == NULL || model_is_other(node, c->if_instance))) {
@@ -215,7 +215,7 @@ static enum lease_rc get(const struct model *m, const struct lease_command *c,
     return LEASE_OK;
 }
 
-static enum lease_rc execute(struct model_step *step, struct lease_part_result *result)
+static enum lease_rc execute(struct model_step *step, struct lease_op_result *result)
 {
     const struct model *m = step->m;
     const struct lease_command *c = step->command;
@@ -264,7 +264,7 @@ static enum lease_rc execute_all(const struct model_step *txn,
     }
     step.in_txn = true;
     for (uint32_t i = 0; i < count && rc == LEASE_OK; i++) {
-        struct lease_part_result result = {.created = false};
+        struct lease_op_result result = {.created = false};
         step.command = &operations[i];
         rc = held[i] ? execute(&step, &result) : LEASE_NOT_HELD;
         bytes_read += result.content.size;
@@ -315,7 +315,7 @@ static enum lease_rc check_rights(const struct model_step *step, const struct pa
     struct model *m = step->m;
     for (uint32_t i = 0; i < parts->conditions_count; i++) {
         if (!may_test(m, &parts->conditions[i], step->command->principal)) {
-            return refuse(m, LEASE_DENIED, /* succeeded= */ false, LEASE_PART_IF, i, outcome);
+            return refuse(m, LEASE_DENIED, /* succeeded= */ false, LEASE_SECTION_IF, i, outcome);
         }
     }
     for (uint32_t i = 0; i < parts->then + parts->otherwise; i++) {
@@ -323,7 +323,7 @@ static enum lease_rc check_rights(const struct model_step *step, const struct pa
         const uint32_t place = then ? i : i - parts->then;
         if (!may_operate(m, &parts->operations[then ? 0 : parts->then], place)) {
             return refuse(m, LEASE_DENIED, /* succeeded= */ false,
-                          then ? LEASE_PART_THEN : LEASE_PART_ELSE, place, outcome);
+                          then ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, place, outcome);
         }
     }
     return LEASE_OK;
@@ -346,13 +346,14 @@ enum lease_rc model_txn(struct model_step *step, struct model_outcome *outcome)
     const uint32_t count = succeeded ? parts.then : parts.otherwise;
     struct writer w = writer_over(alloc_zeroed(RESULTS_MAX, 1), RESULTS_MAX);
     uint32_t place = 0;
-    model_results_begin(&w, succeeded, LEASE_PART_NONE, /* place= */ 0, count);
+    model_results_begin(&w, succeeded, LEASE_SECTION_NONE, /* place= */ 0, count);
     rc = execute_all(step, &parts.operations[succeeded ? 0 : parts.then], count, &w, &place);
     if (rc == LEASE_OK) {
         assert(!w.failed);
         outcome->results = history_copy(&m->kept, bytes_of(w.data, w.size));
     } else {
-        refuse(m, rc, succeeded, succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE, place, outcome);
+        refuse(m, rc, succeeded, succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, place,
+               outcome);
     }
     free(w.data);
     return rc;

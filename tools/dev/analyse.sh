@@ -55,13 +55,13 @@ scripts() {
 
 # Each source that starts a thread, and the process tests that keep that thread busy.
 declare -A THREAD_TESTS=(
-    [libclient/driver/client.c]='span job lockbench'
+    [libclient/driver/client.c]='twophase job lockbench'
     [libclient/shared/address/resolve.c]='host_names'
     [lockd/os/certificates.c]='tls'
     [lockd/os/last_backup.c]='backups'
     [lockd/audit/writer.c]='audit'
     [lockd/os/handshake_thread.c]='tls'
-    [lockd/clients/thread.c]='identity limits hostile_watch http span_links'
+    [lockd/clients/thread.c]='identity limits hostile_watch http twophase_links'
     [lockd/store/writer.c]='backup_levels'
     [tools/lockctl/commands/top/feed.c]='top'
 )
@@ -93,7 +93,7 @@ threads() {
     mapfile -t targets < <(ninja -C "$folder" -t targets all |
         sed -nE 's|^(libclient/python/lockd/[^:]*\.(py\|so)):.*|\1|p')
     ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check,dump} libclient/watch \
-        tests/process/{lockd-{previous,next,before-spans},fairness/noisy,properties/callers} \
+        tests/process/{lockd-{previous,next,before-twophase},fairness/noisy,properties/callers} \
         "${units[@]}" "${targets[@]}" || return 1
 
     # A test may discard the output and the exit status of a process, so reports go to files.

@@ -68,8 +68,8 @@ SAMPLE = {
     "client_lease_from_receipt", "event_repeated", "resumed_from_newest", "retry_renumbered",
     "sure_when_lost",
     # Groups
-    "group_no_forwarder", "group_tokens_fall", "group_watch_no_gap", "span_read_not_parked",
-    "span_reserved_written",
+    "group_no_forwarder", "group_tokens_fall", "group_watch_no_gap", "twophase_read_not_parked",
+    "twophase_reserved_written",
 }
 
 

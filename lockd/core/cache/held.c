@@ -252,7 +252,7 @@ static bool admit_due_command(struct service *s, const struct lease_command *com
  * grants.c. */
 static bool concerns_caches(const struct service *s, const struct lease_command *command)
 {
-    return s->caches->active && command->type != LEASE_CMD_SPAN_STEP &&
+    return s->caches->active && command->type != LEASE_CMD_TWOPHASE_STEP &&
            (command->type != LEASE_CMD_GROUP || order_concerns_caches(command->content));
 }
 

@@ -169,20 +169,20 @@ static bool is_guard_unsettled(const struct service *s, const struct lease_guard
 /* The same for all that the command names. */
 static bool is_command_unsettled(const struct service *s, const struct lease_command *command)
 {
-    if (!lease_command_has_parts(command)) {
+    if (!lease_command_is_txn(command)) {
         return is_unsettled(s, command->path) || is_guard_unsettled(s, &command->guard);
     }
-    struct lease_parts parts = lease_parts_of(command);
+    struct lease_txn_reader body = lease_txn_reader_of(command);
     bool unsettled = false;
-    for (uint32_t i = 0; i < parts.conditions && !unsettled; i++) {
+    for (uint32_t i = 0; i < body.conditions && !unsettled; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
         unsettled = condition.test == LEASE_IF_HELD ? is_guard_unsettled(s, &condition.guard)
                                                     : is_unsettled(s, condition.path);
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise && !unsettled; i++) {
+    for (uint32_t i = 0; i < body.then + body.otherwise && !unsettled; i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
         unsettled = is_unsettled(s, operation.path) || is_guard_unsettled(s, &operation.guard);
     }
     return unsettled;

@@ -31,7 +31,7 @@ bool cells_has(const struct service *s, uint64_t cell)
 
 void cells_send_encoded(struct service *s, uint64_t cell, struct bytes message)
 {
-    struct spans *all = s->spans;
+    struct twophase *all = s->twophase;
     if (cell == s->cell_id || !cells_has(s, cell)) {
         return;
     }
@@ -40,10 +40,10 @@ void cells_send_encoded(struct service *s, uint64_t cell, struct bytes message)
     all->relays[all->relays_count++] = (struct service_relay){.cell = cell, .message = message};
 }
 
-void cells_send(struct service *s, struct span_message message)
+void cells_send(struct service *s, struct twophase_message message)
 {
     message.from = s->cell_id;
-    cells_send_encoded(s, message.to, span_keep(s, &message));
+    cells_send_encoded(s, message.to, twophase_encode_kept(s, &message));
 }
 
 /* ------------------------------------------------------------------ answers */
@@ -55,7 +55,7 @@ static struct other_cell *other_cell(struct service *s, uint64_t id)
     if (known == NULL) {
         return NULL;
     }
-    struct other_cell *cell = &s->spans->cells[known - lease_group_map(s->state)->cells];
+    struct other_cell *cell = &s->twophase->cells[known - lease_group_map(s->state)->cells];
     if (cell->id != id) {
         *cell = (struct other_cell){.id = id};
     }
@@ -68,7 +68,7 @@ bool cells_try(struct service *s, uint64_t cell)
     if (other != NULL && !other->answers && s->now_ms >= other->ping_ms) {
         other->ping_ms = s->now_ms + PING_MS;
         other->pings++;
-        cells_send(s, (struct span_message){.step = SPAN_PING, .to = cell});
+        cells_send(s, (struct twophase_message){.step = TWOPHASE_PING, .to = cell});
     }
     return other != NULL && other->answers;
 }
@@ -94,8 +94,8 @@ void cells_failed(struct service *s, uint64_t cell, bool refuses, const char *wh
     memcpy(other->why, why, size);
     other->why[size] = '\0';
     /* The names may have moved on since. */
-    for (uint32_t i = 0; i < SPAN_HINTS; i++) {
-        struct name_hint *hint = &s->spans->hints[i];
+    for (uint32_t i = 0; i < TWOPHASE_HINTS; i++) {
+        struct name_hint *hint = &s->twophase->hints[i];
         hint->cell = hint->cell == cell ? 0 : hint->cell;
     }
 }
@@ -112,8 +112,8 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
         return;
     }
     /* An older refusal may have been repaired, which the PING under way will show. */
-    const bool refuses = other->refuses && s->now_ms - other->failed_ms < SPAN_VOTE_MS;
-    const size_t size = SPAN_WHY_MAX + GROUP_NAME_MAX + 128;
+    const bool refuses = other->refuses && s->now_ms - other->failed_ms < TWOPHASE_VOTE_MS;
+    const size_t size = TWOPHASE_WHY_MAX + GROUP_NAME_MAX + 128;
     struct writer w = writer_over(keep_bytes(s, size), size);
     const struct bytes name = cell_in_map(s, cell)->name;
     write_text(&w, "the transaction needs the cell ");
@@ -141,7 +141,8 @@ static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ti
     if (ticket.number != 0 && cell == s->cell_id) {
         participant_take(s, ticket);
     } else if (ticket.number != 0) {
-        cells_send(s, (struct span_message){.step = SPAN_TAKE, .to = cell, .ticket = ticket});
+        cells_send(
+            s, (struct twophase_message){.step = TWOPHASE_TAKE, .to = cell, .ticket = ticket});
     }
 }
 
@@ -150,9 +151,9 @@ static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ti
 static struct name_hint *hint_for(struct service *s, uint64_t hash)
 {
     struct name_hint *set =
-        &s->spans->hints[hash % (SPAN_HINTS / SPAN_HINT_WAYS) * SPAN_HINT_WAYS];
+        &s->twophase->hints[hash % (TWOPHASE_HINTS / TWOPHASE_HINT_WAYS) * TWOPHASE_HINT_WAYS];
     struct name_hint *oldest = set;
-    for (uint32_t i = 0; i < SPAN_HINT_WAYS; i++) {
+    for (uint32_t i = 0; i < TWOPHASE_HINT_WAYS; i++) {
         if (set[i].name_hash == hash) {
             return &set[i];
         }
@@ -175,7 +176,7 @@ uint64_t cells_locate(struct service *s, struct bytes top)
                : place.cell;
 }
 
-void cells_follow(struct service *s, const struct span_vote *vote)
+void cells_follow(struct service *s, const struct twophase_vote *vote)
 {
     const uint64_t hash = group_hash(vote->top);
     *hint_for(s, hash) =

@@ -19,7 +19,7 @@
 /* The log refuses names that every cell has beside others, so these need no span. */
 static bool has_several_tops(const struct lease_command *txn)
 {
-    struct span_name names[SPAN_NAMES_MAX];
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(txn, names);
     bool several = false;
     for (uint32_t i = 0; i < count; i++) {
@@ -33,13 +33,15 @@ static bool has_several_tops(const struct lease_command *txn)
 }
 
 /* The top-level name that this cell must serve.  False: the request's `home` is not valid. */
-static bool find_home(const struct service *s, const struct service_txn *txn,
-                      struct bytes *ret_top)
+static bool find_coordinating_name(const struct service *s, const struct service_txn *txn,
+                                   struct bytes *ret_top)
 {
     const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
     const bool has_first = txn->then_count + txn->otherwise_count > 0;
     struct bytes path;
-    if (!name_path(s, txn->home.size > 0 || !has_first ? txn->home : first->name,
+    if (!name_path(s,
+                   txn->coordinating_name.size > 0 || !has_first ? txn->coordinating_name
+                                                                 : first->name,
                    /* prefix= */ true, &path)) {
         return false;
     }
@@ -78,25 +80,26 @@ static uint32_t voter_of(void *context, struct bytes top)
 
 /* The share is written to `room`. */
 static struct bytes share_for(struct service *s, const struct lease_command *txn,
-                              const struct span_layout *layout, uint32_t voter,
-                              struct owned *room)
+                              const struct twophase_layout *layout, uint32_t voter,
+                              struct owned_buffer *room)
 {
-    struct writer w = owned_begin(s, room, txn->parts.size + LEASE_TXN_MAX);
-    span_share_encode(txn, layout, voter, &w);
+    struct writer w = owned_begin(s, room, txn->txn_body.size + LEASE_TXN_MAX);
+    twophase_share_encode(txn, layout, voter, &w);
     assert(!w.failed);
     return bytes_of(w.data, w.size);
 }
 
 /* What a participant learns about the client. */
-static struct span_message prepare_for(const struct service *s,
-                                       const struct service_request *request,
-                                       const struct home_span *span, uint64_t cell)
+static struct twophase_message prepare_for(const struct service *s,
+                                           const struct service_request *request,
+                                           const struct coordinated_txn *coordinated,
+                                           uint64_t cell)
 {
-    struct span_message m = {.step = SPAN_PREPARE,
-                             .from = s->cell_id,
-                             .to = cell,
-                             .id = span->id,
-                             .rank = span->rank};
+    struct twophase_message m = {.step = TWOPHASE_PREPARE,
+                                 .from = s->cell_id,
+                                 .to = cell,
+                                 .id = coordinated->id,
+                                 .rank = coordinated->rank};
     /* The local socket gives root's rights only in its own cell. */
     if (!group_is_word(request->principal, LEASE_ROOT)) {
         m.principal = request->principal;
@@ -117,17 +120,18 @@ static struct span_message prepare_for(const struct service *s,
 
 /* False: a share is too large. */
 static bool encode_prepares(struct service *s, const struct service_request *request,
-                            const struct lease_command *txn, struct home_span *span)
+                            const struct lease_command *txn,
+                            struct coordinated_txn *coordinated)
 {
-    struct owned room = {.data = NULL};
+    struct owned_buffer room = {.data = NULL};
     bool fits = true;
-    for (uint32_t i = 1; i < span->count && fits; i++) {
-        struct voter *voter = &span->voters[i];
-        struct span_message m = prepare_for(s, request, span, voter->cell);
-        m.data = share_for(s, txn, &span->layout, i, &room);
-        fits = m.data.size <= SPAN_SHARE_MAX;
-        struct writer w = owned_begin(s, &voter->prepare, span_message_size(&m));
-        span_message_encode(&m, &w);
+    for (uint32_t i = 1; i < coordinated->count && fits; i++) {
+        struct voter *voter = &coordinated->voters[i];
+        struct twophase_message m = prepare_for(s, request, coordinated, voter->cell);
+        m.data = share_for(s, txn, &coordinated->layout, i, &room);
+        fits = m.data.size <= TWOPHASE_SHARE_MAX;
+        struct writer w = owned_begin(s, &voter->prepare, twophase_message_size(&m));
+        twophase_message_encode(&m, &w);
         voter->prepare.size = w.size;
     }
     owned_free(s, &room);
@@ -137,36 +141,38 @@ static bool encode_prepares(struct service *s, const struct service_request *req
 /* ----------------------------------------------------------------- requests */
 
 /* Asks all cells that aren't known to answer, and returns the first; 0: there is none. */
-static uint64_t find_silent(struct service *s, const struct home_span *span)
+static uint64_t find_silent(struct service *s, const struct coordinated_txn *coordinated)
 {
     uint64_t silent = 0;
-    for (uint32_t i = span->count - 1; i > 0; i--) {
-        silent = cells_try(s, span->voters[i].cell) ? silent : span->voters[i].cell;
+    for (uint32_t i = coordinated->count - 1; i > 0; i--) {
+        silent =
+            cells_try(s, coordinated->voters[i].cell) ? silent : coordinated->voters[i].cell;
     }
     return silent;
 }
 
-static void open_home_span(struct service *s, const struct service_request *request,
-                           const struct lease_command *txn, struct lease_command *command,
-                           struct home_span *span)
+static void queue_start(struct service *s, const struct service_request *request,
+                        const struct lease_command *txn, struct lease_command *command,
+                        struct coordinated_txn *coordinated)
 {
-    span->rank = precedence_rank(s, precedence_key(s, request->client, command));
-    command->subject_request = find_silent(s, span);
-    if (command->parts.size > SPAN_SHARE_MAX || !encode_prepares(s, request, txn, span)) {
+    coordinated->rank = precedence_rank(s, precedence_key(s, request->client, command));
+    command->subject_request = find_silent(s, coordinated);
+    if (command->txn_body.size > TWOPHASE_SHARE_MAX ||
+        !encode_prepares(s, request, txn, coordinated)) {
         command->token = LEASE_TOO_LARGE;
     } else if (command->subject_request != 0 ||
-               !precedence_admits_command(s, span->rank, command)) {
+               !precedence_admits_command(s, coordinated->rank, command)) {
         command->token = LEASE_PAUSED;
     }
     if (command->token != LEASE_OK) {
-        command->parts = lease_no_parts();
+        command->txn_body = lease_empty_txn_body();
     }
     const enum queued queued = commands_queue(s, request, command);
     if (queued == QUEUE_REFUSED || command->token != LEASE_OK) {
-        home_remove(s, span);
+        coordinator_remove(s, coordinated);
     } else if (queued == QUEUE_JOINED && lease_reserved_against(s->state, command) == 0) {
         /* All cells prepare at the same time, unless the home's share waits or will fail. */
-        home_prepare(s, span);
+        coordinator_prepare(s, coordinated);
     }
 }
 
@@ -174,48 +180,49 @@ static void divide(struct service *s, const struct service_request *request,
                    const struct lease_command *txn, struct lease_command *command)
 {
     struct division d = {.s = s, .cells = {s->cell_id}, .count = 1};
-    struct span_layout layout;
-    span_layout_make(txn, voter_of, &d, &layout);
+    struct twophase_layout layout;
+    twophase_layout_make(txn, voter_of, &d, &layout);
     if (d.count == 1) {
         commands_queue(s, request, command);
         return;
     }
-    const struct span_id id = {
-        .home = s->cell_id, .epoch = s->epoch, .number = ++s->spans->numbers};
-    struct home_span *span = home_add(s, id, d.count);
-    span->layout = layout;
+    const struct twophase_id id = {
+        .coordinator = s->cell_id, .epoch = s->epoch, .number = ++s->twophase->numbers};
+    struct coordinated_txn *coordinated = coordinator_add(s, id, d.count);
+    coordinated->layout = layout;
     for (uint32_t i = 0; i < d.count; i++) {
-        span->voters[i].cell = d.cells[i];
+        coordinated->voters[i].cell = d.cells[i];
     }
-    struct writer w = owned_begin(s, &span->outline, txn->parts.size + LEASE_TXN_MAX);
-    span_outline_encode(txn, &w);
-    span->outline.size = w.size;
+    struct writer w = owned_begin(s, &coordinated->outline, txn->txn_body.size + LEASE_TXN_MAX);
+    twophase_outline_encode(txn, &w);
+    coordinated->outline.size = w.size;
 
-    struct owned room = {.data = NULL};
+    struct owned_buffer room = {.data = NULL};
     command->subject = id.number;
-    command->content = owned_bytes(span->outline);
-    command->parts = share_for(s, txn, &layout, 0, &room);
-    open_home_span(s, request, txn, command, span);
+    command->content = owned_bytes(coordinated->outline);
+    command->txn_body = share_for(s, txn, &layout, 0, &room);
+    queue_start(s, request, txn, command, coordinated);
     owned_free(s, &room);
 }
 
-bool spans_request(struct service *s, const struct service_request *request,
-                   const struct lease_command *txn)
+bool twophase_request(struct service *s, const struct service_request *request,
+                      const struct lease_command *txn)
 {
     if (!has_several_tops(txn)) {
         return false;
     }
     struct lease_command command = *txn;
-    command.type = LEASE_CMD_SPAN;
+    command.type = LEASE_CMD_TWOPHASE_START;
     command.subject = 0;
     command.subject_request = 0;
     command.token = LEASE_OK;
     command.content = bytes_of(NULL, 0);
-    const enum service_outcome shortage = span_shortage(s, txn);
-    if (s->level < PAXOS_LEVEL_SPANS) {
+    const enum service_outcome shortage = twophase_shortage(s, txn);
+    if (s->level < PAXOS_LEVEL_TWOPHASE) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
-    } else if (!find_home(s, request->txn, &command.path)) {
-        reply_to(s, request, SERVICE_BAD_NAME)->refused_path = keep_copy(s, request->txn->home);
+    } else if (!find_coordinating_name(s, request->txn, &command.path)) {
+        reply_to(s, request, SERVICE_BAD_NAME)->refused_path =
+            keep_copy(s, request->txn->coordinating_name);
     } else if (!group_serves(s, command.path)) {
         commands_queue(s, request, &command); /* The log sends the client on. */
     } else if (shortage != SERVICE_DONE) {

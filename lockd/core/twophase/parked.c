@@ -19,8 +19,8 @@ enum {
 };
 
 struct parked_read {
-    struct list at;
-    struct span_rank rank;
+    struct list link;
+    struct twophase_rank rank;
     uint64_t since_ms;
     struct pending_read read;
     uint8_t names[];
@@ -34,8 +34,8 @@ static size_t parked_size(const struct pending_read *read)
 static void unpark(struct service *s, struct parked_read *p)
 {
     precedence_served(s, p->rank.key);
-    list_remove(&p->at);
-    s->spans->parked_count--;
+    list_remove(&p->link);
+    s->twophase->parked_count--;
     table_free(s, p, parked_size(&p->read), 1);
 }
 
@@ -49,7 +49,7 @@ static uint64_t awaited(const struct service *s, const struct pending_read *read
                             (read->op != OP_LOCK_LIST || read->named);
     /* A span can't change the root itself, only its children. */
     const bool is_safe = path.size == 0 && read->op != OP_NODE_LIST && read->op != OP_NODE_STAT;
-    return names_node && !is_safe ? lease_reserved(s->state, path, SPAN_READS) : 0;
+    return names_node && !is_safe ? lease_reserved(s->state, path, TWOPHASE_READS) : 0;
 }
 
 static void refuse_read(struct service *s, const struct pending_read *read)
@@ -60,7 +60,7 @@ static void refuse_read(struct service *s, const struct pending_read *read)
 
 bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names)
 {
-    struct spans *all = s->spans;
+    struct twophase *all = s->twophase;
     if (awaited(s, read, names) == 0) {
         return false;
     }
@@ -76,7 +76,7 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
                               .since_ms = s->now_ms,
                               .read = *read};
     memcpy(p->names, names, (size_t)read->path_size + read->after_size);
-    list_push_back(&all->parked, &p->at);
+    list_push_back(&all->parked, &p->link);
     if (all->parked_count++ == 0) {
         all->parked_wake_ms = s->now_ms + RANKED_MS;
     }
@@ -87,26 +87,26 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
 static void keep_waiting(struct service *s, struct parked_read *p, uint64_t reservation)
 {
     const uint64_t waited_ms = s->now_ms - p->since_ms;
-    if (waited_ms >= SPAN_READ_MS) {
+    if (waited_ms >= TWOPHASE_READ_MS) {
         refuse_read(s, &p->read);
         unpark(s, p);
-    } else if (waited_ms >= RANKED_MS && reservation > s->spans->old_number) {
-        const struct span_name name = {.path = bytes_of(p->names, p->read.path_size),
-                                       .use = SPAN_READS};
+    } else if (waited_ms >= RANKED_MS && reservation > s->twophase->old_number) {
+        const struct twophase_name name = {.path = bytes_of(p->names, p->read.path_size),
+                                           .use = TWOPHASE_READS};
         precedence_admits(s, p->rank, &name, 1);
     }
 }
 
 bool parked_answer(struct service *s)
 {
-    struct spans *all = s->spans;
+    struct twophase *all = s->twophase;
     if (all->parked_count == 0 || !(all->parked_due || s->now_ms >= all->parked_wake_ms)) {
         return true;
     }
     all->parked_wake_ms = s->now_ms + RANKED_MS;
     for (struct list *at = all->parked.next, *next; at != &all->parked; at = next) {
         next = at->next;
-        struct parked_read *p = LIST_ELEMENT(at, struct parked_read, at);
+        struct parked_read *p = LIST_ELEMENT(at, struct parked_read, link);
         const uint64_t reservation = awaited(s, &p->read, p->names);
         if (reservation != 0) {
             keep_waiting(s, p, reservation);
@@ -124,18 +124,18 @@ bool parked_answer(struct service *s)
 
 void parked_mark_principals(struct service *s)
 {
-    const struct list *parked = &s->spans->parked;
+    const struct list *parked = &s->twophase->parked;
     for (const struct list *at = parked->next; at != parked; at = at->next) {
-        access_mark(s, LIST_ELEMENT(at, const struct parked_read, at)->read.principal);
+        access_mark(s, LIST_ELEMENT(at, const struct parked_read, link)->read.principal);
     }
 }
 
 void parked_forget(struct service *s)
 {
-    struct list *parked = &s->spans->parked;
+    struct list *parked = &s->twophase->parked;
     for (struct list *at = parked->next, *next; at != parked; at = next) {
         next = at->next;
-        struct parked_read *p = LIST_ELEMENT(at, struct parked_read, at);
+        struct parked_read *p = LIST_ELEMENT(at, struct parked_read, link);
         if (has_disconnected(s, p->read.client)) {
             unpark(s, p);
         }
@@ -144,9 +144,9 @@ void parked_forget(struct service *s)
 
 void parked_lost(struct service *s)
 {
-    struct list *parked = &s->spans->parked;
+    struct list *parked = &s->twophase->parked;
     while (!list_empty(parked)) {
-        struct parked_read *p = LIST_ELEMENT(parked->next, struct parked_read, at);
+        struct parked_read *p = LIST_ELEMENT(parked->next, struct parked_read, link);
         reply_add(s, p->read.client, p->read.tag, p->read.op, SERVICE_NOT_MASTER);
         unpark(s, p);
     }

@@ -13,39 +13,40 @@
 
 #include "paxos/base/pure.h"
 
-static void send_vote(struct service *s, const struct span_message *prepare,
-                      const struct span_vote *vote, uint64_t reservation)
+static void send_vote(struct service *s, const struct twophase_message *prepare,
+                      const struct twophase_vote *vote, uint64_t reservation)
 {
-    const size_t size = span_vote_size(vote);
+    const size_t size = twophase_vote_size(vote);
     struct writer w = writer_over(keep_bytes(s, size), size);
-    span_vote_encode(vote, &w);
-    cells_send(s, (struct span_message){.step = SPAN_VOTE,
-                                        .to = prepare->from,
-                                        .id = prepare->id,
-                                        .reservation = reservation,
-                                        .data = bytes_of(w.data, w.size)});
+    twophase_vote_encode(vote, &w);
+    cells_send(s, (struct twophase_message){.step = TWOPHASE_VOTE,
+                                            .to = prepare->from,
+                                            .id = prepare->id,
+                                            .reservation = reservation,
+                                            .data = bytes_of(w.data, w.size)});
 }
 
-void participant_prepare(struct service *s, const struct span_message *m)
+void participant_prepare(struct service *s, const struct twophase_message *m)
 {
-    struct span_message head = *m;
+    struct twophase_message head = *m;
     head.data = bytes_of(NULL, 0);
     const struct lease_command reserve = {.type = LEASE_CMD_RESERVE,
                                           .principal = m->principal,
-                                          .parts = m->data,
-                                          .content = span_keep(s, &head),
+                                          .txn_body = m->data,
+                                          .content = twophase_encode_kept(s, &head),
                                           .if_generation = LEASE_ANY,
                                           .if_instance = LEASE_ANY};
-    if (m->data.size > SPAN_SHARE_MAX || !lease_parts_valid(&reserve) ||
-        !lease_share_is_placed(&reserve) || m->from != m->id.home) {
+    if (m->data.size > TWOPHASE_SHARE_MAX || !lease_txn_body_valid(&reserve) ||
+        !lease_share_is_placed(&reserve) || m->from != m->id.coordinator) {
         return;
     }
-    struct span_vote refusal = {.rc = LEASE_PAUSED,
-                                .outcome = (uint8_t)span_shortage(s, &reserve),
-                                .pause = LEASE_PAUSE_UNDECIDED};
+    struct twophase_vote refusal = {.rc = LEASE_PAUSED,
+                                    .outcome = (uint8_t)twophase_shortage(s, &reserve),
+                                    .pause = LEASE_PAUSE_UNDECIDED};
     if (refusal.outcome == SERVICE_DONE && !s->closing) {
         /* Each span is a queue of its own, so that none waits for the caches of another. */
-        const uint64_t order = table_hash_pair(s, m->id.home ^ m->id.epoch, m->id.number) | 1;
+        const uint64_t order =
+            table_hash_pair(s, m->id.coordinator ^ m->id.epoch, m->id.number) | 1;
         if (!precedence_admits_command(s, m->rank, &reserve)) {
             refusal.pause = LEASE_PAUSE_OUTRANKED;
         } else if (commands_queue_own(s, &reserve, order)) {
@@ -58,15 +59,15 @@ void participant_prepare(struct service *s, const struct span_message *m)
 void participant_vote(struct service *s, const struct lease_command *command,
                       const struct lease_result *result)
 {
-    struct span_message prepare;
-    struct span_vote vote;
-    if (!span_message_decode(command->content, &prepare) ||
-        !span_vote_decode(result->results, &vote)) {
+    struct twophase_message prepare;
+    struct twophase_vote vote;
+    if (!twophase_message_decode(command->content, &prepare) ||
+        !twophase_vote_decode(result->results, &vote)) {
         return; /* The PREPARE was repeated. */
     }
     if (vote.rc == LEASE_PAUSED) {
         const struct lease_placement place = lease_group_refusal(s->state, command);
-        vote.pause = (uint8_t)span_pause_of(s, &place);
+        vote.pause = (uint8_t)twophase_pause_of(s, &place);
     }
     send_vote(s, &prepare, &vote, result->token);
 }
@@ -78,34 +79,35 @@ void participant_take(struct service *s, struct group_ticket ticket)
     group_order_encode(
         &(struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = ticket}, &w);
     assert(!w.failed);
-    span_queue(s, (struct lease_command){.type = LEASE_CMD_GROUP,
-                                         .subject = s->cell_id,
-                                         .content = bytes_of(room, w.size)});
+    twophase_queue(s, (struct lease_command){.type = LEASE_CMD_GROUP,
+                                             .subject = s->cell_id,
+                                             .content = bytes_of(room, w.size)});
 }
 
 /* The home is found by its name, because a restored cell has another id.  A home leaves the map
  * only without decisions, or if an operator has given it up as lost. */
-static void ask_home(struct service *s, const struct lease_reservation *r)
+static void ask_coordinator(struct service *s, const struct lease_reservation *r)
 {
-    const struct group_cell *home = group_cell_by_name(lease_group_map(s->state), r->home);
-    struct span_message m = {.step = SPAN_ABORT, .id = r->id, .reservation = r->number};
-    if (home == NULL) {
-        span_queue_step(s, &m);
+    const struct group_cell *coordinator =
+        group_cell_by_name(lease_group_map(s->state), r->coordinator);
+    struct twophase_message m = {.step = TWOPHASE_ABORT, .id = r->id, .reservation = r->number};
+    if (coordinator == NULL) {
+        twophase_queue_step(s, &m);
     } else {
-        m.step = SPAN_ASK;
-        m.to = home->id;
+        m.step = TWOPHASE_ASK;
+        m.to = coordinator->id;
         cells_send(s, m);
     }
 }
 
 void participant_tick(struct service *s)
 {
-    struct spans *all = s->spans;
+    struct twophase *all = s->twophase;
     struct lease_reservation r = {.number = 0};
     all->old_number = all->seen_number;
     while (lease_reservation_next(s->state, r.number, &r)) {
-        if (!r.at_home && r.number <= all->old_number) {
-            ask_home(s, &r);
+        if (!r.is_coordinator && r.number <= all->old_number) {
+            ask_coordinator(s, &r);
         }
         all->seen_number = r.number;
     }

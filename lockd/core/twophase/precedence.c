@@ -15,69 +15,72 @@
 #include "paxos/base/pure.h"
 
 enum {
-    RANKED_REFUSALS = 4,     /* In a row, after which a request has a rank. */
-    STREAK_MS = 1000,        /* After this time without a refusal, counting begins anew. */
-    STREAK_PLACES = 8,       /* In the table, of which a streak may take one. */
-    FAVOUR_MS = 100,         /* How long names are kept free after the last attempt. */
-    RETRY_CONFLICT_MS = 2,   /* The first backoff, and that of a request with precedence. */
-    RETRY_OUTRANKED_MS = 16, /* The backoff doubles up to this. */
+    RANKED_REFUSALS = 4,      /* In a row, after which a request has a rank. */
+    COUNTER_EXPIRY_MS = 1000, /* After this time without a refusal, counting begins anew. */
+    COUNTER_PROBES = 8,       /* In the table, of which a streak may take one. */
+    PRIORITY_MS = 100,        /* How long names are kept free after the last attempt. */
+    RETRY_CONFLICT_MS = 2,    /* The first backoff, and that of a request with precedence. */
+    RETRY_OUTRANKED_MS = 16,  /* The backoff doubles up to this. */
 };
 
 uint64_t precedence_key(const struct service *s, uint64_t client,
                         const struct lease_command *command)
 {
     const struct bytes what =
-        lease_command_has_parts(command) ? lease_whole_parts(command) : command->path;
+        lease_command_is_txn(command) ? lease_full_txn_body(command) : command->path;
     return table_hash_pair(s, client, table_hash_path(s, what));
 }
 
 /* ------------------------------------------------------------------ streaks */
 
-static bool goes_on(const struct service *s, const struct streak *streak)
+static bool is_active(const struct service *s, const struct refusal_counter *counter)
 {
-    return streak->count > 0 && s->now_ms - streak->last_ms < STREAK_MS;
+    return counter->count > 0 && s->now_ms - counter->last_ms < COUNTER_EXPIRY_MS;
 }
 
-static bool is_streak_of(const struct service *s, const struct streak *streak, uint64_t key)
+static bool is_counter_of(const struct service *s, const struct refusal_counter *counter,
+                          uint64_t key)
 {
-    return goes_on(s, streak) && streak->rank.key == key;
+    return is_active(s, counter) && counter->rank.key == key;
 }
 
 /* The streak of this key, or else the place for it: a free one, or that of the youngest streak.
  * With only one place, two requests could displace each other for ever, and get no rank. */
-static struct streak *place_of(const struct service *s, uint64_t key)
+static struct refusal_counter *counter_for(const struct service *s, uint64_t key)
 {
-    struct streak *place = &s->spans->streaks[key % SPAN_STREAKS];
-    for (uint32_t i = 0; i < STREAK_PLACES; i++) {
-        struct streak *streak = &s->spans->streaks[(key + i) % SPAN_STREAKS];
-        if (is_streak_of(s, streak, key)) {
-            return streak;
+    struct refusal_counter *slot =
+        &s->twophase->refusal_counters[key % TWOPHASE_REFUSAL_COUNTERS];
+    for (uint32_t i = 0; i < COUNTER_PROBES; i++) {
+        struct refusal_counter *counter =
+            &s->twophase->refusal_counters[(key + i) % TWOPHASE_REFUSAL_COUNTERS];
+        if (is_counter_of(s, counter, key)) {
+            return counter;
         }
-        if (goes_on(s, place) &&
-            (!goes_on(s, streak) || streak->rank.since_ms > place->rank.since_ms)) {
-            place = streak;
+        if (is_active(s, slot) &&
+            (!is_active(s, counter) || counter->rank.since_ms > slot->rank.since_ms)) {
+            slot = counter;
         }
     }
-    return place;
+    return slot;
 }
 
-struct span_rank precedence_rank(const struct service *s, uint64_t key)
+struct twophase_rank precedence_rank(const struct service *s, uint64_t key)
 {
-    const struct streak *streak = place_of(s, key);
-    return is_streak_of(s, streak, key) && streak->count >= RANKED_REFUSALS
-               ? streak->rank
-               : (struct span_rank){.key = key};
+    const struct refusal_counter *counter = counter_for(s, key);
+    return is_counter_of(s, counter, key) && counter->count >= RANKED_REFUSALS
+               ? counter->rank
+               : (struct twophase_rank){.key = key};
 }
 
 void precedence_served(struct service *s, uint64_t key)
 {
-    struct spans *all = s->spans;
-    struct streak *streak = place_of(s, key);
-    if (streak->rank.key == key) {
-        streak->count = 0;
+    struct twophase *all = s->twophase;
+    struct refusal_counter *counter = counter_for(s, key);
+    if (counter->rank.key == key) {
+        counter->count = 0;
     }
-    if (all->favourite.rank.key == key) {
-        all->favourite.until_ms = 0;
+    if (all->priority.rank.key == key) {
+        all->priority.until_ms = 0;
     }
 }
 
@@ -90,32 +93,33 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
         precedence_served(s, key);
         return;
     }
-    struct streak *streak = place_of(s, key);
-    if (!is_streak_of(s, streak, key)) {
-        *streak = (struct streak){.rank = {.since_ms = s->wall_ms + 2, .key = key}};
+    struct refusal_counter *counter = counter_for(s, key);
+    if (!is_counter_of(s, counter, key)) {
+        *counter = (struct refusal_counter){.rank = {.since_ms = s->wall_ms + 2, .key = key}};
     }
-    streak->count += streak->count < RANKED_REFUSALS;
-    streak->last_ms = s->now_ms;
-    s->spans->streaks_until_ms = s->now_ms + STREAK_MS;
+    counter->count += counter->count < RANKED_REFUSALS;
+    counter->last_ms = s->now_ms;
+    s->twophase->refusal_counters_until_ms = s->now_ms + COUNTER_EXPIRY_MS;
     reply->retry_ms = pause == LEASE_PAUSE_OUTRANKED ? RETRY_OUTRANKED_MS
-                      : streak->count == RANKED_REFUSALS
+                      : counter->count == RANKED_REFUSALS
                           ? RETRY_CONFLICT_MS
-                          : (uint64_t)RETRY_CONFLICT_MS << (streak->count - 1);
+                          : (uint64_t)RETRY_CONFLICT_MS << (counter->count - 1);
 }
 
 /* ---------------------------------------------------------------- favourite */
 
-static bool outranks(struct span_rank a, struct span_rank b)
+static bool outranks(struct twophase_rank a, struct twophase_rank b)
 {
     return a.since_ms != 0 &&
            (a.since_ms != b.since_ms ? a.since_ms < b.since_ms : a.key < b.key);
 }
 
-static bool is_in_the_way(const struct favourite *favourite, const struct span_name *name)
+static bool is_in_the_way(const struct priority_request *priority,
+                          const struct twophase_name *name)
 {
-    const struct span_name *kept = (const void *)favourite->names.data;
-    for (uint32_t i = 0; i < favourite->count; i++) {
-        if ((name->use != SPAN_READS || kept[i].use != SPAN_READS) &&
+    const struct twophase_name *kept = (const void *)priority->names.data;
+    for (uint32_t i = 0; i < priority->count; i++) {
+        if ((name->use != TWOPHASE_READS || kept[i].use != TWOPHASE_READS) &&
             (lease_is_at_or_below(name->path, kept[i].path) ||
              lease_is_at_or_below(kept[i].path, name->path))) {
             return true;
@@ -124,48 +128,48 @@ static bool is_in_the_way(const struct favourite *favourite, const struct span_n
     return false;
 }
 
-static void favour(struct service *s, struct span_rank rank, const struct span_name *names,
-                   uint32_t count)
+static void give_priority(struct service *s, struct twophase_rank rank,
+                          const struct twophase_name *names, uint32_t count)
 {
-    struct favourite *favourite = &s->spans->favourite;
+    struct priority_request *priority = &s->twophase->priority;
     size_t size = count * sizeof *names;
     for (uint32_t i = 0; i < count; i++) {
         size += names[i].path.size;
     }
-    struct writer w = owned_begin(s, &favourite->names, size);
-    struct span_name *kept = (void *)write_reserve(&w, count * sizeof *names);
+    struct writer w = owned_begin(s, &priority->names, size);
+    struct twophase_name *kept = (void *)write_reserve(&w, count * sizeof *names);
     for (uint32_t i = 0; i < count; i++) {
         kept[i] = names[i];
         kept[i].path.data = w.data + w.size;
         write_raw(&w, names[i].path.data, names[i].path.size);
     }
-    favourite->rank = rank;
-    favourite->count = count;
-    favourite->until_ms = s->now_ms + FAVOUR_MS;
+    priority->rank = rank;
+    priority->count = count;
+    priority->until_ms = s->now_ms + PRIORITY_MS;
 }
 
-bool precedence_admits(struct service *s, struct span_rank rank, const struct span_name *names,
-                       uint32_t count)
+bool precedence_admits(struct service *s, struct twophase_rank rank,
+                       const struct twophase_name *names, uint32_t count)
 {
-    const struct favourite *favourite = &s->spans->favourite;
-    if (s->now_ms < favourite->until_ms && favourite->rank.key != rank.key &&
-        !outranks(rank, favourite->rank)) {
+    const struct priority_request *priority = &s->twophase->priority;
+    if (s->now_ms < priority->until_ms && priority->rank.key != rank.key &&
+        !outranks(rank, priority->rank)) {
         uint32_t i = 0;
-        while (i < count && !is_in_the_way(favourite, &names[i])) {
+        while (i < count && !is_in_the_way(priority, &names[i])) {
             i++;
         }
         return i == count;
     }
     if (rank.since_ms != 0 && count > 0) {
-        favour(s, rank, names, count);
+        give_priority(s, rank, names, count);
     }
     return true;
 }
 
-bool precedence_admits_command(struct service *s, struct span_rank rank,
+bool precedence_admits_command(struct service *s, struct twophase_rank rank,
                                const struct lease_command *command)
 {
-    struct span_name names[SPAN_NAMES_MAX];
-    return (rank.since_ms == 0 && s->now_ms >= s->spans->favourite.until_ms) ||
+    struct twophase_name names[TWOPHASE_NAMES_MAX];
+    return (rank.since_ms == 0 && s->now_ms >= s->twophase->priority.until_ms) ||
            precedence_admits(s, rank, names, lease_names_of(command, names));
 }

@@ -137,7 +137,7 @@ static void copy_borrowed(const struct copying *to, struct service_reply *reply)
     assert(reply->status == NULL && reply->overview == NULL && reply->part == NULL);
     struct bytes *const texts[] = {
         &reply->content,           &reply->path,
-        &reply->numbered,          &reply->parts,
+        &reply->numbered,          &reply->txn_body,
         &reply->results,           &reply->refused_path,
         &reply->principal,         &reply->origin.owner,
         &reply->acl[LEASE_READ],   &reply->acl[LEASE_WRITE],

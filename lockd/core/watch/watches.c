@@ -296,7 +296,8 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
 }
 
 /* LEASE_DENIED unless the client may read all names of the page that this cell serves.
- * LEASE_SPANS: a watch would cover several cells.  Subtracts its cost from `*acl_work`. */
+ * LEASE_SEVERAL_TOP_NAMES: a watch would cover several cells.
+ * Subtracts its cost from `*acl_work`. */
 static enum lease_rc page_check(struct service *s, const struct watch_page *page,
                                 int64_t *acl_work)
 {
@@ -309,7 +310,7 @@ static enum lease_rc page_check(struct service *s, const struct watch_page *page
             continue;
         }
         if (watch_covers_all_cells(s, path, from->scope)) {
-            return LEASE_SPANS;
+            return LEASE_SEVERAL_TOP_NAMES;
         }
         if (lease_has_no_acls(s->state) || !group_serves(s, path)) {
             continue;

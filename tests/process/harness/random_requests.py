@@ -214,7 +214,7 @@ class Requests:
             self.pick(*TOPS, *TOPS, "", "acl", "a/f", "\x01" * 255).encode()) + sized(data)
 
     def message(self):
-        """As span_message_encode() writes it.  The share deletes one name."""
+        """As twophase_message_encode() writes it.  The share deletes one name."""
         sender, name = self.cell(self.cells[-1]), self.name().removeprefix("/ls/local/").encode()
         share = bytes([0, 1, 0, 3]) + sized(name) + b"\xff" * 16 + b"\0"
         return struct.pack(">BBB13Q", 1, self.random.randrange(13), self.pick(0, 1), sender,

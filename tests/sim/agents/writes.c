@@ -266,16 +266,16 @@ void write_use(struct world *w, uint32_t agent, uint32_t seat)
 static struct bytes encode_answer(const struct lockd_answer *answer, struct writer *w)
 {
     const bool refused = answer->rc != LOCKD_OK;
-    const enum lease_part part = !refused                                    ? LEASE_PART_NONE
-                                 : strcmp(answer->refused_part, "if") == 0   ? LEASE_PART_IF
-                                 : strcmp(answer->refused_part, "then") == 0 ? LEASE_PART_THEN
-                                                                             : LEASE_PART_ELSE;
-    const bool succeeded = refused ? part == LEASE_PART_THEN : answer->succeeded;
+    const enum lease_section part = !refused                                    ? LEASE_SECTION_NONE
+                                 : strcmp(answer->refused_part, "if") == 0   ? LEASE_SECTION_IF
+                                 : strcmp(answer->refused_part, "then") == 0 ? LEASE_SECTION_THEN
+                                                                             : LEASE_SECTION_ELSE;
+    const bool succeeded = refused ? part == LEASE_SECTION_THEN : answer->succeeded;
     model_results_begin(w, succeeded, part, (uint32_t)answer->refused_place,
                         (uint32_t)answer->results_count);
     for (size_t i = 0; i < answer->results_count; i++) {
         const struct lockd_answer *one = answer->results[i];
-        struct lease_part_result result = {
+        struct lease_op_result result = {
             .created = one->created, .content = bytes_of(one->content, one->content_size)};
         if (one->has_stat) {
             result.stat = agent_stat(&one->stat);

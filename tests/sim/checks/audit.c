@@ -384,9 +384,9 @@ static struct history_request request_of(struct history *h, const struct lease_c
     case LEASE_CMD_CLOCK:
     case LEASE_CMD_GROUP:
     case LEASE_CMD_BIND:
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
+    case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
         break; /* Not a request of a file; history_entry.command has the command. */
     }

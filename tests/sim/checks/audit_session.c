@@ -211,7 +211,7 @@ static struct bytes written_content(const struct lease_command *c)
         return c->type == LEASE_CMD_PUT || c->type == LEASE_CMD_CREATE ? c->content
                                                                        : bytes_of(NULL, 0);
     }
-    struct lease_parts parts = lease_parts_of(c);
+    struct lease_txn_reader parts = lease_txn_reader_of(c);
     struct lease_condition condition;
     struct lease_command operation;
     for (uint32_t i = 0; i < parts.conditions; i++) {
@@ -365,9 +365,9 @@ static struct bytes encode_results(struct bytes results, struct writer *w)
 {
     if (results.size > 0) {
         struct lease_txn_result txn = lease_txn_result(results);
-        model_results_begin(w, txn.succeeded, txn.refused, txn.place, txn.count);
+        model_results_begin(w, txn.succeeded, txn.refused, txn.index, txn.count);
         for (uint32_t i = 0; i < txn.count; i++) {
-            struct lease_part_result result;
+            struct lease_op_result result;
             lease_next_result(&txn, &result);
             model_result_encode(w, &result);
         }

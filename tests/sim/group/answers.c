@@ -60,8 +60,8 @@ void answers_check_read(struct op *op, const struct lockd_answer *answer)
     sometimes_if(!op->sequential && node_now(op->node)->at_us > op->begun_us &&
                      op->node->versions_count > 1 &&
                      first_during(op, op->node) == op->node->versions_count - 1,
-                 read_waits_for_span);
-    sometimes_if(op->sequential && node_now(op->node)->superseded_us != 0, read_before_span);
+                 read_waits_for_twophase);
+    sometimes_if(op->sequential && node_now(op->node)->superseded_us != 0, read_before_twophase);
     sometimes_if(answer->cached && cells_map(op->user->group) != NULL, cached_in_group);
     /* The loss of a cell may have destroyed the client's own write. */
     if (op->known > 0 && op->node->halved) {

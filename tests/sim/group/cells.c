@@ -81,10 +81,10 @@ static void on_command(void *context, const struct lease_at *at,
     struct group_order order = {0};
     const bool is_order =
         command->type == LEASE_CMD_GROUP && group_order_decode(command->content, &order);
-    struct span_message step;
+    struct twophase_message step;
     const bool is_step =
-        (command->type == LEASE_CMD_SPAN_STEP || command->type == LEASE_CMD_RESERVE) &&
-        span_message_decode(command->content, &step);
+        (command->type == LEASE_CMD_TWOPHASE_STEP || command->type == LEASE_CMD_RESERVE) &&
+        twophase_message_decode(command->content, &step);
     if (c->world.tracing) {
         char text[400];
         world_trace(&c->world, WORLD_ITSELF, "apply", "[%" PRIu64 ",%u] %s: %s", at->slot,
@@ -109,9 +109,9 @@ static void on_command(void *context, const struct lease_at *at,
     if (is_order && result->token == GROUP_DONE) {
         faults_aim(c, &order);
     }
-    if (is_step || command->type == LEASE_CMD_SPAN) {
-        faults_aim_at_span(c, is_step ? cell_with_id(c->group, step.from) : NULL,
-                           is_step ? step.step : SPAN_PREPARE, /* is_applied= */ true);
+    if (is_step || command->type == LEASE_CMD_TWOPHASE_START) {
+        faults_aim_at_twophase(c, is_step ? cell_with_id(c->group, step.from) : NULL,
+                               is_step ? step.step : TWOPHASE_PREPARE, /* is_applied= */ true);
     }
     sometimes_if(is_order && result->token == GROUP_RESERVED, order_meets_reservation);
     sometimes_if(command->type == LEASE_CMD_SESSION_END &&
@@ -132,8 +132,8 @@ static void apply_first(struct cell *c, const struct paxos_entry *entry)
         c->group->masters++;
         sometimes_if(c->report.outgoing.phase == GROUP_PENDING, failover_while_frozen);
         sometimes_if(c->report.seal != 0, failover_while_sealed);
-        sometimes_if(lease_span_counts(c->state).reservations > 0, failover_while_reserved);
-        sometimes_if(lease_span_counts(c->state).decisions > 0, failover_with_decision);
+        sometimes_if(lease_twophase_counts(c->state).reservations > 0, failover_while_reserved);
+        sometimes_if(lease_twophase_counts(c->state).decisions > 0, failover_with_decision);
     }
     if ((value->kind == PAXOS_FOUNDING &&
          !paxos_founding_decode(value->data, &c->id, &members)) ||

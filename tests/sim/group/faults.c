@@ -146,7 +146,7 @@ void faults_aim(struct cell *c, const struct group_order *order)
 }
 
 /* `a` and `b` are two cells of a span. */
-static void on_span_strike(struct world *w, const struct event *event)
+static void on_twophase_strike(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
     struct cell *c = &g->cells[draw_percent(g, 50) ? event->a : event->b];
@@ -177,17 +177,18 @@ static void on_loss(struct world *w, const struct event *event)
     restore_lose(&group_of(w)->cells[event->a]);
 }
 
-void faults_aim_at_span(struct cell *c, struct cell *peer, enum span_step step, bool is_applied)
+void faults_aim_at_twophase(struct cell *c, struct cell *peer, enum twophase_step step,
+                            bool is_applied)
 {
     struct group *g = c->group;
     if (g->plan.measuring) {
         return;
     }
-    if (is_applied && step != SPAN_FORGET && draw_percent(g, MEDDLE_PERCENT)) {
+    if (is_applied && step != TWOPHASE_FORGET && draw_percent(g, MEDDLE_PERCENT)) {
         users_meddle(g);
     }
     c->backup_due |= is_applied && g->plan.losses > 0 && draw_percent(g, BACKUP_PERCENT);
-    if (step == SPAN_COMMIT && !is_applied && g->losses < g->plan.losses && !g->world.healed &&
+    if (step == TWOPHASE_COMMIT && !is_applied && g->losses < g->plan.losses && !g->world.healed &&
         draw_percent(g, HALVING_PERCENT)) {
         relays_trouble(c, peer, RELAY_CUT, hurt_us(g));
         group_after(
@@ -206,7 +207,7 @@ void faults_aim_at_span(struct cell *c, struct cell *peer, enum span_step step, 
         strike_link(c, peer); /* At once, so that it hits this very message. */
     }
     group_after(g, draw_percent(g, 50) ? 0 : draw_below(g, 2 * (uint64_t)g->plan.delay_us_max),
-                (struct event){.run = on_span_strike, .a = c->index, .b = peer->index});
+                (struct event){.run = on_twophase_strike, .a = c->index, .b = peer->index});
 }
 
 bool faults_last(struct group *g)

@@ -23,7 +23,7 @@
 #include <stdlib.h>
 
 #include "lease/group/group.h"
-#include "lease/twophase/span.h"
+#include "lease/twophase/twophase.h"
 #include "libclient/shared/wire/wire.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/world/run.h"
@@ -285,8 +285,8 @@ void faults_aim(struct cell *c, const struct group_order *order);
 
 /* Call when a cell sends a step of a span, or has applied one.  `peer` is another cell of the
  * span; NULL: it isn't known. */
-void faults_aim_at_span(struct cell *c, struct cell *peer, enum span_step step,
-                        bool is_applied);
+void faults_aim_at_twophase(struct cell *c, struct cell *peer, enum twophase_step step,
+                            bool is_applied);
 
 /* May a cell lack a majority or a master now, or a link between cells not work? */
 bool faults_last(struct group *g);

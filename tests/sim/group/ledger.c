@@ -125,7 +125,7 @@ static const char *difference(const struct version *old, const struct version *n
 static bool may_change(const struct lease_command *c, const struct node *n)
 {
     return (c->type == LEASE_CMD_CREATE && c->sequential) ||
-           (c->type != LEASE_CMD_GROUP && c->type != LEASE_CMD_SPAN &&
+           (c->type != LEASE_CMD_GROUP && c->type != LEASE_CMD_TWOPHASE_START &&
             group_is_word(c->path, n->path));
 }
 

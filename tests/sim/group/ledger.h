@@ -92,7 +92,7 @@ struct top {
 
 struct ledger {
     struct top tops[TOPS];
-    struct spans *spans;
+    struct twophase *twophase;
     uint64_t voted_us; /* When the share that was executed last had been reserved. */
     int64_t total;     /* Of all accounts, with all decided transfers. */
 };
@@ -104,7 +104,7 @@ struct applied {
     const struct lease_command *command;
     const struct lease_result *result;
     const struct group_order *order;   /* NULL: it is none. */
-    const struct span_message *step;   /* The same. */
+    const struct twophase_message *step;   /* The same. */
     const struct group_report *before; /* Its names are not valid. */
 };
 

@@ -129,7 +129,7 @@ void ledger_compare_lock(const struct applied *a, struct node *n, bool restored)
         n->waiters += !claims[i].held && !claims[i].delayed;
     }
     sometimes_if(n->waiters > 0 && !n->locked && shares_reserve(a->cell->group, n),
-                 waiter_kept_by_span);
+                 waiter_kept_by_twophase);
     for (uint32_t i = n->holdings_over; i < n->holdings_count; i++) {
         struct holding *h = &n->holdings[i];
         if (lasts(h) && !h->seen) {

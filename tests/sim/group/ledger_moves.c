@@ -168,8 +168,9 @@ void ledger_applied(const struct applied *a)
 {
     struct cell *c = a->cell;
     struct group *g = c->group;
-    const struct bytes named =
-        a->command->type == LEASE_CMD_SPAN ? bytes_of("", 0) : group_top(a->command->path);
+    const struct bytes named = a->command->type == LEASE_CMD_TWOPHASE_START
+                                   ? bytes_of("", 0)
+                                   : group_top(a->command->path);
     /* A seal ends the reservations of a lost home, which may have kept an expired file. */
     const bool may_delete = a->order == NULL || a->order->step == GROUP_SEAL;
     count_order(a);

@@ -104,7 +104,7 @@ static void judge_tests(const struct txn *t, uint64_t since_us)
     for (uint32_t i = 0; i < t->tests_count; i++) {
         const struct truth truth = test_node(t, &t->tests[i], since_us);
         sometimes_if(t->succeeded && t->tests[i].test == WIRE_IF_HELD && truth.may_fail,
-                     span_outlives_holder);
+                     twophase_outlives_holder);
         all.may_hold &= truth.may_hold;
         all.may_fail |= truth.may_fail;
     }
@@ -221,8 +221,7 @@ static void take_step(struct txn *t, uint32_t at, const struct lease_stat *given
     r->after.stat.revision = given->revision;
 }
 
-static void judge_result(const struct txn *t, uint32_t at,
-                         const struct lease_part_result *given)
+static void judge_result(const struct txn *t, uint32_t at, const struct lease_op_result *given)
 {
     const struct txn_result *r = &t->results[at];
     const struct lease_stat *x = &r->after.stat, *y = &given->stat;
@@ -265,12 +264,12 @@ void txn_judge(struct txn *t, const struct txn_outcome *outcome)
     }
     t->succeeded = given.succeeded;
     t->refused = given.refused;
-    t->refused_place = given.place;
+    t->refused_place = given.index;
     if (outcome->rc == LEASE_DENIED || (!commits && t->lost_tops != 0)) {
         return;
     }
     const struct txn_list *list = txn_executed(t);
-    if (commits ? given.count != list->count : given.place >= list->count) {
+    if (commits ? given.count != list->count : given.index >= list->count) {
         op_fail(t->op, "serial", "gets results that don't match its list");
     }
     if (t->lost_tops == 0) {
@@ -278,9 +277,9 @@ void txn_judge(struct txn *t, const struct txn_outcome *outcome)
         judge_rights(t, &t->otherwise);
         judge_tests(t, outcome->since_us);
     }
-    for (uint32_t i = 0; i < (commits ? list->count : given.place + 1); i++) {
-        struct lease_part_result result = {.created = false};
-        const enum lease_rc rc = commits || i < given.place ? LEASE_OK : outcome->rc;
+    for (uint32_t i = 0; i < (commits ? list->count : given.index + 1); i++) {
+        struct lease_op_result result = {.created = false};
+        const enum lease_rc rc = commits || i < given.index ? LEASE_OK : outcome->rc;
         if (commits) {
             lease_next_result(&given, &result);
         }
@@ -320,7 +319,7 @@ static void check_executed(const struct applied *a, const struct txn *t, const s
     const bool exists =
         lease_get(a->cell->state, bytes_of_string(n->path), &stat, &content) == LEASE_OK;
     if (!exists && v->stat.ephemeral) {
-        sometimes(span_keeps_ephemeral); /* It was abandoned while it was reserved. */
+        sometimes(twophase_keeps_ephemeral); /* It was abandoned while it was reserved. */
         return;
     }
     if (exists != v->exists ||
@@ -378,7 +377,7 @@ void txn_drop(struct txn *t, uint32_t tops)
     for (uint32_t i = 0; i < list->count; i++) {
         struct node *n = t->results[i].node;
         if (writes(&list->steps[i]) && (ledger_top_bit(g, n) & tops) != 0) {
-            sometimes(restore_halves_span);
+            sometimes(restore_halves_twophase);
             n->halved = true;
             g->ledger->total -= list->steps[i].amount;
             if ((ledger_top_bit(g, n) & t->lost_tops) == 0) {

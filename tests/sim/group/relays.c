@@ -67,12 +67,12 @@ static uint64_t any_delay_us(struct group *g)
 
 static void trace(const struct letter *l, struct world *w, uint32_t replica, const char *what)
 {
-    struct span_message m;
-    if (w->tracing && span_message_decode(bytes_of(l->message, l->size), &m)) {
+    struct twophase_message m;
+    if (w->tracing && twophase_message_decode(bytes_of(l->message, l->size), &m)) {
         world_trace(w, replica + 1, what,
                     "%c%u -> %c%u  %s span %" PRIu64 ".%" PRIu64 ", reservation %" PRIu64 "%s",
                     l->from->world.letter, l->sender + 1, l->to->world.letter, l->receiver + 1,
-                    span_step_text(m.step), m.id.epoch, m.id.number, m.reservation,
+                    twophase_step_text(m.step), m.id.epoch, m.id.number, m.reservation,
                     l->is_copy ? " (copy)" : "");
     }
 }
@@ -231,8 +231,8 @@ void relays_send(struct world *w, struct replica *r, const struct service_relay 
     struct cell *c = (struct cell *)w;
     const struct group_map *map = lease_group_map(service_state(r->service));
     const struct group_cell *named = map == NULL ? NULL : group_cell_by_id(map, relay->cell);
-    struct span_message message;
-    if (!span_message_decode(relay->message, &message)) {
+    struct twophase_message message;
+    if (!twophase_message_decode(relay->message, &message)) {
         world_fail(w, "codec", "a message of %s can't be decoded", c->name);
     }
     if (named == NULL) {
@@ -246,9 +246,10 @@ void relays_send(struct world *w, struct replica *r, const struct service_relay 
                          .cell = relay->cell,
                          .size = relay->message.size};
     memcpy(l->message, relay->message.data, l->size);
-    sometimes_if(message.step == SPAN_ASK, span_asked_for);
-    faults_aim_at_span(c, l->to, message.step, /* is_applied= */ false);
-    if (message.step == SPAN_VOTE || message.step == SPAN_ASK || message.step == SPAN_COMMIT) {
+    sometimes_if(message.step == TWOPHASE_ASK, twophase_asked_for);
+    faults_aim_at_twophase(c, l->to, message.step, /* is_applied= */ false);
+    if (message.step == TWOPHASE_VOTE || message.step == TWOPHASE_ASK ||
+        message.step == TWOPHASE_COMMIT) {
         post_to_stale_master(l);
     }
     post(l);

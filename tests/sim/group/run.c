@@ -45,8 +45,9 @@ static void draw_cell(struct group *g, struct plan *plan, struct rng *rng, bool 
 
 static void draw_faults(struct group *g)
 {
-    static const enum span_step steps[] = {SPAN_PREPARE, SPAN_VOTE, SPAN_DECIDE, SPAN_DECIDE,
-                                           SPAN_COMMIT,  SPAN_DONE, SPAN_FORGET};
+    static const enum twophase_step steps[] = {TWOPHASE_PREPARE, TWOPHASE_VOTE,   TWOPHASE_DECIDE,
+                                               TWOPHASE_DECIDE,  TWOPHASE_COMMIT, TWOPHASE_DONE,
+                                               TWOPHASE_FORGET};
     struct group_plan *plan = &g->plan;
     plan->mover_faults = draw_percent(g, 70);
     plan->user_faults = draw_percent(g, 60);

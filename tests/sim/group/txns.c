@@ -120,7 +120,7 @@ static void check_refusal(const struct txn *t, const struct lockd_answer *answer
         if (n == NULL || (!n->denied && n->allowed_us < t->op->begun_us)) {
             op_fail(t->op, "serial", "is denied a right that it had during the whole call");
         }
-    } else if (t->refused != (is_then ? LEASE_PART_THEN : LEASE_PART_ELSE) ||
+    } else if (t->refused != (is_then ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE) ||
                t->refused_place != answer->refused_place) {
         op_fail(t->op, "serial", "is refused for another part than its cells have decided");
     }
@@ -288,8 +288,8 @@ void txn_begin(struct txn *t)
 
 struct txn *txn_of_parts(struct group *g, struct bytes parts)
 {
-    const struct lease_command command = {.type = LEASE_CMD_TXN, .parts = parts};
-    struct lease_parts rest = lease_parts_of(&command);
+    const struct lease_command command = {.type = LEASE_CMD_TXN, .txn_body = parts};
+    struct lease_txn_reader rest = lease_txn_reader_of(&command);
     for (uint32_t i = 0; i < rest.conditions; i++) {
         struct lease_condition condition;
         lease_next_condition(&rest, &condition);

@@ -11,7 +11,7 @@
  *     txns.c          builds random transactions, begins them, and checks their answers
  *     bank.c          transfers and audits of accounts, whose sum is constant
  *     ledger_txns.c   the model
- *     ledger_spans.c  follows reservations and decisions, and limits their age
+ *     ledger_twophase.c  follows reservations and decisions, and limits their age
  */
 #ifndef TESTS_SIM_GROUP_TXNS_H
 #define TESTS_SIM_GROUP_TXNS_H
@@ -68,7 +68,7 @@ struct txn {
 
     /* The latest outcome at a cell. */
     bool succeeded;
-    enum lease_part refused;
+    enum lease_section refused;
     uint32_t refused_place;
     struct txn_result results[TXN_STEPS_MAX];
     int64_t total; /* Of all accounts at that time. */
@@ -132,7 +132,7 @@ void txn_take_effect(const struct applied *a, struct txn *t, uint32_t tops);
 /* The loss of a cell has destroyed these steps. */
 void txn_drop(struct txn *t, uint32_t tops);
 
-/* ---------------------------------------------------------- ledger_spans.c */
+/* ---------------------------------------------------------- ledger_twophase.c */
 
 void shares_start(struct group *g);
 void shares_stop(struct group *g);

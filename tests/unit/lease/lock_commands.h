@@ -254,9 +254,9 @@ static struct outcome model_execute(struct model *m, const struct step *step, ui
     case LEASE_CMD_CLOCK:
     case LEASE_CMD_GROUP:
     case LEASE_CMD_BIND:
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
+    case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
         break;
     }

@@ -12,7 +12,7 @@ static inline struct lease_command simple_txn(const struct lease_command *operat
                                               uint32_t count, uint8_t *space, size_t size)
 {
     struct writer w = writer_over(space, size);
-    lease_parts_begin(&w, /* conditions= */ 0, count, /* otherwise= */ 0);
+    lease_txn_body_begin(&w, /* conditions= */ 0, count, /* otherwise= */ 0);
     for (uint32_t i = 0; i < count; i++) {
         lease_operation_encode(&operations[i], &w);
     }
@@ -20,7 +20,7 @@ static inline struct lease_command simple_txn(const struct lease_command *operat
     return (struct lease_command){.type = LEASE_CMD_TXN,
                                   .if_generation = LEASE_ANY,
                                   .if_instance = LEASE_ANY,
-                                  .parts = bytes_of(w.data, w.size)};
+                                  .txn_body = bytes_of(w.data, w.size)};
 }
 
 #endif

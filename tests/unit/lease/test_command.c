@@ -140,7 +140,7 @@ static void assert_same(const struct lease_command *a, const struct lease_comman
     assert_int_equal(a->guard.token, b->guard.token);
     assert_int_equal(a->guard.mode, b->guard.mode);
     assert_int_equal(a->ttl_ms, b->ttl_ms);
-    assert_true(bytes_equal(a->parts, b->parts));
+    assert_true(bytes_equal(a->txn_body, b->txn_body));
     assert_int_equal(a->quota_nodes, b->quota_nodes);
     assert_int_equal(a->quota_bytes, b->quota_bytes);
     assert_int_equal(a->clock_ms, b->clock_ms);
@@ -458,7 +458,7 @@ static bool txn_decodes(const uint8_t counts[3], const uint8_t *parts, size_t si
     write_raw(&w, counts, 3);
     write_raw(&w, parts, size);
     const struct lease_command command = {.type = LEASE_CMD_TXN,
-                                          .parts = bytes_of(all, w.size)};
+                                          .txn_body = bytes_of(all, w.size)};
     struct writer log = writer_over(space, sizeof space);
     lease_command_encode(&command, &log);
     assert_false(log.failed);
@@ -471,8 +471,8 @@ static void test_refused_parts(void **state)
 {
     (void)state;
     const struct lease_command one = sample(FIRST_TXN + 1);
-    const uint8_t *get_f = one.parts.data + 3;
-    const size_t size = one.parts.size - 3;
+    const uint8_t *get_f = one.txn_body.data + 3;
+    const size_t size = one.txn_body.size - 3;
     assert_true(txn_decodes((const uint8_t[]){0, 1, 0}, get_f, size));
     assert_true(txn_decodes((const uint8_t[]){0, 0, 1}, get_f, size));
     assert_false(txn_decodes((const uint8_t[]){1, 0, 0}, get_f, size));

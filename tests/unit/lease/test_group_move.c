@@ -309,13 +309,13 @@ static void test_one_directory_a_request(void **state)
     const struct lease_command across[] = {put("web/a", ""), put("other", "")};
     assert_rc(LEASE_OK, &c->old, simple_txn(within, 2, space, sizeof space));
     assert_rc(LEASE_MOVED, &c->new, simple_txn(within, 2, space, sizeof space));
-    assert_rc(LEASE_SPANS, &c->old, simple_txn(across, 2, space, sizeof space));
+    assert_rc(LEASE_SEVERAL_TOP_NAMES, &c->old, simple_txn(across, 2, space, sizeof space));
     struct lease_command guarded = put("other", "");
     guarded.guard.path = text("web/lock");
-    assert_rc(LEASE_SPANS, &c->old, guarded);
+    assert_rc(LEASE_SEVERAL_TOP_NAMES, &c->old, guarded);
     struct lease_command numbered = create("job-", LEASE_FILE, "");
     numbered.sequential = true;
-    assert_rc(LEASE_SPANS, &c->old, numbered);
+    assert_rc(LEASE_SEVERAL_TOP_NAMES, &c->old, numbered);
     numbered.path = text("web/");
     assert_rc(LEASE_OK, &c->old, numbered);
     assert_rc(LEASE_DENIED, &c->old, put(GROUP_FILE, ""));

@@ -198,9 +198,9 @@ static enum lease_rc model_apply(struct model *m, const struct lease_command *c,
     case LEASE_CMD_CLOCK:
     case LEASE_CMD_GROUP:
     case LEASE_CMD_BIND:
-    case LEASE_CMD_SPAN:
+    case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:
-    case LEASE_CMD_SPAN_STEP:
+    case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
         break; /* See test_lock_model.c and test_txn_model.c. */
     }

@@ -101,7 +101,7 @@ static void test_branches(void **state)
         must(l, txn(IF(missing("a")), THEN(put("a", "3")), NONE));
     const struct lease_txn_result results = lease_txn_result(result.results);
     assert_false(results.succeeded);
-    assert_int_equal(results.refused, LEASE_PART_NONE);
+    assert_int_equal(results.refused, LEASE_SECTION_NONE);
     assert_int_equal(results.count, 0);
     must(l, txn(IF(exists("a")), NONE, NONE));
     must(l, txn(NONE, NONE, NONE));
@@ -136,7 +136,7 @@ static void test_results(void **state)
         {0, 0, NULL, false}, {4, 0, NULL, false}, {0, 0, NULL, false}, {0, 0, NULL, false},
     };
     for (size_t i = 0; i < 8; i++) {
-        struct lease_part_result part;
+        struct lease_op_result part;
         lease_next_result(&results, &part);
         assert_int_equal(part.stat.instance, wanted[i].instance);
         assert_int_equal(part.stat.content_generation, wanted[i].generation);
@@ -160,14 +160,14 @@ static void test_trees(void **state)
                 NONE));
     assert_content(l, "d/e", "about e");
     assert_int_equal(stat_of(l, "d").children, 2);
-    refused(l, txn(NONE, THEN(put("x", ""), put("m/n", ""), put("m", "")), NONE),
-            LEASE_NO_PARENT, LEASE_PART_THEN, 1);
+    refused(l, txn(NONE, THEN(put("x", ""), put("m/n", ""), put("m", "")), NONE), LEASE_NO_PARENT,
+            LEASE_SECTION_THEN, 1);
     refused(l, txn(NONE, THEN(put("x", ""), put("x/y", "")), NONE), LEASE_NOT_A_DIRECTORY,
-            LEASE_PART_THEN, 1);
+            LEASE_SECTION_THEN, 1);
     refused(l, txn(NONE, THEN(delete_any("d/g"), delete_any("d/e")), NONE), LEASE_NOT_EMPTY,
-            LEASE_PART_THEN, 1);
+            LEASE_SECTION_THEN, 1);
     refused(l, txn(NONE, THEN(delete_any("d/g"), delete_any("d/g")), NONE), LEASE_NO_NODE,
-            LEASE_PART_THEN, 1);
+            LEASE_SECTION_THEN, 1);
 
     /* From the bottom up, and then a file where the directory was. */
     must(l, txn(NONE,
@@ -198,21 +198,20 @@ static void test_same_node(void **state)
     must(l,
          txn(NONE, THEN(put_if("f", "1", 1, instance), put_if("f", "2", 2, instance)), NONE));
     assert_int_equal(stat_of(l, "f").content_generation, 3);
-    refused(
-        l,
-        txn(NONE, THEN(put_if("f", "3", 3, LEASE_ANY), put_if("f", "4", 3, LEASE_ANY)), NONE),
-        LEASE_CONFLICT, LEASE_PART_THEN, 1);
-    refused(l, txn(NONE, THEN(create("f", LEASE_FILE, "")), NONE), LEASE_EXISTS,
-            LEASE_PART_THEN, 0);
+    refused(l,
+            txn(NONE, THEN(put_if("f", "3", 3, LEASE_ANY), put_if("f", "4", 3, LEASE_ANY)), NONE),
+            LEASE_CONFLICT, LEASE_SECTION_THEN, 1);
+    refused(l, txn(NONE, THEN(create("f", LEASE_FILE, "")), NONE), LEASE_EXISTS, LEASE_SECTION_THEN,
+            0);
 
     /* A node that is created again has another instance, and begins anew. */
-    refused(l,
-            txn(NONE, THEN(delete_any("f"), put("f", ""), put_if("f", "", LEASE_ANY, instance)),
-                NONE),
-            LEASE_STALE_INSTANCE, LEASE_PART_THEN, 2);
-    refused(l, txn(NONE, THEN(delete_any("f"), put_if("f", "", 3, LEASE_ANY)), NONE),
-            LEASE_NO_NODE, LEASE_PART_THEN, 1);
-    const struct lease_part_result again =
+    refused(
+        l,
+        txn(NONE, THEN(delete_any("f"), put("f", ""), put_if("f", "", LEASE_ANY, instance)), NONE),
+        LEASE_STALE_INSTANCE, LEASE_SECTION_THEN, 2);
+    refused(l, txn(NONE, THEN(delete_any("f"), put_if("f", "", 3, LEASE_ANY)), NONE), LEASE_NO_NODE,
+            LEASE_SECTION_THEN, 1);
+    const struct lease_op_result again =
         last(l, txn(NONE,
                     THEN(delete_if("f", 3, instance), put_if("f", "a", 0, LEASE_ANY),
                          put_if("f", "b", 1, LEASE_ANY)),
@@ -223,11 +222,10 @@ static void test_same_node(void **state)
     /* What is created and deleted leaves only events. */
     must(l, txn(NONE, THEN(put("short", ""), delete_any("short")), NONE));
     assert_false(is_there(l, "short"));
-    refused(l, txn(NONE, THEN(delete_any("")), NONE), LEASE_IS_ROOT, LEASE_PART_THEN, 0);
+    refused(l, txn(NONE, THEN(delete_any("")), NONE), LEASE_IS_ROOT, LEASE_SECTION_THEN, 0);
     refused(l, txn(NONE, THEN(create("", LEASE_DIRECTORY, "")), NONE), LEASE_IS_ROOT,
-            LEASE_PART_THEN, 0);
-    refused(l, txn(NONE, THEN(get("s"), get("a//b")), NONE), LEASE_BAD_PATH, LEASE_PART_THEN,
-            1);
+            LEASE_SECTION_THEN, 0);
+    refused(l, txn(NONE, THEN(get("s"), get("a//b")), NONE), LEASE_BAD_PATH, LEASE_SECTION_THEN, 1);
     finish(l, &heap);
 }
 
@@ -236,10 +234,10 @@ static void test_acls(void **state)
     (void)state;
     struct heap heap;
     struct lease_state *l = new_state(&heap);
-    refused(l, txn(NONE, THEN(put("f", ""), set_acl("f", "team", NULL, NULL)), NONE),
-            LEASE_NO_ACL, LEASE_PART_THEN, 1);
+    refused(l, txn(NONE, THEN(put("f", ""), set_acl("f", "team", NULL, NULL)), NONE), LEASE_NO_ACL,
+            LEASE_SECTION_THEN, 1);
     refused(l, txn(NONE, THEN(set_acl("", "a/b", NULL, NULL)), NONE), LEASE_NO_ACL,
-            LEASE_PART_THEN, 0);
+            LEASE_SECTION_THEN, 0);
 
     /* The access list, and all that it protects, at once. */
     must(l, txn(NONE,
@@ -252,15 +250,14 @@ static void test_acls(void **state)
     assert_true(bytes_equal(names[LEASE_WRITE], text("team")));
     assert_int_equal(stat_of(l, "d").acl_generation, 1);
 
-    refused(l,
-            txn(NONE, THEN(delete_any("acl/team"), set_acl("acl", "team", NULL, NULL)), NONE),
-            LEASE_NO_ACL, LEASE_PART_THEN, 1);
+    refused(l, txn(NONE, THEN(delete_any("acl/team"), set_acl("acl", "team", NULL, NULL)), NONE),
+            LEASE_NO_ACL, LEASE_SECTION_THEN, 1);
     /* The generation grows only if a name changes. */
     must(l, put("g", ""));
     struct lease_command third = set_acl("g", "", NULL, NULL);
     const struct lease_command same = set_acl("g", "team", NULL, NULL);
     third.if_generation = 2;
-    refused(l, txn(NONE, THEN(same, same, third), NONE), LEASE_CONFLICT, LEASE_PART_THEN, 2);
+    refused(l, txn(NONE, THEN(same, same, third), NONE), LEASE_CONFLICT, LEASE_SECTION_THEN, 2);
     third.if_generation = 1;
     must(l, txn(NONE, THEN(same, same, third), NONE));
 
@@ -268,7 +265,7 @@ static void test_acls(void **state)
     struct lease_command locks_out =
         as("alice", txn(NONE, THEN(put("acl/team", "bob"), put("d/f", "last")), NONE));
     must(l, locks_out);
-    refused(l, locks_out, LEASE_DENIED, LEASE_PART_THEN, 1);
+    refused(l, locks_out, LEASE_DENIED, LEASE_SECTION_THEN, 1);
     finish(l, &heap);
 }
 
@@ -283,42 +280,42 @@ static void test_rights(void **state)
         const char *principal;
         struct lease_condition condition;
         struct lease_command then, otherwise;
-        enum lease_part denied;
+        enum lease_section denied;
     } cases[] = {
-        {"alice", exists("d/f"), put("d/f", ""), get("d/o"), LEASE_PART_NONE},
-        {"bob", exists("d/f"), get("d/f"), put("d/o", ""), LEASE_PART_NONE},
-        {"carol", exists("d/f"), get("d/o"), get("d/o"), LEASE_PART_IF},
-        {"carol", missing("d/m"), get("d/o"), get("d/o"), LEASE_PART_IF},
-        {"bob", exists("d/f"), put("d/f", ""), get("d/o"), LEASE_PART_THEN},
-        {"bob", exists("d/f"), get("d/o"), delete_any("d/f"), LEASE_PART_ELSE},
+        {"alice", exists("d/f"), put("d/f", ""), get("d/o"), LEASE_SECTION_NONE},
+        {"bob", exists("d/f"), get("d/f"), put("d/o", ""), LEASE_SECTION_NONE},
+        {"carol", exists("d/f"), get("d/o"), get("d/o"), LEASE_SECTION_IF},
+        {"carol", missing("d/m"), get("d/o"), get("d/o"), LEASE_SECTION_IF},
+        {"bob", exists("d/f"), put("d/f", ""), get("d/o"), LEASE_SECTION_THEN},
+        {"bob", exists("d/f"), get("d/o"), delete_any("d/f"), LEASE_SECTION_ELSE},
         {"bob", exists("d/f"), numbered(create("d/", LEASE_FILE, "")), get("d/o"),
-         LEASE_PART_THEN},
-        {"bob", exists("d/f"), set_acl("d/f", "", NULL, NULL), get("d/o"), LEASE_PART_THEN},
+         LEASE_SECTION_THEN},
+        {"bob", exists("d/f"), set_acl("d/f", "", NULL, NULL), get("d/o"), LEASE_SECTION_THEN},
         {"carol", exists("d/o"), set_acl("d/f", "readers", NULL, NULL), get("d/o"),
-         LEASE_PART_NONE},
-        {"dave", exists("d/o"), get("d/f"), get("d/o"), LEASE_PART_THEN},
+         LEASE_SECTION_NONE},
+        {"dave", exists("d/o"), get("d/f"), get("d/o"), LEASE_SECTION_THEN},
         /* A sequencer may come from the holder, but it also shows who holds the lock. */
         {"bob", exists("d/o"), guarded(guard("d/f", token), put("d/o", "")), get("d/o"),
-         LEASE_PART_NONE},
+         LEASE_SECTION_NONE},
         {"dave", exists("d/o"), guarded(guard("d/f", token), put("d/o", "")), get("d/o"),
-         LEASE_PART_THEN},
+         LEASE_SECTION_THEN},
         {"dave",
          {.test = LEASE_IF_HELD, .guard = guard("d/f", token)},
          get("d/o"),
          get("d/o"),
-         LEASE_PART_IF},
+         LEASE_SECTION_IF},
         {"dave",
          {.test = LEASE_IF_HELD, .guard = guard("d/f", 0)},
          get("d/o"),
          get("d/o"),
-         LEASE_PART_NONE},
+         LEASE_SECTION_NONE},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct lease_result result =
             apply(l, as(cases[i].principal, txn(IF(cases[i].condition), THEN(cases[i].then),
                                                 ELSE(cases[i].otherwise))));
         if (lease_txn_result(result.results).refused != cases[i].denied ||
-            result.rc != (cases[i].denied == LEASE_PART_NONE ? LEASE_OK : LEASE_DENIED)) {
+            result.rc != (cases[i].denied == LEASE_SECTION_NONE ? LEASE_OK : LEASE_DENIED)) {
             fail_msg("case %zu: part %d, %s", i, lease_txn_result(result.results).refused,
                      lease_rc_text(result.rc));
         }
@@ -336,17 +333,16 @@ static void test_rights_to_recreate(void **state)
     const struct lease_command again[] = {put("d/o", ""), create("d/o", LEASE_DIRECTORY, "")};
     for (size_t i = 0; i < sizeof again / sizeof again[0]; i++) {
         refused(l, as("bob", txn(NONE, THEN(delete_any("d/o"), again[i]), NONE)), LEASE_DENIED,
-                LEASE_PART_THEN, 1);
+                LEASE_SECTION_THEN, 1);
         refused(l, as("bob", txn(NONE, THEN(get("d/o")), ELSE(delete_any("d/o"), again[i]))),
-                LEASE_DENIED, LEASE_PART_ELSE, 1);
+                LEASE_DENIED, LEASE_SECTION_ELSE, 1);
     }
     /* Alice may write in d, but not change the ACLs there. */
-    refused(
-        l,
-        as("alice",
-           txn(NONE, THEN(delete_any("d/o"), put("d/o", ""), set_acl("d/o", "", "", "readers")),
-               NONE)),
-        LEASE_DENIED, LEASE_PART_THEN, 2);
+    refused(l,
+            as("alice",
+               txn(NONE, THEN(delete_any("d/o"), put("d/o", ""), set_acl("d/o", "", "", "readers")),
+                   NONE)),
+            LEASE_DENIED, LEASE_SECTION_THEN, 2);
     must(l, as("alice", txn(NONE, THEN(delete_any("d/o"), put("d/o", "")), NONE)));
 
     /* The same for what is created below it. */
@@ -358,7 +354,7 @@ static void test_rights_to_recreate(void **state)
                                  numbered(create("d/p/", LEASE_FILE, "")), put("d/p/f", ""),
                                  set_acl("d/p/f", "", "", "")),
                             NONE)),
-            LEASE_DENIED, LEASE_PART_THEN, 4);
+            LEASE_DENIED, LEASE_SECTION_THEN, 4);
     /* Only in the list that deletes it, and only after that. */
     must(l, as(LEASE_ROOT, set_acl("d/o", "", "", "")));
     must(l,
@@ -391,10 +387,9 @@ static void test_guards(void **state)
         request++;
     }
     refused(l, txn(NONE, THEN(get("s"), guarded(guard("f", token + 1), put("s", ""))), NONE),
-            LEASE_NOT_HELD, LEASE_PART_THEN, 1);
-    refused(l,
-            txn(IF({.test = LEASE_IF_HELD, .guard = guard("a//b", 0)}), THEN(get("s")), NONE),
-            LEASE_BAD_PATH, LEASE_PART_IF, 0);
+            LEASE_NOT_HELD, LEASE_SECTION_THEN, 1);
+    refused(l, txn(IF({.test = LEASE_IF_HELD, .guard = guard("a//b", 0)}), THEN(get("s")), NONE),
+            LEASE_BAD_PATH, LEASE_SECTION_IF, 0);
 
     /* The lock is that from before the transaction, which may delete its node. */
     must(l, by(HOLDER, request,
@@ -440,7 +435,7 @@ static void test_locked_nodes(void **state)
     uint64_t token;
     struct lease_state *l = state_with_locks(&heap, &token);
     refused(l, txn(NONE, THEN(put("s", "1"), delete_any("f")), NONE), LEASE_LOCKED,
-            LEASE_PART_THEN, 1);
+            LEASE_SECTION_THEN, 1);
 
     /* The session deletes nodes that it holds and awaits, and creates them again. */
     must(l, acquire(OTHER, 1, "s", LEASE_EXCLUSIVE));
@@ -476,7 +471,7 @@ static void test_ephemeral(void **state)
     /* They are still there for the next operation, but not after the transaction. */
     must(l, txn(NONE, THEN(delete_any("e/e/f"), put("e/e/g", ""), get("e/e")), NONE));
     assert_true(is_there(l, "e/e/g"));
-    const struct lease_part_result seen =
+    const struct lease_op_result seen =
         last(l, txn(NONE, THEN(delete_any("e/e/g"), get("e/e")), NONE));
     assert_true(seen.stat.ephemeral);
     assert_false(is_there(l, "e"));
@@ -507,11 +502,11 @@ static void test_numbered(void **state)
     /* Clients have taken the next numbers, one of them in the same transaction. */
     must(l, put("q/0000000000000008", ""));
     must(l, put("q/0000000000000009", ""));
-    const struct lease_part_result third = last(
-        l, txn(NONE,
-               THEN(put("q/0000000000000010", ""), numbered(create("q/", LEASE_FILE, "c")),
-                    delete_any("q/0000000000000010"), numbered(create("q/", LEASE_FILE, "d"))),
-               NONE));
+    const struct lease_op_result third =
+        last(l, txn(NONE,
+                    THEN(put("q/0000000000000010", ""), numbered(create("q/", LEASE_FILE, "c")),
+                         delete_any("q/0000000000000010"), numbered(create("q/", LEASE_FILE, "d"))),
+                    NONE));
     assert_int_equal(third.stat.instance, 13);
     assert_content(l, "q/0000000000000012", "c"); /* 9 and 10 are taken. */
     assert_content(l, "q/0000000000000013", "d");
@@ -519,17 +514,16 @@ static void test_numbered(void **state)
     /* The next number is taken in only one of the directories. */
     must(l, create("r", LEASE_DIRECTORY, ""));
     must(l, put("q/0000000000000016", ""));
-    refused(
-        l,
-        txn(NONE,
-            THEN(numbered(create("q/", LEASE_FILE, "")), numbered(create("r/", LEASE_FILE, "")),
-                 create("r/0000000000000018", LEASE_FILE, "")),
-            NONE),
-        LEASE_EXISTS, LEASE_PART_THEN, 2);
+    refused(l,
+            txn(NONE,
+                THEN(numbered(create("q/", LEASE_FILE, "")), numbered(create("r/", LEASE_FILE, "")),
+                     create("r/0000000000000018", LEASE_FILE, "")),
+                NONE),
+            LEASE_EXISTS, LEASE_SECTION_THEN, 2);
 
     /* A refused one takes no number. */
     refused(l, txn(NONE, THEN(numbered(create("q/", LEASE_FILE, "")), put("m/n", "")), NONE),
-            LEASE_NO_PARENT, LEASE_PART_THEN, 1);
+            LEASE_NO_PARENT, LEASE_SECTION_THEN, 1);
     assert_int_equal(apply(l, numbered(create("m/", LEASE_FILE, ""))).rc, LEASE_NO_PARENT);
     assert_int_equal(apply(l, numbered(create("q//", LEASE_FILE, ""))).rc, LEASE_BAD_PATH);
     assert_int_equal(must(l, put("n", "")).stat.instance, 16);
@@ -572,7 +566,7 @@ static void test_taken_numbers(void **state)
         put_number(l, "", next + (UINT64_C(1) << i) - 1);
     }
     const struct lease_command command = numbered(create("", LEASE_FILE, ""));
-    refused(l, txn(NONE, THEN(command), NONE), LEASE_EXISTS, LEASE_PART_THEN, 0);
+    refused(l, txn(NONE, THEN(command), NONE), LEASE_EXISTS, LEASE_SECTION_THEN, 0);
     assert_int_equal(apply(l, command).rc, LEASE_EXISTS);
     must(l, put("another", "")); /* That takes a number, too. */
     assert_int_equal(must(l, command).stat.instance, next + 2);

@@ -18,11 +18,11 @@ static void test_limits(void **state)
     struct lease_state *l = state_new(&heap, limits);
     must(l, put("a", "12345"));
     refused(l, txn(NONE, THEN(put("b", ""), put("c", ""), put("d", "")), NONE), LEASE_LIMIT,
-            LEASE_PART_THEN, 2);
+            LEASE_SECTION_THEN, 2);
     refused(l, txn(NONE, THEN(put("b", "123"), put("b", "123456")), NONE), LEASE_LIMIT,
-            LEASE_PART_THEN, 1);
+            LEASE_SECTION_THEN, 1);
     refused(l, txn(NONE, THEN(put("b", "123456"), delete_any("a")), NONE), LEASE_LIMIT,
-            LEASE_PART_THEN, 0);
+            LEASE_SECTION_THEN, 0);
     /* What an operation frees, the next ones may use. */
     must(l, txn(NONE, THEN(delete_any("a"), put("b", "1234567890"), put("c", ""), put("d", "")),
                 NONE));
@@ -48,9 +48,9 @@ static void test_quotas(void **state)
     must(l, quota("d", 2, 5));
     must(l, as("alice", put("d/a", "123")));
     refused(l, txn(NONE, THEN(put("d/b", ""), put("x", ""), put("d/c", "")), NONE), LEASE_QUOTA,
-            LEASE_PART_THEN, 2);
+            LEASE_SECTION_THEN, 2);
     refused(l, txn(NONE, THEN(put("d/b", "12"), put("d/a", "1234")), NONE), LEASE_QUOTA,
-            LEASE_PART_THEN, 1);
+            LEASE_SECTION_THEN, 1);
     must(l, txn(NONE, THEN(delete_any("d/a"), put("d/b", "12345"), put("d/c", "")), NONE));
 
     /* A directory that is created again has no quota. */
@@ -63,12 +63,12 @@ static void test_quotas(void **state)
     of_alice.owner = text("alice");
     must(l, of_alice);
     refused(l, as("alice", txn(NONE, THEN(put("1", ""), put("2", ""), put("3", "")), NONE)),
-            LEASE_QUOTA, LEASE_PART_THEN, 2);
+            LEASE_QUOTA, LEASE_SECTION_THEN, 2);
     must(l, as("alice",
                txn(NONE, THEN(put("1", ""), put("2", ""), delete_any("d/1"), put("d/2", "x")),
                    NONE)));
-    refused(l, as("alice", txn(NONE, THEN(delete_any("d/2"), put("d/2", "")), NONE)),
-            LEASE_QUOTA, LEASE_PART_THEN, 1);
+    refused(l, as("alice", txn(NONE, THEN(delete_any("d/2"), put("d/2", "")), NONE)), LEASE_QUOTA,
+            LEASE_SECTION_THEN, 1);
     must(l, as("alice", txn(NONE, THEN(delete_any("1"), put("d/1", "")), NONE)));
     finish(l, &heap);
 }
@@ -82,11 +82,11 @@ static void test_too_large(void **state)
     assert_non_null(large);
     memset(large, 'x', LEASE_CONTENT_MAX + 1);
     large[LEASE_CONTENT_MAX + 1] = '\0';
-    refused(l, txn(NONE, THEN(put("f", large)), NONE), LEASE_TOO_LARGE, LEASE_PART_THEN, 0);
+    refused(l, txn(NONE, THEN(put("f", large)), NONE), LEASE_TOO_LARGE, LEASE_SECTION_THEN, 0);
     large[LEASE_CONTENT_MAX] = '\0';
     must(l, txn(NONE, THEN(put("f", large), put("g", "y")), NONE));
     assert_int_equal(last(l, txn(NONE, THEN(get("f")), NONE)).content.size, LEASE_CONTENT_MAX);
-    refused(l, txn(NONE, THEN(get("f"), get("g")), NONE), LEASE_TOO_LARGE, LEASE_PART_THEN, 1);
+    refused(l, txn(NONE, THEN(get("f"), get("g")), NONE), LEASE_TOO_LARGE, LEASE_SECTION_THEN, 1);
     free(large);
     finish(l, &heap);
 }
@@ -162,7 +162,7 @@ static void test_at_most_once(void **state)
         assert_content(one, "f", "newest");
         const struct lease_result fails_again = apply(one, fails);
         assert_int_equal(fails_again.rc, LEASE_NO_NODE);
-        assert_int_equal(lease_txn_result(fails_again.results).place, 1);
+        assert_int_equal(lease_txn_result(fails_again.results).index, 1);
         assert_int_equal(apply(one, with_ack(2, by(HOLDER, 3, get("f")))).rc, LEASE_OK);
         assert_int_equal(apply(one, command).rc, LEASE_ACKNOWLEDGED);
         lease_check(one);

@@ -246,11 +246,11 @@ static void compare_results(const struct expected *expected, const struct transa
     struct lease_txn_result results = lease_txn_result(result->results);
     assert_int_equal(results.succeeded, expected->succeeded);
     assert_int_equal(results.refused, expected->part);
-    assert_int_equal(results.place, expected->place);
+    assert_int_equal(results.index, expected->place);
     const uint32_t list = expected->succeeded ? 0 : 1;
     assert_int_equal(results.count, expected->rc == LEASE_OK ? t->operations[list] : 0);
     for (uint32_t i = 0; i < results.count; i++) {
-        struct lease_part_result part;
+        struct lease_op_result part;
         lease_next_result(&results, &part);
         const struct node_model *node = &expected->node[i];
         assert_stat(node, expected->children[i], &part.stat);

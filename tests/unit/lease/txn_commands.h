@@ -28,7 +28,7 @@ static inline struct lease_command txn(const struct lease_condition *conditions,
     static uint8_t spaces[PARTS_SPACES][PARTS_SPACE];
     static unsigned next;
     struct writer w = writer_over(spaces[next++ % PARTS_SPACES], PARTS_SPACE);
-    lease_parts_begin(&w, conditions_count, then_count, otherwise_count);
+    lease_txn_body_begin(&w, conditions_count, then_count, otherwise_count);
     for (uint32_t i = 0; i < conditions_count; i++) {
         lease_condition_encode(&conditions[i], &w);
     }
@@ -39,7 +39,7 @@ static inline struct lease_command txn(const struct lease_condition *conditions,
         lease_operation_encode(&otherwise[i], &w);
     }
     assert_false(w.failed);
-    return (struct lease_command){.type = LEASE_CMD_TXN, .parts = bytes_of(w.data, w.size)};
+    return (struct lease_command){.type = LEASE_CMD_TXN, .txn_body = bytes_of(w.data, w.size)};
 }
 
 static inline struct lease_command get(const char *path)

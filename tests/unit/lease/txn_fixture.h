@@ -27,8 +27,8 @@ static inline bool is_there(const struct lease_state *l, const char *path)
 }
 
 /* The command must be refused by this part, and change nothing. */
-static inline void refused(struct lease_state *l, struct lease_command command,
-                           enum lease_rc rc, enum lease_part part, uint32_t place)
+static inline void refused(struct lease_state *l, struct lease_command command, enum lease_rc rc,
+                           enum lease_section part, uint32_t place)
 {
     assert_int_equal(command.session, 0); /* It would store an outcome. */
     const uint64_t digest = lease_digest(l);
@@ -36,18 +36,18 @@ static inline void refused(struct lease_state *l, struct lease_command command,
     const struct lease_txn_result results = lease_txn_result(result.results);
     assert_int_equal(result.rc, rc);
     assert_int_equal(results.refused, part);
-    assert_int_equal(results.place, place);
+    assert_int_equal(results.index, place);
     assert_int_equal(results.count, 0);
     assert_true(lease_digest(l) == digest);
     lease_check(l);
 }
 
 /* Executes a transaction, and returns the result of its last operation. */
-static inline struct lease_part_result last(struct lease_state *l, struct lease_command command)
+static inline struct lease_op_result last(struct lease_state *l, struct lease_command command)
 {
     const struct lease_result result = must(l, command);
     struct lease_txn_result results = lease_txn_result(result.results);
-    struct lease_part_result part = {.created = false};
+    struct lease_op_result part = {.created = false};
     assert_true(results.count > 0);
     for (uint32_t i = 0; i < results.count; i++) {
         lease_next_result(&results, &part);

@@ -541,14 +541,14 @@ struct transaction {
 struct expected {
     enum lease_rc rc;
     bool succeeded;
-    enum lease_part part; /* That was refused. */
+    enum lease_section part; /* That was refused. */
     uint32_t place;
     struct node_model node[OPERATIONS_MAX]; /* After each operation; instance 0: none. */
     uint64_t children[OPERATIONS_MAX];
     bool created[OPERATIONS_MAX];
 };
 
-static inline struct expected refusal(enum lease_rc rc, bool succeeded, enum lease_part part,
+static inline struct expected refusal(enum lease_rc rc, bool succeeded, enum lease_section part,
                                       uint32_t place)
 {
     return (struct expected){.rc = rc, .succeeded = succeeded, .part = part, .place = place};
@@ -581,7 +581,7 @@ static inline struct expected model_txn(struct model *m, const struct transactio
         const struct lease_condition *c = &t->condition[i];
         if ((c->test != LEASE_IF_HELD || c->guard.token != 0) &&
             !has_right(m, t->condition_path[i], t->principal, LEASE_READ)) {
-            return refusal(LEASE_DENIED, false, LEASE_PART_IF, i);
+            return refusal(LEASE_DENIED, false, LEASE_SECTION_IF, i);
         }
     }
     for (uint32_t list = 0; list < 2; list++) {
@@ -589,7 +589,7 @@ static inline struct expected model_txn(struct model *m, const struct transactio
             if (!operation_allowed(m, &t->operation[list][i], t->principal) ||
                 !recreation_allowed(m, t->operation[list], i, t->principal)) {
                 return refusal(LEASE_DENIED, false,
-                               list == 0 ? LEASE_PART_THEN : LEASE_PART_ELSE, i);
+                               list == 0 ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, i);
             }
         }
     }
@@ -603,7 +603,7 @@ static inline struct expected model_txn(struct model *m, const struct transactio
     for (uint32_t i = 0; i < t->operations[list]; i++) {
         const enum lease_rc rc = execute(&copy, m, &t->operation[list][i], t, i, &expected);
         if (rc != LEASE_OK) {
-            return refusal(rc, succeeded, succeeded ? LEASE_PART_THEN : LEASE_PART_ELSE, i);
+            return refusal(rc, succeeded, succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, i);
         }
     }
     for (uint32_t i = 0; i < t->operations[list]; i++) {

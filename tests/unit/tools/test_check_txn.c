@@ -197,7 +197,7 @@ static void set_parts(struct script *s, struct lease_command *c)
     const uint32_t then = (uint32_t)rng_below(&s->rng, PARTS_MAX + 1);
     const uint32_t otherwise = (uint32_t)rng_below(&s->rng, 3);
     struct writer w = writer_over(s->parts, sizeof s->parts);
-    lease_parts_begin(&w, conditions, then, otherwise);
+    lease_txn_body_begin(&w, conditions, then, otherwise);
     for (uint32_t i = 0; i < conditions; i++) {
         const struct lease_condition condition = any_condition(s);
         lease_condition_encode(&condition, &w);
@@ -207,7 +207,7 @@ static void set_parts(struct script *s, struct lease_command *c)
         lease_operation_encode(&operation, &w);
     }
     assert_false(w.failed);
-    c->parts = bytes_of(w.data, w.size);
+    c->txn_body = bytes_of(w.data, w.size);
 }
 
 static void set_lock_fields(struct script *s, struct lease_command *c)
@@ -390,9 +390,9 @@ static void assert_same_results(struct bytes results, struct bytes expected)
     struct writer w = writer_over(room, sizeof room);
     if (results.size > 0) {
         struct lease_txn_result txn = lease_txn_result(results);
-        model_results_begin(&w, txn.succeeded, txn.refused, txn.place, txn.count);
+        model_results_begin(&w, txn.succeeded, txn.refused, txn.index, txn.count);
         for (uint32_t i = 0; i < txn.count; i++) {
-            struct lease_part_result result;
+            struct lease_op_result result;
             lease_next_result(&txn, &result);
             model_result_encode(&w, &result);
         }

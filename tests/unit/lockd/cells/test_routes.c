@@ -165,7 +165,7 @@ static void turn(void)
 
 static void send_sized(uint8_t first, size_t size)
 {
-    static uint8_t message[SPAN_MESSAGE_MAX];
+    static uint8_t message[TWOPHASE_MESSAGE_MAX];
     message[0] = first;
     routes_send(w.routes, &w.map.cells[0], bytes_of(message, size));
     routes_flush(w.routes);
@@ -223,9 +223,9 @@ static int close_world(void **state)
 static void a_flush_reaches_the_socket_without_a_turn(void **state)
 {
     (void)state;
-    send_sized(1, SPAN_MESSAGE_MAX);
+    send_sized(1, TWOPHASE_MESSAGE_MAX);
     RUN_UNTIL(w.taken_count == 1);
-    assert_int_equal(w.taken_size, SPAN_MESSAGE_MAX);
+    assert_int_equal(w.taken_size, TWOPHASE_MESSAGE_MAX);
     send_small(2);
     send_small(3);
     for (int i = 0; i < TURNS_MAX && w.taken_count < 3; i++) {

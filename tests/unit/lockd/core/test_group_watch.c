@@ -183,8 +183,8 @@ static void the_root_has_no_watch_of_its_children(void **state)
     submit_watches(w, 0, 5, 3, &watches[1], 1);
     submit_watches(w, 0, 5, 4, &watches[2], 1);
     settle(p.east);
-    assert_refused(p.east, 3, LEASE_SPANS);
-    assert_refused(p.east, 4, LEASE_SPANS);
+    assert_refused(p.east, 3, LEASE_SEVERAL_TOP_NAMES);
+    assert_refused(p.east, 4, LEASE_SEVERAL_TOP_NAMES);
     assert_int_equal(watches_at(p.east), 1);
     end(w, &p);
 }

@@ -157,7 +157,7 @@ static void names_are_those_of_the_cell(void **state)
     struct lease_txn_result results = results_of(1);
     assert_true(results.succeeded);
     assert_int_equal(results.count, 4);
-    struct lease_part_result result;
+    struct lease_op_result result;
     for (int i = 0; i < 4; i++) {
         lease_next_result(&results, &result);
     }
@@ -269,7 +269,7 @@ static void each_has_its_own_results(void **state)
         assert_int_equal(results.succeeded, before[tag - 2] != NULL);
         assert_int_equal(results.count, before[tag - 2] != NULL ? 2 : 0);
         if (results.count > 0) {
-            struct lease_part_result result;
+            struct lease_op_result result;
             lease_next_result(&results, &result);
             assert_true(bytes_equal(result.content, name_of(before[tag - 2])));
         }
@@ -416,8 +416,8 @@ static void a_quota_is_named(void **state)
     const uint32_t at = find_kept(3);
     assert_true(kept[at].has_quota);
     assert_int_equal(kept[at].quota.nodes, 1);
-    assert_int_equal(results_of(3).refused, LEASE_PART_THEN);
-    assert_int_equal(results_of(3).place, 1);
+    assert_int_equal(results_of(3).refused, LEASE_SECTION_THEN);
+    assert_int_equal(results_of(3).index, 1);
     cell_free(cell);
 }
 

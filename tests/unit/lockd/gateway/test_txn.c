@@ -89,7 +89,7 @@ static struct lease_command operation_of(const struct service_request *r)
 static struct bytes encode(const struct service_txn *txn, uint8_t *parts, size_t size)
 {
     struct writer w = writer_over(parts, size);
-    lease_parts_begin(&w, txn->conditions_count, txn->then_count, txn->otherwise_count);
+    lease_txn_body_begin(&w, txn->conditions_count, txn->then_count, txn->otherwise_count);
     for (uint32_t i = 0; i < txn->conditions_count; i++) {
         struct lease_condition condition = txn->conditions[i];
         condition.path = path_of(condition.path);
@@ -115,7 +115,7 @@ static char *run(struct scene *s, const char *params)
     const struct lease_command txn = {
         .type = LEASE_CMD_TXN,
         .principal = text("ops"),
-        .parts = encode(request.txn, parts, sizeof parts),
+        .txn_body = encode(request.txn, parts, sizeof parts),
     };
     const struct lease_result result = apply(s->state, txn);
     struct wire_buffer out = {.data = NULL};
@@ -124,7 +124,7 @@ static char *run(struct scene *s, const char *params)
                                         .outcome = result.rc == LEASE_OK ? SERVICE_DONE
                                                                          : SERVICE_REFUSED,
                                         .rc = result.rc,
-                                        .parts = txn.parts,
+                                        .txn_body = txn.txn_body,
                                         .results = result.results},
                 (struct wire_text){"1", 1}, "ops", &out);
     wire_append(&out, "", 1);
@@ -178,7 +178,7 @@ static void home_and_sessions_reach_the_service(void **state)
               "\"home\":\"/ls/a/g\",\"sessions\":[{\"cell\":\"00000000000000ab\","
               "\"session\":\"0000000000000007-00112233445566778899aabbccddeeff\"}]",
               &r);
-    assert_true(bytes_equal(r.txn->home, bytes_of("/ls/a/g", 7)));
+    assert_true(bytes_equal(r.txn->coordinating_name, bytes_of("/ls/a/g", 7)));
     assert_int_equal(r.txn->partners_count, 1);
     assert_int_equal(r.txn->partners[0].cell, 0xab);
     assert_int_equal(r.txn->partners[0].session, 7);
@@ -229,7 +229,7 @@ static void results_of_another_transaction_are_safe(void **state)
         struct service_request request;
         translate(s, "node.txn", firsts[i], &request);
         const struct lease_command first = {.type = LEASE_CMD_TXN,
-                                            .parts = encode(request.txn, parts, sizeof parts)};
+                                            .txn_body = encode(request.txn, parts, sizeof parts)};
         const struct lease_result result = apply(s->state, first);
         assert_int_equal(result.rc, i == 0 ? LEASE_OK : LEASE_NO_NODE);
         translate(s, "node.txn", longest, &request);
@@ -238,7 +238,7 @@ static void results_of_another_transaction_are_safe(void **state)
                     &(struct service_reply){.op = OP_NODE_TXN,
                                             .outcome = i == 0 ? SERVICE_DONE : SERVICE_REFUSED,
                                             .rc = result.rc,
-                                            .parts = encode(request.txn, parts, sizeof parts),
+                                            .txn_body = encode(request.txn, parts, sizeof parts),
                                             .results = result.results},
                     (struct wire_text){"1", 1}, "ops", &out);
         wire_append(&out, "", 1);

@@ -167,7 +167,7 @@ static void on_sealed(struct mover *m)
         snprintf(m->memory.refusal, sizeof m->memory.refusal, "the cell %.*s can't join: %s",
                  SHOWN(peer->cell.name), group_verdict_text(verdict));
         abandon(m, peer);
-    } else if (!mover_await_spans(m, verdict, seal_next)) {
+    } else if (!mover_await_twophase(m, verdict, seal_next)) {
         mover_retry_refused(m);
     }
 }

@@ -148,7 +148,7 @@ struct mover {
         struct copy_list skipped;       /* Only names. */
     } memory;
 
-    unsigned reserved_waits; /* In a row; see mover_await_spans(). */
+    unsigned reserved_waits; /* In a row; see mover_await_twophase(). */
 
     struct {
         struct held_map target;
@@ -201,7 +201,7 @@ void mover_retry_refused(struct mover *m); /* The reason is the last verdict. */
 
 /* After GROUP_RESERVED, the cell begins no new transaction there for a moment.  So `again`
  * follows soon.  False: the verdict is another one, or has come too often. */
-bool mover_await_spans(struct mover *m, enum group_verdict verdict, mover_step *again);
+bool mover_await_twophase(struct mover *m, enum group_verdict verdict, mover_step *again);
 
 void mover_progress(struct mover *m); /* Renews the patience. */
 

@@ -229,7 +229,7 @@ void mover_retry(struct mover *m, const char *format, ...)
     mover_wait(m, 1 + group_mix(m->random) % ((uint64_t)RETRY_MS << doublings), mover_survey);
 }
 
-bool mover_await_spans(struct mover *m, enum group_verdict verdict, mover_step *again)
+bool mover_await_twophase(struct mover *m, enum group_verdict verdict, mover_step *again)
 {
     enum { WAITS_MAX = 64, WAIT_MS = 10 };
     if (verdict != GROUP_RESERVED || ++m->reserved_waits % WAITS_MAX == 0) {

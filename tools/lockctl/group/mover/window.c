@@ -168,7 +168,7 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
                 m->window.slots[i].announced && verdict == GROUP_BUSY;
         }
         mover_wait(m, 1 + m->random % BUSY_MS, begin_turn);
-    } else if (!mover_await_spans(m, verdict, carry_again)) {
+    } else if (!mover_await_twophase(m, verdict, carry_again)) {
         mover_retry(m, "%.*s can't move from %.*s to %.*s: %s", SHOWN(current(m)->copy->name),
                     SHOWN(m->window.from->cell.name), SHOWN(m->window.to->cell.name),
                     group_verdict_text(verdict));

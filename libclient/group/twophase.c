@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * twophase.c -- a transaction with several top-level names, which may lie in several cells.
+ *
+ * The client sends it to one of these cells, whose master does the rest.  `home` names that
+ * cell by one of the transaction's names, and the call is routed by that name.  Any cell would
+ * be correct.  All clients choose the one with the lowest id, so that competing transactions
+ * meet in one log before they have reserved anything elsewhere.
+ *
+ * A plain write whose lock lies below another top-level name is sent as such a transaction.
+ */
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+/* --------------------------------------------------------------------- names */
+
+static bool have_same_top(struct wire_text a, struct wire_text b)
+{
+    return bytes_equal(group_top_of(a), group_top_of(b));
+}
+
+/* Whether the top-level name of `name`, which the iteration has yielded at `end`, is new. */
+static bool is_first_of_top(const struct wire_request *txn, struct wire_text name, uint32_t end)
+{
+    struct wire_text other;
+    uint32_t at = 0;
+    while (wire_txn_next_name(txn, &at, &other) && !have_same_top(name, other)) {
+    }
+    return at == end;
+}
+
+bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name)
+{
+    while (wire_txn_next_name(txn, at, ret_name)) {
+        if (is_first_of_top(txn, *ret_name, *at)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool request_needs_twophase(const struct wire_request *r)
+{
+    if (r->method != OP_NODE_TXN) {
+        return false;
+    }
+    struct wire_text first, name;
+    uint32_t at = 0;
+    if (!wire_txn_next_name(r, &at, &first)) {
+        return false;
+    }
+    bool differs = false;
+    while (wire_txn_next_name(r, &at, &name)) {
+        if (!group_is_sharded(group_top_of(name))) {
+            return false;
+        }
+        differs = differs || !have_same_top(first, name);
+    }
+    return differs && group_is_sharded(group_top_of(first));
+}
+
+bool request_guard_needs_twophase(const struct wire_request *r)
+{
+    return r->guard.name.data != NULL && !have_same_top(r->name, r->guard.name) &&
+           group_is_sharded(group_top_of(r->name)) &&
+           group_is_sharded(group_top_of(r->guard.name));
+}
+
+/* ---------------------------------------------------------------------- home */
+
+struct wire_text twophase_call_coordinating_name(const struct call *c)
+{
+    struct wire_text home = route_name(c), name;
+    if (group_map_of(c->engine) == NULL) {
+        return home;
+    }
+    uint64_t lowest = 0;
+    for (uint32_t at = 0; request_next_top(&c->request, &at, &name);) {
+        const uint64_t id = route_cell_of_name(c->engine->group, name)->id;
+        if (lowest == 0 || id < lowest) {
+            lowest = id;
+            home = name;
+        }
+    }
+    return home;
+}
+
+bool twophase_call_try_next_coordinator(struct call *c)
+{
+    const struct wire_text refused = route_name(c);
+    struct wire_text name;
+    uint32_t at = 0;
+    while (request_next_top(&c->request, &at, &name) && !have_same_top(name, refused)) {
+    }
+    if (!request_next_top(&c->request, &at, &name)) {
+        return false;
+    }
+    c->request.home = name;
+    return true;
+}
+
+/* ------------------------------------------------------------------ sessions */
+
+static bool is_own_lock(const struct wire_guard *guard)
+{
+    return guard->name.data != NULL && guard->token == 0;
+}
+
+static bool depend_on_session(const struct wire_request *operations, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (is_own_lock(&operations[i].guard)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool needs_sessions(const struct wire_request *txn)
+{
+    for (uint32_t i = 0; i < txn->conditions_count; i++) {
+        if (is_own_lock(&txn->conditions[i].guard)) {
+            return true;
+        }
+    }
+    return depend_on_session(txn->then, txn->then_count) ||
+           depend_on_session(txn->otherwise, txn->otherwise_count);
+}
+
+/* Takes all parts, since the home may know better than the client where a name is.  Only its
+ * holder may delete a locked node. */
+void twophase_call_add_sessions(struct call *c)
+{
+    static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one part for each cell");
+    struct wire_partner *partners = c->engine->group->partners;
+    uint32_t count = 0;
+    if (c->session == NULL || !(deletion_dooms(c) || needs_sessions(&c->request))) {
+        return;
+    }
+    FOR_EACH_PART(p, session_whole(c->session))
+    {
+        const struct group_cell *cell = cell_of_member(p->engine);
+        if (p != c->session && p->state != LOCKD_OPENING && cell != NULL) {
+            partners[count++] =
+                (struct wire_partner){.cell = cell->id,
+                                      .session = p->id,
+                                      .secret = {.data = p->secret, .size = sizeof p->secret}};
+        }
+    }
+    c->request.partners = partners;
+    c->request.partners_count = count;
+}
+
+/* ------------------------------------------------------------------- results */
+
+/* A program may watch the node from its result's revision on.  That of the reply is the home's,
+ * and could be ahead of the node's cell. */
+static void localize(const struct call *c, const struct wire_request *operation,
+                     struct lockd_answer *result)
+{
+    if (!have_same_top(operation->name, route_name(c))) {
+        result->revision = result->has_stat ? result->stat.revision : 0;
+    }
+}
+
+void twophase_call_committed(struct call *c, uint64_t now_ms,
+                             const struct wire_request *operations, uint32_t count)
+{
+    for (size_t i = 0; i < c->answer->public.results_count; i++) {
+        localize(c, &operations[i], (struct lockd_answer *)c->answer->public.results[i]);
+    }
+    unapplied_note(c, now_ms, operations, count);
+}
+
+/* ------------------------------------------------------------------ failures */
+
+static bool is_from_older_build(const struct wire_reply *reply)
+{
+    static const char text[] = "node.txn has no parameter";
+    return reply->error == WIRE_INVALID_PARAMS && reply->message.size >= sizeof text - 1 &&
+           memcmp(reply->message.data, text, sizeof text - 1) == 0;
+}
+
+bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    /* Such a refusal doesn't come from the log, where an earlier attempt may have an outcome.
+     */
+    const bool settles_nothing = reply->error != WIRE_OK && !reply->has_position &&
+                                 c->maybe_executed && error_is_outcome(reply->error);
+    if (settles_nothing) {
+        call_explain_refusal(c, reply->message);
+        call_end(c, now_ms, LOCKD_E_UNKNOWN);
+        return true;
+    }
+    if (is_from_older_build(reply)) {
+        JOIN(c->answer->detail, "the cell ", c->engine->cell,
+             " runs an older lockd, in which a request stays within one top-level directory; "
+             "upgrade all cells of the group");
+        call_end(c, now_ms, LOCKD_E_INVALID);
+        return true;
+    }
+    return false;
+}
+
+void twophase_call_timed_out(struct call *c)
+{
+    const struct engine *e = c->engine;
+    if (!request_needs_twophase(&c->request) || !call_maybe_received(c) ||
+        c->answer->detail[0] != 0) {
+        return;
+    }
+    if (c->state == CALL_SENT) {
+        JOIN(c->answer->detail, "the cell ", e->cell,
+             " hasn't answered in time; it may be waiting for another cell of the transaction");
+    } else {
+        JOIN(c->answer->detail, "the cell ", e->cell, " hasn't answered",
+             e->trouble[0] != 0 ? ": " : "", e->trouble);
+    }
+}
+
+/* ------------------------------------------------------------ guarded writes */
+
+static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    if (!reply->succeeded || reply->results_count != 1) {
+        call_reply_malformed(c, now_ms, "the reply to node.txn lacks the result of the write");
+        return;
+    }
+    const struct wire_result *result = &reply->results[0];
+    struct wire_reply plain = *reply;
+    plain.method = c->wrapped->method;
+    plain.succeeded = false;
+    plain.results_count = 0;
+    plain.has_stat = result->has_stat;
+    plain.stat = result->stat;
+    plain.created = result->created && plain.method == OP_NODE_PUT;
+    plain.name = result->name;
+    unapplied_note(c, now_ms, c->wrapped, /* count= */ 1);
+    c->answer = answer_fill(c->answer, LOCKD_OK, &plain);
+    localize(c, c->wrapped, &c->answer->public);
+    call_end(c, now_ms, c->answer->public.rc);
+}
+
+/* Takes "then[0], NAME: " off the message, in any spelling of the name. */
+static struct wire_text without_part(struct wire_text message, struct wire_text name)
+{
+    static const char part[] = "then[0], ";
+    const size_t size = sizeof part - 1;
+    if (message.size < size || memcmp(message.data, part, size) != 0) {
+        return message;
+    }
+    const struct bytes rest = route_path_of(
+        (struct wire_text){.data = message.data + size, .size = message.size - size});
+    const struct bytes path = route_path_of(name);
+    if (rest.size < path.size + 2 || memcmp(rest.data, path.data, path.size) != 0 ||
+        memcmp(rest.data + path.size, ": ", 2) != 0) {
+        return message;
+    }
+    return (struct wire_text){.data = (const char *)rest.data + path.size + 2,
+                              .size = rest.size - path.size - 2};
+}
+
+static void on_write_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+                            const struct wire_reply *reply)
+{
+    struct wire_reply plain = *reply;
+    plain.refused_part = (struct wire_text){.data = NULL};
+    plain.message = without_part(reply->message, rc == LOCKD_E_NOT_HELD ? c->wrapped->guard.name
+                                                                        : c->wrapped->name);
+    call_end_with(c, now_ms, rc, &plain);
+}
+
+static const struct call_kind wrapped_write = {.succeeded = on_write_succeeded,
+                                               .failed = on_write_failed};
+
+/* If memory runs out, the cell refuses the plain write. */
+void twophase_call_wrap(struct call *c)
+{
+    if (c->kind != &call_plain || !request_guard_needs_twophase(&c->request) ||
+        call_maybe_received(c)) {
+        return;
+    }
+    c->wrapped = malloc(sizeof *c->wrapped);
+    if (c->wrapped == NULL) {
+        return;
+    }
+    call_acknowledge(c);
+    *c->wrapped = c->request;
+    c->request = request_for(OP_NODE_TXN, /* name= */ NULL);
+    c->request.then = c->wrapped;
+    c->request.then_count = 1;
+    c->kind = &wrapped_write;
+}
+
+/* The write is sent again under a new number.  That must not put it behind a later one. */
+bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    if (reply->error != WIRE_BAD_NAME || c->kind != &call_plain || c->maybe_executed ||
+        !request_guard_needs_twophase(&c->request) || lane_has_later(c) ||
+        (c->session != NULL && !session_usable(session_whole(c->session)))) {
+        return false;
+    }
+    call_detach(c);
+    if (c->places != NULL) {
+        lane_detach(c);
+    }
+    if (group_prepare(c) && c->wrapped != NULL) {
+        call_begin(c, c->deadline_ms);
+    } else {
+        call_end(c, now_ms, LOCKD_E_NO_MEMORY);
+    }
+    return true;
+}

@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * coordinator.c -- the home of a span: collects the votes, decides, and answers the client.
+ *
+ * A span commits only if this file queues its DECIDE, in the mastership that has numbered it.
+ * The span is in memory from before its first PREPARE until that DECIDE is applied.  So a span
+ * of this or an earlier mastership that is neither in memory nor has a decision will never
+ * commit, whatever else is on its way into the log.  That is why an abort can be reported
+ * before it is logged, and why even a deposed master answers correctly.
+ */
+#include "lockd/core/twophase/internal.h"
+
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/commands.h"
+#include "lockd/core/exceeded.h"
+#include "lockd/core/txn.h"
+
+#include "paxos/base/pure.h"
+
+/* -------------------------------------------------------------------- table */
+
+static struct coordinated_txn *txn_of(const struct hash_link *link)
+{
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct coordinated_txn, by_id);
+}
+
+static uint64_t hash_txn(const void *s, const struct hash_link *link)
+{
+    return table_hash_pair(s, txn_of(link)->id.epoch, txn_of(link)->id.number);
+}
+
+static bool has_id(const struct hash_link *link, const void *id)
+{
+    return twophase_id_equal(txn_of(link)->id, *(const struct twophase_id *)id);
+}
+
+static struct coordinated_txn *find_txn(const struct service *s, struct twophase_id id)
+{
+    return txn_of(hash_table_find(&s->twophase->by_id, table_hash_pair(s, id.epoch, id.number),
+                                  has_id, &id));
+}
+
+static size_t txn_size(uint32_t voters)
+{
+    return sizeof(struct coordinated_txn) + voters * sizeof(struct voter);
+}
+
+struct coordinated_txn *coordinator_add(struct service *s, struct twophase_id id,
+                                        uint32_t voters)
+{
+    struct coordinated_txn *txn = part_new(s, txn_size(voters));
+    txn->id = id;
+    txn->phase = TWOPHASE_STARTING;
+    txn->since_ms = s->now_ms;
+    txn->count = voters;
+    table_insert(s, &s->twophase->by_id, &txn->by_id, hash_txn);
+    list_push_back(&s->twophase->all, &txn->link);
+    return txn;
+}
+
+static void free_messages(struct service *s, struct coordinated_txn *txn)
+{
+    owned_free(s, &txn->outline);
+    for (uint32_t i = 0; i < txn->count; i++) {
+        owned_free(s, &txn->voters[i].prepare);
+        owned_free(s, &txn->voters[i].vote);
+    }
+}
+
+void coordinator_remove(struct service *s, struct coordinated_txn *txn)
+{
+    free_messages(s, txn);
+    table_remove(s, &s->twophase->by_id, &txn->by_id, hash_txn);
+    list_remove(&txn->link);
+    part_free(s, txn, txn_size(txn->count));
+}
+
+static bool is_aborting(const struct coordinated_txn *txn)
+{
+    return txn->abort_reason.pause != LEASE_PAUSE_NONE;
+}
+
+/* ------------------------------------------------------------------- orders */
+
+/* Ends the reservations of the participants that are not in the set `participants`. */
+static void release_voters(struct service *s, struct coordinated_txn *txn,
+                           uint32_t participants, bool is_final)
+{
+    for (uint32_t i = 1; i < txn->count; i++) {
+        struct voter *voter = &txn->voters[i];
+        if (voter->reservation != 0 && (participants >> i & 1) == 0) {
+            decisions_send(s, txn, voter, TWOPHASE_ABORT, is_final);
+            voter->reservation = 0;
+        }
+    }
+}
+
+void coordinator_prepare(struct service *s, struct coordinated_txn *txn)
+{
+    txn->since_ms = txn->prepared ? txn->since_ms : s->now_ms;
+    txn->prepared = true;
+    for (uint32_t i = 1; i < txn->count; i++) {
+        const struct voter *voter = &txn->voters[i];
+        if (voter->vote.size == 0) {
+            cells_send_encoded(s, voter->cell, keep_copy(s, owned_bytes(voter->prepare)));
+        }
+    }
+}
+
+/* ----------------------------------------------------------------- deciding */
+
+static bool has_all_votes(const struct coordinated_txn *txn)
+{
+    uint32_t i = 0;
+    while (i < txn->count && txn->voters[i].vote.size > 0) {
+        i++;
+    }
+    return i == txn->count;
+}
+
+static void join_votes(struct service *s, struct coordinated_txn *txn,
+                       struct twophase_decision *decision)
+{
+    struct twophase_vote votes[GROUP_CELLS_MAX];
+    size_t size = 0;
+    for (uint32_t i = 0; i < txn->count; i++) {
+        const bool decoded = twophase_vote_decode(owned_bytes(txn->voters[i].vote), &votes[i]);
+        assert(decoded); /* It was checked when it arrived. */
+        (void)decoded;
+        size += txn->voters[i].vote.size;
+    }
+    size = size < TWOPHASE_RESULTS_MAX ? size : (size_t)TWOPHASE_RESULTS_MAX;
+    struct writer w = writer_over(keep_bytes(s, size), size);
+    decision->rc = twophase_join(&txn->layout, votes, &w);
+    decision->results = bytes_of(w.data, w.size);
+    txn->succeeded = lease_txn_result(decision->results).succeeded;
+    for (uint32_t i = 1; i < txn->count && decision->rc == LEASE_OK; i++) {
+        if ((txn->layout.writers[txn->succeeded] >> i & 1) != 0) {
+            decision->participants[decision->count++] = (struct twophase_participant){
+                .cell = txn->voters[i].cell, .reservation = txn->voters[i].reservation};
+        }
+    }
+}
+
+/* Queues DECIDE if the span is ready for it.  If the queue is full, the next tick does. */
+static void try_to_decide(struct service *s, struct coordinated_txn *txn)
+{
+    if (txn->phase != TWOPHASE_VOTING || !(is_aborting(txn) || has_all_votes(txn))) {
+        return;
+    }
+    struct twophase_decision decision = {.rc = LEASE_PAUSED};
+    if (!is_aborting(txn)) {
+        join_votes(s, txn, &decision);
+    }
+    /* Entries are smaller than the limits of a transaction only in tests. */
+    if (twophase_decision_size(&decision) +
+            2 * twophase_message_size(&(struct twophase_message){0}) >
+        s->batch_bytes) {
+        decision = (struct twophase_decision){.rc = LEASE_TOO_LARGE};
+    }
+    const size_t size = twophase_decision_size(&decision);
+    struct writer w = writer_over(keep_bytes(s, size), size);
+    twophase_decision_encode(&decision, &w);
+    if (twophase_queue_step(
+            s, &(struct twophase_message){.step = TWOPHASE_DECIDE,
+                                          .id = txn->id,
+                                          .reservation = txn->voters[0].reservation,
+                                          .succeeded = txn->succeeded,
+                                          .data = bytes_of(w.data, w.size)})) {
+        txn->phase = TWOPHASE_DECIDING;
+    }
+}
+
+/* Aborts the span, unless its DECIDE is queued. */
+static void abort_txn(struct service *s, struct coordinated_txn *txn, struct abort_reason why)
+{
+    if (txn->phase < TWOPHASE_DECIDING && !is_aborting(txn)) {
+        txn->abort_reason = why;
+        release_voters(s, txn, /* participants= */ 0, /* is_final= */ false);
+        try_to_decide(s, txn);
+    }
+}
+
+/* A reservation that no span in memory drives can only be aborted. */
+static struct coordinated_txn *abort_orphan(struct service *s,
+                                            const struct lease_reservation *r)
+{
+    struct coordinated_txn *txn = coordinator_add(s, r->id, 1);
+    txn->phase = TWOPHASE_VOTING;
+    txn->voters[0].reservation = r->number;
+    abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_RESERVED});
+    return txn;
+}
+
+/* A retry takes the place of the request before it. */
+static void set_requester(struct service *s, struct coordinated_txn *txn,
+                          const struct pending *requester)
+{
+    if (requester->op == 0) {
+        return;
+    }
+    if (txn->requester.op != 0) {
+        reply_add(s, txn->requester.client, txn->requester.tag, txn->requester.op,
+                  SERVICE_UNKNOWN);
+    }
+    txn->requester = *requester;
+}
+
+bool twophase_started(struct service *s, const struct pending *requester,
+                      const struct lease_command *command, const struct lease_result *result)
+{
+    const bool is_open = result->rc == LEASE_WAITING && result->token != 0;
+    const bool is_new = is_open && result->results.size > 0;
+    if (s->epoch == 0) {
+        if (is_open && requester->op != 0) {
+            reply_add(s, requester->client, requester->tag, requester->op,
+                      is_new ? SERVICE_NOT_MASTER : SERVICE_UNKNOWN);
+        }
+        return is_open;
+    }
+    struct coordinated_txn *txn = find_txn(s, (struct twophase_id){.coordinator = s->cell_id,
+                                                                   .epoch = s->epoch,
+                                                                   .number = command->subject});
+    if (txn != NULL && !is_new) {
+        release_voters(s, txn, /* participants= */ 0,
+                       /* is_final= */ result->rc != LEASE_PAUSED);
+        coordinator_remove(s, txn);
+    }
+    struct lease_reservation r;
+    if (!is_open || !lease_reservation_next(s->state, result->token - 1, &r)) {
+        return false;
+    }
+    txn = find_txn(s, r.id);
+    txn = txn != NULL ? txn : abort_orphan(s, &r);
+    set_requester(s, txn, requester);
+    if (txn->phase == TWOPHASE_STARTING) {
+        txn->phase = TWOPHASE_VOTING;
+        txn->voters[0].reservation = r.number;
+        owned_copy(s, &txn->voters[0].vote, result->results);
+        if (!txn->prepared && !is_aborting(txn)) {
+            coordinator_prepare(s, txn);
+        }
+        try_to_decide(s, txn);
+    }
+    return true;
+}
+
+/* -------------------------------------------------------------------- votes */
+
+static void count_vote(struct service *s, struct coordinated_txn *txn, struct voter *voter,
+                       const struct twophase_message *m)
+{
+    struct twophase_vote vote;
+    voter->reservation = m->reservation;
+    if (m->step == TWOPHASE_ASK || !twophase_vote_decode(m->data, &vote) ||
+        (vote.rc == LEASE_OK && m->reservation == 0)) { /* The vote is lost. */
+        abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_RESERVED});
+    } else if (vote.rc == LEASE_MOVED) {
+        cells_follow(s, &vote);
+        abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_MOVING});
+    } else if (vote.rc == LEASE_PAUSED) {
+        const bool is_short =
+            vote.outcome == SERVICE_LOW_SPACE || vote.outcome == SERVICE_LOW_MEMORY;
+        const bool is_known = vote.pause != LEASE_PAUSE_NONE && vote.pause <= LEASE_PAUSE_LAST;
+        abort_txn(s, txn,
+                  (struct abort_reason){
+                      .pause = is_known ? (enum lease_pause)vote.pause : LEASE_PAUSE_UNDECIDED,
+                      .outcome = is_short ? (enum service_outcome)vote.outcome : SERVICE_DONE,
+                      .cell = m->from});
+    } else {
+        owned_copy(s, &voter->vote, m->data);
+        try_to_decide(s, txn);
+    }
+}
+
+/* ------------------------------------------------------------------ answers */
+
+void coordinator_receive(struct service *s, const struct twophase_message *m)
+{
+    if (m->id.coordinator == s->cell_id && m->id.epoch > s->epoch) {
+        return; /* This replica is deposed, and can't know the span. */
+    }
+    struct coordinated_txn *txn = find_txn(s, m->id);
+    struct voter *voter = NULL;
+    for (uint32_t i = 1; txn != NULL && i < txn->count; i++) {
+        voter = txn->voters[i].cell == m->from ? &txn->voters[i] : voter;
+    }
+    if (m->step == TWOPHASE_DONE) {
+        if (voter != NULL && txn->phase == TWOPHASE_COMMITTED &&
+            voter->reservation == m->reservation) {
+            decisions_done(s, txn, voter);
+        }
+    } else if (voter == NULL || is_aborting(txn) || txn->phase == TWOPHASE_COMMITTED) {
+        decisions_answer(s, m);
+    } else if (voter->vote.size == 0) {
+        count_vote(s, txn, voter, m);
+    }
+}
+
+static void answer_client(struct service *s, const struct coordinated_txn *txn,
+                          const struct lease_at *at, const struct lease_result *result)
+{
+    const struct pending *requester = &txn->requester;
+    if (result->rc == LEASE_PAUSED && txn->abort_reason.outcome != SERVICE_DONE) {
+        reply_add(s, requester->client, requester->tag, requester->op,
+                  txn->abort_reason.outcome);
+        return;
+    }
+    struct service_reply *reply = commands_answer(s, requester, at, result);
+    if (result->rc != LEASE_PAUSED) {
+        reply->txn_body = txn->outline.size > 0 ? keep_copy(s, owned_bytes(txn->outline))
+                                                : lease_empty_txn_body();
+        reply->results = keep_copy(s, result->results);
+        exceeded_by_command(s, /* command= */ NULL, reply);
+        return;
+    }
+    precedence_refuse(s, txn->rank.key,
+                      is_aborting(txn) ? txn->abort_reason.pause : LEASE_PAUSE_RESERVED, reply);
+    if (txn->abort_reason.pause == LEASE_PAUSE_SILENT) {
+        cells_explain(s, txn->abort_reason.cell, reply);
+    }
+}
+
+void coordinator_decided(struct service *s, const struct lease_at *at,
+                         const struct twophase_message *m, const struct lease_result *result)
+{
+    struct coordinated_txn *txn = find_txn(s, m->id);
+    if (txn == NULL || txn->phase != TWOPHASE_DECIDING) {
+        return;
+    }
+    if (txn->requester.op != 0) {
+        answer_client(s, txn, at, result);
+        txn->requester.op = 0;
+    }
+    const bool is_final = result->rc != LEASE_PAUSED;
+    if (is_final) {
+        precedence_served(s, txn->rank.key);
+    }
+    struct lease_decision decision;
+    const bool has_participants = lease_decision_find(s->state, m->id, &decision);
+    release_voters(s, txn, has_participants ? txn->layout.writers[txn->succeeded] : 0,
+                   is_final);
+    if (!has_participants) {
+        coordinator_remove(s, txn);
+        return;
+    }
+    free_messages(s, txn);
+    txn->phase = TWOPHASE_COMMITTED;
+    txn->since_ms = s->now_ms;
+    decisions_deliver(s, txn);
+}
+
+/* --------------------------------------------------------------------- time */
+
+void coordinator_give_up_on(struct service *s, uint64_t cell)
+{
+    struct list *all = &s->twophase->all;
+    for (struct list *at = all->next; at != all; at = at->next) {
+        struct coordinated_txn *txn = LIST_ELEMENT(at, struct coordinated_txn, link);
+        for (uint32_t i = 1; i < txn->count; i++) {
+            if (txn->voters[i].cell == cell && txn->voters[i].vote.size == 0) {
+                abort_txn(s, txn,
+                          (struct abort_reason){.pause = LEASE_PAUSE_SILENT, .cell = cell});
+            }
+        }
+    }
+}
+
+static void time_out(struct service *s, struct coordinated_txn *txn)
+{
+    for (uint32_t i = 1; i < txn->count && txn->prepared && !is_aborting(txn); i++) {
+        const uint64_t cell = txn->voters[i].cell;
+        if (txn->voters[i].vote.size == 0) {
+            cells_failed(s, cell, /* refuses= */ false,
+                         "it hasn't answered in time, or waits for a client's cache; see "
+                         "`lockctl group show`");
+            abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_SILENT, .cell = cell});
+        }
+    }
+    abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_UNDECIDED});
+    if (txn->phase == TWOPHASE_STARTING) {
+        coordinator_remove(s, txn); /* If its command is still applied, adopt() aborts it. */
+    }
+}
+
+static void tick_txn(struct service *s, struct coordinated_txn *txn)
+{
+    const uint64_t age_ms = s->now_ms - txn->since_ms;
+    try_to_decide(s, txn);
+    if (txn->phase == TWOPHASE_DECIDING || age_ms < TWOPHASE_TICK_MS) {
+        return;
+    }
+    if (txn->requester.op != 0) { /* Another cell may be down, or wait for its caches. */
+        caches_note_held(s, &txn->requester);
+    }
+    if (txn->phase == TWOPHASE_COMMITTED) {
+        decisions_deliver(s, txn);
+    } else if (age_ms >= TWOPHASE_VOTE_MS) {
+        time_out(s, txn);
+    } else if (txn->prepared && !is_aborting(txn)) {
+        coordinator_prepare(s, txn);
+    }
+}
+
+void coordinator_tick(struct service *s)
+{
+    struct list *all = &s->twophase->all;
+    for (struct list *at = all->next, *next; at != all; at = next) {
+        next = at->next;
+        tick_txn(s, LIST_ELEMENT(at, struct coordinated_txn, link));
+    }
+    decisions_flush(s);
+}
+
+/* --------------------------------------------------------------- mastership */
+
+void coordinator_begin(struct service *s)
+{
+    struct lease_reservation r = {.number = 0};
+    while (lease_reservation_next(s->state, r.number, &r)) {
+        if (r.is_coordinator) {
+            abort_orphan(s, &r);
+        }
+    }
+    decisions_begin(s);
+}
+
+void coordinator_lost(struct service *s)
+{
+    struct twophase *all = s->twophase;
+    while (!list_empty(&all->all)) {
+        struct coordinated_txn *txn = LIST_ELEMENT(all->all.next, struct coordinated_txn, link);
+        const bool may_commit = txn->phase == TWOPHASE_DECIDING && !is_aborting(txn);
+        if (txn->requester.op != 0) {
+            reply_add(s, txn->requester.client, txn->requester.tag, txn->requester.op,
+                      may_commit ? SERVICE_UNKNOWN : SERVICE_NOT_MASTER);
+        }
+        coordinator_remove(s, txn);
+    }
+    all->forgotten_count = 0;
+}
