@@ -207,14 +207,14 @@ CODING void code_twophase(struct coder *k, struct lease_command *c)
 {
     if (c->type == LEASE_CMD_TWOPHASE_START) {
         code_bytes(k, &c->path);
-        CODE_NUMBER(k, c->subject);
-        CODE_NUMBER(k, c->subject_request);
-        CODE_U8(k, c->token, LEASE_RC_LAST);
+        CODE_NUMBER(k, c->twophase.number);
+        CODE_NUMBER(k, c->twophase.silent_cell);
+        CODE_U8(k, c->twophase.refusal, LEASE_RC_LAST);
     }
     if (c->type != LEASE_CMD_TWOPHASE_STEP) {
         code_bytes(k, &c->txn_body);
     }
-    code_bytes(k, &c->content);
+    code_bytes(k, c->type == LEASE_CMD_TWOPHASE_START ? &c->outline : &c->message);
 }
 
 CODING void code_arguments(struct coder *k, struct lease_command *c)
@@ -240,7 +240,7 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         code_options(k, c);
         return;
     case LEASE_CMD_SESSION_OPEN:
-        CODE_NUMBER(k, c->subject);
+        CODE_NUMBER(k, c->target.session);
         CODE_NUMBER(k, c->secret_hash[0]);
         CODE_NUMBER(k, c->secret_hash[1]);
         CODE_NUMBER(k, c->lease_ms);
@@ -250,10 +250,10 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
     case LEASE_CMD_SESSION_CLOSE:
         return;
     case LEASE_CMD_SESSION_END:
-        CODE_NUMBER(k, c->subject);
+        CODE_NUMBER(k, c->target.session);
         return;
     case LEASE_CMD_SESSION_EXPIRE:
-        CODE_NUMBER(k, c->subject);
+        CODE_NUMBER(k, c->target.session);
         CODE_NUMBER(k, c->epoch);
         return;
     case LEASE_CMD_ACQUIRE:
@@ -265,12 +265,16 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->token);
         return;
     case LEASE_CMD_CANCEL:
-        CODE_NUMBER(k, c->subject_request);
+        CODE_NUMBER(k, c->target.request);
         return;
     case LEASE_CMD_TIMEOUT:
+        CODE_NUMBER(k, c->target.session);
+        CODE_NUMBER(k, c->target.request);
+        CODE_NUMBER(k, c->epoch);
+        return;
     case LEASE_CMD_DELAY_OVER:
-        CODE_NUMBER(k, c->subject);
-        CODE_NUMBER(k, c->subject_request);
+        CODE_NUMBER(k, c->delay_over.instance);
+        CODE_NUMBER(k, c->delay_over.claim);
         CODE_NUMBER(k, c->epoch);
         return;
     case LEASE_CMD_OPEN:
@@ -288,7 +292,7 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         k->malformed |= c->if_instance == LEASE_ANY;
         return;
     case LEASE_CMD_STRETCH:
-        CODE_NUMBER(k, c->lease_ms);
+        CODE_NUMBER(k, c->stretch_ms);
         CODE_NUMBER(k, c->epoch);
         return;
     case LEASE_CMD_SET_ACL:
@@ -311,8 +315,8 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         code_quota(k, c);
         return;
     case LEASE_CMD_NODE_OLD:
-        CODE_NUMBER(k, c->subject);
-        CODE_NUMBER(k, c->subject_request);
+        CODE_NUMBER(k, c->node_old.instance);
+        CODE_NUMBER(k, c->node_old.generation);
         CODE_NUMBER(k, c->epoch);
         return;
     case LEASE_CMD_CLOCK:
@@ -320,12 +324,12 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->epoch);
         return;
     case LEASE_CMD_GROUP:
-        CODE_NUMBER(k, c->subject);
-        code_bytes(k, &c->content);
+        CODE_NUMBER(k, c->group.cell);
+        code_bytes(k, &c->order);
         return;
     case LEASE_CMD_BIND:
-        CODE_NUMBER(k, c->subject);
-        CODE_NUMBER(k, c->subject_request);
+        CODE_NUMBER(k, c->bind.cell);
+        CODE_NUMBER(k, c->bind.partner);
         return;
     case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:

@@ -63,28 +63,17 @@ enum lease_command_type {
     LEASE_CMD_NODE_OLD = 20,   /* From the keeper: a file was not written for its time. */
     LEASE_CMD_CLOCK = 21,      /* From the master: so much time has passed. */
     /* From PAXOS_LEVEL_GROUPS on; see lease/group/group.h. */
-    LEASE_CMD_GROUP = 22, /* Execute the order in `content`. `subject` is this cell's id. */
-    LEASE_CMD_BIND = 23,  /* If the session's locks move to the cell `subject`, they belong to
-                           * the session `subject_request` there. Cell 0 ends the binding. */
+    LEASE_CMD_GROUP = 22, /* Execute the order in `order`. */
+    LEASE_CMD_BIND = 23,  /* If the session's locks move to another cell, they belong to
+                           * a given session there. */
     /* From PAXOS_LEVEL_TWOPHASE on; see lease/twophase/twophase.h. */
     LEASE_CMD_TWOPHASE_START =
         24,                       /* A transaction with several top-level names, at its home. */
-    LEASE_CMD_RESERVE = 25,       /* Reserve `body` for the TWOPHASE_PREPARE in `content`. */
-    LEASE_CMD_TWOPHASE_STEP = 26, /* Execute the message in `content`. */
+    LEASE_CMD_RESERVE = 25,       /* Reserve `body` for the TWOPHASE_PREPARE in `message`. */
+    LEASE_CMD_TWOPHASE_STEP = 26, /* Execute the message in `message`. */
     /* From PAXOS_LEVEL_ENDING on. */
-    LEASE_CMD_SESSION_END = 27, /* From an operator: mark the session `subject` as ending. */
+    LEASE_CMD_SESSION_END = 27, /* From an operator: mark a session as ending. */
 };
-
-/* The members of a LEASE_CMD_TWOPHASE_START:
- *
- *     path              the name that this cell must serve
- *     subject           the span's number; 0: all names are here, so it is executed at once
- *     parts             this cell's share
- *     content           the outline of the whole transaction, unless `subject` is 0
- *     token             not 0: the master refuses it with LEASE_PAUSED or LEASE_TOO_LARGE; only
- *                       the log can tell whether it is the retry of a request with an outcome
- *     subject_request   with LEASE_PAUSED: the cell that doesn't answer; 0: see twophase_rank
- */
 
 /* In if_generation or if_instance: no condition. */
 #define LEASE_ANY UINT64_MAX
@@ -123,13 +112,21 @@ struct lease_command {
     uint32_t acks_count;
 
     struct bytes principal;
-    struct bytes path;      /* Below /ls/<cell>/, without a leading slash; "" is the root. */
-    enum lease_kind kind;   /* CREATE: of the new node. PUT: what to write; 0: a file. OPEN: to
+    struct bytes path;    /* Below /ls/<cell>/, without a leading slash; "" is the root. */
+    enum lease_kind kind; /* CREATE: of the new node. PUT: what to write; 0: a file. OPEN: to
                              * find or create; 0: any kind, and the node must exist. */
-    bool ephemeral;         /* OPEN: a node that it creates is ephemeral. */
-    bool sequential;        /* CREATE: the number of the new instance is added to the path. */
-    struct bytes content;   /* PUT, CREATE; OPEN of a file. Directories have content only from
-                             * LEASE_VERSION_TRANSACTIONS on. */
+    bool ephemeral;       /* OPEN: a node that it creates is ephemeral. */
+    bool sequential;      /* CREATE: the number of the new instance is added to the path. */
+    bool cache;           /* SESSION_OPEN: the client may cache what it reads. */
+    union {
+        struct bytes content; /* PUT, CREATE; OPEN of a file. Directories have content only from
+                               * LEASE_VERSION_TRANSACTIONS on. */
+        struct bytes order;   /* GROUP: an encoded struct group_order. */
+        struct bytes
+            outline; /* TWOPHASE_START with a number: the body of the whole transaction,
+                               * without file contents. */
+        struct bytes message; /* RESERVE, TWOPHASE_STEP: an encoded struct twophase_message. */
+    };
     uint64_t if_generation; /* PUT, DELETE: the expected content generation; for PUT, 0 means
                              * that the file must not exist. SET_ACL: the expected ACL
                              * generation. Or LEASE_ANY. */
@@ -137,18 +134,46 @@ struct lease_command {
                              * LEASE_ANY. For OPEN, 0 means that the node must not exist. CLOSE:
                              * the instance, never LEASE_ANY. */
 
-    uint64_t subject;         /* SESSION_OPEN: the new session's id, which the proposer chooses
-                               * at random. SESSION_EXPIRE, TIMEOUT: the session. DELAY_OVER:
-                               * the node's instance; 0: all locks. */
-    uint64_t subject_request; /* CANCEL, TIMEOUT: the request id. DELAY_OVER: the claim's
-                               * number. */
-    uint64_t epoch;           /* SESSION_EXPIRE, TIMEOUT, DELAY_OVER, STRETCH: of the master
+    /* The arguments that identify what the command concerns. `type` selects the member. */
+    union {
+        struct {
+            uint64_t number;      /* See struct twophase_id. 0: this cell has all names, and
+                                    * executes the transaction at once. */
+            uint64_t silent_cell; /* With the refusal LEASE_PAUSED: the participant that doesn't
+                                    * answer; 0: another request has precedence. */
+            enum lease_rc refusal; /* LEASE_OK, or the master's LEASE_PAUSED or LEASE_TOO_LARGE.
+                                    * A refused request is logged all the same, because it may be
+                                    * a retry whose outcome is stored. */
+        } twophase;                /* TWOPHASE_START. */
+        struct {
+            uint64_t
+                session; /* SESSION_OPEN, SESSION_EXPIRE, SESSION_END, TIMEOUT. The proposer
+                               * chooses the id of a new session at random. */
+            uint64_t request; /* CANCEL, TIMEOUT: the request id of the acquire to end. */
+        } target;
+        struct {
+            uint64_t instance; /* The locked node; 0: all locks. */
+            uint64_t claim;    /* The number of the failed holder's claim. */
+        } delay_over;
+        struct {
+            uint64_t instance;   /* The file that has expired. */
+            uint64_t generation; /* The file is deleted only if it still has this content. */
+        } node_old;
+        struct {
+            uint64_t cell; /* This cell's id, which the replicated state may not have yet. */
+        } group;
+        struct {
+            uint64_t cell; /* The cell to which the session's locks may migrate; 0: unbind. */
+            uint64_t partner; /* The session in that cell that then owns the locks. */
+        } bind;
+    };
+
+    uint64_t epoch;          /* SESSION_EXPIRE, TIMEOUT, DELAY_OVER, STRETCH: of the master
                                * that decided it. */
-    uint64_t secret_hash[2];  /* SESSION_OPEN: see lease_secret_hash(). */
-    uint32_t lease_ms;        /* SESSION_OPEN: the requested lease; 0: the default. STRETCH: the
-                               * new ceiling; 0: none. */
-    struct bytes label;       /* SESSION_OPEN: program, host and pid, for display only. */
-    bool cache;               /* SESSION_OPEN: the client may cache what it reads. */
+    uint64_t secret_hash[2]; /* SESSION_OPEN: see lease_secret_hash(). */
+    uint32_t lease_ms;       /* SESSION_OPEN: the requested lease; 0: the default. */
+    uint32_t stretch_ms;     /* STRETCH: the new ceiling for stretched leases; 0: none. */
+    struct bytes label;      /* SESSION_OPEN: program, host and pid, for display only. */
 
     struct lease_guard guard; /* PUT, CREATE, DELETE, SET_ACL: this lock must be held. */
     uint64_t ttl_ms; /* PUT, CREATE of a file: delete it when it was not written for so long;
@@ -195,8 +220,8 @@ static inline bool lease_command_is_txn(const struct lease_command *command)
 /* For such a command: the parts to which its results refer. */
 static inline struct bytes lease_full_txn_body(const struct lease_command *command)
 {
-    return command->type == LEASE_CMD_TWOPHASE_START && command->subject != 0
-               ? command->content
+    return command->type == LEASE_CMD_TWOPHASE_START && command->twophase.number != 0
+               ? command->outline
                : command->txn_body;
 }
 

@@ -266,8 +266,9 @@ static void describe_twophase(struct line *line, const struct lease_command *c)
 {
     struct twophase_message m;
     if (c->type == LEASE_CMD_TWOPHASE_START) {
-        append(line, "span %" PRIu64 "%s", c->subject, c->token != 0 ? " refused" : "");
-    } else if (twophase_message_decode(c->content, &m)) {
+        append(line, "span %" PRIu64 "%s", c->twophase.number,
+               c->twophase.refusal != LEASE_OK ? " refused" : "");
+    } else if (twophase_message_decode(c->message, &m)) {
         append(line, "span %s", twophase_step_text(m.step));
         append_twophase_id(line, m.id);
         append(line, " reservation %" PRIu64 "%s", m.reservation,
@@ -290,7 +291,7 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         describe_of_node(line, c);
         break;
     case LEASE_CMD_SESSION_OPEN:
-        append(line, "open session %016" PRIx64 " lease %" PRIu32 " ms label ", c->subject,
+        append(line, "open session %016" PRIx64 " lease %" PRIu32 " ms label ", c->target.session,
                c->lease_ms);
         append_quoted(line, c->label);
         append(line, c->cache ? " cache" : "");
@@ -299,7 +300,7 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         append(line, "close");
         break;
     case LEASE_CMD_SESSION_EXPIRE:
-        append(line, "expire session %016" PRIx64 " epoch %" PRIu64, c->subject, c->epoch);
+        append(line, "expire session %016" PRIx64 " epoch %" PRIu64, c->target.session, c->epoch);
         break;
     case LEASE_CMD_ACQUIRE:
         describe_acquire(line, c);
@@ -310,29 +311,29 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         append(line, " handle %" PRIu64 " token %" PRIu64, c->handle, c->token);
         break;
     case LEASE_CMD_CANCEL:
-        append(line, "cancel %" PRIu64, c->subject_request);
+        append(line, "cancel %" PRIu64, c->target.request);
         break;
     case LEASE_CMD_TIMEOUT:
         append(line, "time out %" PRIu64 " of session %016" PRIx64 " epoch %" PRIu64,
-               c->subject_request, c->subject, c->epoch);
+               c->target.request, c->target.session, c->epoch);
         break;
     case LEASE_CMD_OPEN:
     case LEASE_CMD_CLOSE:
         describe_open(line, c);
         break;
     case LEASE_CMD_DELAY_OVER:
-        if (c->subject == 0) {
+        if (c->delay_over.instance == 0) {
             append(line, "open all locks epoch %" PRIu64, c->epoch);
             break;
         }
         append(line, "end lock-delay of claim %" PRIu64 " on %" PRIu64 " epoch %" PRIu64,
-               c->subject_request, c->subject, c->epoch);
+               c->delay_over.claim, c->delay_over.instance, c->epoch);
         break;
     case LEASE_CMD_SESSION_END:
-        append(line, "end session %016" PRIx64, c->subject);
+        append(line, "end session %016" PRIx64, c->target.session);
         break;
     case LEASE_CMD_STRETCH:
-        append(line, "stretch leases to %" PRIu32 " ms epoch %" PRIu64, c->lease_ms, c->epoch);
+        append(line, "stretch leases to %" PRIu32 " ms epoch %" PRIu64, c->stretch_ms, c->epoch);
         break;
     case LEASE_CMD_SET_ACL:
         describe_set_acl(line, c);
@@ -354,17 +355,17 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         break;
     case LEASE_CMD_NODE_OLD:
         append(line, "expire node %" PRIu64 " of generation %" PRIu64 " epoch %" PRIu64,
-               c->subject, c->subject_request, c->epoch);
+               c->node_old.instance, c->node_old.generation, c->epoch);
         break;
     case LEASE_CMD_CLOCK:
         append(line, "clock %" PRIu64 " ms epoch %" PRIu64, c->clock_ms, c->epoch);
         break;
     case LEASE_CMD_GROUP:
-        describe_order(line, c->content);
+        describe_order(line, c->order);
         break;
     case LEASE_CMD_BIND:
-        append(line, "bind to cell %016" PRIx64 " partner %016" PRIx64, c->subject,
-               c->subject_request);
+        append(line, "bind to cell %016" PRIx64 " partner %016" PRIx64, c->bind.cell,
+               c->bind.partner);
         break;
     case LEASE_CMD_TWOPHASE_START:
     case LEASE_CMD_RESERVE:

@@ -538,6 +538,21 @@ static enum lease_command_type command_type(struct deadline_id id)
     return id.subject_request == 0 ? LEASE_CMD_SESSION_EXPIRE : LEASE_CMD_TIMEOUT;
 }
 
+static void set_arguments(struct lease_command *command, const struct deadline *deadline)
+{
+    const struct deadline_id id = deadline->id;
+    if (id.kind == OF_FILE) {
+        command->node_old.instance = id.subject;
+        command->node_old.generation = deadline->generation;
+    } else if (id.kind == OF_DELAY) {
+        command->delay_over.instance = id.subject;
+        command->delay_over.claim = id.subject_request;
+    } else {
+        command->target.session = id.subject;
+        command->target.request = id.subject_request;
+    }
+}
+
 /* Adds what is due of this schedule, up to `count_max` commands in all. Returns how many there
  * are then. */
 static uint32_t take_due(struct keeper *k, const struct schedule *schedule, uint64_t now_ms,
@@ -553,15 +568,13 @@ static uint32_t take_due(struct keeper *k, const struct schedule *schedule, uint
         assert(deadline->keepalives == 0);
         unschedule(k, deadline);
         set_proposed(k, deadline, /* proposed= */ true);
-        ret_commands[count++] = (struct lease_command){
+        ret_commands[count] = (struct lease_command){
             .type = command_type(deadline->id),
             .if_generation = LEASE_ANY,
             .if_instance = LEASE_ANY,
-            .subject = deadline->id.subject,
-            .subject_request = deadline->id.kind == OF_FILE ? deadline->generation
-                                                            : deadline->id.subject_request,
             .epoch = epoch,
         };
+        set_arguments(&ret_commands[count++], deadline);
     }
     return count;
 }
@@ -582,14 +595,16 @@ static struct deadline *find_proposed(const struct keeper *k,
                                       const struct lease_command *command)
 {
     if (command->type == LEASE_CMD_NODE_OLD) {
-        struct deadline *deadline = find(k, file_id(command->subject));
-        return deadline != NULL && deadline->generation == command->subject_request ? deadline
-                                                                                    : NULL;
+        struct deadline *deadline = find(k, file_id(command->node_old.instance));
+        return deadline != NULL && deadline->generation == command->node_old.generation ? deadline
+                                                                                        : NULL;
     }
-    return find(k, (struct deadline_id){
-                       .kind = command->type == LEASE_CMD_DELAY_OVER ? OF_DELAY : OF_SESSION,
-                       .subject = command->subject,
-                       .subject_request = command->subject_request});
+    if (command->type == LEASE_CMD_DELAY_OVER) {
+        return find(k, delay_id(command->delay_over.instance, command->delay_over.claim));
+    }
+    return find(k, command->type == LEASE_CMD_TIMEOUT
+                       ? wait_id(command->target.session, command->target.request)
+                       : session_id(command->target.session));
 }
 
 void keeper_postpone(struct keeper *k, const struct lease_command *command)

@@ -15,6 +15,7 @@
 #ifndef LEASE_LEASE_H
 #define LEASE_LEASE_H
 
+#include "lease/api/group_order.h"
 #include "lease/command.h"
 #include "lease/types.h"
 
@@ -38,15 +39,19 @@ struct lease_at {
 
 struct lease_result {
     enum lease_rc rc;
+    enum group_verdict verdict; /* GROUP: whether the order was executed, or why not. */
     uint64_t revision;      /* Of the cell, after the command. */
     struct lease_stat stat; /* The node after a successful PUT, CREATE, OPEN or SET_ACL. After
                              * LEASE_CONFLICT the unchanged node, if the principal may read it.
                              * Otherwise all zero. */
-    bool created;           /* PUT, ACQUIRE or OPEN created the node. */
+
+    /* TWOPHASE_START, RESERVE: the number of the transaction's reservation; 0: it has none. */
+    uint64_t reservation;
 
     uint64_t token;    /* Of the holding, if an ACQUIRE is granted. */
     uint64_t session;  /* SESSION_OPEN: the id of the new session. */
     uint32_t lease_ms; /* SESSION_OPEN: the granted lease. */
+    bool created;      /* PUT, ACQUIRE or OPEN created the node. */
     bool was_ending;   /* SESSION_END, SESSION_EXPIRE, and with LEASE_NO_SESSION: an operator
                         * had ended the session before. */
 
@@ -55,9 +60,14 @@ struct lease_result {
     uint64_t slot;
     uint32_t position;
 
-    /* TXN that was executed or refused by one of its operations: what lease_txn_result() reads.
-     * Borrowed until the next lease_apply(). */
-    struct bytes results;
+    /* Borrowed until the next lease_apply(). */
+    union {
+        struct bytes results; /* A transaction that was executed, or refused by one of its
+                               * operations: what lease_txn_result() reads. */
+        struct bytes vote;    /* RESERVE, and a TWOPHASE_START that has made a reservation: an
+                               * encoded struct twophase_vote. */
+        struct bytes content; /* GET within a transaction: the node's content. */
+    };
 };
 
 /* The result of an operation of a transaction. */

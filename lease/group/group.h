@@ -77,7 +77,7 @@ struct lease_group_pending {
 
 struct lease_group_pending lease_group_pending(const struct lease_state *l);
 
-/* Writes the report after an order.  The verdict is `token` of the command's result.  `cell` is
+/* Writes the report after an order.  The verdict is `verdict` of the command's result.  `cell` is
  * the id of this cell.  `w` needs room for LEASE_GROUP_REPORT_MAX bytes. */
 enum { LEASE_GROUP_REPORT_MAX = GROUP_MESSAGE_MAX - GROUP_PIECE_MAX };
 void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_verdict verdict,

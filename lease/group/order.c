@@ -26,11 +26,11 @@ static enum group_verdict execute(struct lease_state *l, const struct lease_at *
                                   const struct lease_command *c)
 {
     struct group_order order;
-    if (!group_order_decode(c->content, &order) || group_is_query(order.step)) {
+    if (!group_order_decode(c->order, &order) || group_is_query(order.step)) {
         return GROUP_MALFORMED;
     }
     /* A restored cell must not answer for the one whose state it has. */
-    if (order.cell != c->subject || order.cell == 0) {
+    if (order.cell != c->group.cell || order.cell == 0) {
         return GROUP_OTHER_CELL;
     }
     if (l->group == NULL && order.step != GROUP_SEAL) {
@@ -44,8 +44,8 @@ enum lease_rc machine_group(struct lease_state *l, const struct lease_at *at,
                             struct lease_result *ret_result)
 {
     (void)session;
-    ret_result->token = execute(l, at, c);
-    if (ret_result->token == GROUP_DONE) {
+    ret_result->verdict = execute(l, at, c);
+    if (ret_result->verdict == GROUP_DONE) {
         record_changed(l, &l->group->record);
     }
     return LEASE_OK;
@@ -54,7 +54,7 @@ enum lease_rc machine_group(struct lease_state *l, const struct lease_at *at,
 bool effects_group(const struct effects_context *f, const struct lease_command *c)
 {
     struct group_order order;
-    if (group_order_decode(c->content, &order) && steps[order.step].drops_caches) {
+    if (group_order_decode(c->order, &order) && steps[order.step].drops_caches) {
         f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE |
                                                        LEASE_CHANGES_EXISTENCE |
                                                        LEASE_CHANGES_VISIBILITY);

@@ -343,8 +343,8 @@ enum lease_rc machine_bind(struct lease_state *l, const struct lease_at *at,
     (void)at;
     (void)ret_result;
     if (l->group != NULL) { /* Otherwise nothing can move. */
-        const uint64_t partner = c->subject == 0 ? 0 : c->subject_request;
-        set_binding(l, session, partner == 0 ? 0 : c->subject, partner);
+        const uint64_t partner = c->bind.cell == 0 ? 0 : c->bind.partner;
+        set_binding(l, session, partner == 0 ? 0 : c->bind.cell, partner);
     }
     return LEASE_OK;
 }

@@ -154,7 +154,7 @@ enum lease_rc machine_cancel(struct lease_state *l, const struct lease_at *at,
                              const struct lease_command *c, struct session *session,
                              struct lease_result *ret_result)
 {
-    const uint64_t request = c->subject_request;
+    const uint64_t request = c->target.request;
     struct claim *claim = claim_waiting(session, request);
     if (claim != NULL) {
         stop_waiting(l, at, session, claim, LEASE_CANCELLED);
@@ -185,11 +185,11 @@ enum lease_rc machine_timeout(struct lease_state *l, const struct lease_at *at,
                               struct lease_result *ret_result)
 {
     (void)ret_result;
-    session = session_find(l, c->subject);
+    session = session_find(l, c->target.session);
     if (session == NULL) {
         return LEASE_NO_SESSION;
     }
-    struct claim *claim = claim_waiting(session, c->subject_request);
+    struct claim *claim = claim_waiting(session, c->target.request);
     if (claim != NULL) {
         machine_set_cause(l, session_principal(session));
         stop_waiting(l, at, session, claim, lock_refusal(l, claim->node->lock));
@@ -222,12 +222,12 @@ enum lease_rc machine_delay_over(struct lease_state *l, const struct lease_at *a
 {
     (void)session;
     (void)ret_result;
-    if (c->subject == 0) {
+    if (c->delay_over.instance == 0) {
         open_locks(l, at);
         return LEASE_OK;
     }
-    struct record *record =
-        record_find(l, (struct record_key){RECORD_CLAIM, c->subject, c->subject_request});
+    struct record *record = record_find(
+        l, (struct record_key){RECORD_CLAIM, c->delay_over.instance, c->delay_over.claim});
     if (record != NULL && claim_of(record)->state == CLAIM_DELAYED) {
         struct claim *claim = claim_of(record);
         struct node *node = claim->node;
@@ -271,22 +271,22 @@ static bool effects_add_end_of_wait(const struct effects_context *f, uint64_t id
 
 bool effects_cancel(const struct effects_context *f, const struct lease_command *c)
 {
-    return effects_add_end_of_wait(f, c->session, c->subject_request);
+    return effects_add_end_of_wait(f, c->session, c->target.request);
 }
 
 bool effects_timeout(const struct effects_context *f, const struct lease_command *c)
 {
-    return effects_add_end_of_wait(f, c->subject, c->subject_request);
+    return effects_add_end_of_wait(f, c->target.session, c->target.request);
 }
 
 /* When all locks open at once, any ephemeral node may be deleted. */
 bool effects_delay_over(const struct effects_context *f, const struct lease_command *c)
 {
-    if (c->subject == 0) {
+    if (c->delay_over.instance == 0) {
         f->caller->changes_all(f->caller->context,
                                LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE);
     } else {
-        effects_add_instance_abandonment(f, c->subject);
+        effects_add_instance_abandonment(f, c->delay_over.instance);
     }
     return true;
 }

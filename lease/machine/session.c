@@ -25,10 +25,10 @@ enum lease_rc machine_session_open(struct lease_state *l, const struct lease_at 
                                    const struct lease_command *c, struct session *session,
                                    struct lease_result *ret_result)
 {
-    if (c->subject == 0) {
+    if (c->target.session == 0) {
         return LEASE_NO_SESSION; /* No session ever has the id 0. */
     }
-    if (session_find(l, c->subject) != NULL) {
+    if (session_find(l, c->target.session) != NULL) {
         return LEASE_EXISTS;
     }
     if (l->counts.sessions >= l->limits.sessions) {
@@ -40,10 +40,10 @@ enum lease_rc machine_session_open(struct lease_state *l, const struct lease_at 
     session->opened_wall_ms = at->wall_ms;
     session->secret_hash[0] = c->secret_hash[0];
     session->secret_hash[1] = c->secret_hash[1];
-    session_add(l, session, c->subject);
+    session_add(l, session, c->target.session);
     l->counts.sessions_opened++;
 
-    ret_result->session = c->subject;
+    ret_result->session = c->target.session;
     ret_result->lease_ms = session->lease_ms;
     return LEASE_OK;
 }
@@ -119,7 +119,7 @@ enum lease_rc machine_session_expire(struct lease_state *l, const struct lease_a
                                      const struct lease_command *c, struct session *session,
                                      struct lease_result *ret_result)
 {
-    session = session_find(l, c->subject);
+    session = session_find(l, c->target.session);
     if (session == NULL) {
         return LEASE_NO_SESSION;
     }
@@ -135,7 +135,7 @@ enum lease_rc machine_session_end(struct lease_state *l, const struct lease_at *
                                   struct lease_result *ret_result)
 {
     (void)at;
-    session = session_find(l, c->subject);
+    session = session_find(l, c->target.session);
     if (session == NULL) {
         return LEASE_NO_SESSION;
     }
@@ -155,10 +155,10 @@ enum lease_rc machine_stretch(struct lease_state *l, const struct lease_at *at,
     (void)at;
     (void)session;
     (void)ret_result;
-    if (c->lease_ms > LEASE_SESSION_MS_MAX) {
+    if (c->stretch_ms > LEASE_SESSION_MS_MAX) {
         return LEASE_LIMIT;
     }
-    l->counters.stretch_ms = c->lease_ms;
+    l->counters.stretch_ms = c->stretch_ms;
     l->counters_changed = true;
     return LEASE_OK;
 }
@@ -206,5 +206,5 @@ bool effects_session_close(const struct effects_context *f, const struct lease_c
 
 bool effects_session_expire(const struct effects_context *f, const struct lease_command *c)
 {
-    return effects_add_end_of_session(f, c->subject);
+    return effects_add_end_of_session(f, c->target.session);
 }

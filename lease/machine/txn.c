@@ -127,7 +127,7 @@ struct lease_op_result txn_result_of(const struct lease_command *operation,
 {
     struct lease_op_result op_result = {.stat = result->stat, .created = result->created};
     if (operation->type == LEASE_CMD_GET && result->stat.content_generation > 0) {
-        op_result.content = result->results.size > 0 ? result->results : bytes_of("", 0);
+        op_result.content = result->content.size > 0 ? result->content : bytes_of("", 0);
     }
     return op_result;
 }
@@ -262,7 +262,7 @@ enum lease_rc machine_get(struct lease_state *l, const struct lease_at *at,
     struct node *node = NULL;
     if (node_find(l, c->path, &node) == LEASE_OK) {
         node_stat(node, &ret_result->stat);
-        ret_result->results = node_content(node);
+        ret_result->content = node_content(node);
     }
     return LEASE_OK;
 }

@@ -158,8 +158,8 @@ enum lease_rc machine_node_old(struct lease_state *l, const struct lease_at *at,
 {
     (void)session;
     (void)ret_result;
-    struct node *node = node_find_instance(l, c->subject);
-    if (node == NULL || !node->timed || node->content_generation != c->subject_request) {
+    struct node *node = node_find_instance(l, c->node_old.instance);
+    if (node == NULL || !node->timed || node->content_generation != c->node_old.generation) {
         return LEASE_OK; /* It was written or deleted in the meantime. */
     }
     if (!node->expired) {
@@ -189,7 +189,7 @@ enum lease_rc machine_clock(struct lease_state *l, const struct lease_at *at,
 
 bool effects_node_old(const struct effects_context *f, const struct lease_command *c)
 {
-    const struct node *node = node_find_instance(f->l, c->subject);
+    const struct node *node = node_find_instance(f->l, c->node_old.instance);
     uint8_t path[LEASE_PATH_MAX];
     if (node != NULL && node->timed) {
         effects_add_deletion(f, bytes_of(path, node_path(node, path)));

@@ -125,7 +125,7 @@ static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
 {
     struct reservation *r = reservation_for(l, m);
     struct twophase_decision decision;
-    if (r == NULL || !twophase_decision_decode(m->data, &decision)) {
+    if (r == NULL || !twophase_decision_decode(m->decision, &decision)) {
         return LEASE_PAUSED;
     }
     enum lease_rc rc = check_decision(l, at, r, &decision);
@@ -168,7 +168,7 @@ enum lease_rc machine_twophase_step(struct lease_state *l, const struct lease_at
 {
     (void)session;
     struct twophase_message m;
-    if (!twophase_message_decode(c->content, &m)) {
+    if (!twophase_message_decode(c->message, &m)) {
         return LEASE_OK;
     }
     if (m.step == TWOPHASE_DECIDE) {
@@ -176,7 +176,7 @@ enum lease_rc machine_twophase_step(struct lease_state *l, const struct lease_at
     }
     struct reservation *r = reservation_for(l, &m);
     if (m.step == TWOPHASE_FORGET) {
-        forget(l, m.data);
+        forget(l, m.forgotten);
     } else if (r != NULL && (m.step == TWOPHASE_COMMIT || m.step == TWOPHASE_ABORT)) {
         end_reservation(l, at, r, m.step == TWOPHASE_COMMIT && accepts(r, m.succeeded),
                         m.succeeded, ret_result);

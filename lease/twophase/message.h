@@ -60,14 +60,23 @@ struct twophase_message {
     uint64_t from, to; /* Ids of cells. */
     struct twophase_id id;
     uint64_t reservation; /* The number that the participant gave in its own log. */
-    bool succeeded;       /* All conditions hold. */
+    union {
+        bool succeeded; /* COMMIT, DECIDE: all conditions hold, so `then` is executed. */
+        bool is_final;  /* ABORT: the client has an outcome, and won't retry. */
+    };
     struct bytes principal;
     struct bytes label; /* Of the client's session at home, for display only. */
     uint64_t session;   /* The client's session at the participant; 0: it has none. */
     uint64_t secret_hash[2];
     struct twophase_rank rank;
     struct group_ticket ticket;
-    struct bytes data;
+    union {
+        struct bytes data;      /* For the codec: the bytes of any step. */
+        struct bytes share;     /* PREPARE: the participant's share, as a transaction's body. */
+        struct bytes vote;      /* VOTE: an encoded struct twophase_vote. */
+        struct bytes decision;  /* DECIDE: an encoded struct twophase_decision. */
+        struct bytes forgotten; /* FORGET: the u64 numbers of the decisions to delete. */
+    };
 };
 
 /* What a share would do with one of its two lists. */
@@ -88,7 +97,11 @@ struct twophase_vote {
     uint64_t cell;
     struct group_ticket ticket;
     uint8_t unmet[LEASE_TXN_MAX / 8]; /* A bit for each condition that doesn't hold. */
-    struct twophase_branch then, otherwise;
+    union {
+        struct twophase_branch then;    /* With LEASE_OK. */
+        struct twophase_branch refusal; /* Otherwise: `results` names the refused element. */
+    };
+    struct twophase_branch otherwise;
 };
 
 struct twophase_participant {

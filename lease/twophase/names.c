@@ -247,8 +247,9 @@ uint64_t lease_reserved_against(const struct lease_state *l,
             numbered_path(command->path, l->counters.instances + 1, buffer);
         names[0].path = node_find(l, path, &node) == LEASE_OK ? names[0].path : path;
     }
-    const bool reserves = command->type == LEASE_CMD_RESERVE ||
-                          (command->type == LEASE_CMD_TWOPHASE_START && command->subject != 0);
+    const bool reserves =
+        command->type == LEASE_CMD_RESERVE ||
+        (command->type == LEASE_CMD_TWOPHASE_START && command->twophase.number != 0);
     uint64_t number = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t other = lease_reserved(l, names[i].path, names[i].use);

@@ -29,7 +29,7 @@ static struct lease_op_result predict(struct plan *plan, const struct lease_at *
     }
     if (node != NULL) {
         node_stat(node, &result.stat);
-        result.results = node_content(node);
+        result.content = node_content(node);
     }
     return txn_result_of(c, &result);
 }
@@ -116,7 +116,8 @@ static bool check_share_rights(struct lease_state *l, const struct lease_command
         uint8_t head[RESULTS_HEAD];
         struct writer w = writer_over(head, sizeof head);
         txn_write_head(&w, /* succeeded= */ false, section, index, 0);
-        put_vote(l, &(struct twophase_vote){.rc = rc, .then.results = bytes_of(head, w.size)},
+        put_vote(l,
+                 &(struct twophase_vote){.rc = rc, .refusal.results = bytes_of(head, w.size)},
                  ret_result);
     }
     return rc == LEASE_OK;
@@ -148,7 +149,7 @@ static struct plan_summary vote_on(struct lease_state *l, const struct lease_at 
     return found;
 }
 
-/* `token` of the result is the number of the reservation.  False: a numbered name might get
+/* `reservation` of the result is the number of the reservation.  False: a numbered name might get
  * another number than the vote has.  The next attempt begins behind the names in the way. */
 static bool reserve(struct lease_state *l, const struct lease_at *at,
                     struct lease_reservation view, struct plan_summary found,
@@ -159,14 +160,14 @@ static bool reserve(struct lease_state *l, const struct lease_at *at,
     l->counters_changed = l->counters_changed || found.last_instance != l->counters.instances;
     l->counters.instances = found.last_instance;
     if (found.skipped_transient_name) {
-        ret_result->results = bytes_of(NULL, 0);
+        ret_result->vote = bytes_of(NULL, 0);
         return false;
     }
     view.number = group_next_number(l);
     view.wall_ms = at->wall_ms;
     record_changed(l, &l->group->record);
     reservation_add(l, &view, terms, /* holder_lost= */ false);
-    ret_result->token = view.number;
+    ret_result->reservation = view.number;
     return true;
 }
 
@@ -212,7 +213,7 @@ static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
 {
     const struct group *g = l->group;
     const struct twophase_id id = {
-        .coordinator = g->cell, .epoch = at->epoch, .number = c->subject};
+        .coordinator = g->cell, .epoch = at->epoch, .number = c->twophase.number};
     struct lease_decision known;
     /* The other cells can't ask one that has left the map. */
     if (g->membership != GROUP_MEMBER || group_is_leaving(l)) {
@@ -246,7 +247,7 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
                                      const struct lease_command *c, struct session *session,
                                      struct lease_result *ret_result)
 {
-    if (!lease_in_group(l) && c->subject == 0) {
+    if (!lease_in_group(l) && c->twophase.number == 0) {
         return machine_txn(l, at, c, session, ret_result); /* The cell was about to join one. */
     }
     if (!lease_in_group(l) || !lease_share_is_placed(c)) {
@@ -255,20 +256,20 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
     const struct reservation *open =
         session == NULL ? NULL : reservation_of_request(l, c->session, c->request);
     if (open != NULL) {
-        ret_result->token = open->view.number; /* A retry joins it. */
+        ret_result->reservation = open->view.number; /* A retry joins it. */
         return LEASE_WAITING;
     }
     const enum lease_rc rc = group_admit_twophase(l, c, session);
     if (rc != LEASE_OK) {
         return rc;
     }
-    if (c->token == LEASE_TOO_LARGE ||
-        (c->subject != 0 && c->txn_body.size > TWOPHASE_SHARE_MAX)) {
+    if (c->twophase.refusal == LEASE_TOO_LARGE ||
+        (c->twophase.number != 0 && c->txn_body.size > TWOPHASE_SHARE_MAX)) {
         return LEASE_TOO_LARGE;
     }
-    if (c->token != LEASE_OK) {
-        return pause_txn(l,
-                         c->subject_request != 0 ? LEASE_PAUSE_SILENT : LEASE_PAUSE_OUTRANKED);
+    if (c->twophase.refusal != LEASE_OK) {
+        return pause_txn(l, c->twophase.silent_cell != 0 ? LEASE_PAUSE_SILENT
+                                                         : LEASE_PAUSE_OUTRANKED);
     }
     struct bytes top;
     l->group->refusal = check_placement(l, c, &top);
@@ -278,8 +279,8 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
     if (l->group->refusal.rc != LEASE_OK) {
         return l->group->refusal.rc;
     }
-    return c->subject == 0 ? machine_txn(l, at, c, session, ret_result)
-                           : start_txn(l, at, c, session, ret_result);
+    return c->twophase.number == 0 ? machine_txn(l, at, c, session, ret_result)
+                                   : start_txn(l, at, c, session, ret_result);
 }
 
 /* -------------------------------------------------------------- participant */
@@ -305,7 +306,7 @@ enum lease_rc machine_reserve(struct lease_state *l, const struct lease_at *at,
     struct twophase_message m;
     struct lease_decision known;
     const struct group *g = l->group;
-    if (!lease_in_group(l) || !twophase_message_decode(c->content, &m) || m.to != g->cell ||
+    if (!lease_in_group(l) || !twophase_message_decode(c->message, &m) || m.to != g->cell ||
         m.id.coordinator == g->cell || c->txn_body.size > TWOPHASE_SHARE_MAX ||
         !lease_share_is_placed(c) || reservation_find(l, m.id) != NULL ||
         lease_decision_find(l, m.id, &known)) {

@@ -262,7 +262,8 @@ enum lease_rc twophase_join(const struct twophase_layout *layout,
     struct refusal first = {.rc = LEASE_OK};
     for (uint32_t voter = 0; voter < voters_count(layout); voter++) {
         if (votes[voter].rc != LEASE_OK) {
-            note_refusal_of(&first, layout, voter, votes[voter].rc, votes[voter].then.results);
+            note_refusal_of(&first, layout, voter, votes[voter].rc,
+                            votes[voter].refusal.results);
         }
     }
     /* Without all rights, the client must not learn whether the conditions hold. */

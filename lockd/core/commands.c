@@ -110,7 +110,7 @@ static unsigned forbidden_by(const struct service *s, const struct service_reque
         (creates && operation_is(request->op, OP_MAY_GROW) && is_missing(s, path))) {
         return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
-    if (request->op == OP_GROUP_ORDER && order_grows(s, request->content)) {
+    if (request->op == OP_GROUP_ORDER && order_grows(s, request->order)) {
         return PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
     return operation_is(request->op, OP_NEEDS_RESERVE)
@@ -187,7 +187,7 @@ static void describe_session(struct lease_command *command,
                              const struct service_request *request)
 {
     assert(request->session != 0);
-    command->subject = request->session;
+    command->target.session = request->session;
     command->lease_ms = request->lease_ms;
     command->label = request->label;
     command->cache = request->cache;
@@ -206,8 +206,6 @@ void commands_make(const struct service_request *request, struct bytes path,
         .content = request->content,
         .if_generation = request->if_generation,
         .if_instance = request->if_instance,
-        .subject = request->op == OP_SESSION_END ? request->subject : request->cell,
-        .subject_request = request->op == OP_SESSION_BIND ? request->partner : request->cancel,
         .mode = request->mode,
         .handle = request->handle,
         .wait = request->wait,
@@ -225,6 +223,13 @@ void commands_make(const struct service_request *request, struct bytes path,
         .acl = {request->acl[LEASE_READ], request->acl[LEASE_WRITE],
                 request->acl[LEASE_CHANGE]},
     };
+    if (request->op == OP_SESSION_BIND) {
+        ret_command->bind.cell = request->cell;
+        ret_command->bind.partner = request->partner;
+    } else {
+        ret_command->target.session = request->target_session;
+        ret_command->target.request = request->cancel;
+    }
     if (request->op == OP_SESSION_OPEN) {
         describe_session(ret_command, request);
     } else if (request->session != 0) {
@@ -358,7 +363,7 @@ void commands_request(struct service *s, const struct service_request *request,
     commands_make(request, path, &command);
     command.versions_back = s->versions_back;
     if (command.type == LEASE_CMD_GROUP) {
-        command.subject = s->cell_id;
+        command.group.cell = s->cell_id;
         /* The order may seal the cell, so a later transaction may be applied in a group. */
         s->may_join = s->level >= PAXOS_LEVEL_TWOPHASE;
     }

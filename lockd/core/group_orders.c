@@ -62,10 +62,9 @@ static void request_take(struct service *s, const struct service_request *reques
     }
     uint8_t room[SHORT_ORDER_MAX];
     struct service_request take = *request;
-    take.content = encode_short(&(struct group_order){.step = GROUP_TAKE,
-                                                      .cell = s->cell_id,
-                                                      .ticket = request->ticket},
-                                room);
+    take.order = encode_short(
+        &(struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = request->ticket},
+        room);
     commands_request(s, &take, bytes_of(NULL, 0));
 }
 
@@ -74,8 +73,7 @@ static void request_order(struct service *s, const struct service_request *reque
     struct group_order order;
     uint8_t room[SHORT_ORDER_MAX];
     const bool is_query = request->op == OP_GROUP_QUERY;
-    if (!group_order_decode(request->content, &order) ||
-        group_is_query(order.step) != is_query) {
+    if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query) {
         reply_to(s, request, SERVICE_BAD_ORDER);
     } else if (is_query) {
         order.data = bytes_of(NULL, 0); /* No query uses it. */
@@ -122,7 +120,7 @@ bool order_concerns_caches(struct bytes order)
 void order_answer(struct service *s, const struct lease_result *result,
                   struct service_reply *reply)
 {
-    const enum group_verdict verdict = (enum group_verdict)result->token;
+    const enum group_verdict verdict = result->verdict;
     if (result->rc != LEASE_OK) {
         return;
     }
@@ -131,7 +129,7 @@ void order_answer(struct service *s, const struct lease_result *result,
             writer_over(keep_bytes(s, LEASE_GROUP_REPORT_MAX), LEASE_GROUP_REPORT_MAX);
         lease_group_report(s->state, s->cell_id, verdict, &w);
         assert(!w.failed);
-        reply->content = bytes_of(w.data, w.size);
+        reply->report = bytes_of(w.data, w.size);
     } else if (verdict != GROUP_DONE) { /* A report is only for operators. */
         reply->outcome = SERVICE_NOT_POSSIBLE;
         reply->detail = group_verdict_text(verdict);
@@ -153,7 +151,7 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
     struct writer w = writer_over(keep_bytes(s, GROUP_MESSAGE_MAX), GROUP_MESSAGE_MAX);
     lease_group_query(s->state, s->cell_id, &order, &w);
     assert(!w.failed);
-    reply->content = bytes_of(w.data, w.size);
+    reply->report = bytes_of(w.data, w.size);
 
     /* These show that a mover is at work.  The others may come from monitoring. */
     if (s->in_group && (order.step == GROUP_PROBE || order.step == GROUP_READ)) {
@@ -192,7 +190,7 @@ void orders_applied(struct service *s, const struct lease_command *command)
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
-    const enum group_step step = step_of(command->content);
+    const enum group_step step = step_of(command->order);
     if (step != GROUP_TAKE) { /* Any client may send that. */
         postpone_withdrawal(s);
     }
@@ -225,10 +223,10 @@ bool orders_due(struct service *s, struct lease_command *ret_command)
     }
     *ret_command = (struct lease_command){
         .type = LEASE_CMD_GROUP,
-        .content = encode_short(&order, o->due),
+        .order = encode_short(&order, o->due),
         .if_generation = LEASE_ANY,
         .if_instance = LEASE_ANY,
-        .subject = s->cell_id,
+        .group.cell = s->cell_id,
     };
     return true;
 }

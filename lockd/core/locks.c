@@ -109,7 +109,7 @@ void locks_count_delays(struct service *s, const struct lease_command *command,
                         const struct lease_result *result)
 {
     if (command->type == LEASE_CMD_DELAY_OVER && result->rc == LEASE_OK) {
-        keeper_delay_ended(s->keeper, command->subject, command->subject_request);
+        keeper_delay_ended(s->keeper, command->delay_over.instance, command->delay_over.claim);
     }
     uint32_t count = 0;
     const struct lease_delay *begun = lease_delays_begun(s->state, &count);
@@ -294,7 +294,7 @@ void locks_list_all(struct service *s, uint32_t principal, uint64_t after_instan
         }
         if (all->claims_used == claims_end || all->skipped == SKIPPED_TURN) {
             reply->more = true;
-            reply->next_instance = after_instance;
+            reply->next_cursor = after_instance;
             break;
         }
         after_instance = instance;

@@ -67,7 +67,7 @@ void overview_request(struct service *s, const struct service_request *request)
     *asked = (struct asked){
         .client = request->client,
         .tag = request->tag,
-        .quotas_after = request->after_instance,
+        .quotas_after = request->page_cursor,
         .limit = request->limit,
         .identified = request->identified,
         .principal_size = (uint8_t)request->principal.size,
@@ -279,7 +279,7 @@ static const struct service_overview *make_overview(struct service *s, uint64_t 
     list_locks(s, &viewer);
     list_sessions(s, &viewer);
     list_masters(s);
-    list_quotas(s, &viewer, request->after_instance);
+    list_quotas(s, &viewer, request->page_cursor);
     list_reservations(s, &viewer);
     return &s->overview->answer;
 }
@@ -304,7 +304,7 @@ bool overviews_answer(struct service *s)
         .principal = bytes_of(asked.principal, asked.principal_size),
         .identified = asked.identified,
         .limit = asked.limit,
-        .after_instance = asked.quotas_after,
+        .page_cursor = asked.quotas_after,
     };
     reply_add(s, asked.client, asked.tag, OP_CELL_OVERVIEW, SERVICE_DONE)->overview =
         make_overview(s, s->wall_ms, &request);

@@ -82,7 +82,7 @@ static struct bytes label_of(const struct service *s, uint64_t session)
 /* Has the command opened or ended a session? */
 static void add_session(struct service *s, const struct lease_command *command, bool was_ending)
 {
-    struct service_ownership entry = {.session = command->subject, .was_ending = was_ending};
+    struct service_ownership entry = {.session = command->target.session, .was_ending = was_ending};
     switch ((int)command->type) {
     case LEASE_CMD_SESSION_OPEN:
         entry.kind = SERVICE_OWNER_OPENED;

@@ -191,12 +191,12 @@ void read_fill(struct service *s, struct pending_read *read,
     read->token = request->token;
     read->named = lists_locks && request->name.size > 0;
     read->skip = request->skip;
-    read->after_instance = request->after_instance;
+    read->page_cursor = request->page_cursor;
     read->limit = page_limit(request->limit);
     read->path_size = (uint16_t)path.size;
     read->after_size = (uint16_t)after.size;
     if (request->op == OP_SESSION_LIST) {
-        read->token = request->subject;
+        read->target_session = request->target_session;
         read->named = request->name.size > 0;
         read->sees_all = is_operator(s, request);
     }
@@ -327,7 +327,7 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
         return answer_denied(s, read->denied_session);
     }
     if (read->op == OP_LOCK_LIST && !read->named) {
-        locks_list_all(s, read->principal, read->after_instance, read->limit, reply);
+        locks_list_all(s, read->principal, read->page_cursor, read->limit, reply);
         return LEASE_OK;
     }
     if (read->op == OP_SESSION_LIST) {

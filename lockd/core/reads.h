@@ -18,8 +18,11 @@ struct pending_read {
                                * session; 0: don't. */
     uint64_t caching_session; /* GET, STAT: asks to cache the answer; 0: none. */
     uint64_t if_instance;
-    uint64_t token;          /* LOCK_CHECK.  SESSION_LIST: `subject` of the request. */
-    uint64_t after_instance; /* LOCK_LIST without a name, SESSION_LIST. */
+    union {
+        uint64_t token;          /* LOCK_CHECK. */
+        uint64_t target_session; /* SESSION_LIST: the only session to list; 0: all. */
+    };
+    uint64_t page_cursor;    /* LOCK_LIST without a name, SESSION_LIST. */
     uint32_t skip;           /* LOCK_LIST with a name. */
     uint32_t limit;
     uint32_t principal; /* Of access_principal(). */

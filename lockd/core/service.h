@@ -162,7 +162,10 @@ struct service_request {
     enum lease_kind kind;   /* CREATE.  NODE_OPEN: what to create if the node is missing; 0:
                              * it must exist. */
     bool ephemeral;         /* NODE_OPEN. */
-    struct bytes content;   /* PUT, CREATE, NODE_OPEN. */
+    union {                 /* The JSON member "content". */
+        struct bytes content; /* PUT, CREATE, NODE_OPEN. */
+        struct bytes order;   /* GROUP_ORDER, GROUP_QUERY: an encoded struct group_order. */
+    };
     uint64_t if_generation; /* The expected generation, or LEASE_ANY. */
     uint64_t if_instance;   /* The expected instance, or LEASE_ANY; for every operation that
                              * names a node. */
@@ -212,8 +215,9 @@ struct service_request {
                                           * with a slash. */
     const struct service_txn *txn;       /* TXN. */
     uint64_t cancel;                     /* LOCK_CANCEL: the request number of the acquire. */
-    uint64_t after_instance;             /* LOCK_LIST without a name: continue after this
-                                          * instance.  OVERVIEW: the same for quotas. */
+    uint64_t page_cursor;                /* LOCK_LIST without a name, SESSION_LIST, the quotas of
+                                          * OVERVIEW: the cursor that the previous page returned;
+                                          * 0: the first page. */
     uint32_t skip;                       /* LOCK_LIST with a name: claims to skip. */
     const struct service_watch *watches; /* WATCH_ADD; at most SERVICE_WATCHES_PAGE. */
     uint32_t watches_count;
@@ -231,11 +235,10 @@ struct service_request {
     const uint64_t *removed_watches; /* WATCH_REMOVE. */
     uint32_t unwatch_count;          /* At most SERVICE_WATCHES_PAGE. */
     uint64_t cell, partner;          /* SESSION_BIND: another cell, and a session there. */
-    uint64_t subject;                /* SESSION_END: the session to end.  SESSION_LIST: the only
-                                      * one to list, or 0.  `name` and `owner` are further
-                                      * filters, and `after_instance` is the id of a session. */
-    struct group_ticket ticket;      /* GROUP_TAKE.  GROUP_ORDER, GROUP_QUERY: `content` is the
-                                      * order. */
+    uint64_t target_session;         /* SESSION_END: the session to end.  SESSION_LIST: the only
+                                      * one to list, or 0; `name` and `owner` are further
+                                      * filters. */
+    struct group_ticket ticket;      /* GROUP_TAKE. */
 };
 
 /* The client's session in another cell of the group. */
@@ -368,7 +371,7 @@ struct service_session {
 struct service_sessions {
     const struct service_session *sessions;
     uint32_t count;
-    uint64_t next; /* `after_instance` of the next page; 0: this is the last one. */
+    uint64_t next; /* `page_cursor` of the next page; 0: this is the last one. */
 };
 
 struct service_master {
@@ -398,7 +401,7 @@ struct service_overview {
     bool partial; /* The search ended early, so the lists may lack others. */
     const struct lease_quota *quotas; /* The first ones; only for an operator. */
     uint32_t quotas_count;
-    uint64_t quotas_next; /* If their list is full: `after_instance` of its next page. */
+    uint64_t quotas_next; /* If their list is full: `page_cursor` of its next page. */
     const struct service_reservation *reservations; /* The oldest first. */
     uint32_t reservations_count;
     uint64_t wall_ms;
@@ -464,8 +467,10 @@ struct service_reply {
     struct lease_stat stat;             /* PUT, CREATE, GET, STAT, NODE_OPEN; also with
                                          * LEASE_CONFLICT. */
     bool created;                       /* PUT, LOCK_ACQUIRE, NODE_OPEN. */
-    struct bytes content;               /* GET; the report for GROUP_ORDER and GROUP_QUERY.
-                                         * Borrowed until service_advance(). */
+    union {                             /* Borrowed until service_advance(). */
+        struct bytes content;           /* GET. */
+        struct bytes report;            /* GROUP_ORDER, GROUP_QUERY: an encoded group_report. */
+    };
     const struct lease_child *children; /* LIST. */
     uint32_t children_count;
     bool more;                           /* LIST, LOCK_LIST. */
@@ -486,8 +491,10 @@ struct service_reply {
     enum service_level level;            /* GET, STAT, LIST, GET_ACL: the level at which the
                                           * read was answered. */
     bool has_age;                        /* Below LINEARIZABLE: `age_ms` is known. */
-    uint64_t age_ms;                     /* The state contains everything that was
-                                          * acknowledged this long ago. */
+    union {
+        uint64_t age_ms;        /* The state contains everything acknowledged this long ago. */
+        uint64_t backup_age_ms; /* BACKUP without `part`: the age of the reported backup. */
+    };
     struct bytes acl[LEASE_RIGHTS];      /* GET_ACL. */
     uint64_t token;                      /* LOCK_ACQUIRE. */
     struct bytes path;                   /* LOCK_ACQUIRE: the path of the lock, for its
@@ -498,9 +505,8 @@ struct service_reply {
     enum paxos_rc members_rc;         /* With SERVICE_NOT_POSSIBLE: the reason. */
     uint64_t members_number;          /* MEMBER_ADD, MEMBER_REMOVE: the number of the
                                        * configuration now in force. */
-    const struct paxos_part *part;    /* BACKUP; NULL: a report of a good backup is accepted,
-                                       * and `age_ms` is its age. */
-    uint64_t next_instance;           /* LOCK_LIST with `more`: after_instance for the next
+    const struct paxos_part *part;    /* BACKUP; NULL: a report of a good backup is accepted. */
+    uint64_t next_cursor;             /* LOCK_LIST with `more`: `page_cursor` for the next
                                        * page. */
     bool wrapped;                     /* BACKUP: `part` is a piece of a wrapper. */
     bool ending;                      /* With LEASE_NO_SESSION: an operator has ended it. */

@@ -97,8 +97,8 @@ enum lease_rc session_list_answer(struct service *s, const struct pending_read *
         !access_lock(s, read->principal, path)) {
         return LEASE_DENIED;
     }
-    const uint64_t subject = read->token;
-    const uint32_t limit = subject != 0                          ? 1
+    const uint64_t target_session = read->target_session;
+    const uint32_t limit = target_session != 0                          ? 1
                            : read->limit < SERVICE_SESSIONS_PAGE ? read->limit
                                                                  : SERVICE_SESSIONS_PAGE;
     struct page page = {.s = s,
@@ -108,10 +108,10 @@ enum lease_rc session_list_answer(struct service *s, const struct pending_read *
                         .sessions = keep_bytes(s, limit * sizeof *page.sessions)};
     struct service_sessions *list = keep_bytes(s, sizeof *list);
     *list = (struct service_sessions){.sessions = page.sessions};
-    if (subject != 0) {
-        add_session(&page, subject, SERVICE_SUBJECT_CLAIMS);
+    if (target_session != 0) {
+        add_session(&page, target_session, SERVICE_SUBJECT_CLAIMS);
     } else {
-        list->next = add_sessions(&page, read->after_instance, limit);
+        list->next = add_sessions(&page, read->page_cursor, limit);
     }
     list->count = page.count;
     reply->sessions = list;

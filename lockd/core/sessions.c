@@ -351,7 +351,7 @@ void sessions_applied(struct service *s, const struct lease_at *at,
         return;
     case LEASE_CMD_SESSION_EXPIRE:
         if (result->rc == LEASE_OK) {
-            session_over(s, command->subject, at, result);
+            session_over(s, command->target.session, at, result);
         }
         return;
     case LEASE_CMD_ACQUIRE:
@@ -367,7 +367,7 @@ void sessions_applied(struct service *s, const struct lease_at *at,
         return;
     case LEASE_CMD_NODE_OLD:
         if (result->rc == LEASE_OK) {
-            keeper_timer_over(s->keeper, command->subject, command->subject_request);
+            keeper_timer_over(s->keeper, command->node_old.instance, command->node_old.generation);
         }
         return;
     case LEASE_CMD_PUT:

@@ -147,7 +147,7 @@ void backup_request(struct service *s, const struct service_request *request)
         return;
     }
     if (request->stored_age_ms != 0) {
-        reply_to(s, request, SERVICE_DONE)->age_ms = request->stored_age_ms;
+        reply_to(s, request, SERVICE_DONE)->backup_age_ms = request->stored_age_ms;
         return;
     }
     if (backup == NULL || s->snapshots->parts_count + PAXOS_MEMBERS_MAX >= PARTS_MAX) {

@@ -158,7 +158,7 @@ bool stretch_due(struct service *s, struct lease_command *ret_command)
     *ret_command = (struct lease_command){
         .type = LEASE_CMD_STRETCH,
         .epoch = s->epoch,
-        .lease_ms = st->raise ? next_above(ceiling_ms) : st->granted_ms,
+        .stretch_ms = st->raise ? next_above(ceiling_ms) : st->granted_ms,
     };
     st->raise = false;
     st->proposed = true;

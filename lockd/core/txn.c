@@ -278,7 +278,7 @@ void txn_explain(struct service *s, const struct lease_command *command,
     }
     /* A span may have been refused by the quota of another cell. */
     if (result->rc == LEASE_QUOTA &&
-        (command->type != LEASE_CMD_TWOPHASE_START || command->subject == 0)) {
+        (command->type != LEASE_CMD_TWOPHASE_START || command->twophase.number == 0)) {
         explain_quota(s, command, reply);
     } else if (result->rc != LEASE_OK) {
         exceeded_by_command(s, command, reply);

@@ -108,11 +108,11 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
     out->token = in->token;
     out->places = (uint32_t)in->places;
     out->cancel = in->cancel;
-    out->after_instance = in->after_instance;
+    out->page_cursor = in->after_instance;
     out->skip = in->skip;
     out->cell = in->cell;
     out->partner = in->partner;
-    out->subject = in->subject;
+    out->target_session = in->subject;
 }
 
 /* -------------------------------------------------------------------- locks */
@@ -181,8 +181,8 @@ void gateway_put_locks(struct gateway *g, const struct service_reply *in,
     out->locks = g->locks;
     out->locks_count = in->locks_count;
     /* A list of a single lock continues with more of its claims, not with more locks. */
-    out->more = in->more && in->next_instance != 0;
-    out->next_instance = in->next_instance;
+    out->more = in->more && in->next_cursor != 0;
+    out->next_instance = in->next_cursor;
 }
 
 /* Sets how long the lock-delay still lasts, and the claim that it belongs to. */

@@ -25,7 +25,7 @@ static void reply(struct loop *l, uint64_t now_ms, const struct service_reply *a
         gateway_hide_status(&wire);
     }
     if (answer->op == OP_CELL_BACKUP && answer->outcome == SERVICE_DONE && answer->part == NULL) {
-        last_backup_note(l->last_backup, clock_wall_ms(), answer->age_ms);
+        last_backup_note(l->last_backup, clock_wall_ms(), answer->backup_age_ms);
     }
     loop_count_reply(l, now_ms, principal, &wire);
     loop_reply(l, answer->client, answer->tag, &wire);

@@ -261,7 +261,7 @@ static void begin(struct state *s)
                                            .kind = LEASE_DIRECTORY});
     (void)apply_logged(s);
     log_command(s, &(struct lease_command){.type = LEASE_CMD_SESSION_OPEN,
-                                           .subject = SESSION,
+                                           .target.session = SESSION,
                                            .principal = bytes_of("p", 1),
                                            .lease_ms = LEASE_SESSION_MS_DEFAULT});
     (void)apply_logged(s);

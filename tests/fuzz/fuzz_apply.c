@@ -186,8 +186,9 @@ static struct lease_command pick_valid(const struct pair *p, struct reader *r)
         .if_generation = LEASE_ANY,
         .if_instance = LEASE_ANY,
         .lease_ms = 5000,
-        .subject = session,
-        .subject_request = p->requests[session],
+        .stretch_ms = 5000,
+        .target.session = session,
+        .target.request = p->requests[session],
         .epoch = p->epoch,
         .token = p->token,
     };
@@ -206,8 +207,8 @@ static struct lease_command pick_valid(const struct pair *p, struct reader *r)
         c.ack_floor = (flags & 32) != 0 ? p->requests[session] : 0;
     }
     if (c.type == LEASE_CMD_DELAY_OVER) {
-        c.subject = p->delay.instance;
-        c.subject_request = p->delay.number;
+        c.delay_over.instance = p->delay.instance;
+        c.delay_over.claim = p->delay.number;
     }
     if (c.type == LEASE_CMD_SET_ACL) {
         c.acl[LEASE_READ] = PICK_TEXT(r, acls);
@@ -315,8 +316,8 @@ static struct lease_command pick_newer(struct pair *p, struct reader *r, uint8_t
         return c;
     case 1:
         c.type = LEASE_CMD_NODE_OLD;
-        c.subject = p->timer.instance;
-        c.subject_request = p->timer.generation;
+        c.node_old.instance = p->timer.instance;
+        c.node_old.generation = p->timer.generation;
         return c;
     case 2:
         c.type = LEASE_CMD_CLOCK;
@@ -343,8 +344,8 @@ static struct lease_command pick_newer(struct pair *p, struct reader *r, uint8_t
 static void change_field(struct lease_command *c, struct reader *r)
 {
     uint64_t *const numbers[] = {&c->request,       &c->ack_floor,       &c->if_generation,
-                                 &c->if_instance,   &c->subject,         &c->epoch,
-                                 &c->token,         &c->subject_request, &c->handle,
+                                 &c->if_instance,   &c->target.session,         &c->epoch,
+                                 &c->token,         &c->target.request, &c->handle,
                                  &c->acks[0].first, &c->acks[0].last,    &c->acks[1].first,
                                  &c->acks[1].last};
     enum { NUMBERS = sizeof numbers / sizeof *numbers };
@@ -354,7 +355,7 @@ static void change_field(struct lease_command *c, struct reader *r)
     } else if (which == NUMBERS) {
         c->principal = PICK_TEXT(r, principals);
     } else if (which == NUMBERS + 1) {
-        c->lease_ms = (uint32_t)pick_number(r);
+        c->lease_ms = c->stretch_ms = (uint32_t)pick_number(r);
     } else if (which == NUMBERS + 2) {
         c->wait_ms = (uint32_t)pick_number(r);
         c->delay_ms = (uint32_t)pick_number(r);
@@ -470,7 +471,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     begin_epoch(&p);
     for (uint64_t session = 1; session <= SESSIONS; session++) {
         apply(&p, &(struct lease_command){.type = LEASE_CMD_SESSION_OPEN,
-                                          .subject = session,
+                                          .target.session = session,
                                           .principal = bytes_of("p", 1),
                                           .lease_ms = 5000});
     }

@@ -48,7 +48,7 @@ static uint64_t apply(struct cell *cell, struct lease_command command)
     const struct lease_position position = lease_position(cell->l);
     const struct lease_at at = {
         .slot = position.slot + 1, .position = 1, .epoch = position.epoch, .wall_ms = 1};
-    struct lease_result result = {.token = GROUP_MALFORMED};
+    struct lease_result result = {.verdict = GROUP_MALFORMED};
     command.principal = word("p");
     command.request = command.session != 0 ? ++requests : 0;
     command.if_generation = command.if_instance = LEASE_ANY;
@@ -59,7 +59,7 @@ static uint64_t apply(struct cell *cell, struct lease_command command)
         lease_apply(cell->l, &at, &command, &result);
         lease_slot_done(cell->l, at.slot, 1);
     }
-    return result.token;
+    return result.verdict;
 }
 
 static void load_row(void *context, const struct lease_row *row)
@@ -89,9 +89,9 @@ static void deliver(struct cell *cell, struct bytes encoded)
         lease_group_query(cell->l, cell->id, &order, &w);
     } else {
         const uint64_t digest = lease_digest(cell->l);
-        const uint64_t verdict = apply(
-            cell, (struct lease_command){
-                      .type = LEASE_CMD_GROUP, .subject = cell->id, .content = encoded});
+        const uint64_t verdict =
+            apply(cell, (struct lease_command){
+                            .type = LEASE_CMD_GROUP, .group.cell = cell->id, .order = encoded});
         assert(verdict == GROUP_DONE ? decoded : digest == lease_digest(cell->l));
         lease_group_report(cell->l, cell->id, (enum group_verdict)verdict, &w);
         lease_check(cell->l);
@@ -261,11 +261,15 @@ static void send_command(struct cell *cell)
                               .kind = (flags & 2) == 0 ? LEASE_FILE : LEASE_DIRECTORY,
                               .mode = (flags & 4) == 0 ? LEASE_EXCLUSIVE : LEASE_SHARED,
                               .delay_ms = flags & 8,
-                              .subject_request = session,
                               .wait = true,
                               .ephemeral = true};
     c.session = c.type == LEASE_CMD_SESSION_EXPIRE ? 0 : session;
-    c.subject = c.type == LEASE_CMD_BIND ? cells[(flags >> 5) % CELLS].id : session;
+    if (c.type == LEASE_CMD_BIND) {
+        c.bind.cell = cells[(flags >> 5) % CELLS].id;
+        c.bind.partner = session;
+    } else {
+        c.target.session = session;
+    }
     c.ttl_ms = c.type == LEASE_CMD_PUT && (flags & 18) == 16 ? LEASE_TTL_MS_MIN : 0;
     c.path = pick_path();
     apply(cell, c);
@@ -297,7 +301,8 @@ static void begin(struct cell *cell, uint64_t id)
     cell->l = lease_new(&FUZZ_ALLOCATOR(&used), &LEASE_LIMITS_DEFAULT);
     cell->id = id;
     for (uint64_t session = 1; session <= SESSIONS; session++) {
-        apply(cell, (struct lease_command){.type = LEASE_CMD_SESSION_OPEN, .subject = session});
+        apply(cell,
+              (struct lease_command){.type = LEASE_CMD_SESSION_OPEN, .target.session = session});
     }
     TELL(cell, .step = GROUP_SEAL, .data = word("group g\nepoch 1\ncell a 1 1 a\ncell b 2 0 b\n"));
     TELL(cell, .step = GROUP_OPEN, .number = cell->report.seal);

@@ -150,20 +150,20 @@ static void end_all(struct lease_state *l)
     lease_timers_visit(l, /* instance= */ 0, UINT32_MAX, keep_timer, &timers);
     for (uint32_t i = 0; i < timers.count; i++) {
         apply(l, &(struct lease_command){.type = LEASE_CMD_NODE_OLD,
-                                         .subject = timers.timer[i].instance,
-                                         .subject_request = timers.timer[i].generation,
+                                         .node_old.instance = timers.timer[i].instance,
+                                         .node_old.generation = timers.timer[i].generation,
                                          .epoch = epoch});
     }
     for (uint64_t session = 0; (session = lease_session_next(l, session)) != 0;) {
         apply(l, &(struct lease_command){
-                     .type = LEASE_CMD_SESSION_EXPIRE, .subject = session, .epoch = epoch});
+                     .type = LEASE_CMD_SESSION_EXPIRE, .target.session = session, .epoch = epoch});
     }
     struct delays delays = {.count = 0};
     lease_delays_visit(l, keep_delay, &delays);
     for (uint32_t i = 0; i < delays.count; i++) {
         apply(l, &(struct lease_command){.type = LEASE_CMD_DELAY_OVER,
-                                         .subject = delays.delay[i].instance,
-                                         .subject_request = delays.delay[i].number,
+                                         .delay_over.instance = delays.delay[i].instance,
+                                         .delay_over.claim = delays.delay[i].number,
                                          .epoch = epoch});
     }
     end_twophase(l);

@@ -324,7 +324,7 @@ enum lease_rc model_end_timed_out_wait(struct model_step *step)
 {
     const struct lease_command *c = step->command;
     const struct model_claim *claim =
-        model_find_waiter(step->m, c->subject, c->subject_request);
+        model_find_waiter(step->m, c->target.session, c->target.request);
     if (claim != NULL) {
         model_end_wait(step, claim, refusal(queue_of(step->m, claim->instance)));
     }
@@ -363,18 +363,18 @@ enum lease_rc model_end_lock_delay(struct model_step *step)
 {
     struct model *m = step->m;
     const struct lease_command *c = step->command;
-    if (c->subject == 0) {
+    if (c->delay_over.instance == 0) {
         open_all_locks(step);
         return LEASE_OK;
     }
     for (uint32_t i = 0; i < m->claims_count; i++) {
         const struct model_claim *claim = &m->claims[i];
-        if (claim->delayed && claim->instance == c->subject &&
-            claim->number == c->subject_request) {
+        if (claim->delayed && claim->instance == c->delay_over.instance &&
+            claim->number == c->delay_over.claim) {
             step->cause = claim->principal;
             drop(m, claim);
-            grant_waiters(step, c->subject);
-            model_remove_unused(step, c->subject);
+            grant_waiters(step, c->delay_over.instance);
+            model_remove_unused(step, c->delay_over.instance);
             break;
         }
     }

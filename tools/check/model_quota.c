@@ -149,10 +149,10 @@ void model_renew(struct model_node *node, uint64_t ttl_ms)
 enum lease_rc model_node_old(struct model_step *step)
 {
     const struct lease_command *c = step->command;
-    struct model_node *node = model_find_instance(step->m, c->subject);
-    if (node != NULL && node->ttl_ms != 0 && node->content_generation == c->subject_request) {
+    struct model_node *node = model_find_instance(step->m, c->node_old.instance);
+    if (node != NULL && node->ttl_ms != 0 && node->content_generation == c->node_old.generation) {
         node->expired = true;
-        model_remove_unused(step, c->subject);
+        model_remove_unused(step, c->node_old.instance);
     }
     return LEASE_OK;
 }

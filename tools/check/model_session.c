@@ -108,21 +108,21 @@ static enum lease_rc cancel(struct model_step *step, struct model_session *s,
 {
     const struct lease_command *c = step->command;
     const struct model_claim *claim =
-        model_find_waiter(step->m, c->session, c->subject_request);
+        model_find_waiter(step->m, c->session, c->target.request);
     if (claim != NULL) {
         model_end_wait(step, claim, LEASE_CANCELLED);
         return LEASE_CANCELLED;
     }
-    if (acknowledged(s, c->subject_request)) {
+    if (acknowledged(s, c->target.request)) {
         return LEASE_ACKNOWLEDGED;
     }
-    const struct model_outcome *stored = outcome_in(s, c->subject_request);
+    const struct model_outcome *stored = outcome_in(s, c->target.request);
     if (stored != NULL) {
         outcome->token = stored->token;
         return stored->rc;
     }
-    if (c->subject_request != c->request) {
-        add_outcome(s, &(struct model_outcome){.request = c->subject_request,
+    if (c->target.request != c->request) {
+        add_outcome(s, &(struct model_outcome){.request = c->target.request,
                                                .rc = LEASE_CANCELLED,
                                                .index = step->index});
     }
@@ -139,7 +139,7 @@ static enum lease_rc end_session(struct model_step *step, struct model_session *
 
 static enum lease_rc mark_ending(struct model_step *step)
 {
-    struct model_session *s = find_session(step->m, step->command->subject);
+    struct model_session *s = find_session(step->m, step->command->target.session);
     if (s == NULL || s->over) {
         return LEASE_NO_SESSION;
     }
@@ -168,7 +168,7 @@ static enum lease_rc execute_from_master(struct model_step *step)
         return LEASE_OLD_EPOCH;
     }
     if (c->type == LEASE_CMD_STRETCH) {
-        m->stretch_ms = c->lease_ms;
+        m->stretch_ms = c->stretch_ms;
         return LEASE_OK;
     }
     if (c->type == LEASE_CMD_DELAY_OVER) {
@@ -180,12 +180,12 @@ static enum lease_rc execute_from_master(struct model_step *step)
     if (c->type == LEASE_CMD_CLOCK) {
         return model_advance_clock(m, c->clock_ms);
     }
-    if (!model_session_lives(m, c->subject)) {
+    if (!model_session_lives(m, c->target.session)) {
         return LEASE_NO_SESSION;
     }
-    step->cause = model_session(m, c->subject)->principal;
+    step->cause = model_session(m, c->target.session)->principal;
     return c->type == LEASE_CMD_SESSION_EXPIRE
-               ? end_session(step, find_session(m, c->subject), /* failed= */ true)
+               ? end_session(step, find_session(m, c->target.session), /* failed= */ true)
                : model_end_timed_out_wait(step);
 }
 
@@ -221,7 +221,7 @@ static enum lease_rc execute(struct model_step *step, struct model_session *s,
     case LEASE_CMD_SESSION_CLOSE:
         return end_session(step, s, /* failed= */ false);
     case LEASE_CMD_SESSION_OPEN:
-        return open_session(step->m, c->subject, c->principal);
+        return open_session(step->m, c->target.session, c->principal);
     case LEASE_CMD_SESSION_END:
         return mark_ending(step);
     case LEASE_CMD_SET_ACL:

@@ -89,7 +89,7 @@ static void release_voters(struct service *s, struct coordinated_txn *txn,
     for (uint32_t i = 1; i < txn->count; i++) {
         struct voter *voter = &txn->voters[i];
         if (voter->reservation != 0 && (participants >> i & 1) == 0) {
-            decisions_send(s, txn, voter, TWOPHASE_ABORT, is_final);
+            decisions_send_abort(s, txn, voter, is_final);
             voter->reservation = 0;
         }
     }
@@ -166,7 +166,7 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
                                           .id = txn->id,
                                           .reservation = txn->voters[0].reservation,
                                           .succeeded = txn->succeeded,
-                                          .data = bytes_of(w.data, w.size)})) {
+                                          .decision = bytes_of(w.data, w.size)})) {
         txn->phase = TWOPHASE_DECIDING;
     }
 }
@@ -209,8 +209,8 @@ static void set_requester(struct service *s, struct coordinated_txn *txn,
 bool twophase_started(struct service *s, const struct pending *requester,
                       const struct lease_command *command, const struct lease_result *result)
 {
-    const bool is_open = result->rc == LEASE_WAITING && result->token != 0;
-    const bool is_new = is_open && result->results.size > 0;
+    const bool is_open = result->rc == LEASE_WAITING && result->reservation != 0;
+    const bool is_new = is_open && result->vote.size > 0;
     if (s->epoch == 0) {
         if (is_open && requester->op != 0) {
             reply_add(s, requester->client, requester->tag, requester->op,
@@ -218,16 +218,17 @@ bool twophase_started(struct service *s, const struct pending *requester,
         }
         return is_open;
     }
-    struct coordinated_txn *txn = find_txn(s, (struct twophase_id){.coordinator = s->cell_id,
-                                                                   .epoch = s->epoch,
-                                                                   .number = command->subject});
+    struct coordinated_txn *txn =
+        find_txn(s, (struct twophase_id){.coordinator = s->cell_id,
+                                         .epoch = s->epoch,
+                                         .number = command->twophase.number});
     if (txn != NULL && !is_new) {
         release_voters(s, txn, /* participants= */ 0,
                        /* is_final= */ result->rc != LEASE_PAUSED);
         coordinator_remove(s, txn);
     }
     struct lease_reservation r;
-    if (!is_open || !lease_reservation_next(s->state, result->token - 1, &r)) {
+    if (!is_open || !lease_reservation_next(s->state, result->reservation - 1, &r)) {
         return false;
     }
     txn = find_txn(s, r.id);
@@ -236,7 +237,7 @@ bool twophase_started(struct service *s, const struct pending *requester,
     if (txn->phase == TWOPHASE_STARTING) {
         txn->phase = TWOPHASE_VOTING;
         txn->voters[0].reservation = r.number;
-        owned_copy(s, &txn->voters[0].vote, result->results);
+        owned_copy(s, &txn->voters[0].vote, result->vote);
         if (!txn->prepared && !is_aborting(txn)) {
             coordinator_prepare(s, txn);
         }
@@ -252,7 +253,7 @@ static void count_vote(struct service *s, struct coordinated_txn *txn, struct vo
 {
     struct twophase_vote vote;
     voter->reservation = m->reservation;
-    if (m->step == TWOPHASE_ASK || !twophase_vote_decode(m->data, &vote) ||
+    if (m->step == TWOPHASE_ASK || !twophase_vote_decode(m->vote, &vote) ||
         (vote.rc == LEASE_OK && m->reservation == 0)) { /* The vote is lost. */
         abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_RESERVED});
     } else if (vote.rc == LEASE_MOVED) {
@@ -268,7 +269,7 @@ static void count_vote(struct service *s, struct coordinated_txn *txn, struct vo
                       .outcome = is_short ? (enum service_outcome)vote.outcome : SERVICE_DONE,
                       .cell = m->from});
     } else {
-        owned_copy(s, &voter->vote, m->data);
+        owned_copy(s, &voter->vote, m->vote);
         try_to_decide(s, txn);
     }
 }

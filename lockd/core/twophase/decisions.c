@@ -8,15 +8,30 @@
 
 #include "paxos/base/pure.h"
 
-void decisions_send(struct service *s, const struct coordinated_txn *txn,
-                    const struct voter *voter, enum twophase_step step, bool succeeded)
+static struct twophase_message message_to(const struct coordinated_txn *txn,
+                                          const struct voter *voter, enum twophase_step step)
 {
-    cells_send(s, (struct twophase_message){.step = step,
-                                            .to = voter->cell,
-                                            .id = txn->id,
-                                            .reservation = voter->reservation,
-                                            .succeeded = succeeded,
-                                            .rank = txn->rank});
+    return (struct twophase_message){.step = step,
+                                     .to = voter->cell,
+                                     .id = txn->id,
+                                     .reservation = voter->reservation,
+                                     .rank = txn->rank};
+}
+
+static void send_commit(struct service *s, const struct coordinated_txn *txn,
+                        const struct voter *voter)
+{
+    struct twophase_message commit = message_to(txn, voter, TWOPHASE_COMMIT);
+    commit.succeeded = txn->succeeded;
+    cells_send(s, commit);
+}
+
+void decisions_send_abort(struct service *s, const struct coordinated_txn *txn,
+                          const struct voter *voter, bool is_final)
+{
+    struct twophase_message m = message_to(txn, voter, TWOPHASE_ABORT);
+    m.is_final = is_final;
+    cells_send(s, m);
 }
 
 void decisions_answer(struct service *s, const struct twophase_message *m)
@@ -46,9 +61,9 @@ void decisions_flush(struct service *s)
     while (left > 0 && w.size < s->batch_bytes / 2) {
         write_u64(&w, all->forgotten[--left]);
     }
-    if (w.size > 0 &&
-        twophase_queue_step(s, &(struct twophase_message){.step = TWOPHASE_FORGET,
-                                                          .data = bytes_of(numbers, w.size)})) {
+    if (w.size > 0 && twophase_queue_step(s, &(struct twophase_message){
+                                                 .step = TWOPHASE_FORGET,
+                                                 .forgotten = bytes_of(numbers, w.size)})) {
         all->forgotten_count = left;
     }
 }
@@ -75,7 +90,7 @@ void decisions_deliver(struct service *s, struct coordinated_txn *txn)
 {
     for (uint32_t i = 1; i < txn->count; i++) {
         if (txn->voters[i].reservation != 0) {
-            decisions_send(s, txn, &txn->voters[i], TWOPHASE_COMMIT, txn->succeeded);
+            send_commit(s, txn, &txn->voters[i]);
         }
     }
     forget_if_done(s, txn);

@@ -128,8 +128,8 @@ static bool encode_prepares(struct service *s, const struct service_request *req
     for (uint32_t i = 1; i < coordinated->count && fits; i++) {
         struct voter *voter = &coordinated->voters[i];
         struct twophase_message m = prepare_for(s, request, coordinated, voter->cell);
-        m.data = share_for(s, txn, &coordinated->layout, i, &room);
-        fits = m.data.size <= TWOPHASE_SHARE_MAX;
+        m.share = share_for(s, txn, &coordinated->layout, i, &room);
+        fits = m.share.size <= TWOPHASE_SHARE_MAX;
         struct writer w = owned_begin(s, &voter->prepare, twophase_message_size(&m));
         twophase_message_encode(&m, &w);
         voter->prepare.size = w.size;
@@ -156,19 +156,19 @@ static void queue_start(struct service *s, const struct service_request *request
                         struct coordinated_txn *coordinated)
 {
     coordinated->rank = precedence_rank(s, precedence_key(s, request->client, command));
-    command->subject_request = find_silent(s, coordinated);
+    command->twophase.silent_cell = find_silent(s, coordinated);
     if (command->txn_body.size > TWOPHASE_SHARE_MAX ||
         !encode_prepares(s, request, txn, coordinated)) {
-        command->token = LEASE_TOO_LARGE;
-    } else if (command->subject_request != 0 ||
+        command->twophase.refusal = LEASE_TOO_LARGE;
+    } else if (command->twophase.silent_cell != 0 ||
                !precedence_admits_command(s, coordinated->rank, command)) {
-        command->token = LEASE_PAUSED;
+        command->twophase.refusal = LEASE_PAUSED;
     }
-    if (command->token != LEASE_OK) {
+    if (command->twophase.refusal != LEASE_OK) {
         command->txn_body = lease_empty_txn_body();
     }
     const enum queued queued = commands_queue(s, request, command);
-    if (queued == QUEUE_REFUSED || command->token != LEASE_OK) {
+    if (queued == QUEUE_REFUSED || command->twophase.refusal != LEASE_OK) {
         coordinator_remove(s, coordinated);
     } else if (queued == QUEUE_JOINED && lease_reserved_against(s->state, command) == 0) {
         /* All cells prepare at the same time, unless the home's share waits or will fail. */
@@ -198,8 +198,8 @@ static void divide(struct service *s, const struct service_request *request,
     coordinated->outline.size = w.size;
 
     struct owned_buffer room = {.data = NULL};
-    command->subject = id.number;
-    command->content = owned_bytes(coordinated->outline);
+    command->twophase.number = id.number;
+    command->outline = owned_bytes(coordinated->outline);
     command->txn_body = share_for(s, txn, &layout, 0, &room);
     queue_start(s, request, txn, command, coordinated);
     owned_free(s, &room);
@@ -213,10 +213,10 @@ bool twophase_request(struct service *s, const struct service_request *request,
     }
     struct lease_command command = *txn;
     command.type = LEASE_CMD_TWOPHASE_START;
-    command.subject = 0;
-    command.subject_request = 0;
-    command.token = LEASE_OK;
-    command.content = bytes_of(NULL, 0);
+    command.twophase.number = 0;
+    command.twophase.silent_cell = 0;
+    command.twophase.refusal = LEASE_OK;
+    command.outline = bytes_of(NULL, 0);
     const enum service_outcome shortage = twophase_shortage(s, txn);
     if (s->level < PAXOS_LEVEL_TWOPHASE) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;

@@ -178,8 +178,8 @@ void coordinator_lost(struct service *s);
 
 /* -------------------------------------------------------------- decisions.c */
 
-void decisions_send(struct service *s, const struct coordinated_txn *txn,
-                    const struct voter *voter, enum twophase_step step, bool succeeded);
+void decisions_send_abort(struct service *s, const struct coordinated_txn *txn,
+                          const struct voter *voter, bool is_final);
 
 /* Answers the VOTE or ASK for a span that is over, or decided. */
 void decisions_answer(struct service *s, const struct twophase_message *m);

@@ -23,20 +23,20 @@ static void send_vote(struct service *s, const struct twophase_message *prepare,
                                             .to = prepare->from,
                                             .id = prepare->id,
                                             .reservation = reservation,
-                                            .data = bytes_of(w.data, w.size)});
+                                            .vote = bytes_of(w.data, w.size)});
 }
 
 void participant_prepare(struct service *s, const struct twophase_message *m)
 {
     struct twophase_message head = *m;
-    head.data = bytes_of(NULL, 0);
+    head.share = bytes_of(NULL, 0);
     const struct lease_command reserve = {.type = LEASE_CMD_RESERVE,
                                           .principal = m->principal,
-                                          .txn_body = m->data,
-                                          .content = twophase_encode_kept(s, &head),
+                                          .txn_body = m->share,
+                                          .message = twophase_encode_kept(s, &head),
                                           .if_generation = LEASE_ANY,
                                           .if_instance = LEASE_ANY};
-    if (m->data.size > TWOPHASE_SHARE_MAX || !lease_txn_body_valid(&reserve) ||
+    if (m->share.size > TWOPHASE_SHARE_MAX || !lease_txn_body_valid(&reserve) ||
         !lease_share_is_placed(&reserve) || m->from != m->id.coordinator) {
         return;
     }
@@ -61,15 +61,15 @@ void participant_vote(struct service *s, const struct lease_command *command,
 {
     struct twophase_message prepare;
     struct twophase_vote vote;
-    if (!twophase_message_decode(command->content, &prepare) ||
-        !twophase_vote_decode(result->results, &vote)) {
+    if (!twophase_message_decode(command->message, &prepare) ||
+        !twophase_vote_decode(result->vote, &vote)) {
         return; /* The PREPARE was repeated. */
     }
     if (vote.rc == LEASE_PAUSED) {
         const struct lease_placement place = lease_group_refusal(s->state, command);
         vote.pause = (uint8_t)twophase_pause_of(s, &place);
     }
-    send_vote(s, &prepare, &vote, result->token);
+    send_vote(s, &prepare, &vote, result->reservation);
 }
 
 void participant_take(struct service *s, struct group_ticket ticket)
@@ -80,8 +80,8 @@ void participant_take(struct service *s, struct group_ticket ticket)
         &(struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = ticket}, &w);
     assert(!w.failed);
     twophase_queue(s, (struct lease_command){.type = LEASE_CMD_GROUP,
-                                             .subject = s->cell_id,
-                                             .content = bytes_of(room, w.size)});
+                                             .group.cell = s->cell_id,
+                                             .order = bytes_of(room, w.size)});
 }
 
 /* The home is found by its name, because a restored cell has another id.  A home leaves the map

@@ -60,18 +60,18 @@ bool twophase_queue_step(struct service *s, const struct twophase_message *messa
 {
     return twophase_queue(s,
                           (struct lease_command){.type = LEASE_CMD_TWOPHASE_STEP,
-                                                 .content = twophase_encode_kept(s, message)});
+                                                 .message = twophase_encode_kept(s, message)});
 }
 
 bool twophase_may_delay(const struct service *s, const struct lease_command *command)
 {
     if (command->type == LEASE_CMD_TWOPHASE_START) {
-        return command->token != LEASE_OK; /* It is only refused. */
+        return command->twophase.refusal != LEASE_OK; /* It is only refused. */
     }
     /* The client has its answer before COMMIT, ABORT and FORGET. */
     struct twophase_message m;
     return command->type == LEASE_CMD_TWOPHASE_STEP && s->twophase->parked_count == 0 &&
-           !reads_wait(s) && twophase_message_decode(command->content, &m) &&
+           !reads_wait(s) && twophase_message_decode(command->message, &m) &&
            m.step != TWOPHASE_DECIDE;
 }
 
@@ -148,7 +148,7 @@ static void step_applied(struct service *s, const struct lease_at *at, struct by
                                                 .id = m.id,
                                                 .reservation = m.reservation});
     }
-    if (m.step == TWOPHASE_COMMIT || (m.step == TWOPHASE_ABORT && m.succeeded)) {
+    if (m.step == TWOPHASE_COMMIT || (m.step == TWOPHASE_ABORT && m.is_final)) {
         precedence_served(s, m.rank.key);
     }
 }
@@ -159,9 +159,9 @@ void twophase_applied(struct service *s, const struct lease_at *at,
     if (command->type == LEASE_CMD_RESERVE) {
         participant_vote(s, command, result);
     } else if (command->type == LEASE_CMD_TWOPHASE_STEP) {
-        step_applied(s, at, command->content, result);
+        step_applied(s, at, command->message, result);
     } else if (command->type == LEASE_CMD_GROUP) {
-        group_order_applied(s, command->content, (enum group_verdict)result->token);
+        group_order_applied(s, command->order, result->verdict);
     }
 }
 
@@ -181,7 +181,7 @@ void twophase_answered(struct service *s, const struct lease_command *command,
     const uint64_t key = precedence_key(s, reply->client, command);
     precedence_refuse(s, key, twophase_pause_of(s, &place), reply);
     if (place.pause == LEASE_PAUSE_SILENT) {
-        cells_explain(s, command->subject_request, reply);
+        cells_explain(s, command->twophase.silent_cell, reply);
     } else if (s->epoch != 0) {
         precedence_admits_command(s, precedence_rank(s, key), command);
     }

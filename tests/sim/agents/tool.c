@@ -143,7 +143,7 @@ struct tool_request tool_arrived(struct world *w, const struct replica *r,
     const struct bytes list = bytes_of(w->plan.operators, strlen(w->plan.operators));
     request->identified = w->agents->tool.identified;
     return (struct tool_request){
-        .number = request->subject,
+        .number = request->target_session,
         .may_operate = lease_has_no_acls(l) ||
                        (request->identified && lease_acl_lists(l, list, request->principal))};
 }

@@ -161,7 +161,7 @@ static void end_delay(struct world *w, const struct lease_command *c, bool serve
     struct audit *a = w->audit;
     for (uint32_t i = 0; i < a->delays_count; i++) {
         const struct audit_delay *delay = &a->delays[i];
-        if (delay->instance == c->subject && delay->number == c->subject_request) {
+        if (delay->instance == c->delay_over.instance && delay->number == c->delay_over.claim) {
             sometimes_if(a->masters > delay->masters, delay_over_failover);
             sometimes_if(a->masters > delay->masters + 1, delay_over_two_failovers);
             sometimes_if(served, delay_hands_over);
@@ -277,7 +277,7 @@ static void note_refusal(struct world *w, const struct history_entry *entry, enu
     }
     if (type == LEASE_CMD_TIMEOUT && rc == LEASE_OK) {
         const struct model_outcome *outcome =
-            model_outcome(m, entry->command->subject, entry->command->subject_request);
+            model_outcome(m, entry->command->target.session, entry->command->target.request);
         sometimes_if(outcome != NULL && outcome->rc == LEASE_LOCK_DELAY, delay_times_out);
     }
 }

@@ -42,10 +42,10 @@ void audit_file_written(struct world *w, const struct lease_event *event)
 void audit_expiry_of_file(struct world *w, const struct lease_command *c)
 {
     const struct audit *a = w->audit;
-    const struct model_node *node = model_find_instance(&a->model, c->subject);
-    const struct audit_write *write = find_write(a, c->subject);
+    const struct model_node *node = model_find_instance(&a->model, c->node_old.instance);
+    const struct audit_write *write = find_write(a, c->node_old.instance);
     if (node == NULL || node->ttl_ms == 0 || write == NULL || node->expired ||
-        write->generation != c->subject_request) {
+        write->generation != c->node_old.generation) {
         return;
     }
     const uint64_t passed_us = w->now_us - write->at_us;

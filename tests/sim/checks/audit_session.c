@@ -246,7 +246,7 @@ static void execute(struct world *w, const struct history_entry *entry)
     model_command(m, entry, &outcome);
     sometimes_if(m->ended_waiting > passed_over, ending_waiter);
     for (uint32_t i = 0; c->type == LEASE_CMD_SESSION_END && i < m->claims_count; i++) {
-        sometimes_if(m->claims[i].session == c->subject && m->claims[i].held, ending_holder);
+        sometimes_if(m->claims[i].session == c->target.session && m->claims[i].held, ending_holder);
     }
     sometimes_if(m->denied_waiting > denied, right_lost_waiting);
     if (c->session == 0 || (c->type == LEASE_CMD_TXN && !known)) {
@@ -328,8 +328,8 @@ void audit_proposed(struct world *w, const struct replica *r, const struct store
         struct lease_command c;
         while (read_left(&reader) > 0 && lease_command_decode(&reader, &c)) {
             if (c.type == LEASE_CMD_SESSION_EXPIRE) {
-                links_expiry_proposed(w, r, c.subject);
-                audit_expiry_proposed(w, c.subject);
+                links_expiry_proposed(w, r, c.target.session);
+                audit_expiry_proposed(w, c.target.session);
             } else if (c.type == LEASE_CMD_NODE_OLD) {
                 audit_expiry_of_file(w, &c);
             }

@@ -281,7 +281,7 @@ static void play_restore(struct world *w, struct lease_state *l)
     lease_begin_epoch(l, slot, known + 1);
     lease_slot_done(l, slot, 0);
     (void)apply(l, (struct lease_command){.type = LEASE_CMD_SESSION_OPEN,
-                                          .subject = SESSION,
+                                          .target.session = SESSION,
                                           .lease_ms = CLOSED_MS});
     const struct bytes path = bytes_of("epilogue", 8);
     if (lock(l, 1, path).rc == LEASE_OK) {

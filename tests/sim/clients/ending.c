@@ -17,7 +17,7 @@ static void ask(struct world *w, struct replica *master, enum operation op, uint
                     &(struct service_request){.client = OPERATOR_CLIENT,
                                               .op = op,
                                               .principal = root,
-                                              .subject = session,
+                                              .target_session = session,
                                               .if_generation = LEASE_ANY,
                                               .if_instance = LEASE_ANY});
 }

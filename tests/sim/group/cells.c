@@ -80,17 +80,17 @@ static void on_command(void *context, const struct lease_at *at,
     struct cell *c = context;
     struct group_order order = {0};
     const bool is_order =
-        command->type == LEASE_CMD_GROUP && group_order_decode(command->content, &order);
+        command->type == LEASE_CMD_GROUP && group_order_decode(command->order, &order);
     struct twophase_message step;
     const bool is_step =
         (command->type == LEASE_CMD_TWOPHASE_STEP || command->type == LEASE_CMD_RESERVE) &&
-        twophase_message_decode(command->content, &step);
+        twophase_message_decode(command->message, &step);
     if (c->world.tracing) {
         char text[400];
         world_trace(&c->world, WORLD_ITSELF, "apply", "[%" PRIu64 ",%u] %s: %s", at->slot,
                     at->position, lease_command_describe(command, text, sizeof text),
                     is_order && result->rc == LEASE_OK
-                        ? group_verdict_text((enum group_verdict)result->token)
+                        ? group_verdict_text(result->verdict)
                         : lease_rc_text(result->rc));
     }
     const struct group_report before = c->report;
@@ -106,14 +106,14 @@ static void on_command(void *context, const struct lease_at *at,
                                      .order = is_order ? &order : NULL,
                                      .step = is_step ? &step : NULL,
                                      .before = &before});
-    if (is_order && result->token == GROUP_DONE) {
+    if (is_order && result->verdict == GROUP_DONE) {
         faults_aim(c, &order);
     }
     if (is_step || command->type == LEASE_CMD_TWOPHASE_START) {
         faults_aim_at_twophase(c, is_step ? cell_with_id(c->group, step.from) : NULL,
                                is_step ? step.step : TWOPHASE_PREPARE, /* is_applied= */ true);
     }
-    sometimes_if(is_order && result->token == GROUP_RESERVED, order_meets_reservation);
+    sometimes_if(is_order && result->verdict == GROUP_RESERVED, order_meets_reservation);
     sometimes_if(command->type == LEASE_CMD_SESSION_END &&
                      before.outgoing.phase != c->report.outgoing.phase,
                  ending_thaws);

@@ -74,7 +74,7 @@ static void count_order(const struct applied *a)
     if (order == NULL) {
         return;
     }
-    sometimes_if(a->result->token == GROUP_OUTDATED, order_outdated);
+    sometimes_if(a->result->verdict == GROUP_OUTDATED, order_outdated);
     sometimes_if(thawed && order->step == GROUP_THAW && !by_mover, thaw_by_master);
     sometimes_if(thawed && order->step == GROUP_THAW && by_mover, thaw_by_mover);
     sometimes_if(emptied && order->step == GROUP_DROP, full_parcel_dropped);

@@ -131,7 +131,7 @@ static struct share *add_share(const struct applied *a, const struct lease_reser
     s->shares = all->live = share;
     s->txn = s->txn != NULL ? s->txn : txn_of_parts(g, r->share);
     add_names(share, r->share);
-    if (!r->is_coordinator && twophase_vote_decode(a->result->results, &vote)) {
+    if (!r->is_coordinator && twophase_vote_decode(a->result->vote, &vote)) {
         share->results[false] = copy_of(vote.otherwise.results);
         share->results[true] = copy_of(vote.then.results);
     }
@@ -356,7 +356,7 @@ void shares_applied(const struct applied *a)
     }
     end_shares(a->cell, a);
     if (a->command->type == LEASE_CMD_TXN ||
-        (a->command->type == LEASE_CMD_TWOPHASE_START && a->command->subject == 0)) {
+        (a->command->type == LEASE_CMD_TWOPHASE_START && a->command->twophase.number == 0)) {
         apply_txn(a);
     }
 }

@@ -41,7 +41,7 @@ static inline struct lease_command order_command(const struct cell *cell,
     group_order_encode(&order, &w);
     assert_false(w.failed);
     return (struct lease_command){
-        .type = LEASE_CMD_GROUP, .subject = cell->id, .content = bytes_of(space, w.size)};
+        .type = LEASE_CMD_GROUP, .group.cell = cell->id, .order = bytes_of(space, w.size)};
 }
 
 static inline enum group_verdict tell(struct cell *cell, struct group_order order)
@@ -51,7 +51,7 @@ static inline enum group_verdict tell(struct cell *cell, struct group_order orde
         lease_group_query(cell->l, cell->id, &order, &w);
     } else {
         const struct lease_result result = must(cell->l, order_command(cell, order));
-        lease_group_report(cell->l, cell->id, (enum group_verdict)result.token, &w);
+        lease_group_report(cell->l, cell->id, result.verdict, &w);
         lease_check(cell->l);
         if (cell->reloads) {
             reload(&cell->heap, &cell->l);
@@ -125,8 +125,8 @@ static inline struct lease_command bind_to(uint64_t session, uint64_t request, u
     return (struct lease_command){.type = LEASE_CMD_BIND,
                                   .session = session,
                                   .request = request,
-                                  .subject = cell,
-                                  .subject_request = partner};
+                                  .bind.cell = cell,
+                                  .bind.partner = partner};
 }
 
 /* Returns the number of the move. */

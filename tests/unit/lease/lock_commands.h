@@ -83,7 +83,7 @@ static struct outcome model_release(struct model *m, const struct step *step)
 static struct outcome model_cancel(struct model *m, const struct step *step)
 {
     struct model_session *session = &m->session[step->session];
-    const uint64_t request = step->command.subject_request;
+    const uint64_t request = step->command.target.request;
     const int at = model_find_waiting(m, step->session, request);
     if (at >= 0) {
         model_stop_waiting(m, (unsigned)at, LEASE_CANCELLED);
@@ -182,8 +182,8 @@ static struct outcome model_delay_over(struct model *m, const struct step *step,
     }
     for (unsigned i = 0; i < m->claims; i++) {
         const struct model_claim claim = m->claim[i];
-        if (claim.delayed && claim.number == step->command.subject_request &&
-            m->instance[claim.name] == step->command.subject) {
+        if (claim.delayed && claim.number == step->command.delay_over.claim &&
+            m->instance[claim.name] == step->command.delay_over.instance) {
             model_remove_claim(m, i, false);
             model_serve_queue(m, claim.name);
             model_delete_if_abandoned(m, claim.name);
@@ -204,7 +204,7 @@ static struct outcome model_expire_or_time_out(struct model *m, const struct ste
     if (step->command.type == LEASE_CMD_SESSION_EXPIRE) {
         model_end_session(m, step->session, true);
     } else {
-        const int at = model_find_waiting(m, step->session, step->command.subject_request);
+        const int at = model_find_waiting(m, step->session, step->command.target.request);
         if (at >= 0) {
             model_stop_waiting(m, (unsigned)at, model_refusal(m, m->claim[at].name));
         }

@@ -153,7 +153,7 @@ static inline struct lease_command delete_any(const char *path)
 static inline struct lease_command open_session(uint64_t session)
 {
     return (struct lease_command){.type = LEASE_CMD_SESSION_OPEN,
-                                  .subject = session,
+                                  .target.session = session,
                                   .lease_ms = 5000,
                                   .label = text("label")};
 }
@@ -199,8 +199,8 @@ static inline struct lease_command delay_over(uint64_t instance, uint64_t number
                                               uint64_t epoch)
 {
     return (struct lease_command){.type = LEASE_CMD_DELAY_OVER,
-                                  .subject = instance,
-                                  .subject_request = number,
+                                  .delay_over.instance = instance,
+                                  .delay_over.claim = number,
                                   .epoch = epoch};
 }
 
@@ -208,7 +208,7 @@ static inline struct lease_command delay_over(uint64_t instance, uint64_t number
 static inline struct lease_command expire_session(uint64_t session, uint64_t epoch)
 {
     return (struct lease_command){
-        .type = LEASE_CMD_SESSION_EXPIRE, .subject = session, .epoch = epoch};
+        .type = LEASE_CMD_SESSION_EXPIRE, .target.session = session, .epoch = epoch};
 }
 
 /* With handle 1 and without a wait limit. */
@@ -249,14 +249,14 @@ static inline struct lease_command cancel(uint64_t session, uint64_t request, ui
     return (struct lease_command){.type = LEASE_CMD_CANCEL,
                                   .session = session,
                                   .request = request,
-                                  .subject_request = subject};
+                                  .target.request = subject};
 }
 
 static inline struct lease_command time_out(uint64_t session, uint64_t request, uint64_t epoch)
 {
     return (struct lease_command){.type = LEASE_CMD_TIMEOUT,
-                                  .subject = session,
-                                  .subject_request = request,
+                                  .target.session = session,
+                                  .target.request = request,
                                   .epoch = epoch};
 }
 

@@ -45,7 +45,7 @@ static struct lease_command sample(size_t i)
         open_ephemeral(7, 15, "d/f", LEASE_FILE),
         close_node(7, 16, "d/f", 19),
         delay_over(19, 4, 65538),
-        {.type = LEASE_CMD_STRETCH, .lease_ms = 60000, .epoch = 65538},
+        {.type = LEASE_CMD_STRETCH, .stretch_ms = 60000, .epoch = 65538},
         set_acl("a/b", "readers", "", "admins"),
         set_acl("", NULL, NULL, NULL),
         by(7, 17, set_acl("d", NULL, "writers", NULL)),
@@ -60,12 +60,15 @@ static struct lease_command sample(size_t i)
         put("f", "x"),
         guarded(guard("lock", 77), numbered(create("f", LEASE_FILE, "x"))),
         {.type = LEASE_CMD_SET_QUOTA, .path = text("d"), .quota_nodes = 5, .quota_bytes = 6},
-        {.type = LEASE_CMD_NODE_OLD, .subject = 5, .subject_request = 6, .epoch = 65538},
+        {.type = LEASE_CMD_NODE_OLD,
+         .node_old.instance = 5,
+         .node_old.generation = 6,
+         .epoch = 65538},
         {.type = LEASE_CMD_CLOCK, .clock_ms = 10000, .epoch = 65538},
         sample_txn(),
         txn(NONE, THEN(get("f")), NONE),
         by(7, 20, txn(IF({.test = LEASE_IF_HELD, .guard = guard("lock", 0)}), NONE, NONE)),
-        {.type = LEASE_CMD_SESSION_END, .subject = UINT64_MAX},
+        {.type = LEASE_CMD_SESSION_END, .target.session = UINT64_MAX},
     };
     samples[7].secret_hash[0] = 0x1234;
     samples[7].secret_hash[1] = 0x5678;
@@ -116,11 +119,12 @@ static void assert_same(const struct lease_command *a, const struct lease_comman
     assert_int_equal(a->ack_floor, b->ack_floor);
     assert_int_equal(a->acks_count, b->acks_count);
     assert_memory_equal(a->acks, b->acks, sizeof a->acks);
-    assert_int_equal(a->subject, b->subject);
-    assert_int_equal(a->subject_request, b->subject_request);
+    assert_int_equal(a->target.session, b->target.session); /* Covers the whole union. */
+    assert_int_equal(a->target.request, b->target.request);
     assert_int_equal(a->epoch, b->epoch);
     assert_memory_equal(a->secret_hash, b->secret_hash, sizeof a->secret_hash);
     assert_int_equal(a->lease_ms, b->lease_ms);
+    assert_int_equal(a->stretch_ms, b->stretch_ms);
     assert_true(bytes_equal(a->label, b->label));
     assert_int_equal(a->cache, b->cache);
     for (int right = 0; right < LEASE_RIGHTS; right++) {

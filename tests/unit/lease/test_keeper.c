@@ -22,7 +22,7 @@ static void assert_expires(struct keeper *k, uint64_t now_ms, uint64_t session)
 {
     assert_int_equal(keeper_due(k, now_ms, 5, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_SESSION_EXPIRE);
-    assert_int_equal(due[0].subject, session);
+    assert_int_equal(due[0].target.session, session);
     assert_int_equal(due[0].epoch, 5);
 }
 
@@ -94,8 +94,8 @@ static void test_waits(void **state)
     assert_int_equal(keeper_next_ms(k), 100);
     assert_int_equal(keeper_due(k, 150, 6, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_TIMEOUT);
-    assert_int_equal(due[0].subject, 1);
-    assert_int_equal(due[0].subject_request, 7);
+    assert_int_equal(due[0].target.session, 1);
+    assert_int_equal(due[0].target.request, 7);
     assert_int_equal(due[0].epoch, 6);
     assert_int_equal(keeper_due(k, 150, 6, due), 0);
     keeper_wait_ended(k, 1, 7);
@@ -137,7 +137,7 @@ static void test_batches(void **state)
         const uint32_t count = keeper_due(k, 20000, 1, due);
         assert_int_equal(count, sizes[i]);
         for (uint32_t j = 0; j < count; j++) {
-            assert_int_equal(due[j].subject, expected--);
+            assert_int_equal(due[j].target.session, expected--);
         }
     }
     keeper_free(k);
@@ -166,7 +166,7 @@ static void test_postponed(void **state)
     assert_false(keeper_expiring(k, 1));
     keeper_postpone(
         k, &(struct lease_command){.type = LEASE_CMD_SESSION_EXPIRE,
-                                   .subject = 9}); /* This session has closed meanwhile. */
+                                   .target.session = 9}); /* This session has closed meanwhile. */
 
     /* A KeepAlive extends one session. The other commands are returned again. */
     assert_true(keeper_keepalive_read(k, 1));
@@ -176,8 +176,9 @@ static void test_postponed(void **state)
     uint32_t same = 0;
     for (uint32_t i = 0; i < 3; i++) {
         for (uint32_t j = 0; j < 4; j++) {
-            same += due[i].type == returned[j].type && due[i].subject == returned[j].subject &&
-                    due[i].subject_request == returned[j].subject_request;
+            same += due[i].type == returned[j].type &&
+                    due[i].target.session == returned[j].target.session &&
+                    due[i].target.request == returned[j].target.request;
         }
     }
     assert_int_equal(same, 3);
@@ -289,8 +290,8 @@ static void test_delays(void **state)
     assert_int_equal(keeper_due(k, 1161, 5, due), 0);
     assert_int_equal(keeper_due(k, 1162, 5, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_DELAY_OVER);
-    assert_int_equal(due[0].subject, 4);
-    assert_int_equal(due[0].subject_request, 1);
+    assert_int_equal(due[0].delay_over.instance, 4);
+    assert_int_equal(due[0].delay_over.claim, 1);
     assert_int_equal(due[0].epoch, 5);
     assert_int_equal(keeper_delay_left_ms(k, 4, 1, 60), 0);
     assert_int_equal(keeper_due(k, 9999, 5, due), 0); /* Once. */
@@ -319,7 +320,7 @@ static void test_begin_in_full(void **state)
     command.delay_ms = 20000;
     must(l, command);
     must(l, expire_session(3, 0));
-    must(l, (struct lease_command){.type = LEASE_CMD_STRETCH, .lease_ms = 30000});
+    must(l, (struct lease_command){.type = LEASE_CMD_STRETCH, .stretch_ms = 30000});
 
     keeper_begin(k, l, 1000);
     keeper_check(k, l);
@@ -349,7 +350,7 @@ static void test_begin_in_full(void **state)
     keeper_begin(k, l, 90000); /* That command was never chosen. */
     assert_int_equal(keeper_due(k, 90000, /* epoch= */ 2, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_DELAY_OVER);
-    assert_int_equal(due[0].subject, 0);
+    assert_int_equal(due[0].delay_over.instance, 0);
     assert_int_equal(due[0].epoch, 2);
     keeper_free(k);
     lease_free(l);
@@ -379,8 +380,8 @@ static void test_files(void **state)
     assert_int_equal(keeper_due(k, 1399, 5, due), 0);
     assert_int_equal(keeper_due(k, 1400, 5, due), 1);
     assert_int_equal(due[0].type, LEASE_CMD_NODE_OLD);
-    assert_int_equal(due[0].subject, 7);
-    assert_int_equal(due[0].subject_request, 2);
+    assert_int_equal(due[0].node_old.instance, 7);
+    assert_int_equal(due[0].node_old.generation, 2);
     assert_int_equal(due[0].epoch, 5);
 
     /* It is written after the command was proposed. The old command changes nothing, whether it
@@ -435,7 +436,7 @@ static void test_many_files(void **state)
         for (uint32_t i = KEEPER_BATCH - more; i < KEEPER_BATCH; i++) {
             assert_int_equal(keeper_due(k, 1000, 5, due), 0);
             assert_int_equal(keeper_next_ms(k), 2000);
-            keeper_timer_over(k, proposed[i].subject, 1);
+            keeper_timer_over(k, proposed[i].node_old.instance, 1);
         }
         more = keeper_due(k, 1000, 5, due);
         memmove(due + KEEPER_BATCH - more, due, more * sizeof *due);
@@ -481,8 +482,8 @@ static void model_due(struct model *m, struct keeper *k, uint64_t now_ms)
     for (uint32_t i = 0; i < count; i++) {
         unsigned s = 0, r = 0;
         assert_true(model_next(m, &s, &r) <= now_ms);
-        assert_int_equal(due[i].subject, s);
-        assert_int_equal(due[i].subject_request, r);
+        assert_int_equal(due[i].target.session, s);
+        assert_int_equal(due[i].target.request, r);
         m->entry[s][r].proposed = true;
     }
 }
@@ -602,7 +603,7 @@ static void test_many_timers(void **state)
     uint32_t expired = 0;
     while ((count = keeper_due(k, 1001 + TTL, /* epoch= */ 1, due)) > 0) {
         for (uint32_t i = 0; i < count; i++, expired++) {
-            keeper_timer_over(k, due[i].subject, due[i].subject_request);
+            keeper_timer_over(k, due[i].node_old.instance, due[i].node_old.generation);
         }
     }
     assert_int_equal(expired, KEEPER_TIMERS + 1);

@@ -35,7 +35,7 @@ static struct lease_state *old_cell(struct heap *heap)
     must(l, failing);
     assert_int_equal(apply(l, acquire(B, 3, "d", S)).rc, LEASE_WAITING);
     must(l, expire_session(C, 0));
-    must(l, (struct lease_command){.type = LEASE_CMD_STRETCH, .lease_ms = 50000});
+    must(l, (struct lease_command){.type = LEASE_CMD_STRETCH, .stretch_ms = 50000});
     lease_check(l);
     return l;
 }

@@ -459,7 +459,7 @@ static void assert_deletes(const struct lease_state *l, struct lease_command com
 
 static struct lease_command expire(uint64_t session)
 {
-    return (struct lease_command){.type = LEASE_CMD_SESSION_EXPIRE, .subject = session};
+    return (struct lease_command){.type = LEASE_CMD_SESSION_EXPIRE, .target.session = session};
 }
 
 /* Nodes that may be deleted by a command that doesn't name them. */
@@ -499,7 +499,7 @@ static void test_stretch(void **state)
     (void)state;
     struct heap heap;
     struct lease_state *l = fixture(&heap);
-    const struct lease_command stretch = {.type = LEASE_CMD_STRETCH, .lease_ms = 30000};
+    const struct lease_command stretch = {.type = LEASE_CMD_STRETCH, .stretch_ms = 30000};
     assert_int_equal(lease_granted_ms_max(l, 12000), 12000);
     must(l, stretch);
     assert_int_equal(lease_stretch_ms(l), 30000);

@@ -141,7 +141,7 @@ static struct lease_state *sample_locks(struct heap *heap)
     must(l, fails);
     must(l, as("alice", acquire(8, 7, "e/f", LEASE_SHARED)));
     must(l, expire_session(10, 0));
-    must(l, (struct lease_command){.type = LEASE_CMD_STRETCH, .lease_ms = 60000});
+    must(l, (struct lease_command){.type = LEASE_CMD_STRETCH, .stretch_ms = 60000});
 
     must(l, create("acl", LEASE_DIRECTORY, ""));
     must(l, put("acl/team", "alice"));

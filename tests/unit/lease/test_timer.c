@@ -20,8 +20,8 @@ static struct lease_command with_ttl(uint64_t ttl_ms, struct lease_command comma
 static struct lease_command node_old(uint64_t instance, uint64_t generation, uint64_t epoch)
 {
     return (struct lease_command){.type = LEASE_CMD_NODE_OLD,
-                                  .subject = instance,
-                                  .subject_request = generation,
+                                  .node_old.instance = instance,
+                                  .node_old.generation = generation,
                                   .epoch = epoch};
 }
 

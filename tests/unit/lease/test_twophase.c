@@ -191,7 +191,7 @@ static void a_session_counts_only_with_its_secret_and_principal(void **state)
                                            .secret_hash = {rows[i].secret_hash}};
         struct lease_command command =
             reserve_at(cell, m.id, as(rows[i].principal, ASKS(held("b/f", 0))));
-        command.content = encoded_message(m);
+        command.message = encoded_message(m);
         assert_int_equal(voted_by(m.id, run(cell, command)).vote.unmet[0], rows[i].unmet);
     }
 }
@@ -295,7 +295,7 @@ static void rights_are_those_of_the_vote(void **state)
     assert_ok(cell, set_acl("b/f", NULL, "x", NULL));
     const struct voted denied = offer(cell, 1, as("q", WRITES(get("b/g"), put("b/f", "q"))));
     assert_int_equal(denied.vote.rc, LEASE_DENIED);
-    assert_int_equal(lease_txn_result(denied.vote.then.results).index, 1);
+    assert_int_equal(lease_txn_result(denied.vote.refusal.results).index, 1);
     assert_counts(cell, 0, 0);
 
     const struct voted voted =

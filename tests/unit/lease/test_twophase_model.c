@@ -84,8 +84,8 @@ static void collect_vote(struct cross_txn *txn, uint32_t i, const struct lease_c
         memcpy(voter->space, result.results.data, result.results.size);
         assert_true(
             twophase_vote_decode(bytes_of(voter->space, result.results.size), &txn->votes[i]));
-        voter->reservation = result.token;
-        voter->nodes_hash = result.token == 0 ? 0 : hash_nodes(voter);
+        voter->reservation = result.reservation;
+        voter->nodes_hash = result.reservation == 0 ? 0 : hash_nodes(voter);
     }
     txn->decision.rc = txn->votes[i].rc == LEASE_PAUSED ? LEASE_PAUSED : txn->decision.rc;
 }

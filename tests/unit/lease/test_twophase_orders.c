@@ -124,7 +124,7 @@ static void a_retry_joins_the_txn_or_gets_its_outcome(void **state)
     struct cell *coordinator = coordinator_of(state);
     const struct voted voted = start_txn(coordinator, 1, request_five());
     const struct lease_result joined = run(coordinator, start_at("a", 2, request_five()));
-    assert_true(joined.rc == LEASE_WAITING && joined.token == voted.reservation);
+    assert_true(joined.rc == LEASE_WAITING && joined.reservation == voted.reservation);
     assert_ok(coordinator,
               commit_of(voted)); /* Only DECIDE ends the coordinator's reservation. */
     assert_ok(coordinator, abort_of(voted));
@@ -133,7 +133,8 @@ static void a_retry_joins_the_txn_or_gets_its_outcome(void **state)
     const struct lease_result decided = run(coordinator, decision_of(voted, LEASE_OK));
     assert_run(LEASE_PAUSED, coordinator, decision_of(voted, LEASE_OK));
     struct lease_command refused = start_at("a", 3, request_five());
-    refused.token = LEASE_PAUSED; /* Even if the master would refuse a new request. */
+    refused.twophase.refusal =
+        LEASE_PAUSED; /* Even if the master would refuse a new request. */
     const struct lease_result again = run(coordinator, refused);
     assert_same_result(&again, &decided);
     assert_int_equal(again.results.size, 4);

@@ -66,8 +66,8 @@ static inline struct lease_command start_at(const char *top, uint64_t number,
 {
     share.type = LEASE_CMD_TWOPHASE_START;
     share.path = text(top);
-    share.subject = number;
-    share.content = lease_empty_txn_body();
+    share.twophase.number = number;
+    share.outline = lease_empty_txn_body();
     return share;
 }
 
@@ -86,13 +86,13 @@ static inline struct lease_command reserve_at(const struct cell *cell, struct tw
     return (struct lease_command){.type = LEASE_CMD_RESERVE,
                                   .principal = share.principal,
                                   .txn_body = share.txn_body,
-                                  .content = encoded_message(prepare)};
+                                  .message = encoded_message(prepare)};
 }
 
 static inline struct lease_command step_of(struct twophase_message message)
 {
     return (struct lease_command){.type = LEASE_CMD_TWOPHASE_STEP,
-                                  .content = encoded_message(message)};
+                                  .message = encoded_message(message)};
 }
 
 static inline struct lease_command order_of(enum twophase_step step, struct twophase_id id,
@@ -140,8 +140,8 @@ static inline struct lease_command set_quota(const char *path, const char *owner
 static inline struct lease_command node_old(struct lease_stat stat)
 {
     return (struct lease_command){.type = LEASE_CMD_NODE_OLD,
-                                  .subject = stat.instance,
-                                  .subject_request = stat.content_generation};
+                                  .twophase.number = stat.instance,
+                                  .twophase.silent_cell = stat.content_generation};
 }
 
 /* --------------------------------------------------------------------- life */

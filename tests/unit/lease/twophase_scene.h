@@ -43,7 +43,7 @@ struct voted {
 
 static inline struct voted voted_by(struct twophase_id id, struct lease_result result)
 {
-    struct voted voted = {.id = id, .reservation = result.token};
+    struct voted voted = {.id = id, .reservation = result.reservation};
     assert_true(twophase_vote_decode(result.results, &voted.vote));
     return voted;
 }

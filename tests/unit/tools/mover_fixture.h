@@ -99,10 +99,10 @@ static inline struct group_report tell(struct cell *cell, const struct group_ord
     } else {
         group_order_encode(order, &in);
         const struct lease_command command = {.type = LEASE_CMD_GROUP,
-                                              .subject = cell->id,
-                                              .content = bytes_of(encoded, in.size)};
-        const uint64_t verdict = must(cell->l, command).token;
-        lease_group_report(cell->l, cell->id, (enum group_verdict)verdict, &out);
+                                              .group.cell = cell->id,
+                                              .order = bytes_of(encoded, in.size)};
+        const enum group_verdict verdict = must(cell->l, command).verdict;
+        lease_group_report(cell->l, cell->id, verdict, &out);
     }
     struct group_report report;
     assert_true(group_report_decode(bytes_of(answer, out.size), &report));

@@ -127,12 +127,12 @@ static void set_open_fields(struct rng *rng, const struct model *m, uint64_t nam
 static void set_delay_fields(struct rng *rng, const struct model *m, struct lease_command *c)
 {
     if (m->closed_ms > 0 && rng_below(rng, 4) == 0) {
-        c->subject = 0;
+        c->delay_over.instance = 0;
     }
     for (uint32_t i = 0; i < m->claims_count; i++) {
         if (m->claims[i].delayed && rng_below(rng, 2) == 0) {
-            c->subject = m->claims[i].instance;
-            c->subject_request = m->claims[i].number;
+            c->delay_over.instance = m->claims[i].instance;
+            c->delay_over.claim = m->claims[i].number;
         }
     }
 }
@@ -202,8 +202,9 @@ static struct lease_command random_command(struct rng *rng, struct sender *sende
                               .mode = rng_below(rng, 3) == 0 ? LEASE_SHARED : LEASE_EXCLUSIVE,
                               .wait = rng_below(rng, 4) != 0,
                               .create = name < DIRECTORY,
-                              .subject = sender->session,
-                              .subject_request = 1 + rng_below(rng, sender->request + 2)};
+                              .target.session = sender->session,
+                              .target.request = 1 + rng_below(rng, sender->request + 2)};
+    c.stretch_ms = c.lease_ms;
     c.token = some_token(rng, m, c.path);
     if (c.type == LEASE_CMD_ACQUIRE || c.type == LEASE_CMD_OPEN) {
         c.if_instance = some_instance(rng, m, c.path);
@@ -222,7 +223,7 @@ static struct lease_command random_command(struct rng *rng, struct sender *sende
     if (c.type == LEASE_CMD_SESSION_OPEN && !model_session_lives(m, sender->session)) {
         sender->session += SESSIONS; /* Each id is used only once. */
         sender->request = 0;
-        c.subject = sender->session;
+        c.target.session = sender->session;
         c.principal = some_principal(rng, sender->session);
     }
     if (!is_from_master(c.type)) {
@@ -334,7 +335,7 @@ static void count(struct tally *tally, const struct model *m, uint32_t first,
     tally->denied += rc == LEASE_DENIED;
     tally->closed += m->closed_ms > 0 && rc == LEASE_LOCK_DELAY;
     tally->opened +=
-        c->type == LEASE_CMD_DELAY_OVER && c->subject == 0 && m->events_count > first;
+        c->type == LEASE_CMD_DELAY_OVER && c->delay_over.instance == 0 && m->events_count > first;
 }
 
 /* Sometimes turns the state into that of a new cell. */

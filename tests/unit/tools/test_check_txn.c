@@ -265,8 +265,8 @@ static void set_old_fields(struct script *s, struct lease_command *c)
     for (uint32_t i = 0; i < m->count; i++) {
         const struct model_node *node = &m->nodes[(from + i) % m->count];
         if (node->ttl_ms != 0 || one_in(s, 50)) {
-            c->subject = node->instance;
-            c->subject_request = node->content_generation - (one_in(s, 6) ? 1 : 0);
+            c->node_old.instance = node->instance;
+            c->node_old.generation = node->content_generation - (one_in(s, 6) ? 1 : 0);
             return;
         }
     }
@@ -277,18 +277,18 @@ static void set_keeper_fields(struct script *s, const struct sender *sender,
 {
     const struct model *m = &s->m;
     c->epoch = EPOCH - (one_in(s, 10) ? 1 : 0);
-    c->subject = sender->session;
-    c->subject_request = 1 + rng_below(&s->rng, sender->request + 1);
+    c->target.session = sender->session;
+    c->target.request = 1 + rng_below(&s->rng, sender->request + 1);
     if (c->type == LEASE_CMD_NODE_OLD) {
         set_old_fields(s, c);
     } else if (c->type == LEASE_CMD_CLOCK) {
         c->clock_ms = m->clock_ms + rng_below(&s->rng, LEASE_CLOCK_STEP_MS + 2);
     } else if (c->type == LEASE_CMD_DELAY_OVER) {
-        c->subject = 0;
+        c->delay_over.instance = 0;
         for (uint32_t i = 0; i < m->claims_count; i++) {
-            if (m->claims[i].delayed && (c->subject == 0 || one_in(s, 2))) {
-                c->subject = m->claims[i].instance;
-                c->subject_request = m->claims[i].number;
+            if (m->claims[i].delayed && (c->delay_over.instance == 0 || one_in(s, 2))) {
+                c->delay_over.instance = m->claims[i].instance;
+                c->delay_over.claim = m->claims[i].number;
             }
         }
     }
@@ -355,7 +355,7 @@ static struct lease_command any_command(struct script *s)
             *sender = (struct sender){.session = sender->session + SESSIONS};
         }
         c.principal = text(principals[sender->session % PRINCIPALS]);
-        c.subject = sender->session;
+        c.target.session = sender->session;
         c.lease_ms = 12000;
         return c;
     }
@@ -371,7 +371,7 @@ static struct lease_command any_command(struct script *s)
     } else if (c.type == LEASE_CMD_RELEASE) {
         set_release_fields(s, &c);
     } else if (c.type == LEASE_CMD_CANCEL) {
-        c.subject_request = 1 + rng_below(&s->rng, sender->request + 1);
+        c.target.request = 1 + rng_below(&s->rng, sender->request + 1);
     } else if (c.type == LEASE_CMD_SET_QUOTA) {
         set_quota_fields(s, &c);
     } else if (c.type == LEASE_CMD_OPEN || c.type == LEASE_CMD_CLOSE) {

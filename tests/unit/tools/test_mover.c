@@ -219,8 +219,8 @@ static void bind_when_probed_again(struct world *w, struct cell *to,
         must(to->l, (struct lease_command){.type = LEASE_CMD_BIND,
                                            .session = HOLDER,
                                            .request = NAMES + 1,
-                                           .subject = w->cells[B].id,
-                                           .subject_request = PARTNER});
+                                           .bind.cell = w->cells[B].id,
+                                           .bind.partner = PARTNER});
     }
 }
 

@@ -159,9 +159,9 @@ static void test_observe(void *context, const struct paxos_entry *entry, bool in
     while (in_force && entry->value.kind == PAXOS_COMMANDS && !read_done(&r)) {
         struct lease_command command;
         assert_true(lease_command_decode(&r, &command));
-        if (command.type == LEASE_CMD_SESSION_EXPIRE && command.subject < SESSIONS_MAX &&
+        if (command.type == LEASE_CMD_SESSION_EXPIRE && command.target.session < SESSIONS_MAX &&
             command.epoch == entry->value.epoch) {
-            assert_true(cell->now_ms >= cell->promised_ms[command.subject]);
+            assert_true(cell->now_ms >= cell->promised_ms[command.target.session]);
         }
         if (command.content.size > 1 && command.content.data[0] == '#') {
             const long tag = strtol((const char *)command.content.data + 1, NULL, 10);

@@ -326,8 +326,8 @@ static void lists_skip_many_locks(void **state)
     struct service_request request = request_by(WRITER, OP_LOCK_LIST, 100, 0, "");
     const struct service_reply *page = done_by(cell, &request);
     assert_int_equal(page->locks_count, 0);
-    assert_true(page->more && page->next_instance > 0);
-    request.after_instance = page->next_instance;
+    assert_true(page->more && page->next_cursor > 0);
+    request.page_cursor = page->next_cursor;
     request.tag = 101;
     page = done_by(cell, &request);
     assert_int_equal(page->locks_count, 1);

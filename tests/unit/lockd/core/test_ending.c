@@ -11,7 +11,7 @@ enum { HUNG = 11, WAITER = 12, PARTNER = 21, DELAY = 500, DELAY_DRIFT = DELAY + 
 static const struct service_reply *end(struct cell *cell, uint64_t session)
 {
     struct service_request request = request_of(OP_SESSION_END, next_tag(), 0);
-    request.subject = session;
+    request.target_session = session;
     return &execute(cell, &request)->reply;
 }
 

@@ -189,14 +189,14 @@ static void lists(void **state)
     assert_refused(cell, 25, LEASE_NO_NODE);
 
     list = request_of(OP_LOCK_LIST, 26, 0);
-    list.after_instance = reply_to(cell, 21)->next_instance;
+    list.page_cursor = reply_to(cell, 21)->next_cursor;
     submit(cell, m, &list);
     settle(cell);
     assert_string_equal(answer_to(cell, 26)->content, "c=1+1");
 
     /* More lists than one turn answers. */
     cell->reads_max = 64;
-    list.after_instance = 0;
+    list.page_cursor = 0;
     for (uint32_t i = 0; i < 60; i++) {
         list.tag = 100 + i;
         submit(cell, m, &list);

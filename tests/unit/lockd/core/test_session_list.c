@@ -114,7 +114,7 @@ static void viewers_and_filters(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct service_request request = by(cases[i].viewer, OP_SESSION_LIST, 0, cases[i].name);
         request.owner = word(cases[i].owner);
-        request.subject = cases[i].subject;
+        request.target_session = cases[i].subject;
         run(cell, request);
         if (cases[i].shown == NULL) {
             assert_refused(cell, request.tag, LEASE_DENIED);
@@ -124,7 +124,7 @@ static void viewers_and_filters(void **state)
         }
     }
     struct service_request end = by("ann", OP_SESSION_END, 0, "");
-    end.subject = 1;
+    end.target_session = 1;
     run(cell, end);
     assert_refused(cell, end.tag, LEASE_DENIED);
     cell_free(cell);
@@ -157,7 +157,7 @@ static uint32_t list_all(struct cell *cell, const char *owner, uint32_t expected
     do {
         struct service_request request = by("p", OP_SESSION_LIST, 0, "");
         request.owner = word(owner);
-        request.after_instance = page.next;
+        request.page_cursor = page.next;
         run(cell, request);
         assert_true(page.paths_bytes < 64 * 1024 + SERVICE_SESSION_CLAIMS * LEASE_PATH_MAX);
         count += page.count;

@@ -154,7 +154,7 @@ static void requests_of_a_session(void **state)
     assert_int_equal(out.handle, 11);
     assert_int_equal(out.token, 12);
     assert_int_equal(out.cancel, 13);
-    assert_int_equal(out.after_instance, 14);
+    assert_int_equal(out.page_cursor, 14);
     assert_int_equal(out.skip, 15);
 
     in.mode = WIRE_EXCLUSIVE;
@@ -446,7 +446,7 @@ static void lists_of_locks(void **state)
                                   .locks = locks,
                                   .locks_count = 2,
                                   .more = true,
-                                  .next_instance = 6};
+                                  .next_cursor = 6};
     expect(
         *state, &reply,
         "\"locks\":[{\"name\":\"/ls/a/l\",\"instance\":4,\"claims\":["
@@ -460,7 +460,7 @@ static void lists_of_locks(void **state)
     /* A list of a single lock continues with its claims, not with another lock. */
     reply.locks = locks + 1;
     reply.locks_count = 1;
-    reply.next_instance = 0;
+    reply.next_cursor = 0;
     expect(*state, &reply, "\"since_ms\":2000}],\"more\":true}],\"more\":false,\"level\"");
 }
 
