@@ -54,7 +54,7 @@ static void report(struct channel *c, struct engine *e, enum connection_state be
     const uint64_t link = c->link, now_ms = channel_now_ms();
     if (c->connection.state == CONNECTION_OPEN && before != CONNECTION_OPEN) {
         const char *credential = connection_credential(&c->connection, &c->shared->tls);
-        engine_set_credential(c->shared->home, credential != NULL ? credential : "");
+        engine_set_credential(c->shared->entry_engine, credential != NULL ? credential : "");
     }
     const enum connection_state state = c->connection.state;
     if (state == CONNECTION_NONE) {

@@ -16,7 +16,7 @@
 
 /* What all channels of a client have in common. */
 struct channel_shared {
-    struct engine *home; /* Borrowed. */
+    struct engine *entry_engine; /* Borrowed. */
     struct connection_tls tls;
     char input[CONNECTION_INPUT];
 };

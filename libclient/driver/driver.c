@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { READY_MAX = 2 * (1 + ENGINE_SIBLINGS_MAX) + 3 }; /* Connections, timer, eventfd. */
+enum { READY_MAX = 2 * (1 + ENGINE_SUBENGINES_MAX) + 3 }; /* Connections, timer, eventfd. */
 
 uint64_t driver_now_ms(void)
 {
@@ -34,13 +34,13 @@ void driver_look(struct driver *d, struct engine *e)
 
 /* ----------------------------------------------------------------- lifetime */
 
-enum lockd_rc driver_init(struct driver *d, struct engine *home)
+enum lockd_rc driver_init(struct driver *d, struct engine *entry_engine)
 {
-    *d = (struct driver){.armed_ms = ENGINE_NEVER, .shared = {.home = home}};
+    *d = (struct driver){.armed_ms = ENGINE_NEVER, .shared = {.entry_engine = entry_engine}};
     d->epoll = epoll_create1(EPOLL_CLOEXEC);
     d->timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
     d->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    channel_init(&d->home, &d->shared, d->epoll);
+    channel_init(&d->entry_channel, &d->shared, d->epoll);
     if (d->epoll < 0 || d->timer < 0 || d->wake < 0 ||
         !connection_watch(d->epoll, d->timer, /* write= */ false) ||
         !connection_watch(d->epoll, d->wake, /* write= */ false)) {
@@ -70,20 +70,20 @@ void driver_use_tls(struct driver *d, const struct connection_tls *tls)
 
 void driver_free_memory(struct driver *d)
 {
-    channel_free_tls(&d->home);
-    for (uint32_t i = 0; i < d->siblings_count; i++) {
-        channel_free_tls(d->siblings[i]);
-        free(d->siblings[i]);
+    channel_free_tls(&d->entry_channel);
+    for (uint32_t i = 0; i < d->subchannels_count; i++) {
+        channel_free_tls(d->subchannels[i]);
+        free(d->subchannels[i]);
     }
-    d->siblings_count = 0;
+    d->subchannels_count = 0;
     connection_tls_free(&d->shared.tls);
 }
 
 void driver_free(struct driver *d)
 {
-    channel_close(&d->home);
-    for (uint32_t i = 0; i < d->siblings_count; i++) {
-        channel_close(d->siblings[i]);
+    channel_close(&d->entry_channel);
+    for (uint32_t i = 0; i < d->subchannels_count; i++) {
+        channel_close(d->subchannels[i]);
     }
     close_if_open(&d->timer);
     close_if_open(&d->wake);
@@ -92,9 +92,9 @@ void driver_free(struct driver *d)
 
 void driver_abandon(struct driver *d)
 {
-    channel_abandon(&d->home);
-    for (uint32_t i = 0; i < d->siblings_count; i++) {
-        channel_abandon(d->siblings[i]);
+    channel_abandon(&d->entry_channel);
+    for (uint32_t i = 0; i < d->subchannels_count; i++) {
+        channel_abandon(d->subchannels[i]);
     }
     close_if_open(&d->timer);
     close_if_open(&d->wake);
@@ -105,7 +105,7 @@ enum lockd_rc driver_renew(struct driver *d)
 {
     const int epoll = d->epoll, timer = d->timer, wake = d->wake;
     const struct connection_tls tls = d->shared.tls;
-    const enum lockd_rc rc = driver_init(d, d->shared.home);
+    const enum lockd_rc rc = driver_init(d, d->shared.entry_engine);
     d->shared.tls = tls;
     if (rc == LOCKD_OK) {
         (void)dup3(d->epoll, epoll, O_CLOEXEC);
@@ -117,7 +117,7 @@ enum lockd_rc driver_renew(struct driver *d)
         d->wake = wake;
     }
     d->epoll = epoll;
-    channel_init(&d->home, &d->shared, epoll);
+    channel_init(&d->entry_channel, &d->shared, epoll);
     return rc;
 }
 
@@ -145,8 +145,8 @@ static void arm(struct driver *d, uint64_t wake_at_ms)
 uint64_t driver_wake_at_ms(struct engine *e)
 {
     uint64_t at_ms = engine_request(e)->wake_at_ms;
-    for (uint32_t i = 0; i < engine_siblings_count(e); i++) {
-        at_ms = min_of(at_ms, engine_request(engine_sibling(e, i))->wake_at_ms);
+    for (uint32_t i = 0; i < engine_subengines_count(e); i++) {
+        at_ms = min_of(at_ms, engine_request(engine_subengine(e, i))->wake_at_ms);
     }
     return at_ms;
 }
@@ -159,9 +159,9 @@ static bool add_channel(struct driver *d)
         return false;
     }
     channel_init(c, &d->shared, d->epoll);
-    d->siblings[d->siblings_count] = c;
+    d->subchannels[d->subchannels_count] = c;
     /* A child that another thread forks meanwhile closes the channels that are counted. */
-    __atomic_store_n(&d->siblings_count, d->siblings_count + 1, __ATOMIC_RELEASE);
+    __atomic_store_n(&d->subchannels_count, d->subchannels_count + 1, __ATOMIC_RELEASE);
     return true;
 }
 
@@ -170,27 +170,27 @@ static bool add_channel(struct driver *d)
 static void apply_group(struct driver *d, struct engine *e)
 {
     for (bool reported = true; reported;) {
-        while (d->siblings_count < engine_siblings_count(e) && add_channel(d)) {
+        while (d->subchannels_count < engine_subengines_count(e) && add_channel(d)) {
         }
-        reported = channel_apply(&d->home, e);
-        for (uint32_t i = 0; i < d->siblings_count; i++) {
-            reported |= channel_apply(d->siblings[i], engine_sibling(e, i));
+        reported = channel_apply(&d->entry_channel, e);
+        for (uint32_t i = 0; i < d->subchannels_count; i++) {
+            reported |= channel_apply(d->subchannels[i], engine_subengine(e, i));
         }
     }
     uint64_t at_ms = driver_wake_at_ms(e);
-    for (uint32_t i = 0; i < d->siblings_count; i++) {
-        at_ms = min_of(at_ms, d->siblings[i]->spare_ms);
+    for (uint32_t i = 0; i < d->subchannels_count; i++) {
+        at_ms = min_of(at_ms, d->subchannels[i]->spare_ms);
     }
     arm(d, at_ms);
 }
 
 void driver_apply(struct driver *d, struct engine *e)
 {
-    (void)channel_apply(&d->home, e);
-    if (engine_siblings_count(e) > 0) {
+    (void)channel_apply(&d->entry_channel, e);
+    if (engine_subengines_count(e) > 0) {
         apply_group(d, e);
     }
-    arm(d, min_of(d->home.spare_ms, engine_request(e)->wake_at_ms));
+    arm(d, min_of(d->entry_channel.spare_ms, engine_request(e)->wake_at_ms));
 }
 
 static void drain(int fd)
@@ -202,9 +202,9 @@ static void drain(int fd)
 
 static void pass_to_channel(struct driver *d, struct engine *e, int fd, uint32_t events)
 {
-    bool passed = channel_ready(&d->home, e, fd, events);
-    for (uint32_t i = 0; i < d->siblings_count && !passed; i++) {
-        passed = channel_ready(d->siblings[i], engine_sibling(e, i), fd, events);
+    bool passed = channel_ready(&d->entry_channel, e, fd, events);
+    for (uint32_t i = 0; i < d->subchannels_count && !passed; i++) {
+        passed = channel_ready(d->subchannels[i], engine_subengine(e, i), fd, events);
     }
 }
 
@@ -238,15 +238,15 @@ void driver_turn(struct driver *d, struct engine *e)
     driver_look(d, e);
     /* With one cell, usually an answer has arrived, and the socket is all that needs reading.
      * Anything else that is ready starts the next turn. */
-    if (d->siblings_count > 0 || d->home.connection.state != CONNECTION_OPEN ||
-        !channel_read(&d->home, e)) {
+    if (d->subchannels_count > 0 || d->entry_channel.connection.state != CONNECTION_OPEN ||
+        !channel_read(&d->entry_channel, e)) {
         handle_ready(d, e);
     }
     /* Read the input first: it may contain the answer that a timer was set for. */
     const uint64_t now_ms = driver_now_ms();
     tick(e, now_ms);
-    for (uint32_t i = 0; i < engine_siblings_count(e); i++) {
-        tick(engine_sibling(e, i), now_ms);
+    for (uint32_t i = 0; i < engine_subengines_count(e); i++) {
+        tick(engine_subengine(e, i), now_ms);
     }
     driver_apply(d, e);
 }

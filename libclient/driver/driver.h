@@ -20,9 +20,9 @@
 
 struct driver {
     int epoll, timer, wake;
-    struct channel home;
-    struct channel *siblings[ENGINE_SIBLINGS_MAX]; /* Owned; by the engine's indexes. */
-    uint32_t siblings_count;
+    struct channel entry_channel;
+    struct channel *subchannels[ENGINE_SUBENGINES_MAX]; /* Owned; by the engine's indexes. */
+    uint32_t subchannels_count;
     bool woken;        /* driver_wake() was called since the last turn that saw it. */
     uint64_t armed_ms; /* The timer expires before that; ENGINE_NEVER: not set. */
     struct pauses pauses;
@@ -38,7 +38,7 @@ uint64_t driver_now_ms(void);
 void driver_look(struct driver *d, struct engine *e);
 
 /* LOCKD_E_SYSTEM: see errno. */
-enum lockd_rc driver_init(struct driver *d, struct engine *home);
+enum lockd_rc driver_init(struct driver *d, struct engine *entry_engine);
 void driver_free(struct driver *d);
 
 /* Takes ownership of what `tls` points to. */

@@ -38,8 +38,8 @@
 
 uint64_t engine_cache_until_ms(const struct lockd_session *session)
 {
-    if (session->whole.is_whole) {
-        return whole_cache_until_ms(session);
+    if (session->is_group_session) {
+        return group_session_cache_until_ms(session);
     }
     const struct cache *cache = &session->cache;
     const uint64_t valid_ms = engine_session_valid_until_ms(session);
@@ -297,8 +297,8 @@ static struct answer **find(struct lockd_session *s, const struct wire_request *
 bool engine_cached(struct lockd_session *session, const struct wire_request *arguments,
                    struct lockd_answer **ret_answer)
 {
-    if (session->whole.is_whole &&
-        (session = whole_cache_of(session, arguments->name)) == NULL) {
+    if (session->is_group_session &&
+        (session = group_session_cache_of(session, arguments->name)) == NULL) {
         return false;
     }
     struct answer **entry = find(session, arguments);
@@ -313,7 +313,7 @@ bool engine_cached(struct lockd_session *session, const struct wire_request *arg
 struct answer *cache_answer(struct lockd_session *s, uint64_t now_ms,
                             const struct wire_request *arguments)
 {
-    if (s->whole.is_whole && (s = whole_cache_of(s, arguments->name)) == NULL) {
+    if (s->is_group_session && (s = group_session_cache_of(s, arguments->name)) == NULL) {
         return NULL;
     }
     struct answer **entry = now_ms < engine_cache_until_ms(s) ? find(s, arguments) : NULL;

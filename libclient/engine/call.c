@@ -285,7 +285,7 @@ struct call *call_new(struct engine *e, const struct call_kind *kind,
     }
     c->answer = answer;
     if (answer != NULL) {
-        answer->caller = e->home->caller;
+        answer->caller = e->entry_engine->caller;
     }
     return c;
 }
@@ -355,8 +355,8 @@ void call_free(struct call *c)
     if (c->partner != NULL) {
         resume_partner(c->partner);
     }
-    if (c->places != NULL) {
-        lane_detach(c);
+    if (c->fifo_entries != NULL) {
+        name_fifo_detach(c);
     }
     count_call(c, /* comes= */ false);
     timers_forget(&e->timers, &c->timer);
@@ -380,8 +380,8 @@ static void route(struct call *c, bool front)
 void call_begin(struct call *c, uint64_t deadline_ms)
 {
     c->deadline_ms = deadline_ms;
-    if (c->places != NULL) {
-        lane_join(c);
+    if (c->fifo_entries != NULL) {
+        name_fifo_join(c);
     }
     route(c, /* front= */ c->kind->overtakes);
 }
@@ -443,7 +443,7 @@ void call_detach(struct call *c)
         call_queue_wake(c->engine, c->queue);
     }
     c->state = CALL_IDLE;
-    c->held = false;
+    c->blocked = false;
 }
 
 static void add_session(struct call *c)
@@ -562,8 +562,8 @@ void call_become(struct call *c, const struct call_kind *kind,
     c->wire_id = 0;
     c->waits = c->maybe_executed = false;
     c->refusals = c->hops = 0;
-    if (c->places != NULL) {
-        lane_join(c);
+    if (c->fifo_entries != NULL) {
+        name_fifo_join(c);
     }
     call_enqueue(c, /* front= */ false);
 }

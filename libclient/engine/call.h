@@ -62,10 +62,10 @@ struct call_kind {
     void (*ended)(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 };
 
-/* A command's place in a lane; see group/lane.c. */
-struct lane_place {
+/* A command's place in a lane; see group/name_fifo.c. */
+struct name_fifo_entry {
     struct list at; /* In no list before the call begins, and after it has left the lane. */
-    struct lane *lane;
+    struct name_fifo *fifo;
     struct call *call;
 };
 
@@ -92,16 +92,25 @@ struct call {
                                       * for `lock`. */
     struct lockd_observer *observer; /* For an observer's GET. */
     struct list watches;             /* For WATCH_ADD: the watches in the page. */
-    void *owner;                     /* In a group: the errand or watch that has made it. */
-    uint32_t tag;                    /* For the errand. */
+    /* In a group: the object for which the library has made this call.  `kind` determines which
+     * member is valid. */
+    union {
+        struct fanout *fanout;
+        struct lockd_watch *searching_watch;
+        struct unapplied_record *barrier_for;
+    };
+    uint32_t fanout_tag;     /* Tells the requests of one fan-out apart. */
+    uint32_t lock_list_cell; /* For a list of all locks: the cursor's index of a cell. */
     struct call *partner;            /* Links a command and its cancellation. */
     struct deletion *deletion;       /* Owned.  NULL: it has no session, or deletes nothing. */
     /* For a command of a session in a group: one place for each of its top-level names. */
-    struct lane_place *places; /* Points at `only_place`, or is owned.  NULL: it has none. */
-    uint32_t places_count;
-    struct lane_place only_place;
+    struct name_fifo_entry
+        *fifo_entries; /* Points at `only_fifo_entry`, or is owned.  NULL: it has none. */
+    uint32_t fifo_entries_count;
+    struct name_fifo_entry only_fifo_entry;
     struct wire_request *wrapped; /* Owned: the plain write that is sent as a transaction. */
-    uint64_t bindings;     /* For the search for a holding: the whole's count when it began. */
+    uint64_t
+        binding_changes;   /* For the search for a holding: the whole's count when it began. */
     struct answer *answer; /* NULL: no result to report, or it has been reported. */
     struct wire_request request; /* What it points at is in `data`. */
     enum call_state state;
@@ -116,9 +125,9 @@ struct call {
     uint32_t retries;
     uint32_t refusals; /* Pauses after `moved` or `paused`. */
     uint32_t hops;     /* `moved` since it was last paused by a cell. */
-    bool held;         /* While PAUSED: it waits for the group's map, or for its lane. */
+    bool blocked;      /* While PAUSED: it waits for the group's map, or for its lane. */
     bool maybe_executed;
-    bool fixed;      /* In a group: it is for this engine's cell, whatever it names. */
+    bool fixed_cell; /* In a group: it is for this engine's cell, whatever it names. */
     bool too_old;    /* For a read: a replica refused it because its state was too
                       * old. */
     bool waits;      /* For ACQUIRE: may wait in the lock's queue, so a late reply is

@@ -148,14 +148,14 @@ void deletions_begin_or_defer(const struct lockd_lock *lock, struct call *c,
     call_set_timer(c);
 }
 
-bool deletions_join_group(struct lockd_session *s, struct lockd_session *part)
+bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs)
 {
     bool has_memory = true;
     struct hash_walk walk = {.table = &s->lock_names};
     for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
         const struct list *calls = &HASH_ELEMENT(link, struct lock_name, link)->deferred;
         for (struct list *at = calls->next; at != calls; at = at->next) {
-            part->outstanding--;
+            cs->outstanding--;
             s->outstanding++;
             has_memory = has_memory && group_prepare(LIST_ELEMENT(at, struct call, at));
         }
@@ -178,7 +178,7 @@ static bool may_end(const struct call *c, const struct wire_request *op,
                     const struct lockd_lock *lock)
 {
     const struct lock_name *name = lock->lock_name;
-    const uint64_t owner = op->handle != 0 ? op->handle : c->engine->home->caller;
+    const uint64_t owner = op->handle != 0 ? op->handle : c->engine->entry_engine->caller;
     const bool is_named =
         lock->mode != WIRE_SHARED && op->guard.token == lock->token &&
         bytes_equal(route_path_of(op->guard.name), bytes_of(name->path, name->size));
@@ -370,8 +370,8 @@ static void cancel(struct call *c, uint64_t now_ms)
     request.cancel = c->request.request;
     c->kind = &delete_lingering;
     c->maybe_executed = true;
-    if (c->places != NULL) {
-        lane_detach(c);
+    if (c->fifo_entries != NULL) {
+        name_fifo_detach(c);
     }
     c->partner = call_new(c->engine, &delete_cancelling, c->session, &request, NULL);
     c->deadline_ms = c->partner != NULL ? TIMER_NEVER : now_ms + CANCEL_AGAIN_MS;
@@ -400,7 +400,7 @@ bool deletion_lingers(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         has_names |= d->names[i] != NULL;
     }
     if (is_open && has_names && !d->cancelled && c->request.request != 0 &&
-        session_usable(c->session) && session_usable(session_whole(c->session))) {
+        session_usable(c->session) && session_usable(program_session(c->session))) {
         call_report(c, rc);
         cancel(c, now_ms);
         return true;

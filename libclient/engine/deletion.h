@@ -37,7 +37,7 @@ void deletions_begin_or_defer(const struct lockd_lock *lock, struct call *c,
 
 /* The session has become a whole, and `part` has taken all its calls but the deferred ones.
  * Prepares these for the group.  False: out of memory. */
-bool deletions_join_group(struct lockd_session *s, struct lockd_session *part);
+bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs);
 
 /* ----------------------------------------------------------------- deletes */
 

@@ -96,7 +96,7 @@ bool election_proclaim_too_late(const struct call *c)
     if (r->method != OP_NODE_PUT || r->token == 0) {
         return false;
     }
-    const struct lockd_session *s = session_whole(c->session);
+    const struct lockd_session *s = program_session(c->session);
     const struct lockd_lock *lock = engine_lock_next(s, /* lock= */ NULL);
     while (lock != NULL && (lock->handle != r->handle || lock->token != r->token)) {
         lock = engine_lock_next(s, lock);
@@ -119,7 +119,7 @@ enum lockd_rc engine_proclaim(struct lockd_lock *lock, uint64_t now_ms, const vo
     /* Not sent.  They identify the lock for election_proclaim_too_late(). */
     request.handle = lock->handle;
     request.token = lock->token;
-    holding_guide(lock->session, &lock->holding, lock->name);
+    location_hint_route(lock->session, &lock->location, lock->name);
     return engine_call(lock->session->engine, now_ms, lock->session, &request, timeout_ms, done,
                        context);
 }

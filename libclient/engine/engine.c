@@ -4,7 +4,7 @@
  */
 #include "libclient/engine/internal.h"
 
-#include "libclient/group/spread.h"
+#include "libclient/group/all_cells.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -19,7 +19,7 @@ enum {
 static void init(struct engine *e, const struct engine_config *config)
 {
     e->config = *config;
-    e->home = e;
+    e->entry_engine = e;
     e->config.endpoints = NULL;
     e->config.label = NULL;
     if (config->only_cell != NULL) {
@@ -91,9 +91,9 @@ enum lockd_rc engine_new(const struct engine_config *config, struct engine **ret
     return LOCKD_OK;
 }
 
-static bool is_group_home(const struct engine *e)
+static bool is_group_entry(const struct engine *e)
 {
-    return e->group != NULL && e->home == e;
+    return e->group != NULL && e->entry_engine == e;
 }
 
 static void end_call_without_session(struct call *c, uint64_t now_ms)
@@ -111,7 +111,7 @@ void engine_close(struct engine *e, uint64_t now_ms)
         return;
     }
     e->closed = true;
-    if (is_group_home(e)) {
+    if (is_group_entry(e)) {
         group_close(e, now_ms);
     }
     watches_close(e);
@@ -147,7 +147,7 @@ void engine_free(struct engine *e)
     if (e->link.probe != NULL && e->link.identify != NULL) { /* Or engine_new() has failed. */
         engine_close(e, /* now_ms= */ 0);
     }
-    if (is_group_home(e)) {
+    if (is_group_entry(e)) {
         group_destroy_sessions(e);
     }
     while (!list_empty(&e->sessions)) {
@@ -159,7 +159,7 @@ void engine_free(struct engine *e)
                          /* now_ms= */ 0);
     }
     watches_free(e);
-    if (is_group_home(e)) {
+    if (is_group_entry(e)) {
         group_free(e);
     }
     for (struct event_node *node; (node = next_event(e)) != NULL;) {
@@ -204,15 +204,15 @@ const struct engine_request *engine_request(struct engine *e)
     return &e->request;
 }
 
-uint32_t engine_siblings_count(const struct engine *home)
+uint32_t engine_subengines_count(const struct engine *entry_engine)
 {
-    return home->siblings_count;
+    return entry_engine->subengines_count;
 }
 
-struct engine *engine_sibling(const struct engine *home, uint32_t index)
+struct engine *engine_subengine(const struct engine *entry_engine, uint32_t index)
 {
-    assert(index < home->siblings_count);
-    return home->siblings[index];
+    assert(index < entry_engine->subengines_count);
+    return entry_engine->subengines[index];
 }
 
 const char *engine_spare(const struct engine *e)
@@ -232,8 +232,8 @@ void engine_set_credential(struct engine *e, const char *credential)
 {
     assert(strlen(credential) < sizeof e->link.credential);
     memcpy(e->link.credential, credential, strlen(credential) + 1);
-    for (uint32_t i = 0; i < e->siblings_count; i++) {
-        engine_set_credential(e->siblings[i], credential);
+    for (uint32_t i = 0; i < e->subengines_count; i++) {
+        engine_set_credential(e->subengines[i], credential);
     }
 }
 
@@ -328,8 +328,8 @@ static bool pause_sessions(struct engine *e, uint64_t now_ms, uint64_t paused_ms
 void engine_paused(struct engine *e, uint64_t now_ms, uint64_t paused_ms, bool certain)
 {
     bool has_sessions = e->live_sessions > 0;
-    for (uint32_t i = 0; i < e->siblings_count; i++) {
-        has_sessions |= pause_sessions(e->siblings[i], now_ms, paused_ms, certain);
+    for (uint32_t i = 0; i < e->subengines_count; i++) {
+        has_sessions |= pause_sessions(e->subengines[i], now_ms, paused_ms, certain);
     }
     if (has_sessions) {
         LOG(e, LOCKD_WARNING,
@@ -346,7 +346,7 @@ void engine_paused(struct engine *e, uint64_t now_ms, uint64_t paused_ms, bool c
 void event_push(struct engine *e, struct event_node *node)
 {
     if (!list_linked(&node->at)) {
-        list_push_back(&e->home->events, &node->at);
+        list_push_back(&e->entry_engine->events, &node->at);
     }
 }
 
@@ -358,8 +358,10 @@ void answer_report(struct engine *e, struct answer *a, enum lockd_rc rc)
         JOIN(a->detail, names_cell ? "the cell " : "", names_cell ? e->cell : "",
              names_cell ? ": " : "", e->trouble);
     }
-    if (rc == LOCKD_E_UNAVAILABLE && e != e->home && e->home->link.state == LINK_READY) {
-        JOIN(e->home->trouble, a->detail); /* The sibling may have no reason to search now. */
+    if (rc == LOCKD_E_UNAVAILABLE && e != e->entry_engine &&
+        e->entry_engine->link.state == LINK_READY) {
+        JOIN(e->entry_engine->trouble,
+             a->detail); /* The sibling may have no reason to search now. */
     }
     event_push(e, &a->event);
 }
@@ -501,7 +503,7 @@ void engine_set_caller(struct engine *e, uint64_t caller)
 
 static bool may_cache(const struct lockd_session *s, const struct wire_request *r)
 {
-    return s != NULL && s->whole.caches && r->level == WIRE_LINEARIZABLE &&
+    return s != NULL && s->wants_cache && r->level == WIRE_LINEARIZABLE &&
            operation_is(r->method, OP_IS_CACHED);
 }
 
@@ -615,8 +617,8 @@ void engine_check(const struct engine *e)
             assert(s->cache.table.names.count == 0 && engine_cache_until_ms(s) == 0);
         }
     }
-    for (uint32_t i = 0; i < e->siblings_count; i++) {
-        engine_check(e->siblings[i]);
+    for (uint32_t i = 0; i < e->subengines_count; i++) {
+        engine_check(e->subengines[i]);
     }
     watches_check(e);
     assert(alive == e->live_sessions);

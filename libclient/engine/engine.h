@@ -49,9 +49,9 @@
 #include "libclient/shared/wire/wire.h"
 
 enum {
-    ENGINE_ENDPOINTS_MAX = 32, /* Configured and learned. */
-    ENGINE_SIBLINGS_MAX = 63,  /* Other cells of a group that one client may ever use. */
-    ENGINE_ADDRESS_MAX = 272,  /* "host:port" or "unix:/path", with the NUL. */
+    ENGINE_ENDPOINTS_MAX = 32,  /* Configured and learned. */
+    ENGINE_SUBENGINES_MAX = 63, /* Other cells of a group that one client may ever use. */
+    ENGINE_ADDRESS_MAX = 272,   /* "host:port" or "unix:/path", with the NUL. */
     ENGINE_LOCAL_PATH_MAX = 107,
     ENGINE_ERROR_TEXT_MAX = 448,
     ENGINE_CELL_MAX = 64, /* A cell's name, with the NUL. */
@@ -67,7 +67,7 @@ enum {
     /* ...or this many commands, for ENGINE_OVERLOAD_MS after the cell has asked for a retry. */
     ENGINE_OVERLOAD_COMMANDS = 256,
     ENGINE_OVERLOAD_MS = 10000,
-    ENGINE_WATCHES_MAX = 1 << 20,     /* Per client. */
+    ENGINE_WATCHES_MAX = 1 << 20, /* Per client. */
     ENGINE_WATCH_EVENTS = 1024,   /* Untaken events per watch.  At the limit the cell removes
                                    * the watch; it is set again when all are taken. */
     ENGINE_TRY_TIMEOUT_MS = 1000, /* For an acquire with timeout 0 to reach the cell. */
@@ -141,12 +141,12 @@ struct engine_request {
 const struct engine_request *engine_request(struct engine *e);
 
 /* The number of the home's siblings; 0 in no group.  It never decreases. */
-uint32_t engine_siblings_count(const struct engine *home);
+uint32_t engine_subengines_count(const struct engine *entry_engine);
 
 /* A sibling keeps its index, and is freed with its home.  It takes only the functions of this
  * section.  On the home, engine_set_credential() and engine_paused() cover all siblings, as
  * does engine_close().  Each engine numbers its links by itself. */
-struct engine *engine_sibling(const struct engine *home, uint32_t index);
+struct engine *engine_subengine(const struct engine *entry_engine, uint32_t index);
 
 /* The replica has accepted the connection, and TLS begins.  After a fail-over, thousands of
  * clients may be before this one, so this may take longer than connecting. */

@@ -42,7 +42,7 @@ void handle_destroy(struct lockd_handle *handle)
     if (handle->call != NULL) {
         handle->call->handle = NULL;
     }
-    holding_clear(handle->session, &handle->holding);
+    location_clear(handle->session, &handle->location);
     list_remove(&handle->open_at);
     list_remove(&handle->at);
     free(handle);
@@ -69,7 +69,7 @@ static enum lockd_rc begin(struct lockd_handle *h, const struct call_kind *kind,
     if (c == NULL) {
         return LOCKD_E_NO_MEMORY;
     }
-    holding_guide(h->session, &h->holding, h->name);
+    location_hint_route(h->session, &h->location, h->name);
     c->handle = h;
     h->call = c;
     h->state = kind == &handle_closing ? HANDLE_CLOSING : HANDLE_OPENING;
@@ -180,9 +180,9 @@ static void set_open(struct call *c, uint64_t now_ms, const struct wire_reply *r
         h->instance = reply->stat.instance;
         h->ephemeral = reply->stat.ephemeral;
         if (!h->ephemeral) {
-            holding_clear(h->session, &h->holding);
-        } else if (h->session->whole.is_whole) {
-            holding_granted(c);
+            location_clear(h->session, &h->location);
+        } else if (h->session->is_group_session) {
+            location_on_granted(c);
         }
         h->state = HANDLE_OPEN;
         h->call = NULL;
@@ -269,7 +269,7 @@ static void on_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         c->handle = NULL;
         h->call = NULL;
         h->state = HANDLE_IDLE;
-        holding_clear(h->session, &h->holding);
+        location_clear(h->session, &h->location);
     }
 }
 

@@ -89,8 +89,11 @@ struct lockd_session {
     size_t outstanding; /* Calls that have a request id or may still get one. */
     struct hash_table lock_names; /* Of struct lock_name. */
     struct cache cache;
-    struct whole whole;
-    struct part part;
+    uint32_t requested_lease_ms;        /* The lease that the program asked for. */
+    bool wants_cache;                   /* The program asked for a cache. */
+    bool is_group_session;              /* This is the program's session in a group of cells. */
+    struct group_session group_session; /* Used only if `is_group_session`. */
+    struct cell_session cell_session;   /* Used only by a per-cell session of a group. */
 
     /* Changes of state not yet reported, oldest first.  `event` links the session itself
      * into the queue of events. */
@@ -128,7 +131,7 @@ struct lockd_lock {
     bool evicted;       /* While ACQUIRING: the holder's delete may end the wait. */
     uint64_t handle;
     uint64_t token;
-    struct holding holding;
+    struct location location;
     enum wire_mode mode;
     char *sequencer; /* In the same block, after the name. */
     size_t sequencer_size;
@@ -158,7 +161,7 @@ struct lockd_handle {
     enum handle_state state;
     uint64_t number; /* Identifies the opener to the cell. */
     uint64_t instance;
-    struct holding holding;
+    struct location location;
     bool ephemeral; /* The cell lists this handle among the node's openers. */
     char name[];
 };
@@ -231,11 +234,11 @@ struct engine {
     struct engine_request request; /* The last one returned by engine_request(). */
     char trouble[ENGINE_ERROR_TEXT_MAX];
     char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
-    struct engine *home;        /* Has the queue of events.  The home's is itself. */
+    struct engine *entry_engine; /* Has the queue of events.  The home's is itself. */
     struct group *group;        /* NULL: in no group. */
-    struct member member;
-    struct engine *siblings[ENGINE_SIBLINGS_MAX];
-    uint32_t siblings_count;
+    struct group_engine in_group;
+    struct engine *subengines[ENGINE_SUBENGINES_MAX];
+    uint32_t subengines_count;
 };
 
 static inline uint64_t deadline_after(uint64_t now_ms, int timeout_ms)
@@ -244,9 +247,9 @@ static inline uint64_t deadline_after(uint64_t now_ms, int timeout_ms)
 }
 
 /* The session as the program knows it. */
-static inline struct lockd_session *session_whole(struct lockd_session *s)
+static inline struct lockd_session *program_session(struct lockd_session *s)
 {
-    return s->part.whole != NULL ? s->part.whole : s;
+    return s->cell_session.parent != NULL ? s->cell_session.parent : s;
 }
 
 /* When a lease ends after a pause that the clock didn't count. */

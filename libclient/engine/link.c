@@ -242,7 +242,7 @@ static void give_up(struct engine *e, uint64_t now_ms)
     for (struct list *at = e->sessions.next; e->link.epoch == 0 && at != &e->sessions;
          at = at->next) {
         const struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
-        if (s->part.whole != NULL) {
+        if (s->cell_session.parent != NULL) {
             call_queue_give_up_waiting(&s->queue, now_ms);
         }
     }

@@ -59,7 +59,7 @@ void lock_destroy(struct lockd_lock *lock)
     if (lock->call != NULL) {
         lock->call->lock = NULL;
     }
-    holding_clear(lock->session, &lock->holding);
+    location_clear(lock->session, &lock->location);
     deletions_remove_lock(lock);
     list_remove(&lock->held_at);
     list_remove(&lock->at);
@@ -235,8 +235,8 @@ static void on_acquired(struct call *c, uint64_t now_ms, const struct wire_reply
                              "the reply to lock.acquire lacks a proper token or sequencer");
         return;
     }
-    if (lock->session->whole.is_whole) {
-        holding_granted(c);
+    if (lock->session->is_group_session) {
+        location_on_granted(c);
     }
     if (lock->is_campaign) {
         election_granted(c, now_ms);
@@ -267,7 +267,7 @@ void lock_not_acquired(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     c->lock = NULL;
     if (lock != NULL) {
         set_not_held(lock);
-        holding_clear(lock->session, &lock->holding);
+        location_clear(lock->session, &lock->location);
         deletions_remove_lock(lock);
         if (!lock->owned) {
             lock_destroy(lock);
@@ -383,7 +383,7 @@ static struct call *release_call(struct lockd_lock *lock, struct answer *answer)
     struct wire_request request = request_for(OP_LOCK_RELEASE, lock->name);
     request.handle = lock->handle;
     request.token = lock->token;
-    holding_guide(lock->session, &lock->holding, lock->name);
+    location_hint_route(lock->session, &lock->location, lock->name);
     return call_new(lock->session->engine, &lock_releasing, lock->session, &request, answer);
 }
 
@@ -438,7 +438,7 @@ static void on_release_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
                 list_push_back(&lock->session->held, &lock->held_at);
             }
         } else {
-            holding_clear(lock->session, &lock->holding);
+            location_clear(lock->session, &lock->location);
             deletions_remove_lock(lock);
         }
     }
@@ -465,7 +465,7 @@ void lock_after_deletes(struct lockd_lock *lock)
         call_begin(c, TIMER_NEVER);
     }
     if (!lock->may_remain) {
-        holding_clear(lock->session, &lock->holding);
+        location_clear(lock->session, &lock->location);
     }
 }
 

@@ -24,7 +24,7 @@ void join_strings(char *ret_text, size_t size, const char *const *parts)
 
 void log_parts(struct engine *e, enum lockd_severity severity, const char *const *parts)
 {
-    e = e->home;
+    e = e->entry_engine;
     if (e->config.log == NULL || e->closed || e->log_lines >= ENGINE_LOG_LINES_MAX) {
         return;
     }

@@ -9,7 +9,7 @@
  */
 #include "libclient/engine/internal.h"
 
-#include "libclient/group/spread.h"
+#include "libclient/group/all_cells.h"
 
 #include <assert.h>
 #include <string.h>
@@ -146,9 +146,10 @@ static void succeed(struct call *c, uint64_t now_ms, const struct wire_reply *re
         call_end_with(c, now_ms, LOCKD_OK, &page);
     } else if (reply->group_epoch == 0 || c->answer == NULL) {
         call_end_with(c, now_ms, LOCKD_OK, reply);
-    } else if (!listing_take_over(c, now_ms, reply) && !lock_list_take_over(c, now_ms, reply)) {
+    } else if (!root_list_take_over(c, now_ms, reply) &&
+               !lock_list_take_over(c, now_ms, reply)) {
         c->answer = answer_fill(c->answer, LOCKD_OK, reply);
-        if (!copies_take_over(c, now_ms, reply)) {
+        if (!acl_copies_take_over(c, now_ms, reply)) {
             call_end(c, now_ms, c->answer->public.rc);
         }
     }
@@ -170,11 +171,12 @@ static void on_session_expired(struct call *c, uint64_t now_ms, const struct wir
     if (s->closing == c) {
         /* An earlier attempt may have closed it, with the reply lost. */
         const bool may_be_closed = c->maybe_executed && !reply->ending;
-        (s->part.whole != NULL ? s->part.whole : s)->was_ended |= reply->ending;
+        (s->cell_session.parent != NULL ? s->cell_session.parent : s)->was_ended |=
+            reply->ending;
         call_end_with(c, now_ms, may_be_closed ? LOCKD_OK : LOCKD_E_EXPIRED, reply);
         return;
     }
-    if (s->part.whole != NULL) {
+    if (s->cell_session.parent != NULL) {
         call_enqueue(c, /* front= */ true); /* It ends with the part, or goes to the next. */
     } else {
         call_end_with(c, now_ms, c->maybe_executed ? LOCKD_E_UNKNOWN : LOCKD_E_EXPIRED, reply);

@@ -92,8 +92,9 @@ void session_set_state(struct lockd_session *s, enum lockd_state state)
 {
     if (s->state != state) {
         s->state = state;
-        LOG(s->engine, s->part.whole != NULL ? LOCKD_DEBUG : severity_of(state), "session ",
-            s->id_text[0] != 0 ? s->id_text : "without an id", ": ", lockd_state_text(state));
+        LOG(s->engine, s->cell_session.parent != NULL ? LOCKD_DEBUG : severity_of(state),
+            "session ", s->id_text[0] != 0 ? s->id_text : "without an id", ": ",
+            lockd_state_text(state));
         report_state(s);
         call_queue_wake(s->engine, &s->queue);
     }
@@ -139,8 +140,8 @@ static uint64_t keepalive_timer_ms(const struct lockd_session *s)
 void session_set_timer(struct lockd_session *s)
 {
     uint64_t at_ms = TIMER_NEVER;
-    if (s->part.whole != NULL) {
-        whole_touch(s->part.whole);
+    if (s->cell_session.parent != NULL) {
+        group_session_set_dirty(s->cell_session.parent);
     }
     if (is_open(s)) {
         at_ms = min_of(next_change_ms(s), min_of(keepalive_timer_ms(s), s->doubted_ms));
@@ -174,8 +175,8 @@ static void spend_lease(struct lockd_session *s, uint64_t now_ms)
 
 void session_tick(struct lockd_session *s, uint64_t now_ms)
 {
-    if (s->whole.is_whole) {
-        whole_update(s, now_ms);
+    if (s->is_group_session) {
+        group_session_update(s, now_ms);
         return;
     }
     assert(is_open(s));
@@ -249,8 +250,8 @@ static void on_opened(struct call *c, uint64_t now_ms, const struct wire_reply *
     memcpy(s->secret, reply->secret.data, WIRE_SECRET);
     cache_session_opened(s, c->sent_ms, reply->cache_ms);
     extend(s, c->sent_ms, now_ms, reply->lease_ms);
-    if (s->part.whole != NULL) {
-        part_opened(s, now_ms, reply);
+    if (s->cell_session.parent != NULL) {
+        cell_session_on_opened(s, now_ms, reply);
     }
     call_end_with(c, now_ms, LOCKD_OK, reply);
 }
@@ -258,8 +259,8 @@ static void on_opened(struct call *c, uint64_t now_ms, const struct wire_reply *
 static void on_open_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                             const struct wire_reply *reply)
 {
-    if (c->session->part.whole != NULL) {
-        part_refused(c->session, now_ms, rc, reply);
+    if (c->session->cell_session.parent != NULL) {
+        cell_session_on_refused(c->session, now_ms, rc, reply);
     } else {
         call_end_with(c, now_ms, rc, reply);
     }
@@ -334,8 +335,8 @@ void session_open_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 void session_close_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
     c->session->closing = NULL;
-    if (c->session->part.whole != NULL) {
-        part_closed(c->session, rc);
+    if (c->session->cell_session.parent != NULL) {
+        cell_session_on_closed(c->session, rc);
     }
     session_end(c->session, now_ms, rc == LOCKD_E_EXPIRED ? LOCKD_EXPIRED : LOCKD_CLOSED);
 }
@@ -354,7 +355,7 @@ struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
         free(s);
         return NULL;
     }
-    s->whole.lease_ms = lease_ms;
+    s->requested_lease_ms = lease_ms;
     s->engine = e;
     s->state = LOCKD_OPENING;
     s->timer.kind = TIMER_SESSION;
@@ -363,7 +364,7 @@ struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
     s->grace_ms = GRACE_MS_DEFAULT;
     if (options != NULL) {
         s->grace_ms = options->grace_ms > 0 ? options->grace_ms : GRACE_MS_DEFAULT;
-        s->whole.caches = options->cache;
+        s->wants_cache = options->cache;
         s->changed = options->changed;
         s->context = options->context;
     }
@@ -375,9 +376,9 @@ struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
     list_init(&s->opened);
     list_init(&s->event.at);
     list_init(&s->cache.at);
-    list_init(&s->whole.parts);
-    list_init(&s->whole.touched);
-    list_init(&s->part.at);
+    list_init(&s->group_session.cell_sessions);
+    list_init(&s->group_session.dirty);
+    list_init(&s->cell_session.at);
     return s;
 }
 
@@ -414,7 +415,7 @@ struct lockd_session *session_make(struct engine *e, uint32_t lease_ms,
     }
     s->opening->answer = answer;
     if (answer != NULL) {
-        answer->caller = e->home->caller;
+        answer->caller = e->entry_engine->caller;
     }
     list_push_back(&e->sessions, &s->at);
     e->sessions_count++;
@@ -438,16 +439,17 @@ enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,
     if (e->closed) {
         return LOCKD_E_CLOSED;
     }
-    if ((e->group != NULL ? wholes_count(e) : e->sessions_count) >= ENGINE_SESSIONS_MAX) {
+    if ((e->group != NULL ? group_sessions_count(e) : e->sessions_count) >=
+        ENGINE_SESSIONS_MAX) {
         return engine_refuse(e, LOCKD_E_OVERLOADED,
                              "a client has at most 100000 sessions; free some");
     }
     struct answer *answer = answer_new(done, context);
     const uint64_t deadline_ms = deadline_after(now_ms, timeout_ms);
-    struct lockd_session *s = answer == NULL ? NULL
-                              : e->group != NULL
-                                  ? whole_open(e, deadline_ms, options, lease_ms, answer)
-                                  : session_make(e, lease_ms, options, answer);
+    struct lockd_session *s =
+        answer == NULL     ? NULL
+        : e->group != NULL ? group_session_open(e, deadline_ms, options, lease_ms, answer)
+                           : session_make(e, lease_ms, options, answer);
     if (s == NULL) {
         answer_free(answer);
         return LOCKD_E_NO_MEMORY;
@@ -493,14 +495,14 @@ void session_end(struct lockd_session *s, uint64_t now_ms, enum lockd_state stat
     cache_ended(s);
     session_set_state(s, state);
     session_set_timer(s);
-    if (s->whole.is_whole) {
-        whole_ended(s, now_ms);
+    if (s->is_group_session) {
+        group_session_on_end(s, now_ms);
     } else {
         s->engine->live_sessions--;
         call_detach(s->keepalive);
     }
-    if (s->part.whole != NULL) {
-        part_ended(s, now_ms);
+    if (s->cell_session.parent != NULL) {
+        cell_session_on_end(s, now_ms);
     }
     if (s->opening != NULL) {
         call_end(s->opening, now_ms, call_abandoned_rc(s->opening, rc));
@@ -515,14 +517,14 @@ void session_end(struct lockd_session *s, uint64_t now_ms, enum lockd_state stat
 /* An operator ends a program's session by the id of any part, even one that doesn't matter. */
 void session_refused(struct lockd_session *s, uint64_t now_ms, const struct wire_reply *reply)
 {
-    struct lockd_session *whole = s->part.whole != NULL ? s->part.whole : s;
-    if (reply->ending && session_alive(whole)) {
+    struct lockd_session *program = s->cell_session.parent != NULL ? s->cell_session.parent : s;
+    if (reply->ending && session_alive(program)) {
         LOG(s->engine, LOCKD_WARNING, "session ", s->id_text, ": an operator has ended it");
-        whole->was_ended = true;
+        program->was_ended = true;
     }
     session_end(s, now_ms, LOCKD_EXPIRED);
-    if (reply->ending && session_usable(whole)) {
-        session_end(whole, now_ms, LOCKD_EXPIRED);
+    if (reply->ending && session_usable(program)) {
+        session_end(program, now_ms, LOCKD_EXPIRED);
     }
 }
 
@@ -567,8 +569,8 @@ enum lockd_rc engine_session_close(struct lockd_session *session, uint64_t now_m
         return close_unopened(s, now_ms, answer);
     }
     const uint64_t deadline_ms = deadline_after(now_ms, timeout_ms);
-    if (s->whole.is_whole ? !whole_close(s, deadline_ms, answer)
-                          : !session_begin_close(s, now_ms, deadline_ms, answer)) {
+    if (s->is_group_session ? !group_session_close(s, deadline_ms, answer)
+                            : !session_begin_close(s, now_ms, deadline_ms, answer)) {
         answer_free(answer);
         return LOCKD_E_NO_MEMORY;
     }
@@ -598,8 +600,8 @@ void session_destroy(struct lockd_session *s, uint64_t now_ms)
     acks_free(&s->acks);
     assert(s->lock_names.count == 0);
     free(s->lock_names.first);
-    if (s->whole.is_whole) {
-        whole_destroyed(s);
+    if (s->is_group_session) {
+        group_session_on_destroy(s);
     } else {
         e->sessions_count--;
     }
@@ -629,7 +631,8 @@ enum lockd_state engine_session_state(const struct lockd_session *session)
 
 const char *engine_session_id(const struct lockd_session *session)
 {
-    return session->whole.id != NULL ? session->whole.id : session->id_text;
+    return session->group_session.reported_id != NULL ? session->group_session.reported_id
+                                                      : session->id_text;
 }
 
 bool engine_session_was_ended(const struct lockd_session *session)

@@ -4,7 +4,7 @@
  */
 #include "libclient/engine/internal.h"
 
-#include "libclient/group/spread.h"
+#include "libclient/group/all_cells.h"
 
 static void on_committed(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
@@ -26,7 +26,7 @@ static void on_committed(struct call *c, uint64_t now_ms, const struct wire_repl
     if (c->engine->group != NULL && request_needs_twophase(r)) {
         twophase_call_committed(c, now_ms, operations, expected);
     }
-    if (reply->group_epoch == 0 || !copies_take_over(c, now_ms, reply)) {
+    if (reply->group_epoch == 0 || !acl_copies_take_over(c, now_ms, reply)) {
         call_end(c, now_ms, c->answer->public.rc);
     }
 }

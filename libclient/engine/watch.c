@@ -25,7 +25,7 @@
  * program has taken all queued events, the client sets the watch again, and it resumes from
  * there.
  *
- * In a group, a watch also changes its engine; see group/follow.c.
+ * In a group, a watch also changes its engine; see group/watch_follow.c.
  */
 #include "libclient/engine/internal.h"
 
@@ -136,7 +136,7 @@ struct lockd_watch *watch_new(struct engine *e, const char *name,
     list_init(&w->queue);
     list_init(&w->event.at);
     memcpy(w->name, name, size);
-    w->home = e->home;
+    w->entry_engine = e->entry_engine;
     w->engine = e;
     w->timer.kind = TIMER_WATCH;
     w->event.kind = EVENT_WATCH;
@@ -232,7 +232,7 @@ void watch_discard(struct lockd_watch *w)
 void engine_watch_free(struct lockd_watch *watch, uint64_t now_ms)
 {
     if (watch != NULL) {
-        struct engine *e = watch->home;
+        struct engine *e = watch->entry_engine;
         watch_discard(watch);
         link_update(e, now_ms);
     }
@@ -271,7 +271,7 @@ static bool enqueue(struct lockd_watch *w, const struct wire_event *event)
     w->queued++;
     w->queued_bytes += copy->bytes;
     if (w->told != NULL || (w->ready != NULL && w->queued == 1)) {
-        event_push(w->home, &w->event);
+        event_push(w->entry_engine, &w->event);
     }
     return true;
 }
@@ -452,7 +452,7 @@ struct lockd_event *engine_watch_next(struct lockd_watch *watch, uint64_t now_ms
     if (watch->told != NULL || list_empty(&watch->queue)) {
         return NULL;
     }
-    struct engine *e = watch->home;
+    struct engine *e = watch->entry_engine;
     struct client_event *event = watch_take(watch);
     if (watch->retry_ms == 0) {
         watch_tick(watch, now_ms);
@@ -488,7 +488,7 @@ void watch_tick(struct lockd_watch *w, uint64_t now_ms)
 
 struct engine *engine_of_watch(const struct lockd_watch *watch)
 {
-    return watch->home;
+    return watch->entry_engine;
 }
 
 const char *engine_watch_name(const struct lockd_watch *watch)

@@ -23,7 +23,7 @@ enum watch_state {
 };
 
 struct lockd_watch {
-    struct engine *home;   /* Constant, so it may be read without the client's mutex. */
+    struct engine *entry_engine; /* Constant, so it may be read without the client's mutex. */
     struct engine *engine; /* In a group, that of the cell at which it is set. */
     struct list all;       /* In the home's watches.all, unless an observer owns it. */
     struct list at;        /* In the list for its state, or in its page. */
@@ -40,7 +40,7 @@ struct lockd_watch {
     bool was_set;
     bool moved;            /* While SETTING: the cell has sent the event `moved`. */
     bool left_source;      /* The name has left the cell of `source`. */
-    uint32_t strays;       /* Events `moved` since it was last set. */
+    uint32_t redirects;    /* Events `moved` since it was last set. */
     struct engine *source; /* Its cell has sent the events so far; NULL: none has yet. */
     struct call *search;   /* While IDLE: looks for the name's cell; NULL: none does. */
     bool missed; /* An event didn't fit into the queue.  The cell must send it again later. */
@@ -120,7 +120,7 @@ static inline bool watch_owes_gap(const struct lockd_watch *w)
  * there is no room for it, so the watch must be set again later. */
 bool watch_settle(struct lockd_watch *w, uint64_t revision);
 
-/* ---------------------------------------------------------- group/follow.c */
+/* ---------------------------------------------------------- group/watch_follow.c */
 
 /* Passes a watch that is at no cell to the engine of its name. */
 void watch_route(struct lockd_watch *w);

@@ -86,7 +86,7 @@ static void on_set(struct lockd_watch *w, uint64_t now_ms, uint64_t revision)
     }
     w->was_set = true;
     w->alone = false;
-    w->refusals = w->strays = 0;
+    w->refusals = w->redirects = 0;
     watch_report(w, LOCKD_OK, w->received_revision);
     watch_enter(w, w->wanted && !w->missed ? WATCH_SET : WATCH_REMOVING);
 }

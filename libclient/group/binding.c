@@ -21,77 +21,78 @@ enum {
     REQUEST_LASTS_MS = 250,
 };
 
-static uint64_t bound_set(const struct lockd_session *p)
+static uint64_t destination_mask(const struct lockd_session *cs)
 {
-    return p->part.partner_set | p->part.bind_set;
+    return cs->cell_session.bound_mask | cs->cell_session.pending_mask;
 }
 
-bool binding_exists(const struct lockd_session *p)
+bool binding_exists(const struct lockd_session *cs)
 {
-    return bound_set(p) != 0;
+    return destination_mask(cs) != 0;
 }
 
-uint64_t binding_reach(const struct lockd_session *p)
+uint64_t binding_reachable_cells(const struct lockd_session *cs)
 {
-    uint64_t reach = set_of(p->engine) | bound_set(p);
-    for (uint64_t before = set_of(p->engine); before != reach;) {
-        before = reach;
-        FOR_EACH_PART(other, p->part.whole)
+    uint64_t reachable = cell_bit(cs->engine) | destination_mask(cs);
+    for (uint64_t before = cell_bit(cs->engine); before != reachable;) {
+        before = reachable;
+        FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
         {
-            reach |= (reach & set_of(other->engine)) != 0 ? bound_set(other) : 0;
+            reachable |=
+                (reachable & cell_bit(other->engine)) != 0 ? destination_mask(other) : 0;
         }
     }
-    return reach;
+    return reachable;
 }
 
-bool binding_dangles(const struct lockd_session *p)
+bool binding_dangles(const struct lockd_session *cs)
 {
-    const uint64_t reach = binding_reach(p);
-    FOR_EACH_PART(other, p->part.whole)
+    const uint64_t reachable = binding_reachable_cells(cs);
+    FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
     {
-        if (other->part.dangling && (reach & set_of(other->engine)) != 0) {
+        if (other->cell_session.dangling && (reachable & cell_bit(other->engine)) != 0) {
             return true;
         }
     }
     return false;
 }
 
-void bindings_part_ended(struct lockd_session *p)
+void bindings_on_session_end(struct lockd_session *cs)
 {
-    FOR_EACH_PART(other, p->part.whole)
+    FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
     {
-        other->part.dangling |= (bound_set(other) & set_of(p->engine)) != 0;
+        other->cell_session.dangling |= (destination_mask(other) & cell_bit(cs->engine)) != 0;
     }
 }
 
 void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell)
 {
-    struct lockd_session *p = c->session;
-    if (p == NULL || p->part.whole == NULL || c->engine->config.only_given ||
-        (cell == 0 &&
-         (p->part.wanted == 0 || c->sent_ms < p->part.wanted_ms + REQUEST_LASTS_MS))) {
+    struct lockd_session *cs = c->session;
+    if (cs == NULL || cs->cell_session.parent == NULL || c->engine->config.only_given ||
+        (cell == 0 && (cs->cell_session.requested_cell == 0 ||
+                       c->sent_ms < cs->cell_session.requested_ms + REQUEST_LASTS_MS))) {
         return;
     }
-    p->part.wanted = cell;
+    cs->cell_session.requested_cell = cell;
     if (c->request.method != OP_SESSION_KEEPALIVE) {
-        p->part.wanted_ms = now_ms;
+        cs->cell_session.requested_ms = now_ms;
     }
     const struct group_map *map = group_map_of(c->engine);
     if (cell != 0 && (map == NULL || group_cell_by_id(map, cell) == NULL)) {
-        group_doubt_map(c->engine);
+        group_refresh_map(c->engine);
     }
-    whole_touch(p->part.whole);
+    group_session_set_dirty(cs->cell_session.parent);
 }
 
 /* ---------------------------------------------------------------- session.bind */
 
 /* Whether the part's partner is still a part of the whole. */
-static bool partner_lives(const struct lockd_session *p)
+static bool destination_is_open(const struct lockd_session *cs)
 {
-    FOR_EACH_PART(other, p->part.whole)
+    FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
     {
-        if (set_of(other->engine) == p->part.partner_set) {
-            return other->id == p->part.partner;
+        if (cell_bit(other->engine) == cs->cell_session.bound_mask) {
+            return other->id == cs->cell_session.bound_session;
         }
     }
     return false;
@@ -99,80 +100,85 @@ static bool partner_lives(const struct lockd_session *p)
 
 static void on_bind_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
-    struct lockd_session *p = c->session, *s = p->part.whole;
-    p->part.bind = NULL;
-    if (!session_alive(p)) {
+    struct lockd_session *cs = c->session, *s = cs->cell_session.parent;
+    cs->cell_session.bind = NULL;
+    if (!session_alive(cs)) {
         return;
     }
     if (rc == LOCKD_OK) {
-        p->part.partner = c->request.partner;
-        p->part.partner_cell = c->request.cell;
-        p->part.partner_set = p->part.bind_set;
+        cs->cell_session.bound_session = c->request.partner;
+        cs->cell_session.bound_cell = c->request.cell;
+        cs->cell_session.bound_mask = cs->cell_session.pending_mask;
     } else {
-        p->part.wanted = 0;
-        p->part.bind_ms = now_ms + REQUEST_LASTS_MS;
+        cs->cell_session.requested_cell = 0;
+        cs->cell_session.next_bind_ms = now_ms + REQUEST_LASTS_MS;
     }
-    p->part.bind_set = 0;
-    p->part.dangling = p->part.partner != 0 && !partner_lives(p);
-    s->whole.bindings++;
-    s->whole.locate_ms = 0;
-    whole_touch(s);
+    cs->cell_session.pending_mask = 0;
+    cs->cell_session.dangling = cs->cell_session.bound_session != 0 && !destination_is_open(cs);
+    s->group_session.binding_changes++;
+    s->group_session.next_lookup_ms = 0;
+    group_session_set_dirty(s);
 }
 
 static const struct call_kind session_bind = {
     .overtakes = true, .must_arrive = true, .ended = on_bind_ended};
 
 /* `partner` NULL: ends the binding. */
-static void bind(struct lockd_session *p, const struct lockd_session *partner)
+static void bind(struct lockd_session *cs, const struct lockd_session *destination)
 {
     struct wire_request request = request_for(OP_SESSION_BIND, /* name= */ NULL);
-    request.cell = partner != NULL ? p->part.wanted : 0;
-    request.partner = partner != NULL ? partner->id : 0;
-    p->part.bind = call_new(p->engine, &session_bind, p, &request, /* answer= */ NULL);
-    if (p->part.bind == NULL) {
+    request.cell = destination != NULL ? cs->cell_session.requested_cell : 0;
+    request.partner = destination != NULL ? destination->id : 0;
+    cs->cell_session.bind =
+        call_new(cs->engine, &session_bind, cs, &request, /* answer= */ NULL);
+    if (cs->cell_session.bind == NULL) {
         return;
     }
-    if (partner != NULL) {
-        p->part.bind_set = set_of(partner->engine);
-        p->part.was_bound = true;
-        p->part.whole->whole.bindings++;
-        holdings_spread(p);
+    if (destination != NULL) {
+        cs->cell_session.pending_mask = cell_bit(destination->engine);
+        cs->cell_session.was_bound = true;
+        cs->cell_session.parent->group_session.binding_changes++;
+        locations_widen(cs);
     }
-    call_begin(p->part.bind, TIMER_NEVER);
+    call_begin(cs->cell_session.bind, TIMER_NEVER);
 }
 
 /* Opens it if necessary.  NULL: the part isn't to be bound now. */
-static const struct lockd_session *choose_partner(struct lockd_session *p)
+static const struct lockd_session *choose_destination(struct lockd_session *cs)
 {
-    const struct group_map *map = group_map_of(p->engine);
-    const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, p->part.wanted);
-    struct engine *e = cell == NULL ? NULL : group_engine_of_cell(p->engine, cell);
-    const struct lockd_session *partner =
-        e == NULL || e == p->engine ? NULL : part_for(p->part.whole, e);
-    const bool is_fit = partner != NULL && part_is_sound(partner) && session_usable(partner) &&
-                        !binding_dangles(partner);
-    return is_fit ? partner : NULL;
+    const struct group_map *map = group_map_of(cs->engine);
+    const struct group_cell *cell =
+        map == NULL ? NULL : group_cell_by_id(map, cs->cell_session.requested_cell);
+    struct engine *e = cell == NULL ? NULL : group_engine_of_cell(cs->engine, cell);
+    const struct lockd_session *destination =
+        e == NULL || e == cs->engine ? NULL : cell_session_ensure(cs->cell_session.parent, e);
+    const bool is_fit = destination != NULL && cell_session_is_healthy(destination) &&
+                        session_usable(destination) && !binding_dangles(destination);
+    return is_fit ? destination : NULL;
 }
 
 /* Whether all leases in the partner's reach last as long as the program may rely on what `p`
  * holds.  Renews those that don't. */
-static bool covers_promise(const struct lockd_session *p, const struct lockd_session *partner)
+static bool covers_reported_lease(const struct lockd_session *cs,
+                                  const struct lockd_session *destination)
 {
-    struct whole *whole = &p->part.whole->whole;
-    const uint64_t reach =
-        p->part.holdings > 0 ? binding_reach(partner) & ~set_of(p->engine) : 0;
+    struct group_session *state = &cs->cell_session.parent->group_session;
+    const uint64_t reachable =
+        cs->cell_session.dependents > 0
+            ? binding_reachable_cells(destination) & ~cell_bit(cs->engine)
+            : 0;
     bool covers = true;
-    FOR_EACH_PART(other, p->part.whole)
+    FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
     {
-        if ((reach & set_of(other->engine)) == 0 ||
-            other->valid_until_ms >= whole->promised_ms) {
+        if ((reachable & cell_bit(other->engine)) == 0 ||
+            other->valid_until_ms >= state->reported_until_ms) {
             continue;
         }
         covers = false;
-        if (part_is_sound(other)) {
+        if (cell_session_is_healthy(other)) {
             struct call *keepalive = other->keepalive;
-            whole->keeps_promise = true; /* Or a shorter lease would never catch up. */
-            if (keepalive->state == CALL_IDLE && keepalive->sent_ms < whole->promised_at_ms) {
+            state->lease_capped = true; /* Or a shorter lease would never catch up. */
+            if (keepalive->state == CALL_IDLE && keepalive->sent_ms < state->reported_at_ms) {
                 call_enqueue(keepalive, /* front= */ false);
             }
         }
@@ -183,24 +189,29 @@ static bool covers_promise(const struct lockd_session *p, const struct lockd_ses
 bool bindings_update(struct lockd_session *s, uint64_t now_ms)
 {
     bool is_busy = false;
-    s->whole.keeps_promise = false;
-    FOR_EACH_PART(p, s)
+    s->group_session.lease_capped = false;
+    FOR_EACH_CELL_SESSION(cs, s)
     {
-        if (p->part.wanted == 0 && !binding_exists(p)) {
+        if (cs->cell_session.requested_cell == 0 && !binding_exists(cs)) {
             continue;
         }
         is_busy = true;
-        const struct lockd_session *partner = choose_partner(p);
-        if (partner == NULL && p->part.wanted != 0 && p->part.holdings > 0 &&
-            s->whole.promised_ms > now_ms + s->whole.lease_ms / 2) {
-            s->whole.keeps_promise = true; /* The partner that is being opened must cover it. */
+        const struct lockd_session *destination = choose_destination(cs);
+        if (destination == NULL && cs->cell_session.requested_cell != 0 &&
+            cs->cell_session.dependents > 0 &&
+            s->group_session.reported_until_ms > now_ms + s->requested_lease_ms / 2) {
+            s->group_session.lease_capped =
+                true; /* The partner that is being opened must cover it. */
         }
-        const bool differs = partner == NULL ? p->part.partner != 0
-                                             : p->part.partner != partner->id ||
-                                                   p->part.partner_cell != p->part.wanted;
-        if (differs && p->part.bind == NULL && now_ms >= p->part.bind_ms &&
-            (partner == NULL || covers_promise(p, partner))) {
-            bind(p, partner);
+        const bool differs =
+            destination == NULL
+                ? cs->cell_session.bound_session != 0
+                : cs->cell_session.bound_session != destination->id ||
+                      cs->cell_session.bound_cell != cs->cell_session.requested_cell;
+        if (differs && cs->cell_session.bind == NULL &&
+            now_ms >= cs->cell_session.next_bind_ms &&
+            (destination == NULL || covers_reported_lease(cs, destination))) {
+            bind(cs, destination);
         }
     }
     return is_busy;

@@ -23,7 +23,7 @@ static struct bytes name_of(const struct engine *e)
 bool group_prepare(struct call *c)
 {
     twophase_call_wrap(c);
-    return c->session == NULL || lane_attach(c);
+    return c->session == NULL || name_fifo_attach(c);
 }
 
 static void wrap_all(const struct list *calls)
@@ -34,30 +34,31 @@ static void wrap_all(const struct list *calls)
 }
 
 /* False: out of memory. */
-static bool begin(struct engine *home, uint64_t now_ms)
+static bool begin(struct engine *entry_engine, uint64_t now_ms)
 {
     struct group *g = calloc(1, sizeof *g);
-    if (g == NULL || !timers_reserve(&home->timers)) {
+    if (g == NULL || !timers_reserve(&entry_engine->timers)) {
         free(g);
         return false;
     }
-    g->home = home;
-    g->rerouted = home->newest_revision > 0; /* The home had all names until now. */
+    g->entry_engine = entry_engine;
+    g->rerouted = entry_engine->newest_revision > 0; /* The home had all names until now. */
     g->poll_ms = TIMER_NEVER;
     g->timer.kind = TIMER_GROUP;
-    g->turn = (uint32_t)random_between(&home->endpoints, 0, GROUP_CELLS_MAX - 1);
-    list_init(&g->wholes);
-    list_init(&g->touched);
+    g->round_robin = (uint32_t)random_between(&entry_engine->endpoints, 0, GROUP_CELLS_MAX - 1);
+    list_init(&g->group_sessions);
+    list_init(&g->dirty);
     list_init(&g->ended);
-    list_init(&g->unapplied.unchecked);
-    home->group = g;
-    wrap_all(&home->common.paused);
-    wrap_all(&home->common.unsent);
-    for (struct list *at = home->sessions.next, *next; at != &home->sessions; at = next) {
+    list_init(&g->unapplied.idle);
+    entry_engine->group = g;
+    wrap_all(&entry_engine->common.paused);
+    wrap_all(&entry_engine->common.unsent);
+    for (struct list *at = entry_engine->sessions.next, *next; at != &entry_engine->sessions;
+         at = next) {
         struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
         next = at->next;
         if (session_alive(s)) {
-            whole_from_session(s, now_ms);
+            group_session_convert(s, now_ms);
         }
     }
     return true;
@@ -67,76 +68,77 @@ void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *
 {
     if (e->group == NULL &&
         (request_needs_twophase(request) || request_guard_needs_twophase(request))) {
-        e->member.expects_twophase = true;
-        if (e->member.group_epoch != 0) {
+        e->in_group.expects_twophase = true;
+        if (e->in_group.group_epoch != 0) {
             (void)begin(e, now_ms); /* Otherwise the call will lack memory too. */
         }
     }
 }
 
-static void free_ended_parts(struct group *g, uint64_t now_ms)
+static void free_ended_cell_sessions(struct group *g, uint64_t now_ms)
 {
     while (!list_empty(&g->ended)) {
-        struct lockd_session *p = LIST_ELEMENT(g->ended.next, struct lockd_session, part.at);
-        list_remove(&p->part.at);
-        session_destroy(p, now_ms);
+        struct lockd_session *cs =
+            LIST_ELEMENT(g->ended.next, struct lockd_session, cell_session.at);
+        list_remove(&cs->cell_session.at);
+        session_destroy(cs, now_ms);
     }
 }
 
-void group_close(struct engine *home, uint64_t now_ms)
+void group_close(struct engine *entry_engine, uint64_t now_ms)
 {
-    struct group *g = home->group;
-    for (struct list *at = g->wholes.next; at != &g->wholes; at = at->next) {
+    struct group *g = entry_engine->group;
+    for (struct list *at = g->group_sessions.next; at != &g->group_sessions; at = at->next) {
         session_end(LIST_ELEMENT(at, struct lockd_session, at), now_ms, LOCKD_CLOSED);
     }
-    free_ended_parts(g, now_ms);
-    for (uint32_t i = 0; i < members_count(g); i++) {
-        struct engine *e = member_at(g, i);
-        if (e->member.take != NULL) {
-            call_end(e->member.take, now_ms, LOCKD_E_CLOSED);
+    free_ended_cell_sessions(g, now_ms);
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        struct engine *e = group_engine_at(g, i);
+        if (e->in_group.take != NULL) {
+            call_end(e->in_group.take, now_ms, LOCKD_E_CLOSED);
         }
         engine_close(e, now_ms);
     }
-    timers_set(&home->timers, &g->timer, TIMER_NEVER);
+    timers_set(&entry_engine->timers, &g->timer, TIMER_NEVER);
 }
 
-void group_destroy_sessions(struct engine *home)
+void group_destroy_sessions(struct engine *entry_engine)
 {
-    struct group *g = home->group;
-    while (!list_empty(&g->wholes)) {
-        session_destroy(LIST_ELEMENT(g->wholes.next, struct lockd_session, at),
+    struct group *g = entry_engine->group;
+    while (!list_empty(&g->group_sessions)) {
+        session_destroy(LIST_ELEMENT(g->group_sessions.next, struct lockd_session, at),
                         /* now_ms= */ 0);
     }
 }
 
-void group_free(struct engine *home)
+void group_free(struct engine *entry_engine)
 {
-    struct group *g = home->group;
-    while (home->siblings_count > 0) {
-        engine_free(home->siblings[--home->siblings_count]);
+    struct group *g = entry_engine->group;
+    while (entry_engine->subengines_count > 0) {
+        engine_free(entry_engine->subengines[--entry_engine->subengines_count]);
     }
-    assert(g->lanes.count == 0);
-    timers_forget(&home->timers, &g->timer);
+    assert(g->name_fifos.count == 0);
+    timers_forget(&entry_engine->timers, &g->timer);
     unapplied_free(g);
-    free(g->lanes.first);
+    free(g->name_fifos.first);
     free(g->copy);
     free(g);
-    home->group = NULL;
+    entry_engine->group = NULL;
 }
 
 /* ------------------------------------------------------------------- engines */
 
-struct engine *member_of_cell(const struct group *g, const struct group_cell *cell)
+struct engine *group_find_engine(const struct group *g, const struct group_cell *cell)
 {
-    for (uint32_t i = 0; i < members_count(g); i++) {
-        if (bytes_equal(name_of(member_at(g, i)), cell->name)) {
-            return member_at(g, i);
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        if (bytes_equal(name_of(group_engine_at(g, i)), cell->name)) {
+            return group_engine_at(g, i);
         }
     }
     return NULL;
 }
 
-const struct group_cell *cell_of_member(const struct engine *e)
+const struct group_cell *cell_of_engine(const struct engine *e)
 {
     const struct group_map *map = group_map_of(e);
     return map == NULL ? NULL : group_cell_by_name(map, name_of(e));
@@ -150,18 +152,18 @@ static void copy_endpoints(const struct group_cell *cell,
 }
 
 /* Returns why it has failed; NULL: it hasn't. */
-static const char *add_sibling(struct group *g, const struct group_cell *cell)
+static const char *add_subengine(struct group *g, const struct group_cell *cell)
 {
     static_assert((int)GROUP_NAME_MAX < (int)ENGINE_CELL_MAX, "an engine holds the name");
-    struct engine *home = g->home, *e = NULL;
+    struct engine *entry_engine = g->entry_engine, *e = NULL;
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
-    if (home->siblings_count == ENGINE_SIBLINGS_MAX) {
+    if (entry_engine->subengines_count == ENGINE_SUBENGINES_MAX) {
         return "this client has used too many cells of the group; make a new client";
     }
     copy_endpoints(cell, endpoints);
-    struct engine_config config = home->config;
+    struct engine_config config = entry_engine->config;
     config.endpoints = endpoints;
-    config.label = home->label;
+    config.label = entry_engine->label;
     config.seed = group_mix(config.seed + cell->seed);
     const enum lockd_rc rc =
         endpoints_name_local(endpoints) ? LOCKD_E_INVALID : engine_new(&config, &e);
@@ -170,31 +172,31 @@ static const char *add_sibling(struct group *g, const struct group_cell *cell)
                                        "correct them with lockctl group"
                                      : "out of memory";
     }
-    engine_set_credential(e, home->link.credential);
+    engine_set_credential(e, entry_engine->link.credential);
     memcpy(e->cell, cell->name.data, cell->name.size);
-    e->home = home;
+    e->entry_engine = entry_engine;
     e->group = g;
-    e->member.must_confirm = g->rerouted;
-    e->member.offered = group_hash(cell->endpoints);
+    e->in_group.must_confirm = g->rerouted;
+    e->in_group.endpoints_hash = group_hash(cell->endpoints);
     endpoints_disown(&e->endpoints);
-    home->siblings[home->siblings_count++] = e;
-    e->member.index = home->siblings_count;
+    entry_engine->subengines[entry_engine->subengines_count++] = e;
+    e->in_group.index = entry_engine->subengines_count;
     return NULL;
 }
 
 struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *cell)
 {
     struct group *g = e->group;
-    struct engine *found = member_of_cell(g, cell);
-    if (found != NULL || g->home->closed) {
+    struct engine *found = group_find_engine(g, cell);
+    if (found != NULL || g->entry_engine->closed) {
         return found;
     }
-    const char *why = add_sibling(g, cell);
+    const char *why = add_subengine(g, cell);
     if (why != NULL) {
-        JOIN(g->home->trouble, why);
+        JOIN(g->entry_engine->trouble, why);
         return NULL;
     }
-    return member_at(g, members_count(g) - 1);
+    return group_engine_at(g, group_engines_count(g) - 1);
 }
 
 static const char superseded_text[] =
@@ -205,26 +207,26 @@ static const char superseded_text[] =
  * older than the client's, the client's may be the one that is wrong. */
 static bool is_superseded(const struct engine *e)
 {
-    const struct group_cell *cell = cell_of_member(e);
-    return cell != NULL && e->member.cell_id != 0 && e->member.cell_id != cell->id &&
-           e->member.group_epoch < group_map_of(e)->epoch;
+    const struct group_cell *cell = cell_of_engine(e);
+    return cell != NULL && e->in_group.cell_id != 0 && e->in_group.cell_id != cell->id &&
+           e->in_group.group_epoch < group_map_of(e)->epoch;
 }
 
-void member_adopt(struct engine *e, uint64_t now_ms)
+void engine_adopt_map(struct engine *e, uint64_t now_ms)
 {
-    const struct group_cell *cell = cell_of_member(e);
-    if (cell != NULL && e->member.offered != group_hash(cell->endpoints)) {
+    const struct group_cell *cell = cell_of_engine(e);
+    if (cell != NULL && e->in_group.endpoints_hash != group_hash(cell->endpoints)) {
         char endpoints[GROUP_ENDPOINTS_MAX + 1];
         copy_endpoints(cell, endpoints);
         endpoints_offer(&e->endpoints, endpoints);
-        e->member.offered = group_hash(cell->endpoints);
+        e->in_group.endpoints_hash = group_hash(cell->endpoints);
     }
     if (link_connected(&e->link) && is_superseded(e)) {
         link_leave(e, now_ms, superseded_text);
     }
 }
 
-bool member_is_searching(const struct engine *e)
+bool engine_is_searching(const struct engine *e)
 {
     const struct call *read = e->group->read;
     const size_t own_calls = read != NULL && read->engine == e ? 1 : 0;
@@ -232,11 +234,11 @@ bool member_is_searching(const struct engine *e)
            (e->program_calls > own_calls || e->live_sessions > 0 || e->watches.wanted > 0);
 }
 
-const char *group_trouble(const struct engine *home)
+const char *group_trouble(const struct engine *entry_engine)
 {
-    for (uint32_t i = 0; i < members_count(home->group); i++) {
-        const struct engine *e = member_at(home->group, i);
-        if (member_is_searching(e) && e->trouble[0] != 0) {
+    for (uint32_t i = 0; i < group_engines_count(entry_engine->group); i++) {
+        const struct engine *e = group_engine_at(entry_engine->group, i);
+        if (engine_is_searching(e) && e->trouble[0] != 0) {
             return e->trouble;
         }
     }
@@ -250,17 +252,18 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     if (e->config.only_cell != NULL) {
         return NULL;
     }
-    const bool begins = e->group == NULL && (!e->config.only_given || e->member.expects_twophase);
+    const bool begins =
+        e->group == NULL && (!e->config.only_given || e->in_group.expects_twophase);
     if (begins && !begin(e, now_ms)) {
         return "out of memory";
     }
-    e->member.group_epoch = status->group_epoch;
+    e->in_group.group_epoch = status->group_epoch;
     if (e->config.only_given) {
         return NULL;
     }
     if (!group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16,
-                            &e->member.cell_id)) {
-        e->member.cell_id = 0;
+                            &e->in_group.cell_id)) {
+        e->in_group.cell_id = 0;
     }
     group_note_epoch(e, status->group_epoch);
     return is_superseded(e) ? superseded_text : NULL;
@@ -271,7 +274,7 @@ static bool confirms(const struct call *c, const struct wire_reply *reply)
 {
     return reply->has_position && !call_is_replica_read(c) && reply->error != WIRE_MOVED &&
            reply->error != WIRE_PAUSED && !c->maybe_executed && !c->kind->upkeep &&
-           c->wire_id >> SLOT_BITS > c->engine->member.confirm_after;
+           c->wire_id >> SLOT_BITS > c->engine->in_group.confirm_after;
 }
 
 bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
@@ -288,8 +291,8 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
         }
     }
     group_note_epoch(e, reply->group_epoch);
-    e->member.must_confirm = e->member.must_confirm && !confirms(c, reply);
-    lane_answered(c, reply);
+    e->in_group.must_confirm = e->in_group.must_confirm && !confirms(c, reply);
+    name_fifo_answered(c, reply);
     if (reply->bind != 0 ||
         (reply->error == WIRE_OK && c->request.method == OP_SESSION_KEEPALIVE)) {
         binding_requested(c, now_ms, reply->bind);
@@ -324,17 +327,17 @@ void group_update(struct engine *e, uint64_t now_ms)
     }
     g->updating = true;
     do {
-        while (!list_empty(&g->touched)) {
-            whole_update(LIST_ELEMENT(g->touched.next, struct lockd_session, whole.touched),
-                         now_ms);
+        while (!list_empty(&g->dirty)) {
+            group_session_update(
+                LIST_ELEMENT(g->dirty.next, struct lockd_session, group_session.dirty), now_ms);
         }
-        free_ended_parts(g, now_ms);
+        free_ended_cell_sessions(g, now_ms);
         map_update(g, now_ms);
         g->changed = false;
-        for (uint32_t i = 0; i < members_count(g); i++) {
-            link_update_alone(member_at(g, i), now_ms);
+        for (uint32_t i = 0; i < group_engines_count(g); i++) {
+            link_update_alone(group_engine_at(g, i), now_ms);
         }
-    } while (g->changed || !list_empty(&g->touched));
+    } while (g->changed || !list_empty(&g->dirty));
     map_set_timer(g, now_ms);
     g->updating = false;
 }

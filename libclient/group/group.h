@@ -43,7 +43,7 @@ bool group_awaits_map(const struct engine *e);
 void group_note_epoch(struct engine *e, uint64_t epoch);
 
 /* The map may be outdated.  Reads it again soon, from any cell. */
-void group_doubt_map(struct engine *e);
+void group_refresh_map(struct engine *e);
 
 /* ------------------------------------------------------------------- routing */
 

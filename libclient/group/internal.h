@@ -12,7 +12,7 @@ enum {
     GROUP_HINTS = 4096, /* A hint displaces the one with the same remainder of its hash. */
 };
 
-static_assert(ENGINE_SIBLINGS_MAX < 64, "a set of cells has a bit for each engine");
+static_assert(ENGINE_SUBENGINES_MAX < 64, "a set of cells has a bit for each engine");
 
 /* A cell has said where a top-level name is. */
 struct hint {
@@ -27,89 +27,98 @@ struct map_copy {
     uint8_t text[];
 };
 
+/* The program may read an id that it has got for as long as the whole exists, on any thread. */
+struct id_copy {
+    struct id_copy *next;
+    char text[WIRE_SESSION_ID + 1];
+};
+
 /* See unapplied.c. */
 struct unapplied {
     struct hash_table records;
-    struct list unchecked; /* The oldest first. */
+    struct list idle;      /* The oldest first. */
     bool is_incomplete;    /* A write has no record, so every read needs the master. */
 };
 
 struct group {
-    struct engine *home;
+    struct engine *entry_engine;
     bool updating;
     bool changed; /* The update must look at all engines once more. */
 
     struct map_copy *copy; /* NULL: no map has been read. */
     struct call *read;     /* Of the map; NULL: none is under way. */
-    bool has_tried;        /* The first read has ended. */
-    bool doubts;           /* Another read is due. */
+    bool first_read_done;  /* The first read has ended. */
+    bool refresh_due;      /* Another read is due. */
     struct engine *source; /* Has shown a newer map; NULL: any cell will do. */
     uint64_t newest_epoch; /* That any cell has shown. */
-    uint64_t read_ms;      /* No read begins before this time. */
-    uint32_t vain_reads;   /* In a row. */
-    uint32_t turn;         /* Spreads choices over the cells. */
+    uint64_t next_read_ms; /* No read begins before this time. */
+    uint32_t fruitless_reads; /* In a row. */
+    uint32_t round_robin;     /* Spreads choices over the cells. */
     uint64_t poll_ms;      /* When to look for cells that can't be reached; TIMER_NEVER. */
     struct timer timer;    /* Among the home's. */
 
     struct hint hints[GROUP_HINTS];
-    struct engine *avoided; /* While the calls of an unreachable cell are routed anew. */
+    struct engine *unreachable; /* While the calls of an unreachable cell are routed anew. */
     bool rerouted;          /* A name may have changed its engine. */
 
-    struct list wholes; /* Of struct lockd_session. */
-    size_t wholes_count;
-    struct list touched; /* Wholes that need an update. */
+    struct list group_sessions; /* Of struct lockd_session. */
+    size_t group_sessions_count;
+    struct list dirty;   /* Wholes that need an update. */
     struct list ended;   /* Parts that are to be freed. */
-    struct hash_table lanes;
+    struct hash_table name_fifos;
 
     struct unapplied unapplied;
-    struct wire_partner partners[GROUP_CELLS_MAX]; /* Of the call that is being sent. */
+    struct wire_partner txn_sessions[GROUP_CELLS_MAX]; /* Of the call that is being sent. */
 };
 
 /* The home is the first. */
-static inline struct engine *member_at(const struct group *g, uint32_t index)
+static inline struct engine *group_engine_at(const struct group *g, uint32_t index)
 {
-    return index == 0 ? g->home : g->home->siblings[index - 1];
+    return index == 0 ? g->entry_engine : g->entry_engine->subengines[index - 1];
 }
 
-static inline uint32_t members_count(const struct group *g)
+static inline uint32_t group_engines_count(const struct group *g)
 {
-    return 1 + g->home->siblings_count;
+    return 1 + g->entry_engine->subengines_count;
 }
 
 /* The set that has only the engine's cell. */
-static inline uint64_t set_of(const struct engine *e)
+static inline uint64_t cell_bit(const struct engine *e)
 {
-    return UINT64_C(1) << e->member.index;
+    return UINT64_C(1) << e->in_group.index;
 }
 
-#define FOR_EACH_PART(p, s)                                                                    \
-    for (struct lockd_session * (p) = part_after((s), NULL); (p) != NULL;                      \
-         (p) = part_after((s), (p)))
+#define FOR_EACH_CELL_SESSION(cs, s)                                                           \
+    for (struct lockd_session * (cs) = cell_session_after((s), NULL); (cs) != NULL;            \
+         (cs) = cell_session_after((s), (cs)))
 
 /* The first part of a whole if `p` is NULL.  NULL: there is no further one. */
-static inline struct lockd_session *part_after(const struct lockd_session *s,
-                                               const struct lockd_session *p)
+static inline struct lockd_session *cell_session_after(const struct lockd_session *s,
+                                                       const struct lockd_session *cs)
 {
-    struct list *next = p == NULL ? s->whole.parts.next : p->part.at.next;
-    return next == &s->whole.parts ? NULL : LIST_ELEMENT(next, struct lockd_session, part.at);
+    struct list *next =
+        cs == NULL ? s->group_session.cell_sessions.next : cs->cell_session.at.next;
+    return next == &s->group_session.cell_sessions
+               ? NULL
+               : LIST_ELEMENT(next, struct lockd_session, cell_session.at);
 }
 
 /* group.c */
 /* NULL: the client hasn't used this cell yet. */
-struct engine *member_of_cell(const struct group *g, const struct group_cell *cell);
+struct engine *group_find_engine(const struct group *g, const struct group_cell *cell);
 /* NULL: the map doesn't have the engine's cell. */
-const struct group_cell *cell_of_member(const struct engine *e);
+const struct group_cell *cell_of_engine(const struct engine *e);
 /* Whether the engine is needed, and has no replica to send to. */
-bool member_is_searching(const struct engine *e);
+bool engine_is_searching(const struct engine *e);
 /* Tells the engine what a new map has for its cell. */
-void member_adopt(struct engine *e, uint64_t now_ms);
+void engine_adopt_map(struct engine *e, uint64_t now_ms);
 
 /* map.c */
 /* Begins a read that is due. */
 void map_update(struct group *g, uint64_t now_ms);
 void map_set_timer(struct group *g, uint64_t now_ms);
 /* Whether the engine has been searching for longer than a fail-over usually takes. */
-bool member_is_unreachable(const struct engine *e, uint64_t now_ms);
+bool engine_is_unreachable(const struct engine *e, uint64_t now_ms);
 
 /* route.c */
 /* What follows "/ls/<cell>/"; empty for the root, and for a malformed name. */
@@ -124,7 +133,7 @@ void route_changed(struct group *g);
 /* Takes the call from a part that has ended, if possible.  It comes again in a new one. */
 void route_rescue(struct call *c, uint64_t now_ms);
 /* Pauses the call until the map is there, or until its lane lets it go on. */
-void route_hold(struct call *c);
+void route_block(struct call *c);
 
 /* refusal.c */
 void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
@@ -158,64 +167,68 @@ bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
 /* Whether the command might overtake its session's writes.  If so, it has left its queue. */
 bool unapplied_delays(struct call *c, uint64_t now_ms);
 /* The whole is being destroyed. */
-void unapplied_disown(struct group *g, const struct lockd_session *whole);
+void unapplied_disown(struct group *g, const struct lockd_session *session);
 void unapplied_free(struct group *g);
 
 /* lane.c */
 /* Gives a new command of a whole its lanes.  False: out of memory. */
-bool lane_attach(struct call *c);
+bool name_fifo_attach(struct call *c);
 /* Whether the call is in exactly one lane. */
-bool lane_is_plain(const struct call *c);
+bool name_fifo_is_single(const struct call *c);
 /* Whether it is, and another call is behind it. */
-bool lane_has_later(const struct call *c);
+bool name_fifo_has_later(const struct call *c);
 /* Lets the first call of this lane try again, if there is one. */
-void lane_wake(struct group *g, struct lockd_session *whole, uint64_t top_hash);
+void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top_hash);
 /* The engine that is known to have the lane's name; NULL: none. */
-struct engine *lane_engine(const struct call *c);
+struct engine *name_fifo_engine(const struct call *c);
 /* Whether it is the call's turn.  If so, the caller must send it. */
-bool lane_admits(struct call *c);
-void lane_answered(struct call *c, const struct wire_reply *reply);
+bool name_fifo_admits(struct call *c);
+void name_fifo_answered(struct call *c, const struct wire_reply *reply);
 /* Acknowledges the paused call, and others of its lane, as soon as that keeps their order. */
-void lane_renumber(struct call *c, uint64_t now_ms);
+void name_fifo_renumber(struct call *c, uint64_t now_ms);
 
 /* parts.c */
 /* Makes a whole of a session, with its state at the cell as the only part.  If memory runs out,
  * the session expires. */
-void whole_from_session(struct lockd_session *s, uint64_t now_ms);
+void group_session_convert(struct lockd_session *s, uint64_t now_ms);
+
+/* cell_session.c */
+/* Adds a per-cell session to the group session `s`. */
+void cell_session_attach(struct lockd_session *s, struct lockd_session *cs);
 /* NULL: the whole has no part at this engine. */
-struct lockd_session *part_at(const struct lockd_session *s, const struct engine *e);
+struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e);
 /* Opens the part if there is none.  NULL: out of memory, or the part is being closed. */
-struct lockd_session *part_for(struct lockd_session *s, struct engine *e);
+struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine *e);
 /* The part has or requests a holding.  Gives the whole its id, unless the part whose id it has
  * holds something too. */
-void part_lend_id(struct lockd_session *p);
+void cell_session_expose_id(struct lockd_session *cs);
 /* Whether its lease is renewed in time, and its master is connected. */
-bool part_is_sound(const struct lockd_session *p);
+bool cell_session_is_healthy(const struct lockd_session *cs);
 /* Whether the whole can't go on without the part. */
-bool part_matters(const struct lockd_session *p);
+bool cell_session_is_essential(const struct lockd_session *cs);
 
 /* binding.c */
 /* The part's cell requests a binding to `cell`, or with 0 none, in its reply to `c`. */
 void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell);
 /* Begins and ends bindings.  True: one exists or is requested, so the parts must be watched. */
 bool bindings_update(struct lockd_session *s, uint64_t now_ms);
-void bindings_part_ended(struct lockd_session *p);
+void bindings_on_session_end(struct lockd_session *cs);
 /* The set of cells to which a directory may take what the part holds, including its own. */
-uint64_t binding_reach(const struct lockd_session *p);
+uint64_t binding_reachable_cells(const struct lockd_session *cs);
 /* Whether that may lead to a part that has ended. */
-bool binding_dangles(const struct lockd_session *p);
-bool binding_exists(const struct lockd_session *p);
+bool binding_dangles(const struct lockd_session *cs);
+bool binding_exists(const struct lockd_session *cs);
 
 /* holding.c */
 /* The call is about to be sent.  False: not now, because what it requests might be lost. */
-bool holding_requested(struct call *c);
+bool location_on_request(struct call *c);
 /* The cell hasn't executed the call, and won't. */
-void holding_refused(struct call *c);
+void location_on_refused(struct call *c);
 /* All that the session holds or has requested is at the home. */
-void holdings_adopt(struct lockd_session *s);
+void locations_init(struct lockd_session *s);
 /* What may be in the part's cell may now also be in those of its reach. */
-void holdings_spread(struct lockd_session *p);
-void holdings_locate(struct lockd_session *s, uint64_t now_ms);
-void holdings_stop_locating(struct lockd_session *s);
+void locations_widen(struct lockd_session *cs);
+void locations_look_up(struct lockd_session *s, uint64_t now_ms);
+void locations_stop_lookups(struct lockd_session *s);
 
 #endif

@@ -5,8 +5,8 @@
  * The cursor of a page has the cell's index above the cell's own cursor, so it only grows.  A
  * lock whose directory moves between two pages may be in both, or in neither.
  */
-#include "libclient/group/errand.h"
-#include "libclient/group/spread.h"
+#include "libclient/group/fanout.h"
+#include "libclient/group/all_cells.h"
 #include "libclient/engine/internal.h"
 
 #include <assert.h>
@@ -17,7 +17,7 @@ enum { CELL_SHIFT = 56 };
 static_assert(WIRE_NUMBER_MAX >> CELL_SHIFT == 0, "a cell's own cursor is below the index");
 
 struct lock_list {
-    struct errand errand;
+    struct fanout fanout;
     struct engine *first; /* Has answered the program's call. */
     struct answer *answer;
     uint64_t epoch;
@@ -31,20 +31,20 @@ void lock_list_split_cursor(struct call *c)
 {
     const uint64_t index = c->request.after_instance >> CELL_SHIFT;
     if (index > 0 && index < GROUP_CELLS_MAX) {
-        c->tag = (uint32_t)index;
+        c->lock_list_cell = (uint32_t)index;
         c->request.after_instance -= index << CELL_SHIFT;
         c->request.limit = 1; /* Only the epoch of this reply is used. */
     }
 }
 
-static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
+static void on_replied(struct fanout *f, uint64_t now_ms, const struct call *c,
                        const struct wire_reply *reply)
 {
-    struct lock_list *l = LIST_ELEMENT(x, struct lock_list, errand);
+    struct lock_list *l = LIST_ELEMENT(f, struct lock_list, fanout);
     struct wire_reply page = *reply;
     (void)now_ms;
     if (reply->error != WIRE_OK) {
-        errand_refused(x, c->tag, reply);
+        fanout_fail_with_reply(f, c->fanout_tag, reply);
         return;
     }
     if (!reply->more) {
@@ -70,31 +70,31 @@ static void ask_cell(struct lock_list *l, uint64_t now_ms)
     const struct group_cell *cell = &map->cells[l->index];
     struct wire_request request = request_for(OP_LOCK_LIST, /* name= */ NULL);
     request.after_instance = l->after_instance;
-    errand_copy_text(l->cell, sizeof l->cell, cell->name.data, cell->name.size);
-    errand_ask(&l->errand, now_ms, group_engine_of_cell(l->first, cell), &request, l->index,
-               /* routed= */ false);
+    copy_terminated(l->cell, sizeof l->cell, cell->name.data, cell->name.size);
+    fanout_send(&l->fanout, now_ms, group_engine_of_cell(l->first, cell), &request, l->index,
+                /* routed= */ false);
 }
 
-static bool proceed(struct errand *x, uint64_t now_ms)
+static bool proceed(struct fanout *f, uint64_t now_ms)
 {
-    struct lock_list *l = LIST_ELEMENT(x, struct lock_list, errand);
-    if (x->rc == LOCKD_OK && !l->done) {
-        if (errand_has_map(x, now_ms, l->first, l->epoch)) {
+    struct lock_list *l = LIST_ELEMENT(f, struct lock_list, fanout);
+    if (f->rc == LOCKD_OK && !l->done) {
+        if (fanout_has_map(f, now_ms, l->first, l->epoch)) {
             ask_cell(l, now_ms);
         }
         return true;
     }
-    if (x->rc != LOCKD_OK && x->failed != ERRAND_MAP) {
-        JOIN(l->answer->detail, "the cell ", l->cell, " can't list its locks: ", x->why);
-    } else if (x->rc != LOCKD_OK) {
-        JOIN(l->answer->detail, "not all cells of the group can be listed: ", x->why);
+    if (f->rc != LOCKD_OK && f->failed != FANOUT_TAG_MAP) {
+        JOIN(l->answer->detail, "the cell ", l->cell, " can't list its locks: ", f->why);
+    } else if (f->rc != LOCKD_OK) {
+        JOIN(l->answer->detail, "not all cells of the group can be listed: ", f->why);
     }
-    answer_report(l->first, l->answer, x->rc != LOCKD_OK ? x->rc : l->answer->public.rc);
+    answer_report(l->first, l->answer, f->rc != LOCKD_OK ? f->rc : l->answer->public.rc);
     free(l);
     return false;
 }
 
-static const struct errand_kind lock_list_kind = {.replied = on_replied, .proceed = proceed};
+static const struct fanout_kind lock_list_kind = {.replied = on_replied, .proceed = proceed};
 
 bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
@@ -106,14 +106,14 @@ bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_repl
         call_end(c, now_ms, LOCKD_E_NO_MEMORY);
         return true;
     }
-    *l = (struct lock_list){.errand = {.kind = &lock_list_kind, .deadline_ms = c->deadline_ms},
+    *l = (struct lock_list){.fanout = {.kind = &lock_list_kind, .deadline_ms = c->deadline_ms},
                             .first = c->engine,
                             .answer = c->answer,
                             .epoch = reply->group_epoch,
-                            .index = c->tag,
+                            .index = c->lock_list_cell,
                             .after_instance = c->request.after_instance};
     c->answer = NULL;
     call_end(c, now_ms, LOCKD_OK);
-    errand_run(&l->errand, now_ms);
+    fanout_run(&l->fanout, now_ms);
     return true;
 }

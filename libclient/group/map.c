@@ -27,13 +27,13 @@ const struct group_map *group_map_of(const struct engine *e)
 bool group_awaits_map(const struct engine *e)
 {
     const struct group *g = e->group;
-    return g != NULL && !g->has_tried && (g->doubts || g->read != NULL);
+    return g != NULL && !g->first_read_done && (g->refresh_due || g->read != NULL);
 }
 
-void group_doubt_map(struct engine *e)
+void group_refresh_map(struct engine *e)
 {
     if (e->group != NULL && !e->config.only_given && e->group->newest_epoch > 0) {
-        e->group->doubts = true;
+        e->group->refresh_due = true;
     }
 }
 
@@ -50,10 +50,10 @@ void group_note_epoch(struct engine *e, uint64_t epoch)
     }
     if (epoch > g->newest_epoch) {
         g->newest_epoch = epoch;
-        g->read_ms = 0;
+        g->next_read_ms = 0;
     }
     g->source = e;
-    group_doubt_map(e);
+    group_refresh_map(e);
 }
 
 /* ------------------------------------------------------------------- reading */
@@ -77,8 +77,8 @@ static struct map_copy *copy_if_newer(const struct group *g, struct wire_text te
 
 static void reroute_all(struct group *g, uint64_t now_ms)
 {
-    for (uint32_t i = 0; i < members_count(g); i++) {
-        group_reroute(member_at(g, i), now_ms);
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        group_reroute(group_engine_at(g, i), now_ms);
     }
 }
 
@@ -89,16 +89,16 @@ static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
     }
     free(g->copy);
     g->copy = copy;
-    g->has_tried = true;
-    g->vain_reads = 0;
+    g->first_read_done = true;
+    g->fruitless_reads = 0;
     g->newest_epoch = copy->map.epoch > g->newest_epoch ? copy->map.epoch : g->newest_epoch;
-    g->doubts = g->newest_epoch > copy->map.epoch;
-    LOG(g->home, LOCKD_INFO, "the group has a new map");
-    for (uint32_t i = 0; i < members_count(g); i++) {
-        member_adopt(member_at(g, i), now_ms);
+    g->refresh_due = g->newest_epoch > copy->map.epoch;
+    LOG(g->entry_engine, LOCKD_INFO, "the group has a new map");
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        engine_adopt_map(group_engine_at(g, i), now_ms);
     }
-    for (struct list *at = g->wholes.next; at != &g->wholes; at = at->next) {
-        whole_touch(LIST_ELEMENT(at, struct lockd_session, at));
+    for (struct list *at = g->group_sessions.next; at != &g->group_sessions; at = at->next) {
+        group_session_set_dirty(LIST_ELEMENT(at, struct lockd_session, at));
     }
     reroute_all(g, now_ms);
 }
@@ -109,18 +109,19 @@ static void on_read(struct call *c, uint64_t now_ms, const struct wire_reply *re
     struct map_copy *copy = copy_if_newer(e->group, reply->content);
     call_end(c, now_ms, copy != NULL ? LOCKD_OK : LOCKD_E_TOO_OLD);
     if (copy != NULL) {
-        e->member.group_epoch = copy->map.epoch;
+        e->in_group.group_epoch = copy->map.epoch;
         adopt(e->group, now_ms, copy);
     }
 }
 
-static void read_in_vain(struct group *g, uint64_t now_ms)
+static void on_fruitless_read(struct group *g, uint64_t now_ms)
 {
-    const uint64_t pause_ms = (uint64_t)READ_PAUSE_MS << g->vain_reads;
-    g->vain_reads += g->vain_reads < READ_PAUSE_DOUBLINGS ? 1 : 0;
-    g->read_ms = now_ms + random_between(&g->home->endpoints, pause_ms / 2, pause_ms);
-    if (!g->has_tried) {
-        g->has_tried = true;
+    const uint64_t pause_ms = (uint64_t)READ_PAUSE_MS << g->fruitless_reads;
+    g->fruitless_reads += g->fruitless_reads < READ_PAUSE_DOUBLINGS ? 1 : 0;
+    g->next_read_ms =
+        now_ms + random_between(&g->entry_engine->endpoints, pause_ms / 2, pause_ms);
+    if (!g->first_read_done) {
+        g->first_read_done = true;
         reroute_all(g, now_ms); /* The home answers them, or refuses them with a reason. */
     }
 }
@@ -130,7 +131,7 @@ static void on_read_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     struct group *g = c->engine->group;
     g->read = NULL;
     if (rc != LOCKD_OK) {
-        read_in_vain(g, now_ms);
+        on_fruitless_read(g, now_ms);
     }
 }
 
@@ -143,29 +144,32 @@ static struct engine *choose_source(struct group *g)
     struct engine *shown = g->source;
     g->source = NULL;
     if (shown != NULL || g->copy == NULL) {
-        return shown != NULL ? shown : g->home;
+        return shown != NULL ? shown : g->entry_engine;
     }
     const struct group_map *map = &g->copy->map;
     for (uint32_t tries = 0; tries <= map->cells_count; tries++) {
-        const uint32_t i = g->turn++ % (map->cells_count + 1); /* The map may lack the home. */
-        struct engine *e =
-            i == map->cells_count ? g->home : group_engine_of_cell(g->home, &map->cells[i]);
-        if (e != NULL && !member_is_searching(e)) {
+        const uint32_t i =
+            g->round_robin++ % (map->cells_count + 1); /* The map may lack the home. */
+        struct engine *e = i == map->cells_count
+                               ? g->entry_engine
+                               : group_engine_of_cell(g->entry_engine, &map->cells[i]);
+        if (e != NULL && !engine_is_searching(e)) {
             return e;
         }
     }
-    struct engine *e = group_engine_of_cell(g->home, &map->cells[g->turn++ % map->cells_count]);
-    return e != NULL ? e : g->home;
+    struct engine *e =
+        group_engine_of_cell(g->entry_engine, &map->cells[g->round_robin++ % map->cells_count]);
+    return e != NULL ? e : g->entry_engine;
 }
 
 static bool wants_read(const struct group *g)
 {
-    return g->doubts && g->read == NULL && !g->home->closed;
+    return g->refresh_due && g->read == NULL && !g->entry_engine->closed;
 }
 
 void map_update(struct group *g, uint64_t now_ms)
 {
-    if (!wants_read(g) || now_ms < g->read_ms) {
+    if (!wants_read(g) || now_ms < g->next_read_ms) {
         return;
     }
     struct engine *e = choose_source(g);
@@ -173,50 +177,51 @@ void map_update(struct group *g, uint64_t now_ms)
     request.level = WIRE_STALE;
     g->read = call_new(e, &map_read, /* session= */ NULL, &request, /* answer= */ NULL);
     if (g->read == NULL) {
-        read_in_vain(g, now_ms);
+        on_fruitless_read(g, now_ms);
         return;
     }
-    g->doubts = false;
-    g->read->fixed = true;
+    g->refresh_due = false;
+    g->read->fixed_cell = true;
     call_begin(g->read, now_ms + 2 * (uint64_t)e->config.connect_ms);
 }
 
 /* --------------------------------------------------------- unreachable cells */
 
-bool member_is_unreachable(const struct engine *e, uint64_t now_ms)
+bool engine_is_unreachable(const struct engine *e, uint64_t now_ms)
 {
-    return member_is_searching(e) && now_ms - e->endpoints.since_ms >= UNREACHABLE_MS;
+    return engine_is_searching(e) && now_ms - e->endpoints.since_ms >= UNREACHABLE_MS;
 }
 
 void map_set_timer(struct group *g, uint64_t now_ms)
 {
-    if (g->home->closed || g->home->config.only_given) {
+    if (g->entry_engine->closed || g->entry_engine->config.only_given) {
         return;
     }
-    for (uint32_t i = 0; i < members_count(g) && g->poll_ms == TIMER_NEVER; i++) {
-        if (member_is_searching(member_at(g, i))) {
+    for (uint32_t i = 0; i < group_engines_count(g) && g->poll_ms == TIMER_NEVER; i++) {
+        if (engine_is_searching(group_engine_at(g, i))) {
             g->poll_ms = now_ms + UNREACHABLE_MS;
         }
     }
-    const uint64_t read_ms = wants_read(g) ? g->read_ms : TIMER_NEVER;
-    timers_set(&g->home->timers, &g->timer, read_ms < g->poll_ms ? read_ms : g->poll_ms);
+    const uint64_t next_read_ms = wants_read(g) ? g->next_read_ms : TIMER_NEVER;
+    timers_set(&g->entry_engine->timers, &g->timer,
+               next_read_ms < g->poll_ms ? next_read_ms : g->poll_ms);
 }
 
-void group_tick(struct engine *home, uint64_t now_ms)
+void group_tick(struct engine *entry_engine, uint64_t now_ms)
 {
-    struct group *g = home->group;
-    timers_set(&home->timers, &g->timer, TIMER_NEVER); /* The update sets it again. */
+    struct group *g = entry_engine->group;
+    timers_set(&entry_engine->timers, &g->timer, TIMER_NEVER); /* The update sets it again. */
     if (now_ms < g->poll_ms) {
         return;
     }
     g->poll_ms = TIMER_NEVER;
-    for (uint32_t i = 0; i < members_count(g); i++) {
-        struct engine *e = member_at(g, i);
-        if (member_is_unreachable(e, now_ms)) {
-            group_doubt_map(e);
-            g->avoided = e;
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        struct engine *e = group_engine_at(g, i);
+        if (engine_is_unreachable(e, now_ms)) {
+            group_refresh_map(e);
+            g->unreachable = e;
             group_reroute(e, now_ms);
-            g->avoided = NULL;
+            g->unreachable = NULL;
         }
     }
 }

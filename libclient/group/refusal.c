@@ -36,7 +36,7 @@ static void on_take_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
     (void)now_ms;
     (void)rc;
-    c->engine->member.take = NULL;
+    c->engine->in_group.take = NULL;
 }
 
 static const struct call_kind group_take = {.urgent = true, .ended = on_take_ended};
@@ -45,15 +45,15 @@ static const struct call_kind group_take = {.urgent = true, .ended = on_take_end
  * back, and the old cell repeats the ticket. */
 static void take(struct engine *e, uint64_t now_ms, struct wire_ticket ticket)
 {
-    if (e->member.take != NULL) {
+    if (e->in_group.take != NULL) {
         return;
     }
     struct wire_request request = request_for(OP_GROUP_TAKE, /* name= */ NULL);
     request.ticket = ticket;
-    e->member.take =
+    e->in_group.take =
         call_new(e, &group_take, /* session= */ NULL, &request, /* answer= */ NULL);
-    if (e->member.take != NULL) {
-        call_begin(e->member.take, now_ms + 4 * (uint64_t)e->config.connect_ms);
+    if (e->in_group.take != NULL) {
+        call_begin(e->in_group.take, now_ms + 4 * (uint64_t)e->config.connect_ms);
     }
 }
 
@@ -72,7 +72,7 @@ bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
     struct engine *to = cell == NULL ? NULL : group_engine_of_cell(e, cell);
     route_hint(to != NULL ? to : e, name, reply->cell);
     if (cell == NULL) {
-        group_doubt_map(e);
+        group_refresh_map(e);
     } else if (to != NULL && reply->ticket.number != 0) {
         take(to, now_ms, reply->ticket);
     }
@@ -87,7 +87,7 @@ static bool ends_here(struct call *c, uint64_t now_ms)
     const struct wire_reply none = {.method = c->request.method};
     if (c->cancelling) {
         call_fail(c, now_ms, LOCKD_E_CANCELLED, &none);
-    } else if ((c->session != NULL && !session_usable(session_whole(c->session)) &&
+    } else if ((c->session != NULL && !session_usable(program_session(c->session)) &&
                 c != c->session->closing) ||
                (c->request.method == OP_NODE_OPEN && c->handle == NULL)) {
         call_end(c, now_ms, LOCKD_E_CLOSED);
@@ -130,12 +130,13 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
 {
     const uint64_t at_ms = now_ms + pause_after(c, reply);
     const uint64_t margin_ms = reply_margin_ms(c, now_ms);
-    const bool goes_on = c->kind->must_arrive || c->maybe_executed;
+    const bool continues = c->kind->must_arrive || c->maybe_executed;
     call_explain_refusal(c, reply->message);
     if (c->refusals > SHORT_PAUSES) {
-        group_doubt_map(c->engine);
+        group_refresh_map(c->engine);
     }
-    call_pause_until(c, goes_on || at_ms + margin_ms < c->deadline_ms ? at_ms : c->deadline_ms);
+    call_pause_until(c,
+                     continues || at_ms + margin_ms < c->deadline_ms ? at_ms : c->deadline_ms);
 }
 
 static void refuse_to_leave(struct call *c, uint64_t now_ms)
@@ -154,7 +155,7 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     call_detach(c);
     c->maybe_executed = false;
     call_acknowledge(c);
-    holding_refused(c);
+    location_on_refused(c);
     if (now_ms - c->sent_ms >= PAUSE_MS_LONG) {
         c->refusals = c->hops = 0; /* It has waited for a lock, and this is another move. */
     }
@@ -191,8 +192,8 @@ static void keep_quiet(const struct call *c, uint64_t now_ms)
     }
     const uint64_t trip_ms = now_ms - c->sent_ms + 1;
     const uint64_t until_ms = now_ms + (trip_ms < PAUSE_MS_SHORT ? trip_ms : PAUSE_MS_SHORT);
-    struct part *part = &c->session->part;
-    part->quiet_ms = until_ms > part->quiet_ms ? until_ms : part->quiet_ms;
+    struct cell_session *state = &c->session->cell_session;
+    state->quiet_until_ms = until_ms > state->quiet_until_ms ? until_ms : state->quiet_until_ms;
 }
 
 void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
@@ -204,11 +205,11 @@ void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *re
         c->maybe_executed = false;
     }
     if (!c->maybe_executed) {
-        holding_refused(c);
+        location_on_refused(c);
         if (ends_here(c, now_ms)) {
             return;
         }
     }
-    lane_renumber(c, now_ms);
+    name_fifo_renumber(c, now_ms);
     try_later(c, now_ms, reply);
 }

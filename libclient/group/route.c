@@ -41,7 +41,7 @@ static struct wire_text name_in_txn(const struct wire_request *r)
 
 struct wire_text route_name(const struct call *c)
 {
-    if (c->fixed) {
+    if (c->fixed_cell) {
         return (struct wire_text){.data = NULL};
     }
     return c->request.method == OP_NODE_TXN ? name_in_txn(&c->request) : c->request.name;
@@ -54,15 +54,15 @@ struct wire_text route_name(const struct call *c)
  * state.  So the master answers until the client has one of its revisions. */
 static void require_confirmation(struct engine *e)
 {
-    e->member.must_confirm = true;
-    e->member.confirm_after = e->slots.ids;
+    e->in_group.must_confirm = true;
+    e->in_group.confirm_after = e->slots.ids;
     e->group->rerouted = true;
 }
 
 void route_changed(struct group *g)
 {
-    for (uint32_t i = 0; i < members_count(g); i++) {
-        require_confirmation(member_at(g, i));
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        require_confirmation(group_engine_at(g, i));
     }
 }
 
@@ -98,11 +98,11 @@ void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
 static bool is_dead_end(const struct group *g, const struct group_cell *hinted,
                         const struct group_cell *placed)
 {
-    if (g->avoided == NULL || member_of_cell(g, hinted) != g->avoided) {
+    if (g->unreachable == NULL || group_find_engine(g, hinted) != g->unreachable) {
         return false;
     }
-    const struct engine *other = member_of_cell(g, placed);
-    return other == NULL || !member_is_searching(other);
+    const struct engine *other = group_find_engine(g, placed);
+    return other == NULL || !engine_is_searching(other);
 }
 
 const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name)
@@ -125,7 +125,7 @@ const struct group_cell *route_cell_of_name(struct group *g, struct wire_text na
 struct engine *group_engine_of_name(struct engine *e, struct wire_text name)
 {
     return group_map_of(e) == NULL
-               ? e->home
+               ? e->entry_engine
                : group_engine_of_cell(e, route_cell_of_name(e->group, name));
 }
 
@@ -136,7 +136,7 @@ static bool must_stay(const struct call *c)
     const bool is_command = operation_is(c->request.method, OP_IS_COMMAND);
     return route_name(c).size == 0 || c->partner != NULL || c->cancelling ||
            (is_command && call_maybe_received(c)) ||
-           (c->session != NULL && !session_usable(session_whole(c->session)));
+           (c->session != NULL && !session_usable(program_session(c->session)));
 }
 
 /* False: the engine or the part can't be made now. */
@@ -145,25 +145,26 @@ static bool move_to_its_engine(struct call *c)
     if (request_needs_twophase(&c->request)) {
         c->request.home = twophase_call_coordinating_name(c);
     }
-    struct engine *to = lane_engine(c);
+    struct engine *to = name_fifo_engine(c);
     to = to != NULL ? to : group_engine_of_name(c->engine, route_name(c));
     if (to == NULL) {
         return false;
     }
-    struct lockd_session *part = NULL;
-    if (c->session != NULL && (part = part_for(session_whole(c->session), to)) == NULL) {
+    struct lockd_session *cs = NULL;
+    if (c->session != NULL &&
+        (cs = cell_session_ensure(program_session(c->session), to)) == NULL) {
         return false;
     }
     const bool upgrades =
-        to->member.must_confirm && call_is_levelled(c) && c->request.level == WIRE_SEQUENTIAL;
+        to->in_group.must_confirm && call_is_levelled(c) && c->request.level == WIRE_SEQUENTIAL;
     if (upgrades) {
         call_require_master(c);
     }
-    if (to == c->engine && part == c->session) {
+    if (to == c->engine && cs == c->session) {
         return true;
     }
-    holding_refused(c);
-    return call_move(c, to, part);
+    location_on_refused(c);
+    return call_move(c, to, cs);
 }
 
 void group_enqueue(struct call *c, bool front)
@@ -177,31 +178,31 @@ void group_enqueue(struct call *c, bool front)
         (void)move_to_its_engine(c); /* If it stays, its cell refuses it, and it comes again. */
     }
     call_enqueue(c, front && c->engine == from);
-    if (c->session != NULL && c->session->whole.is_whole) {
-        whole_touch(c->session);
+    if (c->session != NULL && c->session->is_group_session) {
+        group_session_set_dirty(c->session);
     }
 }
 
 void route_rescue(struct call *c, uint64_t now_ms)
 {
-    struct lockd_session *s = session_whole(c->session);
+    struct lockd_session *s = program_session(c->session);
     if (c->partner != NULL || c->cancelling || !call_move(c, s->engine, s)) {
         return;
     }
-    holding_refused(c);
+    location_on_refused(c);
     call_retry(c,
                now_ms); /* The pause keeps a cell that refuses each part from being flooded. */
 }
 
-void route_hold(struct call *c)
+void route_block(struct call *c)
 {
     call_pause_until(c, TIMER_NEVER);
-    c->held = true;
+    c->blocked = true;
 }
 
 /* Outside a group, the session's end stops a leader's write.  Here the write may reach its cell
  * in another part than the one that held the lock. */
-static void guard_leaders_write(struct call *c)
+static void guard_leader_write(struct call *c)
 {
     struct wire_request *r = &c->request;
     if (r->method == OP_NODE_PUT && (c->lock != NULL || r->token != 0)) {
@@ -215,7 +216,7 @@ bool group_admits(struct call *c, uint64_t now_ms)
         return true;
     }
     if (group_awaits_map(c->engine)) {
-        route_hold(c);
+        route_block(c);
         return false;
     }
     if (call_is_levelled(c) && c->request.level == WIRE_SEQUENTIAL &&
@@ -227,21 +228,21 @@ bool group_admits(struct call *c, uint64_t now_ms)
     if (unapplied_delays(c, now_ms)) {
         return false;
     }
-    if (c->session != NULL && now_ms < c->session->part.quiet_ms &&
+    if (c->session != NULL && now_ms < c->session->cell_session.quiet_until_ms &&
         operation_is(c->request.method, OP_IS_COMMAND)) {
-        call_pause_until(c, c->session->part.quiet_ms);
+        call_pause_until(c, c->session->cell_session.quiet_until_ms);
         return false;
     }
-    if ((c->session != NULL && c->session->whole.is_whole) || !holding_requested(c)) {
+    if ((c->session != NULL && c->session->is_group_session) || !location_on_request(c)) {
         call_retry(c, now_ms);
         return false;
     }
-    if (!lane_admits(c)) {
-        holding_refused(c);
-        route_hold(c);
+    if (!name_fifo_admits(c)) {
+        location_on_refused(c);
+        route_block(c);
         return false;
     }
-    guard_leaders_write(c);
+    guard_leader_write(c);
     if (request_needs_twophase(&c->request)) {
         twophase_call_add_sessions(c);
     }
@@ -251,7 +252,7 @@ bool group_admits(struct call *c, uint64_t now_ms)
 /* Whether the call waits for a route, or belongs to another engine by now. */
 static bool needs_route(struct call *c)
 {
-    if (c->held) {
+    if (c->blocked) {
         return true;
     }
     if (must_stay(c)) {
@@ -288,7 +289,7 @@ static void reroute_queue(struct call_queue *queue)
 void group_reroute(struct engine *e, uint64_t now_ms)
 {
     (void)now_ms;
-    if (e->home->closed) {
+    if (e->entry_engine->closed) {
         return;
     }
     watches_reroute(e);

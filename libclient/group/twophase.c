@@ -71,19 +71,19 @@ bool request_guard_needs_twophase(const struct wire_request *r)
 
 struct wire_text twophase_call_coordinating_name(const struct call *c)
 {
-    struct wire_text home = route_name(c), name;
+    struct wire_text chosen = route_name(c), name;
     if (group_map_of(c->engine) == NULL) {
-        return home;
+        return chosen;
     }
     uint64_t lowest = 0;
     for (uint32_t at = 0; request_next_top(&c->request, &at, &name);) {
         const uint64_t id = route_cell_of_name(c->engine->group, name)->id;
         if (lowest == 0 || id < lowest) {
             lowest = id;
-            home = name;
+            chosen = name;
         }
     }
-    return home;
+    return chosen;
 }
 
 bool twophase_call_try_next_coordinator(struct call *c)
@@ -133,19 +133,19 @@ static bool needs_sessions(const struct wire_request *txn)
 void twophase_call_add_sessions(struct call *c)
 {
     static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one part for each cell");
-    struct wire_partner *partners = c->engine->group->partners;
+    struct wire_partner *partners = c->engine->group->txn_sessions;
     uint32_t count = 0;
     if (c->session == NULL || !(deletion_dooms(c) || needs_sessions(&c->request))) {
         return;
     }
-    FOR_EACH_PART(p, session_whole(c->session))
+    FOR_EACH_CELL_SESSION(cs, program_session(c->session))
     {
-        const struct group_cell *cell = cell_of_member(p->engine);
-        if (p != c->session && p->state != LOCKD_OPENING && cell != NULL) {
-            partners[count++] =
-                (struct wire_partner){.cell = cell->id,
-                                      .session = p->id,
-                                      .secret = {.data = p->secret, .size = sizeof p->secret}};
+        const struct group_cell *cell = cell_of_engine(cs->engine);
+        if (cs != c->session && cs->state != LOCKD_OPENING && cell != NULL) {
+            partners[count++] = (struct wire_partner){
+                .cell = cell->id,
+                .session = cs->id,
+                .secret = {.data = cs->secret, .size = sizeof cs->secret}};
         }
     }
     c->request.partners = partners;
@@ -243,11 +243,12 @@ static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wir
 }
 
 /* Takes "then[0], NAME: " off the message, in any spelling of the name. */
-static struct wire_text without_part(struct wire_text message, struct wire_text name)
+static struct wire_text without_operation_prefix(struct wire_text message,
+                                                 struct wire_text name)
 {
-    static const char part[] = "then[0], ";
-    const size_t size = sizeof part - 1;
-    if (message.size < size || memcmp(message.data, part, size) != 0) {
+    static const char prefix[] = "then[0], ";
+    const size_t size = sizeof prefix - 1;
+    if (message.size < size || memcmp(message.data, prefix, size) != 0) {
         return message;
     }
     const struct bytes rest = route_path_of(
@@ -266,8 +267,8 @@ static void on_write_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 {
     struct wire_reply plain = *reply;
     plain.refused_part = (struct wire_text){.data = NULL};
-    plain.message = without_part(reply->message, rc == LOCKD_E_NOT_HELD ? c->wrapped->guard.name
-                                                                        : c->wrapped->name);
+    plain.message = without_operation_prefix(
+        reply->message, rc == LOCKD_E_NOT_HELD ? c->wrapped->guard.name : c->wrapped->name);
     call_end_with(c, now_ms, rc, &plain);
 }
 
@@ -297,13 +298,13 @@ void twophase_call_wrap(struct call *c)
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_BAD_NAME || c->kind != &call_plain || c->maybe_executed ||
-        !request_guard_needs_twophase(&c->request) || lane_has_later(c) ||
-        (c->session != NULL && !session_usable(session_whole(c->session)))) {
+        !request_guard_needs_twophase(&c->request) || name_fifo_has_later(c) ||
+        (c->session != NULL && !session_usable(program_session(c->session)))) {
         return false;
     }
     call_detach(c);
-    if (c->places != NULL) {
-        lane_detach(c);
+    if (c->fifo_entries != NULL) {
+        name_fifo_detach(c);
     }
     if (group_prepare(c) && c->wrapped != NULL) {
         call_begin(c, c->deadline_ms);

@@ -25,19 +25,19 @@
 
 enum {
     BUCKETS = 1024,
-    UNCHECKED_MAX = 1024,   /* With more records, the oldest are checked without a need. */
+    IDLE_MAX = 1024,        /* With more records, the oldest are checked without a need. */
     RECORDS_MAX = 8 * 1024, /* Only reached while checks fail. */
-    CHECK_MS = 10000,       /* After this time, a check is repeated only if it is needed. */
+    BARRIER_MS = 10000,     /* After this time, a check is repeated only if it is needed. */
 };
 
 /* The writes of one session below one top-level name. */
-struct record {
+struct unapplied_record {
     struct hash_link link;
     struct list at; /* In `unchecked`, unless it has a check. */
     struct group *group;
     uint64_t top_hash;
-    struct lockd_session *whole; /* NULL: reads, or writes of no or a destroyed session. */
-    struct call *check;          /* NULL: none is under way. */
+    struct lockd_session *session; /* NULL: reads, or writes of no or a destroyed session. */
+    struct call *barrier;          /* NULL: none is under way. */
     bool has_newer;              /* A write has been added since the check began. */
     size_t size;
     char name[]; /* Each of the writes is at or below this name. */
@@ -45,64 +45,64 @@ struct record {
 
 struct key {
     uint64_t top_hash;
-    const struct lockd_session *whole;
+    const struct lockd_session *session;
 };
 
 /* ------------------------------------------------------------------- records */
 
-static struct record *record_of(struct hash_link *link)
+static struct unapplied_record *record_of(struct hash_link *link)
 {
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct record, link);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct unapplied_record, link);
 }
 
 static bool has_key(const struct hash_link *link, const void *key)
 {
-    const struct record *r = HASH_ELEMENT(link, const struct record, link);
+    const struct unapplied_record *r = HASH_ELEMENT(link, const struct unapplied_record, link);
     const struct key *wanted = key;
-    return r->top_hash == wanted->top_hash && r->whole == wanted->whole;
+    return r->top_hash == wanted->top_hash && r->session == wanted->session;
 }
 
-static struct lockd_session *whole_of(const struct call *c)
+static struct lockd_session *group_session_of(const struct call *c)
 {
-    return c->session == NULL ? NULL : session_whole(c->session);
+    return c->session == NULL ? NULL : program_session(c->session);
 }
 
-static struct key key_of(const struct lockd_session *whole, struct wire_text name)
+static struct key key_of(const struct lockd_session *session, struct wire_text name)
 {
-    return (struct key){.top_hash = group_hash(group_top_of(name)), .whole = whole};
+    return (struct key){.top_hash = group_hash(group_top_of(name)), .session = session};
 }
 
-static struct record *find(const struct group *g, struct key key)
+static struct unapplied_record *find(const struct group *g, struct key key)
 {
     return record_of(hash_table_find(&g->unapplied.records, key.top_hash, has_key, &key));
 }
 
 /* False: too many, or out of memory. */
-static bool add(struct group *g, struct lockd_session *whole, struct wire_text name)
+static bool add(struct group *g, struct lockd_session *session, struct wire_text name)
 {
     struct hash_table *records = &g->unapplied.records;
     if (records->buckets == 0) {
         records->first = calloc(BUCKETS, sizeof *records->first);
         records->buckets = records->first != NULL ? BUCKETS : 0;
     }
-    struct record *r = records->buckets > 0 && records->count < RECORDS_MAX
-                           ? calloc(1, sizeof *r + name.size)
-                           : NULL;
+    struct unapplied_record *r = records->buckets > 0 && records->count < RECORDS_MAX
+                                     ? calloc(1, sizeof *r + name.size)
+                                     : NULL;
     if (r == NULL) {
         return false;
     }
     r->group = g;
-    r->top_hash = key_of(whole, name).top_hash;
-    r->whole = whole;
+    r->top_hash = key_of(session, name).top_hash;
+    r->session = session;
     r->size = name.size;
     memcpy(r->name, name.data, name.size);
-    list_push_back(&g->unapplied.unchecked, &r->at);
+    list_push_back(&g->unapplied.idle, &r->at);
     hash_table_add(records, &r->link, r->top_hash);
     return true;
 }
 
 /* Shortens the record's name to the deepest one that `name` is at or below. */
-static void widen(struct record *r, struct wire_text name)
+static void widen(struct unapplied_record *r, struct wire_text name)
 {
     struct bytes own = route_path_of((struct wire_text){.data = r->name, .size = r->size});
     struct bytes other = route_path_of(name);
@@ -113,33 +113,33 @@ static void widen(struct record *r, struct wire_text name)
         }
         r->size = (size_t)((const char *)component.data - r->name) + component.size;
     }
-    r->has_newer = r->check != NULL;
+    r->has_newer = r->barrier != NULL;
 }
 
 /* -------------------------------------------------------------------- checks */
 
-static void on_check_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
+static void on_barrier_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
-    struct record *r = c->owner;
+    struct unapplied_record *r = c->barrier_for;
     struct group *g = r->group;
-    struct lockd_session *whole = r->whole;
+    struct lockd_session *session = r->session;
     const uint64_t top_hash = r->top_hash;
     (void)now_ms;
-    r->check = NULL;
+    r->barrier = NULL;
     if (rc == LOCKD_OK && !r->has_newer) {
         hash_table_remove(&g->unapplied.records, &r->link, top_hash);
         free(r);
     } else {
-        list_push_back(&g->unapplied.unchecked, &r->at);
+        list_push_back(&g->unapplied.idle, &r->at);
     }
-    if (whole != NULL) {
-        lane_wake(g, whole, top_hash);
+    if (session != NULL) {
+        name_fifo_wake(g, session, top_hash);
     }
 }
 
 /* A missing node or a missing right is an answer like any other. */
-static void on_check_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
-                            const struct wire_reply *reply)
+static void on_barrier_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+                              const struct wire_reply *reply)
 {
     (void)reply;
     if (rc == LOCKD_E_OVERLOADED) {
@@ -149,22 +149,23 @@ static void on_check_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
     }
 }
 
-static const struct call_kind check_kind = {.failed = on_check_failed, .ended = on_check_ended};
+static const struct call_kind barrier_kind = {.failed = on_barrier_failed,
+                                              .ended = on_barrier_ended};
 
-static void begin_check(struct record *r, uint64_t now_ms)
+static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
 {
-    if (r->check != NULL || r->group->home->closed) {
+    if (r->barrier != NULL || r->group->entry_engine->closed) {
         return;
     }
     struct wire_request request = request_for(OP_NODE_STAT, /* name= */ NULL);
     request.name = (struct wire_text){.data = r->name, .size = r->size};
-    r->check = call_new(r->group->home, &check_kind, /* session= */ NULL, &request,
-                        /* answer= */ NULL);
-    if (r->check != NULL) {
-        r->check->owner = r;
+    r->barrier = call_new(r->group->entry_engine, &barrier_kind, /* session= */ NULL, &request,
+                          /* answer= */ NULL);
+    if (r->barrier != NULL) {
+        r->barrier->barrier_for = r;
         r->has_newer = false;
         list_remove(&r->at);
-        call_begin(r->check, now_ms + CHECK_MS);
+        call_begin(r->barrier, now_ms + BARRIER_MS);
     }
 }
 
@@ -186,7 +187,7 @@ static struct wire_text written_name(const struct wire_request *operation)
 }
 
 /* `whole` is the session whose later commands must wait; NULL: none. */
-static void note(const struct call *c, uint64_t now_ms, struct lockd_session *whole,
+static void note(const struct call *c, uint64_t now_ms, struct lockd_session *session,
                  struct wire_text name)
 {
     struct group *g = c->engine->group;
@@ -194,15 +195,15 @@ static void note(const struct call *c, uint64_t now_ms, struct lockd_session *wh
     if (top.size == 0 || bytes_equal(top, group_top_of(route_name(c)))) {
         return;
     }
-    struct record *r = find(g, key_of(whole, name));
+    struct unapplied_record *r = find(g, key_of(session, name));
     if (r != NULL) {
         widen(r, name);
-    } else if (!add(g, whole, name)) {
+    } else if (!add(g, session, name)) {
         g->unapplied.is_incomplete = true;
     }
-    const struct list *unchecked = &g->unapplied.unchecked;
-    if (g->unapplied.records.count > UNCHECKED_MAX && !list_empty(unchecked)) {
-        begin_check(LIST_ELEMENT(unchecked->next, struct record, at), now_ms);
+    const struct list *idle = &g->unapplied.idle;
+    if (g->unapplied.records.count > IDLE_MAX && !list_empty(idle)) {
+        begin_barrier(LIST_ELEMENT(idle->next, struct unapplied_record, at), now_ms);
     }
 }
 
@@ -210,32 +211,32 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
                     const struct wire_request *operations, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        note(c, now_ms, operations[i].method == OP_NODE_GET ? NULL : whole_of(c),
+        note(c, now_ms, operations[i].method == OP_NODE_GET ? NULL : group_session_of(c),
              written_name(&operations[i]));
     }
     for (uint32_t i = 0; i < c->request.conditions_count; i++) {
-        note(c, now_ms, /* whole= */ NULL, c->request.conditions[i].name);
+        note(c, now_ms, /* session= */ NULL, c->request.conditions[i].name);
     }
 }
 
 /* The root directory shows something of every top-level name. */
-static bool check_all(struct group *g, uint64_t now_ms)
+static bool begin_all_barriers(struct group *g, uint64_t now_ms)
 {
     struct hash_walk walk = {.table = &g->unapplied.records};
-    for (struct record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
-        begin_check(r, now_ms);
+    for (struct unapplied_record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
+        begin_barrier(r, now_ms);
     }
     return g->unapplied.records.count > 0;
 }
 
-static bool check_top(struct group *g, uint64_t now_ms, uint64_t top_hash)
+static bool begin_barriers_of_top(struct group *g, uint64_t now_ms, uint64_t top_hash)
 {
     bool has_records = false;
     for (struct hash_link *link = hash_table_bucket(&g->unapplied.records, top_hash);
          link != NULL; link = link->next) {
         if (record_of(link)->top_hash == top_hash) {
             has_records = true;
-            begin_check(record_of(link), now_ms);
+            begin_barrier(record_of(link), now_ms);
         }
     }
     return has_records;
@@ -248,21 +249,23 @@ bool unapplied_concerns_read(const struct call *c, uint64_t now_ms)
         return g->unapplied.is_incomplete;
     }
     const struct bytes top = group_top_of(c->request.name);
-    return top.size == 0 ? check_all(g, now_ms) : check_top(g, now_ms, group_hash(top));
+    return top.size == 0 ? begin_all_barriers(g, now_ms)
+                         : begin_barriers_of_top(g, now_ms, group_hash(top));
 }
 
 bool unapplied_delays(struct call *c, uint64_t now_ms)
 {
     const struct group *g = c->engine->group;
-    struct record *r = g->unapplied.records.count > 0 && lane_is_plain(c) && !c->maybe_executed
-                           ? find(g, key_of(whole_of(c), route_name(c)))
-                           : NULL;
+    struct unapplied_record *r =
+        g->unapplied.records.count > 0 && name_fifo_is_single(c) && !c->maybe_executed
+            ? find(g, key_of(group_session_of(c), route_name(c)))
+            : NULL;
     if (r == NULL) {
         return false;
     }
-    begin_check(r, now_ms);
-    if (r->check != NULL) {
-        route_hold(c);
+    begin_barrier(r, now_ms);
+    if (r->barrier != NULL) {
+        route_block(c);
     } else {
         call_retry(c, now_ms);
     }
@@ -274,19 +277,19 @@ bool unapplied_delays(struct call *c, uint64_t now_ms)
     return true;
 }
 
-void unapplied_disown(struct group *g, const struct lockd_session *whole)
+void unapplied_disown(struct group *g, const struct lockd_session *session)
 {
     struct hash_walk walk = {.table = &g->unapplied.records};
-    for (struct record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
-        r->whole = r->whole == whole ? NULL : r->whole;
+    for (struct unapplied_record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
+        r->session = r->session == session ? NULL : r->session;
     }
 }
 
 void unapplied_free(struct group *g)
 {
     struct hash_walk walk = {.table = &g->unapplied.records};
-    for (struct record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
-        assert(r->check == NULL);
+    for (struct unapplied_record *r; (r = record_of(hash_table_next(&walk))) != NULL;) {
+        assert(r->barrier == NULL);
         free(r);
     }
     free(g->unapplied.records.first);

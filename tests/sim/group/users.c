@@ -20,7 +20,7 @@ enum {
 /* 0 is the engine itself, and its siblings follow. */
 static struct engine *engine_at(const struct user *u, uint64_t at)
 {
-    return at == 0 ? u->engine : engine_sibling(u->engine, (uint32_t)at - 1);
+    return at == 0 ? u->engine : engine_subengine(u->engine, (uint32_t)at - 1);
 }
 
 struct wire_text user_name(const struct user *u, const struct node *n, char name[NAME_SIZE])
@@ -93,7 +93,7 @@ static const struct tcp_client client = {.blocked_until_us = blocked_until_us,
 /* Does the next thing that an engine requests.  Returns false if nothing was left. */
 static bool carry_out_request(struct user *u)
 {
-    for (uint32_t i = 0; i <= engine_siblings_count(u->engine); i++) {
+    for (uint32_t i = 0; i <= engine_subengines_count(u->engine); i++) {
         const struct engine_request *request = engine_request(engine_at(u, i));
         struct uplink *link = &u->uplinks[i];
         if (request->link != link->number) {
@@ -130,7 +130,7 @@ static void on_tick(struct world *w, const struct event *event)
         return;
     }
     u->timer_us = WORLD_NEVER;
-    for (uint32_t i = 0; i <= engine_siblings_count(u->engine); i++) {
+    for (uint32_t i = 0; i <= engine_subengines_count(u->engine); i++) {
         if (engine_request(engine_at(u, i))->wake_at_ms <= user_now_ms(u)) {
             engine_tick(engine_at(u, i), user_now_ms(u));
         }
@@ -152,7 +152,7 @@ void user_settle(struct user *u)
         holds_check(u->group);
     }
     uint64_t wake_at_ms = ENGINE_NEVER;
-    for (uint32_t i = 0; i <= engine_siblings_count(u->engine); i++) {
+    for (uint32_t i = 0; i <= engine_subengines_count(u->engine); i++) {
         const uint64_t at_ms = engine_request(engine_at(u, i))->wake_at_ms;
         wake_at_ms = at_ms < wake_at_ms ? at_ms : wake_at_ms;
     }
@@ -201,7 +201,7 @@ void user_kill(struct group *g, uint32_t user)
         return;
     }
     world_trace(&g->world, WORLD_CLIENT + user, "down", "killed");
-    for (uint32_t i = 0; i <= ENGINE_SIBLINGS_MAX; i++) {
+    for (uint32_t i = 0; i <= ENGINE_SUBENGINES_MAX; i++) {
         hang_up(u, &u->uplinks[i]);
     }
     ops_killed(u);
@@ -260,7 +260,7 @@ void user_cut(struct group *g, uint32_t user, uint32_t cell, uint64_t for_us)
         u->cut_until_us[cell] = g->world.now_us + for_us;
         const bool breaks =
             u->engine != NULL && u->stopped_until_us <= g->world.now_us && draw_percent(g, 50);
-        for (uint32_t i = 0; breaks && i <= engine_siblings_count(u->engine); i++) {
+        for (uint32_t i = 0; breaks && i <= engine_subengines_count(u->engine); i++) {
             if (u->uplinks[i].connected && u->uplinks[i].cell == cell) {
                 on_lost(g, user, i, "No route to host");
             }

@@ -105,7 +105,7 @@ struct user {
     uint64_t timer_us;
     uint64_t stopped_until_us;
     uint64_t cut_until_us[CELLS_MAX];
-    struct uplink uplinks[1 + ENGINE_SIBLINGS_MAX];
+    struct uplink uplinks[1 + ENGINE_SUBENGINES_MAX];
     uint32_t open_ops, open_txns;
     uint64_t closed_us; /* When it last began to close a session. */
 

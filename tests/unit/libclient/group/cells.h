@@ -31,7 +31,7 @@ struct fake_cell {
 };
 
 struct cells {
-    struct engine *home; /* Its endpoint is that of EAST. */
+    struct engine *entry_engine; /* Its endpoint is that of EAST. */
     uint64_t now_ms;
     const char *map;
     uint64_t epoch;
@@ -58,12 +58,12 @@ static inline void cells_begin(struct cells *g, const char *map, cells_serve *se
     const struct engine_config config = {
         .endpoints = "east:1", .label = "test", .drift_ppm = 10000, .connect_ms = 1000};
     *g = (struct cells){.now_ms = 1000000, .map = map, .epoch = 1, .serve = serve};
-    assert_int_equal(engine_new(&config, &g->home), LOCKD_OK);
+    assert_int_equal(engine_new(&config, &g->entry_engine), LOCKD_OK);
 }
 
 static inline void cells_end(struct cells *g)
 {
-    engine_free(g->home);
+    engine_free(g->entry_engine);
     wire_memory_free(&g->memory);
     for (int i = 0; i < CELLS; i++) {
         wire_buffer_free(&g->cells[i].out);
@@ -156,11 +156,11 @@ static inline bool cells_drive(struct cells *g, struct engine *e)
 static inline void cells_run(struct cells *g, uint64_t ms)
 {
     for (const uint64_t until_ms = g->now_ms + ms; g->now_ms < until_ms;) {
-        bool busy = cells_drive(g, g->home);
-        for (uint32_t i = 0; i < engine_siblings_count(g->home); i++) {
-            busy |= cells_drive(g, engine_sibling(g->home, i));
+        bool busy = cells_drive(g, g->entry_engine);
+        for (uint32_t i = 0; i < engine_subengines_count(g->entry_engine); i++) {
+            busy |= cells_drive(g, engine_subengine(g->entry_engine, i));
         }
-        deliver(&(struct world){.engine = g->home});
+        deliver(&(struct world){.engine = g->entry_engine});
         g->now_ms += busy ? 0 : 5;
     }
 }

@@ -38,7 +38,7 @@ struct cell {
 };
 
 struct cells {
-    struct engine *home;
+    struct engine *entry_engine;
     struct cell of[CELLS];
     uint64_t now_ms;
     uint64_t epoch; /* Of the map; 0: EAST is in no group. */
@@ -81,14 +81,14 @@ static inline struct cells *cells_new(bool only_given)
                                          .connect_ms = 1000,
                                          .only_given = only_given,
                                          .seed = 7};
-    assert_int_equal(engine_new(&config, &g->home), LOCKD_OK);
-    g->of[EAST].w.engine = g->home;
+    assert_int_equal(engine_new(&config, &g->entry_engine), LOCKD_OK);
+    g->of[EAST].w.engine = g->entry_engine;
     return g;
 }
 
 static inline void cells_free(struct cells *g)
 {
-    engine_free(g->home);
+    engine_free(g->entry_engine);
     for (size_t i = 0; i < CELLS; i++) {
         wire_buffer_free(&g->of[i].w.sent);
         for (size_t k = 0; k < KEPT_MAX; k++) {
@@ -170,7 +170,7 @@ static inline bool receive(struct cells *g, struct cell *c)
 
 static inline struct engine *engine_at(const struct cells *g, uint32_t i)
 {
-    return i == 0 ? g->home : engine_sibling(g->home, i - 1);
+    return i == 0 ? g->entry_engine : engine_subengine(g->entry_engine, i - 1);
 }
 
 /* Makes or refuses the connection that the engine requests.  False: it requests none. */
@@ -202,7 +202,7 @@ static inline void settle(struct cells *g)
         for (size_t i = 0; i < CELLS; i++) {
             g->of[i].w.now_ms = g->now_ms;
         }
-        for (uint32_t i = 0; i <= engine_siblings_count(g->home); i++) {
+        for (uint32_t i = 0; i <= engine_subengines_count(g->entry_engine); i++) {
             busy |= accept_link(g, engine_at(g, i));
         }
         for (size_t i = 0; i < CELLS; i++) {
@@ -216,8 +216,8 @@ static inline void pass(struct cells *g, uint64_t ms)
     const uint64_t until_ms = g->now_ms + ms;
     for (;;) {
         settle(g);
-        struct engine *first = g->home;
-        for (uint32_t i = 1; i <= engine_siblings_count(g->home); i++) {
+        struct engine *first = g->entry_engine;
+        for (uint32_t i = 1; i <= engine_subengines_count(g->entry_engine); i++) {
             if (engine_request(engine_at(g, i))->wake_at_ms <
                 engine_request(first)->wake_at_ms) {
                 first = engine_at(g, i);
@@ -252,8 +252,8 @@ static inline const struct wire_request *got(struct cells *g, enum cell_index i,
     struct cell *c = &g->of[i];
     settle(g);
     if (c->taken == c->kept_count) {
-        fail_msg("%s has no request (%s); %s was expected", c->name, engine_last_error(g->home),
-                 operation_name(method));
+        fail_msg("%s has no request (%s); %s was expected", c->name,
+                 engine_last_error(g->entry_engine), operation_name(method));
     }
     const struct wire_request *r = &c->kept[c->taken++].request;
     assert_string_equal(operation_name(r->method), operation_name(method));
@@ -325,8 +325,9 @@ static inline struct lockd_session *session_in(struct cells *g, bool cache)
                                                   .changed = changed,
                                                   .context = &g->of[EAST].w};
     struct lockd_session *s = NULL;
-    assert_int_equal(engine_session_open(g->home, g->now_ms, &options, 5000, NULL, NULL, &s),
-                     LOCKD_OK);
+    assert_int_equal(
+        engine_session_open(g->entry_engine, g->now_ms, &options, 5000, NULL, NULL, &s),
+        LOCKD_OK);
     settle(g);
     return s;
 }
@@ -344,8 +345,9 @@ static inline struct wire_request named(enum operation method, const char *name)
 static inline void submit(struct cells *g, struct lockd_session *s, struct wire_request r,
                           struct outcome *o)
 {
-    assert_int_equal(engine_call(g->home, g->now_ms, s, &r, 5000, o != NULL ? done : NULL, o),
-                     LOCKD_OK);
+    assert_int_equal(
+        engine_call(g->entry_engine, g->now_ms, s, &r, 5000, o != NULL ? done : NULL, o),
+        LOCKD_OK);
     settle(g);
 }
 

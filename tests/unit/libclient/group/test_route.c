@@ -12,7 +12,7 @@ static void test_first_call_waits_for_the_map(void **state)
     answer_ok(g, WEST, got(g, WEST, OP_NODE_PUT));
     assert_outcome(&o, LOCKD_OK);
     assert_quiet(g);
-    assert_int_equal(engine_siblings_count(g->home), 1);
+    assert_int_equal(engine_subengines_count(g->entry_engine), 1);
 }
 
 static void test_transaction_goes_by_its_names(void **state)
@@ -232,7 +232,7 @@ static void test_only_given_stays(void **state)
     answer_moved(g, EAST, got(g, EAST, OP_NODE_PUT), WEST);
     assert_outcome(&o, LOCKD_E_UNAVAILABLE);
     assert_non_null(strstr(o.detail, "only use the endpoints"));
-    assert_int_equal(engine_siblings_count(g->home), 0);
+    assert_int_equal(engine_subengines_count(g->entry_engine), 0);
     cells_free(g);
 }
 
@@ -244,7 +244,7 @@ static void test_close_ends_calls_at_all_cells(void **state)
     write_to(g, s, "/ls/local/w/f", &sent);
     write_to(g, s, "/ls/local/w/g", &held);
     submit(g, NULL, named(OP_NODE_STAT, "/ls/local/n"), &read);
-    engine_close(g->home, g->now_ms);
+    engine_close(g->entry_engine, g->now_ms);
     settle(g);
     assert_outcome(&sent, LOCKD_E_UNKNOWN);
     assert_outcome(&held, LOCKD_E_CLOSED);
@@ -258,8 +258,8 @@ static void test_map_leads_to_no_local_socket(void **state)
     snprintf(g->of[WEST].address, sizeof g->of[WEST].address, "west:7400, unix:/w.sock");
     publish_map(g, "east");
     submit(g, NULL, named(OP_NODE_STAT, "/ls/local/w"), NULL);
-    assert_int_equal(engine_siblings_count(g->home), 0);
-    assert_non_null(strstr(engine_last_error(g->home), "malformed endpoints"));
+    assert_int_equal(engine_subengines_count(g->entry_engine), 0);
+    assert_non_null(strstr(engine_last_error(g->entry_engine), "malformed endpoints"));
 }
 
 int main(void)

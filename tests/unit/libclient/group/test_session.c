@@ -51,7 +51,7 @@ static void test_parts_share_the_handle_numbers(void **state)
     assert_int_equal(g->of[WEST].kept[0].request.handle, 2);
     assert_ptr_equal(engine_lock_next(s, NULL), first);
     assert_ptr_equal(engine_lock_next(s, first), second);
-    assert_ptr_equal(engine_of_lock(second), g->home);
+    assert_ptr_equal(engine_of_lock(second), g->entry_engine);
     assert_string_equal(engine_session_id(s), "000000000000c001");
 }
 
@@ -460,7 +460,7 @@ static void test_each_part_has_a_cache(void **state)
     assert_true(engine_cached(s, &read, &cached));
     assert_true(engine_cache_until_ms(s) > g->now_ms);
     lockd_answer_free(cached);
-    engine_paused(g->home, g->now_ms, LEASE_MS, /* certain= */ true);
+    engine_paused(g->entry_engine, g->now_ms, LEASE_MS, /* certain= */ true);
     assert_true(engine_cache_until_ms(s) <= g->now_ms);
     cut(g, WEST, /* down= */ true);
     assert_false(engine_cached(s, &read, &cached));

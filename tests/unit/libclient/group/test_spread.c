@@ -152,8 +152,9 @@ static enum lockd_rc call(struct wire_request r)
 {
     r.if_generation = r.if_instance = WIRE_ANY;
     page.outcome.times = 0;
-    assert_int_equal(engine_call(g.home, g.now_ms, NULL, &r, 3000, on_page, &page.outcome),
-                     LOCKD_OK);
+    assert_int_equal(
+        engine_call(g.entry_engine, g.now_ms, NULL, &r, 3000, on_page, &page.outcome),
+        LOCKD_OK);
     cells_run(&g, 3100);
     assert_int_equal(page.outcome.times, 1);
     return page.outcome.rc;
@@ -359,14 +360,16 @@ static void closing_ends_what_waits_for_a_cell(void **state)
                              .if_generation = WIRE_ANY,
                              .if_instance = WIRE_ANY};
     g.cells[WEST].down = true;
-    assert_int_equal(engine_call(g.home, g.now_ms, NULL, &r, -1, done, &listed), LOCKD_OK);
+    assert_int_equal(engine_call(g.entry_engine, g.now_ms, NULL, &r, -1, done, &listed),
+                     LOCKD_OK);
     r.method = OP_NODE_PUT;
     r.name = text_from("/ls/local/acl/a");
     r.has_content = true;
     r.content = text_from("x");
-    assert_int_equal(engine_call(g.home, g.now_ms, NULL, &r, -1, done, &written), LOCKD_OK);
+    assert_int_equal(engine_call(g.entry_engine, g.now_ms, NULL, &r, -1, done, &written),
+                     LOCKD_OK);
     cells_run(&g, 1000);
-    engine_close(g.home, g.now_ms);
+    engine_close(g.entry_engine, g.now_ms);
     cells_run(&g, 10);
     assert_int_equal(listed.rc, LOCKD_E_CLOSED);
     assert_int_equal(written.rc, LOCKD_E_UNKNOWN);

@@ -253,7 +253,7 @@ static void test_deadline_in_the_lanes_frees_them(void **state)
     const struct wire_request txn = txn_of(puts, 2);
     write_to(g, s, E, NULL);
     got(g, EAST, OP_NODE_PUT);
-    assert_int_equal(engine_call(g->home, g->now_ms, s, &txn, 100, done, &o), LOCKD_OK);
+    assert_int_equal(engine_call(g->entry_engine, g->now_ms, s, &txn, 100, done, &o), LOCKD_OK);
     write_to(g, s, W, NULL);
     assert_quiet(g);
     pass(g, 100);

@@ -67,8 +67,9 @@ static struct lockd_watch *watch_from(uint64_t from, struct outcome *o)
     const struct lockd_watch_options options = {
         .size = sizeof options, .from_given = from != 0, .from = from};
     struct lockd_watch *watch = NULL;
-    assert_int_equal(engine_watch(g.home, g.now_ms, NAME, &options, 5000, done, o, &watch),
-                     LOCKD_OK);
+    assert_int_equal(
+        engine_watch(g.entry_engine, g.now_ms, NAME, &options, 5000, done, o, &watch),
+        LOCKD_OK);
     cells_run(&g, 1000);
     return watch;
 }
@@ -121,8 +122,8 @@ static void a_move_is_one_gap_between_the_changes(void **state)
     expect_event(watch, LOCKD_WRITTEN, 51);
     assert_null(engine_watch_next(watch, g.now_ms));
     assert_true(engine_watch_current(watch));
-    assert_ptr_equal(engine_watch_after(g.home, NULL), watch);
-    assert_ptr_equal(engine_of_watch(watch), g.home);
+    assert_ptr_equal(engine_watch_after(g.entry_engine, NULL), watch);
+    assert_ptr_equal(engine_of_watch(watch), g.entry_engine);
     assert_int_equal(o.times, 1);
 }
 
@@ -207,7 +208,8 @@ static void an_observer_reports_only_real_changes(void **state)
     struct lockd_observer *observer = NULL;
     story.stat =
         (struct wire_stat){.kind = WIRE_FILE, .lock_token = 5, .revision = 6, .generation = 2};
-    assert_int_equal(engine_observe(g.home, g.now_ms, NAME, NULL, NULL, &observer), LOCKD_OK);
+    assert_int_equal(engine_observe(g.entry_engine, g.now_ms, NAME, NULL, NULL, &observer),
+                     LOCKD_OK);
     cells_run(&g, 1000);
     lockd_leader_free(engine_observer_next(observer, g.now_ms));
     story.stat.acl_generation = 1;

@@ -6,14 +6,14 @@
  * these functions takes the call's answer, and reports it when the other cells have had their
  * turn.  So this also works for a client that hasn't noticed the group, or its newest cell.
  */
-#ifndef LIBCLIENT_GROUP_SPREAD_H
-#define LIBCLIENT_GROUP_SPREAD_H
+#ifndef LIBCLIENT_GROUP_ALL_CELLS_H
+#define LIBCLIENT_GROUP_ALL_CELLS_H
 
 #include "libclient/engine/call.h"
 
 /* listing.c.  If the call lists the root directory, ends it and lists all cells.  False: it is
  * another call. */
-bool listing_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+bool root_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 /* lock_list.c.  The same for the list of all locks.  Before such a call begins, the index of
  * the cell must be taken out of its cursor. */
@@ -22,6 +22,6 @@ void lock_list_split_cursor(struct call *c);
 
 /* copies.c.  If the call has changed a node of which each cell has a copy, ends it and changes
  * the other copies.  The answer must be filled.  False: it is another call. */
-bool copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+bool acl_copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 #endif

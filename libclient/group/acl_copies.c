@@ -6,8 +6,8 @@
  * Each cell has a copier of its own, so that one that is down doesn't delay a revocation in the
  * others.
  */
-#include "libclient/group/copier.h"
-#include "libclient/group/spread.h"
+#include "libclient/group/acl_copier.h"
+#include "libclient/group/all_cells.h"
 #include "libclient/engine/internal.h"
 
 #include <stdlib.h>
@@ -17,11 +17,11 @@
 enum { WHY_MAX = 112 }; /* With it, a detail has room for a cell's name and the advice. */
 
 struct copies {
-    struct errand errand; /* Waits for the map. */
+    struct fanout fanout; /* Waits for the map. */
     struct copier_task task;
     struct answer *answer;
     uint64_t epoch;
-    uint32_t running; /* Copiers, and one for the code that begins them. */
+    uint32_t references; /* Copiers, and one for the code that begins them. */
     bool failed;
     struct wire_request request; /* The program's.  What it points at is in `data`. */
     struct copied_change changes[WIRE_TXN_MAX];
@@ -102,7 +102,7 @@ static void note_operation(struct copied_change *change, const struct wire_reque
                            const struct wire_stat *stat)
 {
     if (r->method == OP_NODE_DELETE) {
-        *change = (struct copied_change){.name = change->name, .fate = COPIED_DELETED};
+        *change = (struct copied_change){.name = change->name, .effect = COPIED_DELETED};
     } else if (r->method == OP_NODE_SET_ACL) {
         for (size_t i = 0; i < WIRE_RIGHTS; i++) {
             change->acl[i] = r->acl[i].data != NULL ? r->acl[i] : change->acl[i];
@@ -110,7 +110,7 @@ static void note_operation(struct copied_change *change, const struct wire_reque
     } else {
         const bool is_bare = stat->kind == WIRE_DIRECTORY && !r->has_content;
         const struct wire_text empty = {.data = is_bare ? NULL : ""};
-        change->fate = COPIED_WRITTEN;
+        change->effect = COPIED_WRITTEN;
         change->kind = stat->kind;
         change->content = r->content.size > 0 ? r->content : empty;
         change->ttl_ms = r->ttl_ms != 0 ? r->ttl_ms : change->ttl_ms;
@@ -133,7 +133,7 @@ static void note_changes(struct copies *all, const struct wire_reply *reply)
         struct copied_change *change =
             change_of(all, result->name.size > 0 ? result->name : r->name);
         if (change == NULL) {
-            errand_fail(&all->errand, LOCKD_E_NO_MEMORY, i, "out of memory");
+            fanout_fail(&all->fanout, LOCKD_E_NO_MEMORY, i, "out of memory");
             return;
         }
         note_operation(change, r, &result->stat);
@@ -161,7 +161,7 @@ static void on_copier_ended(void *context, uint64_t now_ms, const char *cell, co
         all->failed = true;
         explain(all->answer, cell, why);
     }
-    if (--all->running > 0) {
+    if (--all->references > 0) {
         return;
     }
     answer_report(all->task.origin, all->answer, all->answer->public.rc);
@@ -178,31 +178,31 @@ static void begin_copiers(struct copies *all, uint64_t now_ms)
          cell++) {
         struct engine *target = group_engine_of_cell(all->task.origin, cell);
         char name[GROUP_NAME_MAX + 1];
-        errand_copy_text(name, sizeof name, cell->name.data, cell->name.size);
+        copy_terminated(name, sizeof name, cell->name.data, cell->name.size);
         if (target != all->task.origin) {
-            all->running++;
-            copier_begin(&all->task, now_ms, target, name);
+            all->references++;
+            acl_copier_begin(&all->task, now_ms, target, name);
         }
     }
 }
 
-static bool proceed(struct errand *x, uint64_t now_ms)
+static bool proceed(struct fanout *f, uint64_t now_ms)
 {
-    struct copies *all = LIST_ELEMENT(x, struct copies, errand);
-    if (x->rc == LOCKD_OK && !errand_has_map(x, now_ms, all->task.origin, all->epoch)) {
+    struct copies *all = LIST_ELEMENT(f, struct copies, fanout);
+    if (f->rc == LOCKD_OK && !fanout_has_map(f, now_ms, all->task.origin, all->epoch)) {
         return true;
     }
-    all->running = 1;
-    if (x->rc == LOCKD_OK) {
+    all->references = 1;
+    if (f->rc == LOCKD_OK) {
         begin_copiers(all, now_ms);
     }
-    on_copier_ended(all, now_ms, /* cell= */ NULL, x->rc == LOCKD_OK ? NULL : x->why);
+    on_copier_ended(all, now_ms, /* cell= */ NULL, f->rc == LOCKD_OK ? NULL : f->why);
     return false;
 }
 
-static const struct errand_kind copies_kind = {.proceed = proceed};
+static const struct fanout_kind copies_kind = {.proceed = proceed};
 
-bool copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+bool acl_copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (!changes_copied_node(&c->request, reply)) {
         return false;
@@ -214,7 +214,7 @@ bool copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *
         return true;
     }
     request_copy(&all->request, &c->request, all->data);
-    all->errand = (struct errand){.kind = &copies_kind, .deadline_ms = c->deadline_ms};
+    all->fanout = (struct fanout){.kind = &copies_kind, .deadline_ms = c->deadline_ms};
     all->task = (struct copier_task){.origin = c->engine,
                                      .changes = all->changes,
                                      .deadline_ms = c->deadline_ms,
@@ -225,6 +225,6 @@ bool copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *
     c->answer = NULL;
     note_changes(all, reply);
     call_end(c, now_ms, LOCKD_OK);
-    errand_run(&all->errand, now_ms);
+    fanout_run(&all->fanout, now_ms);
     return true;
 }

@@ -14,7 +14,7 @@
  * A client that may not read a node copies what its command did, once.  Then it tests whether
  * the original is still as it left it.
  */
-#include "libclient/group/copier.h"
+#include "libclient/group/acl_copier.h"
 
 #include "libclient/group/internal.h"
 
@@ -29,7 +29,7 @@ enum {
 };
 
 /* A node as it was read in one cell. */
-struct seen {
+struct node_state {
     bool readable; /* Otherwise all up to `acl_readable` is 0. */
     bool exists;
     struct wire_stat stat;
@@ -39,7 +39,7 @@ struct seen {
 };
 
 struct node {
-    struct seen original, copy;
+    struct node_state original, copy;
     char *content; /* Of the original; owned.  NULL: it has none, or wasn't read. */
     size_t content_size;
     bool in_transaction;
@@ -49,7 +49,7 @@ struct node {
 enum step { READ_COPIES, READ_ORIGINALS, WRITE, TEST_ORIGINALS, DONE };
 
 struct copier {
-    struct errand errand;
+    struct fanout fanout;
     const struct copier_task *task;
     struct engine *target;
     char cell[ENGINE_CELL_MAX];
@@ -74,7 +74,7 @@ static void read_all(struct copier *k, uint64_t now_ms, struct engine *e)
     for (uint32_t i = 0; i < k->task->count; i++) {
         for (size_t m = 0; m < count; m++) {
             const struct wire_request read = request_for(methods[m], k->task->changes[i].name);
-            errand_ask(&k->errand, now_ms, e, &read, i, /* routed= */ false);
+            fanout_send(&k->fanout, now_ms, e, &read, i, /* routed= */ false);
         }
     }
 }
@@ -85,32 +85,32 @@ static void take_content(struct copier *k, struct node *n, const struct wire_rep
     n->content_size = reply->content.size;
     n->content = reply->error == WIRE_OK ? malloc(n->content_size + 1) : NULL;
     if (n->content != NULL) {
-        errand_copy_text(n->content, n->content_size + 1, reply->content.data, n->content_size);
+        copy_terminated(n->content, n->content_size + 1, reply->content.data, n->content_size);
     } else if (reply->error == WIRE_OK) {
-        errand_fail(&k->errand, LOCKD_E_NO_MEMORY, 0, "out of memory");
+        fanout_fail(&k->fanout, LOCKD_E_NO_MEMORY, 0, "out of memory");
     }
 }
 
 static void take_read(struct copier *k, const struct call *c, const struct wire_reply *reply)
 {
-    struct node *n = &k->nodes[c->tag];
-    struct seen *seen = k->running == READ_COPIES ? &n->copy : &n->original;
+    struct node *n = &k->nodes[c->fanout_tag];
+    struct node_state *node_state = k->running == READ_COPIES ? &n->copy : &n->original;
     const bool missing = reply->error == WIRE_NO_NODE || reply->error == WIRE_WRONG_KIND;
     k->epoch = reply->group_epoch > k->epoch ? reply->group_epoch : k->epoch;
     if (reply->error != WIRE_OK && reply->error != WIRE_DENIED && !missing) {
-        errand_refused(&k->errand, c->tag, reply);
+        fanout_fail_with_reply(&k->fanout, c->fanout_tag, reply);
     } else if (c->request.method == OP_NODE_GET) {
         take_content(k, n, reply);
     } else if (c->request.method == OP_NODE_STAT) {
-        seen->readable = reply->error != WIRE_DENIED;
-        seen->exists = reply->error == WIRE_OK;
-        seen->stat = reply->stat;
-        seen->ttl_ms = reply->ttl_ms;
+        node_state->readable = reply->error != WIRE_DENIED;
+        node_state->exists = reply->error == WIRE_OK;
+        node_state->stat = reply->stat;
+        node_state->ttl_ms = reply->ttl_ms;
     } else {
-        seen->acl_readable = reply->error == WIRE_OK;
+        node_state->acl_readable = reply->error == WIRE_OK;
         for (size_t i = 0; i < WIRE_RIGHTS; i++) {
-            errand_copy_text(seen->acl[i], sizeof seen->acl[i], reply->acl[i].data,
-                             reply->acl[i].size);
+            copy_terminated(node_state->acl[i], sizeof node_state->acl[i], reply->acl[i].data,
+                            reply->acl[i].size);
         }
     }
 }
@@ -124,7 +124,7 @@ static bool is_compared(const struct node *n)
 
 static bool should_exist(const struct node *n, const struct copied_change *change)
 {
-    return n->original.readable ? n->original.exists : change->fate != COPIED_DELETED;
+    return n->original.readable ? n->original.exists : change->effect != COPIED_DELETED;
 }
 
 static bool has_other_kind(const struct node *n)
@@ -143,18 +143,18 @@ static bool needs_delete(const struct node *n, const struct copied_change *chang
 
 static bool needs_content(const struct node *n, const struct copied_change *change)
 {
-    const struct seen *a = &n->original, *b = &n->copy;
-    const bool is_news = change->fate == COPIED_WRITTEN && !n->written;
+    const struct node_state *a = &n->original, *b = &n->copy;
+    const bool is_uncopied = change->effect == COPIED_WRITTEN && !n->written;
     if (!should_exist(n, change) || has_other_kind(n)) {
         return false;
     }
     if (!is_compared(n)) {
-        return is_news && (change->content.data != NULL || !b->exists);
+        return is_uncopied && (change->content.data != NULL || !b->exists);
     }
     /* A write renews the time of a file, even with the same content. */
     return !b->exists || a->stat.size != b->stat.size || a->ttl_ms != b->ttl_ms ||
            (a->stat.size > 0 && a->stat.checksum != b->stat.checksum) ||
-           (is_news && a->ttl_ms != 0);
+           (is_uncopied && a->ttl_ms != 0);
 }
 
 static bool needs_acl(const struct node *n, const struct copied_change *change)
@@ -182,7 +182,7 @@ static struct wire_request operation_on(const struct node *n, enum operation met
 static struct wire_request content_operation(const struct node *n,
                                              const struct copied_change *change)
 {
-    const struct seen *original = &n->original, *copy = &n->copy;
+    const struct node_state *original = &n->original, *copy = &n->copy;
     struct wire_request r = operation_on(n, OP_NODE_PUT, change);
     r.kind = original->readable ? original->stat.kind : change->kind;
     r.content =
@@ -264,22 +264,22 @@ static bool check_originals(struct copier *k)
         const struct node *n = &k->nodes[i];
         if (n->original.stat.ephemeral) {
             /* The copy, and the rights that it gives, would stay when the original ends. */
-            errand_fail(&k->errand, LOCKD_E_INVALID, i, "an ephemeral node is not copied");
+            fanout_fail(&k->fanout, LOCKD_E_INVALID, i, "an ephemeral node is not copied");
         }
         usable &= !n->original.exists || n->original.stat.generation == 0 || n->content != NULL;
     }
-    return usable && k->errand.rc == LOCKD_OK;
+    return usable && k->fanout.rc == LOCKD_OK;
 }
 
 /* Returns the next step. */
 static enum step write_differences(struct copier *k, uint64_t now_ms)
 {
-    if (!errand_has_map(&k->errand, now_ms, k->target, k->epoch)) {
+    if (!fanout_has_map(&k->fanout, now_ms, k->target, k->epoch)) {
         return WRITE;
     }
     /* Other clients write to the root cell, and movers copy its ACLs to the other cells. */
-    if (cell_of_member(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
-        errand_fail(&k->errand, LOCKD_E_CONFLICT, 0,
+    if (cell_of_engine(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
+        fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
                     "the cell that was written is no longer the root cell; write it again");
         return DONE;
     }
@@ -288,7 +288,7 @@ static enum step write_differences(struct copier *k, uint64_t now_ms)
     }
     struct transaction *t = calloc(1, sizeof *t);
     if (t == NULL) {
-        errand_fail(&k->errand, LOCKD_E_NO_MEMORY, 0, "out of memory");
+        fanout_fail(&k->fanout, LOCKD_E_NO_MEMORY, 0, "out of memory");
         return DONE;
     }
     fill(k, t);
@@ -296,7 +296,7 @@ static enum step write_differences(struct copier *k, uint64_t now_ms)
     txn.then = t->operations;
     txn.then_count = t->count;
     if (t->count > 0) {
-        errand_ask(&k->errand, now_ms, k->target, &txn, 0, /* routed= */ false);
+        fanout_send(&k->fanout, now_ms, k->target, &txn, 0, /* routed= */ false);
     }
     free(t);
     return txn.then_count > 0 ? READ_COPIES : TEST_ORIGINALS;
@@ -311,9 +311,9 @@ static void take_written(struct copier *k, const struct wire_reply *reply)
             k->nodes[i].written |= k->nodes[i].in_transaction;
         }
     } else if (!is_race && ++k->refusals == REFUSALS_MAX) {
-        errand_refused(&k->errand, 0, reply);
+        fanout_fail_with_reply(&k->fanout, 0, reply);
     } else if (!is_race) {
-        k->errand.backoff = k->refusals;
+        k->fanout.backoff = k->refusals;
     }
 }
 
@@ -325,7 +325,7 @@ static void test_originals(struct copier *k, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < k->task->count; i++) {
         const struct copied_change *change = &k->task->changes[i];
-        if (k->nodes[i].original.readable || change->fate != COPIED_WRITTEN ||
+        if (k->nodes[i].original.readable || change->effect != COPIED_WRITTEN ||
             change->generation == 0) {
             continue;
         }
@@ -339,7 +339,7 @@ static void test_originals(struct copier *k, uint64_t now_ms)
         struct wire_request txn = request_for(OP_NODE_TXN, /* name= */ NULL);
         txn.then = twice;
         txn.then_count = 2;
-        errand_ask(&k->errand, now_ms, k->task->origin, &txn, i, /* routed= */ false);
+        fanout_send(&k->fanout, now_ms, k->task->origin, &txn, i, /* routed= */ false);
     }
 }
 
@@ -348,17 +348,17 @@ static void test_originals(struct copier *k, uint64_t now_ms)
 static void take_test(struct copier *k, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_DENIED && reply->refused_place == 0) {
-        errand_fail(&k->errand, LOCKD_E_CONFLICT, 0,
+        fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
                     "another client has changed it again, and this one may not read it");
     }
 }
 
 /* -------------------------------------------------------------------- steps */
 
-static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
+static void on_replied(struct fanout *f, uint64_t now_ms, const struct call *c,
                        const struct wire_reply *reply)
 {
-    struct copier *k = LIST_ELEMENT(x, struct copier, errand);
+    struct copier *k = LIST_ELEMENT(f, struct copier, fanout);
     (void)now_ms;
     if (k->running == WRITE) {
         take_written(k, reply);
@@ -376,25 +376,25 @@ static void finish(struct copier *k, uint64_t now_ms)
         free(k->nodes[i].content);
     }
     task->ended(task->context, now_ms, k->cell,
-                k->errand.rc == LOCKD_OK ? NULL : k->errand.why);
+                k->fanout.rc == LOCKD_OK ? NULL : k->fanout.why);
     free(k);
 }
 
-static bool proceed(struct errand *x, uint64_t now_ms)
+static bool proceed(struct fanout *f, uint64_t now_ms)
 {
-    struct copier *k = LIST_ELEMENT(x, struct copier, errand);
-    if (x->rc == LOCKD_E_UNKNOWN && now_ms < x->deadline_ms) {
-        x->rc = LOCKD_OK; /* The connection was lost.  The next pass shows the outcome. */
+    struct copier *k = LIST_ELEMENT(f, struct copier, fanout);
+    if (f->rc == LOCKD_E_UNKNOWN && now_ms < f->deadline_ms) {
+        f->rc = LOCKD_OK; /* The connection was lost.  The next pass shows the outcome. */
         k->next = READ_COPIES;
     }
     if (k->next == READ_COPIES && ++k->passes > PASSES_MAX) {
-        errand_fail(x, LOCKD_E_CONFLICT, 0, "other clients keep changing it");
+        fanout_fail(f, LOCKD_E_CONFLICT, 0, "other clients keep changing it");
     }
-    k->running = x->rc == LOCKD_OK ? k->next : DONE;
+    k->running = f->rc == LOCKD_OK ? k->next : DONE;
     switch (k->running) {
     case READ_COPIES:
         read_all(k, now_ms, k->target);
-        x->backoff = 0;
+        f->backoff = 0;
         k->next = READ_ORIGINALS;
         break;
     case READ_ORIGINALS:
@@ -415,20 +415,20 @@ static bool proceed(struct errand *x, uint64_t now_ms)
     return true;
 }
 
-static const struct errand_kind copier_kind = {.replied = on_replied, .proceed = proceed};
+static const struct fanout_kind copier_kind = {.replied = on_replied, .proceed = proceed};
 
-void copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
-                  const char *cell)
+void acl_copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
+                      const char *cell)
 {
     struct copier *k = calloc(1, sizeof *k + task->count * sizeof k->nodes[0]);
     if (k == NULL) {
         task->ended(task->context, now_ms, cell, "out of memory");
         return;
     }
-    k->errand = (struct errand){.kind = &copier_kind, .deadline_ms = task->deadline_ms};
+    k->fanout = (struct fanout){.kind = &copier_kind, .deadline_ms = task->deadline_ms};
     k->task = task;
     k->target = target;
     k->next = READ_COPIES;
     JOIN(k->cell, cell);
-    errand_run(&k->errand, now_ms);
+    fanout_run(&k->fanout, now_ms);
 }

@@ -12,23 +12,28 @@
  * ROUNDS_MAX rounds.  To be missed then, one directory must make a whole move within each
  * round.
  */
-#include "libclient/group/errand.h"
-#include "libclient/group/spread.h"
+#include "libclient/group/fanout.h"
+#include "libclient/group/all_cells.h"
 #include "libclient/engine/internal.h"
 
 #include <stdlib.h>
 
 enum {
     ROUNDS_MAX = 6,
-    ENTRIES_MAX = 1000,      /* Of a page, as in one cell. */
-    LEFT_OUT_MAX = 2,        /* Entries of a cell's page: the map, and a copy of the ACLs. */
-    GIVEN = GROUP_CELLS_MAX, /* The tag of a stat of a name that is under way. */
+    ENTRIES_MAX = 1000, /* Of a page, as in one cell. */
+    LEFT_OUT_MAX = 2,   /* Entries of a cell's page: the map, and a copy of the ACLs. */
+};
+
+/* The tag of a request for a cell's page is the cell's index in the map.  These are the others. */
+enum {
+    TAG_GIVEN = GROUP_CELLS_MAX, /* The tag of a stat of a name that is under way. */
+    TAG_NO_CELL,                 /* A failure that no cell has caused. */
 };
 
 #define ROOT "/ls/local"
 
-struct listing {
-    struct errand errand;
+struct root_list {
+    struct fanout fanout;
     struct engine *first; /* Has answered the program's call. */
     struct answer *answer;
     struct wire_request request; /* For each cell.  What it points at is in `after`. */
@@ -51,12 +56,12 @@ static int compare(struct wire_text a, struct wire_text b)
     return bytes_compare(bytes_of(a.data, a.size), bytes_of(b.data, b.size));
 }
 
-static struct wire_text last_of(const struct listing *l)
+static struct wire_text last_of(const struct root_list *l)
 {
     return (struct wire_text){.data = l->last, .size = strlen(l->last)};
 }
 
-static bool is_in_page(const struct listing *l, struct wire_text name)
+static bool is_in_page(const struct root_list *l, struct wire_text name)
 {
     return compare(name, l->request.after) > 0 &&
            (l->last[0] == 0 || compare(name, last_of(l)) <= 0);
@@ -64,16 +69,16 @@ static bool is_in_page(const struct listing *l, struct wire_text name)
 
 /* ------------------------------------------------------------------ merging */
 
-static void drop_last(struct listing *l)
+static void drop_last(struct root_list *l)
 {
     free((char *)l->entries[--l->count].name.data);
 }
 
 /* The page ends with this name at the latest. */
-static void end_page_at(struct listing *l, struct wire_text name)
+static void end_page_at(struct root_list *l, struct wire_text name)
 {
     if (is_in_page(l, name)) {
-        errand_copy_text(l->last, sizeof l->last, name.data, name.size);
+        copy_terminated(l->last, sizeof l->last, name.data, name.size);
     }
     while (l->count > 0 && !is_in_page(l, l->entries[l->count - 1].name)) {
         drop_last(l);
@@ -81,7 +86,7 @@ static void end_page_at(struct listing *l, struct wire_text name)
 }
 
 /* The index of the first entry that isn't before the name. */
-static uint32_t place_of(const struct listing *l, struct wire_text name)
+static uint32_t lower_bound(const struct root_list *l, struct wire_text name)
 {
     uint32_t low = 0;
     for (uint32_t high = l->count; low < high;) {
@@ -95,25 +100,25 @@ static uint32_t place_of(const struct listing *l, struct wire_text name)
     return low;
 }
 
-static void add_entry(struct listing *l, struct wire_child entry)
+static void add_entry(struct root_list *l, struct wire_child entry)
 {
     if (!is_in_page(l, entry.name)) {
         return;
     }
-    const uint32_t place = place_of(l, entry.name);
-    struct wire_child *at = &l->entries[place];
-    if (place < l->count && compare(at->name, entry.name) == 0) {
+    const uint32_t index = lower_bound(l, entry.name);
+    struct wire_child *at = &l->entries[index];
+    if (index < l->count && compare(at->name, entry.name) == 0) {
         at->stat = entry.stat;
         at->denied = entry.denied;
         return;
     }
     char *name = malloc(entry.name.size);
     if (name == NULL) {
-        errand_fail(&l->errand, LOCKD_E_NO_MEMORY, GIVEN, "out of memory");
+        fanout_fail(&l->fanout, LOCKD_E_NO_MEMORY, TAG_NO_CELL, "out of memory");
         return;
     }
     entry.name.data = memcpy(name, entry.name.data, entry.name.size);
-    memmove(at + 1, at, (l->count++ - place) * sizeof *at);
+    memmove(at + 1, at, (l->count++ - index) * sizeof *at);
     *at = entry;
     if (l->count > l->limit) {
         end_page_at(l, l->entries[l->limit - 1].name);
@@ -123,17 +128,19 @@ static void add_entry(struct listing *l, struct wire_child entry)
 /* ------------------------------------------------------------------ replies */
 
 /* The stat also completes the move, if that was interrupted. */
-static void ask_for_given(struct listing *l, uint64_t now_ms, struct wire_text given)
+static void ask_for_given(struct root_list *l, uint64_t now_ms, struct wire_text given)
 {
     char top[GROUP_TOP_MAX + 1];
     char name[sizeof ROOT + sizeof top];
-    errand_copy_text(top, sizeof top, given.data, given.size);
+    copy_terminated(top, sizeof top, given.data, given.size);
     JOIN(name, ROOT "/", top);
     const struct wire_request stat = request_for(OP_NODE_STAT, name);
-    errand_ask(&l->errand, now_ms, l->first->home, &stat, GIVEN, /* routed= */ true);
+    fanout_send(&l->fanout, now_ms, l->first->entry_engine, &stat, TAG_GIVEN,
+                /* routed= */ true);
 }
 
-static void take_given(struct listing *l, const struct call *c, const struct wire_reply *reply)
+static void take_given(struct root_list *l, const struct call *c,
+                       const struct wire_reply *reply)
 {
     const struct bytes top = group_top_of(c->request.name);
     const struct wire_text name = {.data = (const char *)top.data, .size = top.size};
@@ -142,18 +149,18 @@ static void take_given(struct listing *l, const struct call *c, const struct wir
     } else if (reply->error == WIRE_DENIED) {
         l->stable = false; /* It has arrived, so the next round shows its kind. */
     } else if (reply->error != WIRE_NO_NODE) {
-        errand_refused(&l->errand, GIVEN, reply);
+        fanout_fail_with_reply(&l->fanout, TAG_GIVEN, reply);
     }
 }
 
-static void take_page(struct listing *l, uint64_t now_ms, uint32_t cell,
+static void take_page(struct root_list *l, uint64_t now_ms, uint32_t cell,
                       const struct wire_reply *reply)
 {
     for (uint32_t i = 0; i < reply->children_count; i++) {
         const struct wire_child *entry = &reply->children[i];
         const struct bytes name = bytes_of(entry->name.data, entry->name.size);
         if (name.size > GROUP_TOP_MAX) {
-            errand_fail(&l->errand, LOCKD_E_PROTOCOL, cell, "it lists a name that is too long");
+            fanout_fail(&l->fanout, LOCKD_E_PROTOCOL, cell, "it lists a name that is too long");
             return;
         }
         if (group_is_sharded(name) || (cell == 0 && !group_is_word(name, GROUP_FILE))) {
@@ -170,16 +177,16 @@ static void take_page(struct listing *l, uint64_t now_ms, uint32_t cell,
     l->moves[cell] = reply->moves;
 }
 
-static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
+static void on_replied(struct fanout *f, uint64_t now_ms, const struct call *c,
                        const struct wire_reply *reply)
 {
-    struct listing *l = LIST_ELEMENT(x, struct listing, errand);
-    if (c->tag == GIVEN) {
+    struct root_list *l = LIST_ELEMENT(f, struct root_list, fanout);
+    if (c->fanout_tag == TAG_GIVEN) {
         take_given(l, c, reply);
     } else if (reply->error != WIRE_OK) {
-        errand_refused(x, c->tag, reply);
+        fanout_fail_with_reply(f, c->fanout_tag, reply);
     } else {
-        take_page(l, now_ms, c->tag, reply);
+        take_page(l, now_ms, c->fanout_tag, reply);
         if (reply->group_epoch > l->epoch) {
             l->epoch = reply->group_epoch;
             l->first = c->engine;
@@ -189,7 +196,7 @@ static void on_replied(struct errand *x, uint64_t now_ms, const struct call *c,
 
 /* ------------------------------------------------------------------- rounds */
 
-static void begin_round(struct listing *l, uint64_t now_ms)
+static void begin_round(struct root_list *l, uint64_t now_ms)
 {
     const struct group_map *map = group_map_of(l->first);
     l->stable = map->epoch == l->map_epoch;
@@ -197,28 +204,28 @@ static void begin_round(struct listing *l, uint64_t now_ms)
     l->rounds++;
     for (uint32_t i = 0; i < map->cells_count; i++) {
         const struct group_cell *cell = &map->cells[i];
-        errand_copy_text(l->cells[i], sizeof l->cells[i], cell->name.data, cell->name.size);
-        errand_ask(&l->errand, now_ms, group_engine_of_cell(l->first, cell), &l->request, i,
-                   /* routed= */ false);
+        copy_terminated(l->cells[i], sizeof l->cells[i], cell->name.data, cell->name.size);
+        fanout_send(&l->fanout, now_ms, group_engine_of_cell(l->first, cell), &l->request, i,
+                    /* routed= */ false);
     }
 }
 
-static void finish(struct listing *l)
+static void finish(struct root_list *l)
 {
-    const struct errand *x = &l->errand;
+    const struct fanout *f = &l->fanout;
     struct answer *answer = l->answer;
-    enum lockd_rc rc = x->rc;
+    enum lockd_rc rc = f->rc;
     if (rc == LOCKD_OK) {
         l->result.children = l->entries;
         l->result.children_count = l->count;
         l->result.more = l->last[0] != 0;
         answer = answer_fill(answer, rc, &l->result);
         rc = answer->public.rc;
-    } else if (x->failed < GROUP_CELLS_MAX) {
-        JOIN(answer->detail, "the cell ", l->cells[x->failed],
-             " can't list its names: ", x->why);
+    } else if (f->failed < GROUP_CELLS_MAX) {
+        JOIN(answer->detail, "the cell ", l->cells[f->failed],
+             " can't list its names: ", f->why);
     } else {
-        JOIN(answer->detail, "not all cells of the group can be listed: ", x->why);
+        JOIN(answer->detail, "not all cells of the group can be listed: ", f->why);
     }
     answer_report(l->first, answer, rc);
     while (l->count > 0) {
@@ -228,27 +235,27 @@ static void finish(struct listing *l)
     free(l);
 }
 
-static bool proceed(struct errand *x, uint64_t now_ms)
+static bool proceed(struct fanout *f, uint64_t now_ms)
 {
-    struct listing *l = LIST_ELEMENT(x, struct listing, errand);
+    struct root_list *l = LIST_ELEMENT(f, struct root_list, fanout);
     const bool has_all_cells = l->map_epoch >= l->epoch;
-    if (x->rc != LOCKD_OK || (has_all_cells && (l->stable || l->rounds >= ROUNDS_MAX))) {
+    if (f->rc != LOCKD_OK || (has_all_cells && (l->stable || l->rounds >= ROUNDS_MAX))) {
         finish(l);
         return false;
     }
-    if (errand_has_map(x, now_ms, l->first, l->epoch)) {
+    if (fanout_has_map(f, now_ms, l->first, l->epoch)) {
         begin_round(l, now_ms);
     }
     return true;
 }
 
-static const struct errand_kind listing_kind = {.replied = on_replied, .proceed = proceed};
+static const struct fanout_kind root_list_kind = {.replied = on_replied, .proceed = proceed};
 
 /* NULL: out of memory. */
-static struct listing *listing_new(const struct wire_request *r)
+static struct root_list *root_list_new(const struct wire_request *r)
 {
     const uint32_t limit = r->limit == 0 || r->limit > ENTRIES_MAX ? ENTRIES_MAX : r->limit;
-    struct listing *l = calloc(1, sizeof *l + r->after.size + 1);
+    struct root_list *l = calloc(1, sizeof *l + r->after.size + 1);
     struct wire_child *entries = calloc(limit + 1, sizeof *entries);
     if (l == NULL || entries == NULL) {
         free(l);
@@ -263,23 +270,23 @@ static struct listing *listing_new(const struct wire_request *r)
     /* A page of only names that are left out would give the program no name to go on from. */
     l->request.limit = limit + LEFT_OUT_MAX < ENTRIES_MAX ? limit + LEFT_OUT_MAX : ENTRIES_MAX;
     if (r->after.size > 0) {
-        errand_copy_text(l->after, r->after.size + 1, r->after.data, r->after.size);
+        copy_terminated(l->after, r->after.size + 1, r->after.data, r->after.size);
         l->request.after = (struct wire_text){.data = l->after, .size = r->after.size};
     }
     return l;
 }
 
-bool listing_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+bool root_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (c->request.method != OP_NODE_LIST || group_top_of(c->request.name).size > 0) {
         return false;
     }
-    struct listing *l = listing_new(&c->request);
+    struct root_list *l = root_list_new(&c->request);
     if (l == NULL) {
         call_end(c, now_ms, LOCKD_E_NO_MEMORY);
         return true;
     }
-    l->errand = (struct errand){.kind = &listing_kind, .deadline_ms = c->deadline_ms};
+    l->fanout = (struct fanout){.kind = &root_list_kind, .deadline_ms = c->deadline_ms};
     l->first = c->engine;
     l->epoch = reply->group_epoch;
     l->result = (struct wire_reply){.method = OP_NODE_LIST,
@@ -293,6 +300,6 @@ bool listing_take_over(struct call *c, uint64_t now_ms, const struct wire_reply 
     l->answer = c->answer;
     c->answer = NULL;
     call_end(c, now_ms, LOCKD_OK);
-    errand_run(&l->errand, now_ms);
+    fanout_run(&l->fanout, now_ms);
     return true;
 }

@@ -2,15 +2,15 @@
  *
  * copier.h -- makes one cell's copies of some nodes equal to the originals; see copier.c.
  */
-#ifndef LIBCLIENT_GROUP_COPIER_H
-#define LIBCLIENT_GROUP_COPIER_H
+#ifndef LIBCLIENT_GROUP_ACL_COPIER_H
+#define LIBCLIENT_GROUP_ACL_COPIER_H
 
-#include "libclient/group/errand.h"
+#include "libclient/group/fanout.h"
 
 /* What a command has done to one node.  A client that may not read the node copies this. */
 struct copied_change {
     char *name;
-    enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } fate;
+    enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } effect;
     enum wire_kind kind;               /* This and the next four: if WRITTEN. */
     struct wire_text content;          /* `data` NULL: a directory was created without any. */
     uint64_t ttl_ms;                   /* As in the request. */
@@ -32,7 +32,7 @@ struct copier_task {
 };
 
 /* Calls `ended` once, perhaps before it returns.  `target` NULL: the cell can't be used. */
-void copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
-                  const char *cell);
+void acl_copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
+                      const char *cell);
 
 #endif

@@ -54,21 +54,21 @@ void watches_reroute(struct engine *e)
  */
 static void set_again(struct lockd_watch *w, uint64_t now_ms)
 {
-    w->retry_ms = now_ms + (w->strays > 1 ? group_pause_ms(w->engine, w->strays - 1) : 0);
+    w->retry_ms = now_ms + (w->redirects > 1 ? group_pause_ms(w->engine, w->redirects - 1) : 0);
     watch_set_timer(w);
 }
 
 static void on_found(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     (void)reply;
-    hand_over(c->owner, c->engine);
+    hand_over(c->searching_watch, c->engine);
     call_end(c, now_ms, LOCKD_OK);
 }
 
 static void on_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                        const struct wire_reply *reply)
 {
-    struct lockd_watch *w = c->owner;
+    struct lockd_watch *w = c->searching_watch;
     if (rc == LOCKD_E_NO_NODE || rc == LOCKD_E_WRONG_KIND || rc == LOCKD_E_DENIED) {
         on_found(c, now_ms, reply);
         return;
@@ -81,7 +81,7 @@ static void on_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 
 static void on_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
-    struct lockd_watch *w = c->owner;
+    struct lockd_watch *w = c->searching_watch;
     w->search = NULL;
     if (w->wanted && rc != LOCKD_OK && w->answer != NULL) {
         watch_report(w, rc, w->received_revision);
@@ -100,7 +100,7 @@ void watch_follow(struct lockd_watch *w, uint64_t now_ms)
     assert(w->wanted && w->search == NULL);
     w->id = 0;
     w->moved = false;
-    w->strays++;
+    w->redirects++;
     watch_enter(w, WATCH_IDLE);
     w->search = call_new(w->engine, &watch_search, /* session= */ NULL, &stat,
                          /* answer= */ NULL);
@@ -108,6 +108,6 @@ void watch_follow(struct lockd_watch *w, uint64_t now_ms)
         set_again(w, now_ms);
         return;
     }
-    w->search->owner = w;
+    w->search->searching_watch = w;
     call_begin(w->search, TIMER_NEVER);
 }

@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * cell_session.c -- per-cell sessions.
+ */
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+enum { IDS_MAX = 1024 }; /* After so many, a whole keeps its id. */
+
+struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e)
+{
+    FOR_EACH_CELL_SESSION(cs, s)
+    {
+        if (cs->engine == e) {
+            return cs;
+        }
+    }
+    return NULL;
+}
+
+void cell_session_attach(struct lockd_session *s, struct lockd_session *cs)
+{
+    cs->cell_session.parent = s;
+    list_push_back(&s->group_session.cell_sessions, &cs->cell_session.at);
+    group_session_set_dirty(s);
+}
+
+struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine *e)
+{
+    struct lockd_session *cs = cell_session_at(s, e);
+    if (cs != NULL) {
+        return cs->closing == NULL ? cs : NULL; /* Its cell had left the group, and is back. */
+    }
+    const struct lockd_session_options options = {
+        .size = sizeof options, .grace_ms = (uint32_t)s->grace_ms, .cache = s->wants_cache};
+    cs = session_make(e, s->requested_lease_ms, &options, /* answer= */ NULL);
+    if (cs != NULL) {
+        cell_session_attach(s, cs);
+        call_begin(cs->opening, TIMER_NEVER);
+    }
+    return cs;
+}
+
+bool cell_session_is_healthy(const struct lockd_session *cs)
+{
+    return cs->state == LOCKD_SAFE && cs->engine->link.state == LINK_READY;
+}
+
+/* Without a map, the client knows one cell, and its sessions behave as in no group. */
+bool cell_session_is_essential(const struct lockd_session *cs)
+{
+    return cs->cell_session.dependents > 0 || group_map_of(cs->engine) == NULL;
+}
+
+void cell_session_expose_id(struct lockd_session *cs)
+{
+    struct lockd_session *s = cs->cell_session.parent;
+    FOR_EACH_CELL_SESSION(other, s)
+    {
+        const bool is_exposed = strcmp(other->id_text, engine_session_id(s)) == 0;
+        if (is_exposed && (other == cs || other->cell_session.dependents > 0)) {
+            return;
+        }
+    }
+    struct id_copy *copy =
+        cs->cell_session.id_copy == NULL && s->group_session.ids_count < IDS_MAX
+            ? malloc(sizeof *copy)
+            : NULL;
+    if (copy != NULL) {
+        memcpy(copy->text, cs->id_text, sizeof copy->text);
+        copy->next = s->group_session.ids;
+        s->group_session.ids = copy;
+        s->group_session.ids_count++;
+        cs->cell_session.id_copy = copy->text;
+    }
+    s->group_session.reported_id = cs->cell_session.id_copy != NULL
+                                       ? cs->cell_session.id_copy
+                                       : s->group_session.reported_id;
+}
+
+void cell_session_on_opened(struct lockd_session *cs, uint64_t now_ms,
+                            const struct wire_reply *reply)
+{
+    struct lockd_session *s = cs->cell_session.parent;
+    if (s->opening != NULL) {
+        memcpy(s->id_text, cs->id_text, sizeof s->id_text);
+        s->valid_until_ms = cs->valid_until_ms;
+        session_set_state(s, cs->state);
+        call_end_with(s->opening, now_ms, LOCKD_OK, reply);
+    }
+}
+
+void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum lockd_rc rc,
+                             const struct wire_reply *reply)
+{
+    struct lockd_session *s = cs->cell_session.parent;
+    FOR_EACH_CELL_SESSION(other, s)
+    {
+        other->cell_session.requested_cell =
+            0; /* Or the next update would try again at once. */
+    }
+    struct list refused;
+    list_init(&refused);
+    list_splice(&refused, &cs->queue.unsent);
+    while (!list_empty(&refused)) {
+        struct call *c = LIST_ELEMENT(refused.next, struct call, at);
+        if (c->kind->must_arrive && c->lock == NULL && c->handle == NULL) {
+            call_retry(c, now_ms);
+        } else {
+            call_fail(c, now_ms, rc, reply);
+        }
+    }
+    if (s->opening != NULL) {
+        call_end_with(s->opening, now_ms, rc, reply);
+    } else {
+        call_end(cs->opening, now_ms, rc);
+    }
+}
+
+void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc)
+{
+    struct group_session *state = &cs->cell_session.parent->group_session;
+    if (state->close_rc == LOCKD_OK && cell_session_is_essential(cs)) {
+        state->close_rc = rc;
+    }
+}
+
+/* Whether the cell may have granted what the program has given up, and has passed it on.  Only
+ * the end of all parts then frees it. */
+static bool may_have_orphans(const struct lockd_session *cs, const struct list *calls)
+{
+    for (struct list *at = calls->next; cs->cell_session.was_bound && at != calls;
+         at = at->next) {
+        const struct call *c = LIST_ELEMENT(at, struct call, at);
+        const enum operation method = c->request.method;
+        if ((method == OP_LOCK_ACQUIRE || method == OP_NODE_OPEN) && c->lock == NULL &&
+            c->handle == NULL && call_maybe_received(c)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the cell may still commit a delete for the other parts, which can't cancel it. */
+static bool may_delete_elsewhere(const struct list *calls)
+{
+    for (struct list *at = calls->next; at != calls; at = at->next) {
+        const struct call *c = LIST_ELEMENT(at, struct call, at);
+        if (c->deletion != NULL && c->request.partners_count > 0 && call_maybe_received(c)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_release(const struct list *calls)
+{
+    for (struct list *at = calls->next; at != calls; at = at->next) {
+        const enum operation method = LIST_ELEMENT(at, struct call, at)->request.method;
+        if (method == OP_LOCK_RELEASE || method == OP_NODE_CLOSE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool queue_has_release(const struct call_queue *q)
+{
+    return has_release(&q->sent) || has_release(&q->paused) || has_release(&q->unsent);
+}
+
+/* A part that the client gives up may live on in its cell for a lease.  No other part can free
+ * what it holds there, and if it is bound, a move passes that on to its partner. */
+static bool may_strand_release(const struct lockd_session *cs)
+{
+    bool is_freeing =
+        queue_has_release(&cs->queue) || queue_has_release(&cs->cell_session.parent->queue);
+    FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
+    {
+        is_freeing = is_freeing || queue_has_release(&other->queue);
+    }
+    return is_freeing && cs->state == LOCKD_EXPIRED && binding_exists(cs);
+}
+
+/* A release or a close may be executed twice, and what it frees may be in another cell. */
+static void rescue(struct list *calls, uint64_t now_ms)
+{
+    for (struct list *at = calls->next, *next; at != calls; at = next) {
+        struct call *c = LIST_ELEMENT(at, struct call, at);
+        const bool may_repeat =
+            c->kind->must_arrive || !operation_is(c->request.method, OP_IS_COMMAND);
+        next = at->next;
+        if (route_name(c).size == 0 || (!may_repeat && call_maybe_received(c))) {
+            continue;
+        }
+        /* The next part doesn't know of this attempt, and would report "not executed".  So the
+         * program learns now that the outcome is unknown, and the call goes on. */
+        if (c->kind->timed_out != NULL && call_abandoned_rc(c, LOCKD_OK) == LOCKD_E_UNKNOWN) {
+            c->kind->timed_out(c, now_ms);
+        }
+        route_rescue(c, now_ms);
+    }
+}
+
+void cell_session_on_end(struct lockd_session *cs, uint64_t now_ms)
+{
+    struct lockd_session *s = cs->cell_session.parent;
+    struct call_queue *q = &cs->queue;
+    list_remove(&cs->cell_session.at);
+    list_push_back(&cs->engine->group->ended, &cs->cell_session.at);
+    group_session_set_dirty(s);
+    if (!session_usable(s)) {
+        return;
+    }
+    if (cell_session_is_essential(cs) || may_have_orphans(cs, &q->sent) ||
+        may_have_orphans(cs, &q->paused) || may_have_orphans(cs, &q->unsent) ||
+        may_strand_release(cs) || may_delete_elsewhere(&q->sent) ||
+        may_delete_elsewhere(&q->paused) || may_delete_elsewhere(&q->unsent)) {
+        session_end(s, now_ms, LOCKD_EXPIRED);
+        return;
+    }
+    bindings_on_session_end(cs);
+    rescue(&q->sent, now_ms);
+    rescue(&q->paused, now_ms);
+    rescue(&q->unsent, now_ms);
+}

@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * parts.c -- the program's session as a set of parts, one for each cell that it uses.
+ *
+ * The program's struct is the *whole*.  It has the locks and handles, their one counter, and
+ * the state that the program sees.  A part is an ordinary session of one engine, with a lease,
+ * a queue and a cache.  It is opened when a call or a binding needs it.
+ *
+ * A part *matters* while a holding depends on it.  The whole has the worst lease of these
+ * parts, and expires with any of them.  Its other parts then expire too, rather than being
+ * closed: the program may rely on its locks until the time that it has last read.
+ *
+ * A part that doesn't matter may end unnoticed.  Calls that it hasn't executed go to a new one.
+ */
+#include "libclient/group/internal.h"
+
+#include <stdlib.h>
+
+void group_session_set_dirty(struct lockd_session *s)
+{
+    if (session_alive(s) && !list_linked(&s->group_session.dirty)) {
+        list_push_back(&s->engine->group->dirty, &s->group_session.dirty);
+    }
+}
+
+static void register_group_session(struct lockd_session *s)
+{
+    struct group *g = s->engine->group;
+    s->is_group_session = true;
+    list_push_back(&g->group_sessions, &s->at);
+    g->group_sessions_count++;
+    group_session_set_dirty(s);
+}
+
+/* The calls of a whole are never sent.  They hold the answer and the deadline. */
+static void on_local_call_deadline(struct call *c, uint64_t now_ms)
+{
+    const struct lockd_session *s = c->session;
+    enum lockd_rc rc = LOCKD_E_UNAVAILABLE;
+    FOR_EACH_CELL_SESSION(cs, s)
+    {
+        const struct call *own = c == s->opening ? cs->opening : cs->closing;
+        const char *why = cs->engine->trouble;
+        rc = own != NULL ? call_abandoned_rc(own, rc) : rc;
+        /* If the home is a follower's local socket, the others' trouble only follows from that. */
+        const bool keeps = c->answer != NULL && c->answer->detail[0] != 0 &&
+                           endpoints_is_local(&s->engine->endpoints);
+        if (c->answer != NULL && why[0] != 0 && !keeps) {
+            answer_detail(c->answer, (struct wire_text){.data = why, .size = strlen(why)});
+        }
+    }
+    call_end(c, now_ms, rc);
+}
+
+static const struct call_kind group_session_opening = {
+    .upkeep = true, .timed_out = on_local_call_deadline, .ended = session_open_ended};
+static const struct call_kind group_session_closing = {
+    .upkeep = true, .timed_out = on_local_call_deadline, .ended = session_close_ended};
+
+/* NULL: out of memory. */
+static struct call *new_local_call(struct lockd_session *s, const struct call_kind *kind,
+                                   uint64_t deadline_ms, struct answer *answer)
+{
+    const struct wire_request none = request_for(OP_SESSION_KEEPALIVE, /* name= */ NULL);
+    struct call *c = call_new(s->engine, kind, s, &none, answer);
+    if (c != NULL) {
+        c->deadline_ms = deadline_ms;
+        call_set_timer(c);
+    }
+    return c;
+}
+
+struct lockd_session *group_session_open(struct engine *entry_engine, uint64_t deadline_ms,
+                                         const struct lockd_session_options *options,
+                                         uint32_t lease_ms, struct answer *answer)
+{
+    struct lockd_session *s = session_alloc(entry_engine, lease_ms, options);
+    if (s == NULL) {
+        return NULL;
+    }
+    register_group_session(s);
+    s->opening = new_local_call(s, &group_session_opening, deadline_ms, answer);
+    if (s->opening == NULL) {
+        session_destroy(s, /* now_ms= */ 0);
+        return NULL;
+    }
+    return s;
+}
+
+void group_session_on_end(struct lockd_session *s, uint64_t now_ms)
+{
+    list_remove(&s->group_session.dirty);
+    locations_stop_lookups(s);
+    if (s->closing != NULL) {
+        call_end(s->closing, now_ms, LOCKD_E_UNKNOWN);
+    }
+    for (struct lockd_session *cs; (cs = cell_session_after(s, NULL)) != NULL;) {
+        session_end(cs, now_ms, s->state);
+    }
+}
+
+void group_session_on_destroy(struct lockd_session *s)
+{
+    for (struct id_copy *copy = s->group_session.ids, *next; copy != NULL; copy = next) {
+        next = copy->next;
+        free(copy);
+    }
+    unapplied_disown(s->engine->group, s);
+    s->engine->group->group_sessions_count--;
+}
+
+size_t group_sessions_count(const struct engine *entry_engine)
+{
+    return entry_engine->group->group_sessions_count;
+}
+
+/* ------------------------------------------------- a session becomes a whole */
+
+static void hand_over_call(struct call *c, struct lockd_session *cs)
+{
+    if (c != NULL) {
+        c->queue = c->queue == &c->session->queue ? &cs->queue : c->queue;
+        c->session = cs;
+    }
+}
+
+static void hand_over_calls(struct list *from, struct list *to, struct lockd_session *cs)
+{
+    list_splice(to, from);
+    for (struct list *at = to->next; at != to; at = at->next) {
+        hand_over_call(LIST_ELEMENT(at, struct call, at), cs);
+    }
+}
+
+static void hand_over_lease(struct lockd_session *s, struct lockd_session *cs)
+{
+    cs->state = s->state;
+    cs->id = s->id;
+    memcpy(cs->id_text, s->id_text, sizeof cs->id_text);
+    memcpy(cs->secret, s->secret, sizeof cs->secret);
+    cs->lease_ms = s->lease_ms;
+    cs->grace_ms = s->grace_ms;
+    cs->renewed_ms = s->renewed_ms;
+    cs->valid_until_ms = s->valid_until_ms;
+    cs->doubted_ms = s->doubted_ms;
+    cs->doubted_until_ms = s->doubted_until_ms;
+    cs->next_keepalive_ms = s->next_keepalive_ms;
+}
+
+/* Gives all that concerns the cell to `p`, which takes the session's place in its engine. */
+static void hand_over(struct lockd_session *s, struct lockd_session *cs)
+{
+    hand_over_lease(s, cs);
+    cs->last_request = s->last_request;
+    cs->outstanding = s->outstanding;
+    cs->acks = s->acks;
+    cs->opening = s->opening;
+    cs->closing = s->closing;
+    cs->keepalive = s->keepalive;
+    cs->cache = s->cache;
+    cs->queue.in_flight = s->queue.in_flight;
+    list_init(&cs->cache.at);
+    list_push_back(&s->cache.at, &cs->cache.at);
+    list_remove(&s->cache.at);
+    list_push_back(&s->at, &cs->at);
+    list_remove(&s->at);
+    list_remove(&s->queue.runnable);
+    hand_over_calls(&s->queue.sent, &cs->queue.sent, cs);
+    hand_over_calls(&s->queue.paused, &cs->queue.paused, cs);
+    hand_over_calls(&s->queue.unsent, &cs->queue.unsent, cs);
+    struct call *const others[] = {cs->opening, cs->keepalive, cs->cache.begin, cs->cache.ack};
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        hand_over_call(others[i], cs);
+    }
+    s->outstanding = s->queue.in_flight = 0;
+    s->acks = (struct acks){.floor = 0};
+    s->opening = s->closing = s->keepalive = NULL;
+    s->cache = (struct cache){.begin = NULL};
+    list_init(&s->cache.at);
+    call_queue_wake(cs->engine, &cs->queue);
+}
+
+/* The whole takes the answer and the deadline of a part's call.  False: out of memory. */
+static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
+                        struct call *from, struct call **ret_own)
+{
+    if (from == NULL) {
+        return true;
+    }
+    *ret_own = new_local_call(s, kind, from->deadline_ms, from->answer);
+    if (*ret_own == NULL) {
+        return false;
+    }
+    from->answer = NULL;
+    from->deadline_ms = TIMER_NEVER;
+    call_set_timer(from);
+    return true;
+}
+
+static bool join_fifos(const struct list *calls)
+{
+    for (struct list *at = calls->next; at != calls; at = at->next) {
+        struct call *c = LIST_ELEMENT(at, struct call, at);
+        if (!group_prepare(c)) {
+            return false;
+        }
+        if (c->fifo_entries != NULL && !(c->waits && call_maybe_received(c))) {
+            name_fifo_join(c);
+        }
+    }
+    return true;
+}
+
+void group_session_convert(struct lockd_session *s, uint64_t now_ms)
+{
+    struct lockd_session *cs =
+        session_alloc(s->engine, s->requested_lease_ms, /* options= */ NULL);
+    if (cs == NULL) {
+        session_end(s, now_ms, LOCKD_EXPIRED);
+        return;
+    }
+    hand_over(s, cs);
+    const bool has_memory = deletions_join_group(s, cs);
+    s->group_session.reported_until_ms = s->valid_until_ms;
+    s->group_session.reported_at_ms = now_ms;
+    register_group_session(s);
+    cell_session_attach(s, cs);
+    session_set_timer(cs);
+    locations_init(s);
+    if (!has_memory || !take_answer(s, &group_session_opening, cs->opening, &s->opening) ||
+        !take_answer(s, &group_session_closing, cs->closing, &s->closing) ||
+        !join_fifos(&cs->queue.sent) || !join_fifos(&cs->queue.paused) ||
+        !join_fifos(&cs->queue.unsent)) {
+        session_end(s, now_ms, LOCKD_EXPIRED);
+    }
+}
+
+/* ------------------------------------------------------------------- closing */
+
+bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct answer *answer)
+{
+    s->closing = new_local_call(s, &group_session_closing, deadline_ms, answer);
+    group_session_set_dirty(s);
+    return s->closing != NULL;
+}
+
+/* -------------------------------------------------------------------- caches */
+
+struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name)
+{
+    return cell_session_at(s, group_engine_of_name(s->engine, name));
+}
+
+uint64_t group_session_cache_until_ms(const struct lockd_session *s)
+{
+    uint64_t until_ms = engine_session_valid_until_ms(s);
+    FOR_EACH_CELL_SESSION(cs, s)
+    {
+        if (cs->cache.table.names.count > 0 && engine_cache_until_ms(cs) < until_ms) {
+            until_ms = engine_cache_until_ms(cs);
+        }
+    }
+    return until_ms;
+}

@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * holding.c -- the cells in which a lock or an opener may be.
+ *
+ * A holding depends on the leases of the parts at all these cells.  Its set begins as the cell
+ * that got the request, and grows with each binding that can carry it further.  That includes
+ * the time before the reply, which may come long after the grant.
+ *
+ * Only a read shrinks the set: a cell that has the name has the holding too, and only bindings
+ * from there on can carry it away.  That holds if no binding began or ended during the read,
+ * and if no part of the set may have expired.  If one may, the read must show the holding
+ * itself.  So a lock survives when the cell that it has left is shut down.
+ */
+#include "libclient/group/internal.h"
+
+enum {
+    CLAIMS_PAGE = 100,
+};
+
+static bool is_ambiguous(const struct location *loc)
+{
+    return (loc->cells & (loc->cells - 1)) != 0;
+}
+
+/* A request at a single cell ends with its part, as unknown.  Nothing depends on it. */
+static void add_to_counters(struct lockd_session *s, const struct location *loc, size_t delta)
+{
+    s->group_session.ambiguous_locations += is_ambiguous(loc) ? delta : 0;
+    if (loc->granted || is_ambiguous(loc)) {
+        FOR_EACH_CELL_SESSION(cs, s)
+        {
+            cs->cell_session.dependents += (loc->cells & cell_bit(cs->engine)) != 0 ? delta : 0;
+        }
+        group_session_set_dirty(s);
+    }
+}
+
+static void set_location(struct lockd_session *s, struct location *loc, uint64_t cells,
+                         bool granted)
+{
+    add_to_counters(s, loc, (size_t)-1);
+    loc->cells = cells;
+    loc->granted = granted;
+    add_to_counters(s, loc, 1);
+}
+
+static void stop_lookup(struct lockd_session *s, struct location *loc)
+{
+    if (loc->lookup != NULL) {
+        call_free(loc->lookup);
+        loc->lookup = NULL;
+        s->group_session.lookups--;
+    }
+}
+
+void location_clear(struct lockd_session *s, struct location *loc)
+{
+    if (loc->cells != 0) {
+        stop_lookup(s, loc);
+        set_location(s, loc, /* cells= */ 0, /* granted= */ false);
+    }
+}
+
+/* ------------------------------------------------------------------ requests */
+
+/* NULL: the call requests no holding, or the program has given it up. */
+static struct location *location_of(const struct call *c)
+{
+    if (c->request.method == OP_LOCK_ACQUIRE && c->lock != NULL) {
+        return &c->lock->location;
+    }
+    return c->request.method == OP_NODE_OPEN && c->handle != NULL ? &c->handle->location : NULL;
+}
+
+bool location_on_request(struct call *c)
+{
+    struct location *loc = location_of(c);
+    if (loc == NULL || c->maybe_executed) {
+        return true;
+    }
+    if (binding_dangles(c->session)) {
+        return false;
+    }
+    location_on_refused(c);
+    cell_session_expose_id(c->session);
+    set_location(c->session->cell_session.parent, loc, binding_reachable_cells(c->session),
+                 /* granted= */ false);
+    return true;
+}
+
+void location_on_refused(struct call *c)
+{
+    struct location *loc = location_of(c);
+    if (loc != NULL && !c->maybe_executed) {
+        location_clear(program_session(c->session), loc);
+    }
+}
+
+void location_on_granted(struct call *c)
+{
+    struct location *loc = location_of(c);
+    assert(loc != NULL && (loc->cells & cell_bit(c->engine)) != 0);
+    set_location(c->session->cell_session.parent, loc, loc->cells, /* granted= */ true);
+}
+
+void location_hint_route(struct lockd_session *s, const struct location *loc, const char *name)
+{
+    FOR_EACH_CELL_SESSION(cs, s)
+    {
+        const struct group_cell *cell =
+            loc->cells == cell_bit(cs->engine) ? cell_of_engine(cs->engine) : NULL;
+        if (cell != NULL) {
+            route_hint(cs->engine, (struct wire_text){.data = name, .size = strlen(name)},
+                       cell->id);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------- walking */
+
+/* A lock or a handle. */
+struct resource {
+    struct lockd_session *session;
+    struct lockd_lock *lock;
+    struct lockd_handle *handle;
+    struct location *location;
+    const struct call *call;
+};
+
+static struct resource lock_as_resource(struct lockd_lock *l)
+{
+    return (struct resource){
+        .session = l->session, .lock = l, .location = &l->location, .call = l->call};
+}
+
+static struct resource handle_as_resource(struct lockd_handle *loc)
+{
+    return (struct resource){
+        .session = loc->session, .handle = loc, .location = &loc->location, .call = loc->call};
+}
+
+static struct resource resource_of(const struct call *lookup)
+{
+    return lookup->request.method == OP_LOCK_LIST ? lock_as_resource(lookup->lock)
+                                                  : handle_as_resource(lookup->handle);
+}
+
+typedef void visitor(const struct resource *res, const void *context);
+
+static void walk(struct lockd_session *s, visitor *visit, const void *context)
+{
+    for (struct list *at = s->locks.next; at != &s->locks; at = at->next) {
+        const struct resource res = lock_as_resource(LIST_ELEMENT(at, struct lockd_lock, at));
+        visit(&res, context);
+    }
+    for (struct list *at = s->handles.next; at != &s->handles; at = at->next) {
+        const struct resource res =
+            handle_as_resource(LIST_ELEMENT(at, struct lockd_handle, at));
+        visit(&res, context);
+    }
+}
+
+static void init_location(const struct resource *res, const void *context)
+{
+    (void)context;
+    const bool is_requested = res->call != NULL && location_of(res->call) != NULL;
+    const bool is_held = res->lock != NULL
+                             ? res->lock->state != LOCK_IDLE
+                             : res->handle->state != HANDLE_IDLE && res->handle->ephemeral;
+    if (is_requested ? call_maybe_received(res->call) : is_held) {
+        set_location(res->session, res->location, cell_bit(res->session->engine),
+                     /* granted= */ !is_requested);
+    }
+}
+
+void locations_init(struct lockd_session *s)
+{
+    walk(s, init_location, /* context= */ NULL);
+}
+
+static void widen(const struct resource *res, const void *context)
+{
+    const struct lockd_session *cs = context;
+    struct location *loc = res->location;
+    if ((loc->cells & cell_bit(cs->engine)) != 0) {
+        set_location(res->session, loc, loc->cells | binding_reachable_cells(cs), loc->granted);
+    }
+}
+
+void locations_widen(struct lockd_session *cs)
+{
+    walk(cs->cell_session.parent, widen, cs);
+}
+
+static void stop(const struct resource *res, const void *context)
+{
+    (void)context;
+    stop_lookup(res->session, res->location);
+}
+
+void locations_stop_lookups(struct lockd_session *s)
+{
+    if (s->group_session.lookups > 0) {
+        walk(s, stop, /* context= */ NULL);
+    }
+}
+
+/* ------------------------------------------------------------------ locating */
+
+static bool all_leases_valid(const struct resource *res, uint64_t now_ms)
+{
+    FOR_EACH_CELL_SESSION(cs, res->session)
+    {
+        if ((res->location->cells & cell_bit(cs->engine)) != 0 &&
+            (now_ms >= cs->valid_until_ms || cs->doubted_ms != TIMER_NEVER)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Whether the reply shows the holding, as one of this part. */
+static bool shows_lock(const struct resource *res, const struct lockd_session *cs,
+                       const struct wire_reply *reply)
+{
+    if (res->lock == NULL) {
+        return false; /* No read names the openers of a node. */
+    }
+    for (uint32_t i = 0; reply->locks_count > 0 && i < reply->locks[0].claims_count; i++) {
+        const struct wire_claim *claim = &reply->locks[0].claims[i];
+        if (claim->held && claim->session == cs->id && claim->token == res->lock->token &&
+            claim->handle == res->lock->handle) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_more_holders(const struct wire_reply *reply)
+{
+    const struct wire_lock *lock = reply->locks_count > 0 ? &reply->locks[0] : NULL;
+    return lock != NULL && lock->more && lock->claims_count > 0 &&
+           lock->claims[lock->claims_count - 1].held;
+}
+
+/* The cell of `c` has the name.  False: the next page of claims must show more. */
+static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    const struct resource res = resource_of(c);
+    struct location *loc = res.location;
+    struct lockd_session *cs = cell_session_at(res.session, c->engine);
+    const bool is_possible = cs != NULL && (loc->cells & cell_bit(c->engine)) != 0;
+    if (!loc->granted) {
+        /* If the name has left, the reply to the request shows whether it has taken a grant. */
+        if (is_possible && res.call->engine == c->engine && all_leases_valid(&res, now_ms)) {
+            set_location(res.session, loc, loc->cells & binding_reachable_cells(cs),
+                         /* granted= */ false);
+        }
+    } else if (is_possible && (all_leases_valid(&res, now_ms) || shows_lock(&res, cs, reply))) {
+        set_location(res.session, loc, loc->cells & binding_reachable_cells(cs),
+                     /* granted= */ true);
+        cell_session_expose_id(cs);
+    } else if (all_leases_valid(&res, now_ms)) {
+        set_location(res.session, loc, /* cells= */ 0,
+                     /* granted= */ false); /* Its node was deleted. */
+    } else {
+        return !is_possible || res.lock == NULL || !has_more_holders(reply);
+    }
+    return true;
+}
+
+static void on_looked_up(struct call *c, uint64_t now_ms, enum lockd_rc rc,
+                         const struct wire_reply *reply)
+{
+    const struct lockd_session *s = resource_of(c).session;
+    const bool has_name = rc == LOCKD_OK || rc == LOCKD_E_NO_NODE || rc == LOCKD_E_DENIED ||
+                          rc == LOCKD_E_WRONG_KIND || rc == LOCKD_E_STALE;
+    if (has_name && c->binding_changes == s->group_session.binding_changes &&
+        !narrow(c, now_ms, reply)) {
+        c->request.skip += reply->locks[0].claims_count;
+        call_enqueue(c, /* front= */ false);
+    } else {
+        call_end(c, now_ms, rc);
+    }
+}
+
+static void on_lookup_succeeded(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
+{
+    on_looked_up(c, now_ms, LOCKD_OK, reply);
+}
+
+static void on_lookup_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
+{
+    const struct resource res = resource_of(c);
+    (void)now_ms;
+    (void)rc;
+    res.location->lookup = NULL;
+    res.session->group_session.lookups--;
+    group_session_set_dirty(res.session);
+}
+
+static const struct call_kind location_lookup = {
+    .succeeded = on_lookup_succeeded, .failed = on_looked_up, .ended = on_lookup_ended};
+
+/* Where to begin the search.  NULL: it would be of no use now. */
+static struct engine *engine_to_ask(const struct resource *res)
+{
+    struct engine *e = NULL;
+    bool all_healthy = true, is_bound = false;
+    FOR_EACH_CELL_SESSION(cs, res->session)
+    {
+        if ((res->location->cells & cell_bit(cs->engine)) != 0) {
+            e = cell_session_is_healthy(cs) ? cs->engine : e;
+            all_healthy = all_healthy && cell_session_is_healthy(cs);
+            is_bound = is_bound || binding_exists(cs);
+        }
+    }
+    return all_healthy && is_bound ? NULL : e;
+}
+
+static void look_up(const struct resource *res, const void *context)
+{
+    const uint64_t *now_ms = context;
+    struct location *loc = res->location;
+    struct engine *e = is_ambiguous(loc) && loc->lookup == NULL ? engine_to_ask(res) : NULL;
+    if (e == NULL) {
+        return;
+    }
+    struct wire_request request = res->lock != NULL
+                                      ? request_for(OP_LOCK_LIST, res->lock->name)
+                                      : request_for(OP_NODE_STAT, res->handle->name);
+    request.limit = res->lock != NULL ? CLAIMS_PAGE : 0;
+    loc->lookup =
+        call_new(e, &location_lookup, /* session= */ NULL, &request, /* answer= */ NULL);
+    if (loc->lookup != NULL) {
+        res->session->group_session.lookups++;
+        loc->lookup->lock = res->lock;
+        loc->lookup->handle = res->handle;
+        loc->lookup->binding_changes = res->session->group_session.binding_changes;
+        loc->lookup->deadline_ms = *now_ms + e->config.connect_ms;
+        call_enqueue(loc->lookup, /* front= */ false);
+    }
+}
+
+void locations_look_up(struct lockd_session *s, uint64_t now_ms)
+{
+    walk(s, look_up, &now_ms);
+}
