@@ -151,7 +151,7 @@ uint64_t driver_wake_at_ms(struct engine *e)
     return at_ms;
 }
 
-/* Gives the next sibling a channel.  False: out of memory. */
+/* Creates the channel for the next subengine.  Returns false if out of memory. */
 static bool add_channel(struct driver *d)
 {
     struct channel *c = malloc(sizeof *c);
@@ -165,8 +165,9 @@ static bool add_channel(struct driver *d)
     return true;
 }
 
-/* A report to one engine may give work to any other, so this goes round until none gets one.  A
- * sibling without memory for a channel sees its connection attempts time out. */
+/* Carries out the requests of all engines of a group.  A report to one engine may create work
+ * for any other, so this repeats until no engine gets a report.  If memory for a subengine's
+ * channel is short, its connection attempts time out. */
 static void apply_group(struct driver *d, struct engine *e)
 {
     for (bool reported = true; reported;) {

@@ -5,7 +5,7 @@
  * Everything is registered with one epoll descriptor, which never changes:
  *
  *     driver.epoll ---+--- the engine's channel: its connection, and with TLS a spare one
- *                     +--- in a group: a channel for each sibling of the engine
+ *                     +--- in a group: a channel for each subengine
  *                     +--- a timer, for the earliest engine_request.wake_at_ms
  *                     +--- an eventfd, for driver_wake()
  *
@@ -21,7 +21,7 @@
 struct driver {
     int epoll, timer, wake;
     struct channel entry_channel;
-    struct channel *subchannels[ENGINE_SUBENGINES_MAX]; /* Owned; by the engine's indexes. */
+    struct channel *subchannels[ENGINE_SUBENGINES_MAX]; /* One for each subengine; owned. */
     uint32_t subchannels_count;
     bool woken;        /* driver_wake() was called since the last turn that saw it. */
     uint64_t armed_ms; /* The timer expires before that; ENGINE_NEVER: not set. */
@@ -55,10 +55,10 @@ void driver_abandon(struct driver *d);
  * epoll descriptor keeps its number. */
 enum lockd_rc driver_renew(struct driver *d);
 
-/* The earliest time at which the engine or a sibling needs a tick. */
+/* The earliest time at which the engine or a subengine needs a tick. */
 uint64_t driver_wake_at_ms(struct engine *e);
 
-/* Carries out the requests of the engine and its siblings, as far as that is possible without
+/* Carries out the requests of the engine and its subengines, as far as that is possible without
  * blocking. */
 void driver_apply(struct driver *d, struct engine *e);
 

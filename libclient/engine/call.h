@@ -62,9 +62,10 @@ struct call_kind {
     void (*ended)(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 };
 
-/* A command's place in a lane; see group/name_fifo.c. */
+/* A command's entry in the FIFO that orders its session's commands to one top-level name; see
+ * libclient/group/name_fifo.c. */
 struct name_fifo_entry {
-    struct list at; /* In no list before the call begins, and after it has left the lane. */
+    struct list at; /* Link in the FIFO, while the call is queued there. */
     struct name_fifo *fifo;
     struct call *call;
 };
@@ -103,14 +104,14 @@ struct call {
     uint32_t lock_list_cell; /* For a list of all locks: the cursor's index of a cell. */
     struct call *partner;            /* Links a command and its cancellation. */
     struct deletion *deletion;       /* Owned.  NULL: it has no session, or deletes nothing. */
-    /* For a command of a session in a group: one place for each of its top-level names. */
-    struct name_fifo_entry
-        *fifo_entries; /* Points at `only_fifo_entry`, or is owned.  NULL: it has none. */
+    /* For a session's command in a group: one FIFO entry for each of its top-level names. */
+    /* Points to `only_fifo_entry` or an owned array; may be NULL. */
+    struct name_fifo_entry *fifo_entries;
     uint32_t fifo_entries_count;
     struct name_fifo_entry only_fifo_entry;
     struct wire_request *wrapped; /* Owned: the plain write that is sent as a transaction. */
-    uint64_t
-        binding_changes;   /* For the search for a holding: the whole's count when it began. */
+    /* For a lookup of a lock's cell: the group session's `binding_changes` when it began. */
+    uint64_t binding_changes;
     struct answer *answer; /* NULL: no result to report, or it has been reported. */
     struct wire_request request; /* What it points at is in `data`. */
     enum call_state state;
@@ -125,9 +126,9 @@ struct call {
     uint32_t retries;
     uint32_t refusals; /* Pauses after `moved` or `paused`. */
     uint32_t hops;     /* `moved` since it was last paused by a cell. */
-    bool blocked;      /* While PAUSED: it waits for the group's map, or for its lane. */
+    bool blocked;      /* While PAUSED: it waits for the group's map or in a per-name FIFO. */
     bool maybe_executed;
-    bool fixed_cell; /* In a group: it is for this engine's cell, whatever it names. */
+    bool fixed_cell; /* In a group: the call stays with its engine's cell, whatever it names. */
     bool too_old;    /* For a read: a replica refused it because its state was too
                       * old. */
     bool waits;      /* For ACQUIRE: may wait in the lock's queue, so a late reply is

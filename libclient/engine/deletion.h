@@ -35,8 +35,9 @@ void deletions_remove_lock(struct lockd_lock *lock);
 void deletions_begin_or_defer(const struct lockd_lock *lock, struct call *c,
                               uint64_t deadline_ms);
 
-/* The session has become a whole, and `part` has taken all its calls but the deferred ones.
- * Prepares these for the group.  False: out of memory. */
+/* Call when `s` has become a group session, and its per-cell session `cs` has taken over all
+ * its calls except the deferred ones.  Prepares those for routing.  Returns false if out of
+ * memory. */
 bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs);
 
 /* ----------------------------------------------------------------- deletes */

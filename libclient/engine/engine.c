@@ -360,8 +360,8 @@ void answer_report(struct engine *e, struct answer *a, enum lockd_rc rc)
     }
     if (rc == LOCKD_E_UNAVAILABLE && e != e->entry_engine &&
         e->entry_engine->link.state == LINK_READY) {
-        JOIN(e->entry_engine->trouble,
-             a->detail); /* The sibling may have no reason to search now. */
+        /* Keep the reason at the entry engine, because the subengine may stop searching now. */
+        JOIN(e->entry_engine->trouble, a->detail);
     }
     event_push(e, &a->event);
 }

@@ -31,10 +31,11 @@
  * requests another link.  There is at most one connection, which all sessions and calls
  * share.
  *
- * In a group of cells, the engine that the program made is the *home*.  It makes a *sibling*
- * engine, with a connection of its own, for each other cell that it uses.  The driver treats
- * each sibling as in 1 to 3.  A call of any engine may change the request of any other, so it
- * reads all of them after each call.  Only the home has events, and takes the program's calls.
+ * In a group of cells, the engine that the program created is the *entry engine*.  It creates a
+ * *subengine*, with a connection of its own, for each other cell that it uses.  The driver
+ * treats each subengine as in 1 to 3.  A call of any engine may change the request of any other,
+ * so the driver reads all requests after each call.  Only the entry engine has events, and takes
+ * the program's calls.
  *
  * The engine is deterministic: the same configuration and seed, with the same calls at the
  * same times, give the same output byte for byte.  `now_ms` never decreases, and it
@@ -140,12 +141,13 @@ struct engine_request {
 /* Valid until the next call of anything but an accessor. */
 const struct engine_request *engine_request(struct engine *e);
 
-/* The number of the home's siblings; 0 in no group.  It never decreases. */
+/* Returns the number of subengines, which never decreases; 0 outside a group. */
 uint32_t engine_subengines_count(const struct engine *entry_engine);
 
-/* A sibling keeps its index, and is freed with its home.  It takes only the functions of this
- * section.  On the home, engine_set_credential() and engine_paused() cover all siblings, as
- * does engine_close().  Each engine numbers its links by itself. */
+/* Returns the engine for one of the other cells of a group.  A subengine keeps its index, is
+ * freed with its entry engine, and accepts only the functions of this section.  On the entry
+ * engine, engine_set_credential(), engine_paused() and engine_close() also cover all
+ * subengines.  Each engine numbers its links independently. */
 struct engine *engine_subengine(const struct engine *entry_engine, uint32_t index);
 
 /* The replica has accepted the connection, and TLS begins.  After a fail-over, thousands of

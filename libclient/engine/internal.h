@@ -228,13 +228,15 @@ struct engine {
     size_t commands_due;        /* Those of `answers_due` that are commands... */
     size_t command_bytes_due;   /* ...and the size of their lines. */
     uint64_t overloaded_until_ms; /* See ENGINE_OVERLOAD_MS. */
-    uint64_t caller;            /* Of the home; see engine_set_caller(). */
+    uint64_t caller;              /* Used only in the entry engine; see engine_set_caller(). */
     bool closed;
     struct wire_memory memory;
     struct engine_request request; /* The last one returned by engine_request(). */
     char trouble[ENGINE_ERROR_TEXT_MAX];
     char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
-    struct engine *entry_engine; /* Has the queue of events.  The home's is itself. */
+    /* The engine that the program created, which has the queue of events.  Outside a group, and
+     * in the entry engine, this points to the engine itself. */
+    struct engine *entry_engine;
     struct group *group;        /* NULL: in no group. */
     struct group_engine in_group;
     struct engine *subengines[ENGINE_SUBENGINES_MAX];
@@ -246,7 +248,8 @@ static inline uint64_t deadline_after(uint64_t now_ms, int timeout_ms)
     return timeout_ms < 0 ? TIMER_NEVER : now_ms + (uint64_t)timeout_ms;
 }
 
-/* The session as the program knows it. */
+/* Returns the session as the program knows it: for a per-cell session its group session,
+ * otherwise `s` itself. */
 static inline struct lockd_session *program_session(struct lockd_session *s)
 {
     return s->cell_session.parent != NULL ? s->cell_session.parent : s;

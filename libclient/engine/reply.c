@@ -171,13 +171,13 @@ static void on_session_expired(struct call *c, uint64_t now_ms, const struct wir
     if (s->closing == c) {
         /* An earlier attempt may have closed it, with the reply lost. */
         const bool may_be_closed = c->maybe_executed && !reply->ending;
-        (s->cell_session.parent != NULL ? s->cell_session.parent : s)->was_ended |=
-            reply->ending;
+        program_session(s)->was_ended |= reply->ending;
         call_end_with(c, now_ms, may_be_closed ? LOCKD_OK : LOCKD_E_EXPIRED, reply);
         return;
     }
     if (s->cell_session.parent != NULL) {
-        call_enqueue(c, /* front= */ true); /* It ends with the part, or goes to the next. */
+        /* The call ends with its per-cell session, or is retried in the next one. */
+        call_enqueue(c, /* front= */ true);
     } else {
         call_end_with(c, now_ms, c->maybe_executed ? LOCKD_E_UNKNOWN : LOCKD_E_EXPIRED, reply);
     }

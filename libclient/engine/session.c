@@ -514,10 +514,11 @@ void session_end(struct lockd_session *s, uint64_t now_ms, enum lockd_state stat
     end_calls(&s->queue.unsent, now_ms, rc);
 }
 
-/* An operator ends a program's session by the id of any part, even one that doesn't matter. */
+/* An operator ends a group session by ending any of its per-cell sessions, even one that no
+ * lock depends on. */
 void session_refused(struct lockd_session *s, uint64_t now_ms, const struct wire_reply *reply)
 {
-    struct lockd_session *program = s->cell_session.parent != NULL ? s->cell_session.parent : s;
+    struct lockd_session *program = program_session(s);
     if (reply->ending && session_alive(program)) {
         LOG(s->engine, LOCKD_WARNING, "session ", s->id_text, ": an operator has ended it");
         program->was_ended = true;

@@ -24,8 +24,8 @@ enum watch_state {
 
 struct lockd_watch {
     struct engine *entry_engine; /* Constant, so it may be read without the client's mutex. */
-    struct engine *engine; /* In a group, that of the cell at which it is set. */
-    struct list all;       /* In the home's watches.all, unless an observer owns it. */
+    struct engine *engine;       /* In a group, the engine of the cell that has the watch. */
+    struct list all;       /* In the entry engine's watches.all, unless an observer owns it. */
     struct list at;        /* In the list for its state, or in its page. */
     struct timer timer;
     struct lockd_observer *observer; /* Receives the events; NULL: the program does. */
@@ -122,11 +122,12 @@ bool watch_settle(struct lockd_watch *w, uint64_t revision);
 
 /* ---------------------------------------------------------- group/watch_follow.c */
 
-/* Passes a watch that is at no cell to the engine of its name. */
+/* Moves a watch that isn't set at any cell to the engine of the cell that stores its name. */
 void watch_route(struct lockd_watch *w);
-/* The same for all watches that wait to be set at this engine. */
+/* Calls watch_route() for all watches that are waiting to be set at this engine. */
 void watches_reroute(struct engine *e);
-/* The cell has ended the watch with `moved`.  Finds the next cell, and sets it there. */
+/* Call when the cell has ended the watch with `moved`.  Finds the name's new cell, and sets the
+ * watch there. */
 void watch_follow(struct lockd_watch *w, uint64_t now_ms);
 
 /* ----------------------------------------------------------- watch_pages.c */

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * copier.c -- makes one cell's copies of some nodes equal to the originals.
+ * acl_copier.c -- makes one cell's copies of ACL nodes equal to the originals in the root cell.
  *
  *     read the copies --> read the originals --> equal: done
  *           ^                   | different
  *           +---- one transaction, if the copies are as they were read
  *
- * The copies are read first, so a state never replaces a newer one that another client has
- * copied.  The originals are read again after each write, so the last writer leaves the newest
- * state.  The cell checks the rights of a transaction before its first operation, so a client
- * can copy the loss of its own rights.
+ * The copies are read first, so an older state never replaces a newer one that another client
+ * has copied.  The originals are read again after each write, so the last writer leaves the
+ * newest state.  A cell checks the rights for a transaction before its first operation, so a
+ * client can copy a change that revokes its own rights.
  *
- * A client that may not read a node copies what its command did, once.  Then it tests whether
- * the original is still as it left it.
+ * A client that may not read a node replays its own command on the copy, once.  Then it tests
+ * whether the original is still in the state that the command left.
  */
 #include "libclient/group/acl_copier.h"
 
@@ -21,16 +21,23 @@
 #include <stdlib.h>
 
 enum {
-    PASSES_MAX = 32, /* Reached only if other clients keep changing the same nodes. */
-    REFUSALS_MAX =
-        4, /* Another client may be about to copy a directory or list that is needed. */
-    CONTENTS_MAX = 320 * 1024, /* Bytes per transaction; fits into a line in either encoding. */
+    /* The limit of read-compare-write passes, reached only if other clients keep changing the
+     * same nodes. */
+    PASSES_MAX = 32,
+    /* The number of refused writes at which the copier gives up.  It retries before that,
+     * because another client may be about to copy a directory or an ACL that the write
+     * needs. */
+    REFUSALS_MAX = 4,
+    /* The limit of names and contents in one transaction, in bytes, chosen so that the request
+     * fits into one protocol line in either encoding. */
+    CONTENTS_MAX = 320 * 1024,
     ACL_NAME_MAX = 64,
 };
 
-/* A node as it was read in one cell. */
+/* The state of a node, as read from one cell. */
 struct node_state {
-    bool readable; /* Otherwise all up to `acl_readable` is 0. */
+    /* The client may stat the node.  If false, `exists`, `stat` and `ttl_ms` are 0. */
+    bool readable;
     bool exists;
     struct wire_stat stat;
     uint64_t ttl_ms;
@@ -38,12 +45,14 @@ struct node_state {
     char acl[WIRE_RIGHTS][ACL_NAME_MAX + 1];
 };
 
+/* A node to be copied: its state in the root cell and in the target cell. */
 struct node {
     struct node_state original, copy;
-    char *content; /* Of the original; owned.  NULL: it has none, or wasn't read. */
+    /* The original's content (owned); NULL if it has none or couldn't be read. */
+    char *content;
     size_t content_size;
     bool in_transaction;
-    bool written; /* This copier has changed the copy. */
+    bool written; /* This copier has already written the target cell's copy. */
 };
 
 enum step { READ_COPIES, READ_ORIGINALS, WRITE, TEST_ORIGINALS, DONE };
@@ -55,7 +64,8 @@ struct copier {
     char cell[ENGINE_CELL_MAX];
     enum step next, running;
     uint32_t passes, refusals;
-    uint64_t epoch; /* Of the newest map that either cell has shown. */
+    /* The highest map epoch that the root cell or the target cell has reported. */
+    uint64_t epoch;
     struct node nodes[];
 };
 
@@ -65,8 +75,10 @@ struct transaction {
     size_t bytes;
 };
 
-/* ------------------------------------------------------------------ reading */
+/* ----------------------------------------------- reading originals and copies */
 
+/* Requests the stat and ACL names of each node from one cell, and from the root cell also the
+ * content. */
 static void read_all(struct copier *k, uint64_t now_ms, struct engine *e)
 {
     static const enum operation methods[] = {OP_NODE_STAT, OP_NODE_GET_ACL, OP_NODE_GET};
@@ -115,8 +127,10 @@ static void take_read(struct copier *k, const struct call *c, const struct wire_
     }
 }
 
-/* ---------------------------------------------------------------- comparing */
+/* ----------------------------------------- comparing a copy with its original */
 
+/* Returns whether the client could read both the original and the copy, so that they can be
+ * compared. */
 static bool is_compared(const struct node *n)
 {
     return n->original.readable && n->copy.readable;
@@ -151,7 +165,8 @@ static bool needs_content(const struct node *n, const struct copied_change *chan
     if (!is_compared(n)) {
         return is_uncopied && (change->content.data != NULL || !b->exists);
     }
-    /* A write renews the time of a file, even with the same content. */
+    /* A file with a time to live is written once even if the copy is equal, because each write
+     * restarts that time. */
     return !b->exists || a->stat.size != b->stat.size || a->ttl_ms != b->ttl_ms ||
            (a->stat.size > 0 && a->stat.checksum != b->stat.checksum) ||
            (is_uncopied && a->ttl_ms != 0);
@@ -168,9 +183,10 @@ static bool needs_acl(const struct node *n, const struct copied_change *change)
     return needed && should_exist(n, change) && !has_other_kind(n);
 }
 
-/* ------------------------------------------------------------------ writing */
+/* --------------------------------------------------------- writing the copies */
 
-/* An operation on the instance that was read. */
+/* Returns a request on the copy that fails if the copy has been deleted or replaced since it
+ * was read. */
 static struct wire_request operation_on(const struct node *n, enum operation method,
                                         const struct copied_change *change)
 {
@@ -198,7 +214,8 @@ static struct wire_request content_operation(const struct node *n,
     r.has_content = true;
     r.content = r.content.data != NULL ? r.content : (struct wire_text){.data = "", .size = 0};
     if (copy->readable && (!copy->exists || copy->stat.generation != 0)) {
-        r.if_generation = copy->stat.generation; /* 0: it must still be missing. */
+        /* Generation 0 requires that the copy still doesn't exist. */
+        r.if_generation = copy->stat.generation;
     }
     return r;
 }
@@ -211,7 +228,8 @@ static struct wire_request acl_operation(const struct node *n,
         const struct wire_text read = {n->original.acl[i], strlen(n->original.acl[i])};
         const bool is_same =
             n->copy.acl_readable && strcmp(n->original.acl[i], n->copy.acl[i]) == 0;
-        /* A name that stays is left out, because its list may have been deleted. */
+        /* Set only the ACL names that change.  Setting an unchanged name again would fail if
+         * the ACL that it refers to has been deleted. */
         if (!n->original.acl_readable) {
             r.acl[i] = change->acl[i];
         } else if (n->copy.acl_readable ? !is_same : change->acl[i].data != NULL) {
@@ -222,7 +240,8 @@ static struct wire_request acl_operation(const struct node *n,
     return r;
 }
 
-/* What doesn't fit waits for the next pass. */
+/* Appends an operation to the transaction if it fits.  An operation that doesn't fit is left
+ * for the next pass. */
 static void add(struct transaction *t, struct node *n, struct wire_request operation)
 {
     t->bytes += operation.content.size + operation.name.size;
@@ -234,7 +253,9 @@ static void add(struct transaction *t, struct node *n, struct wire_request opera
     }
 }
 
-/* Directories and lists are made before what needs them, and deleted after it. */
+/* Builds the transaction that updates the copies.  Writes come first, then changes of ACL
+ * names, then deletes in reverse order, so that directories and ACLs exist for as long as other
+ * nodes need them. */
 static void fill(struct copier *k, struct transaction *t)
 {
     const struct copied_change *changes = k->task->changes;
@@ -256,14 +277,17 @@ static void fill(struct copier *k, struct transaction *t)
     }
 }
 
-/* False: an original has changed between its reads, or can't be copied. */
+/* Returns whether the originals, as they were read, can be copied.  False if one changed
+ * between its stat and the read of its content, or is ephemeral, which also fails the
+ * copier. */
 static bool check_originals(struct copier *k)
 {
     bool usable = true;
     for (uint32_t i = 0; i < k->task->count; i++) {
         const struct node *n = &k->nodes[i];
         if (n->original.stat.ephemeral) {
-            /* The copy, and the rights that it gives, would stay when the original ends. */
+            /* A copy of an ephemeral node, and the rights that it grants, would outlive the
+             * original. */
             fanout_fail(&k->fanout, LOCKD_E_INVALID, i, "an ephemeral node is not copied");
         }
         usable &= !n->original.exists || n->original.stat.generation == 0 || n->content != NULL;
@@ -271,13 +295,16 @@ static bool check_originals(struct copier *k)
     return usable && k->fanout.rc == LOCKD_OK;
 }
 
-/* Returns the next step. */
+/* Sends one transaction that makes the copies equal to the originals, if they differ.  Returns
+ * the copier's next step. */
 static enum step write_differences(struct copier *k, uint64_t now_ms)
 {
     if (!fanout_has_map(&k->fanout, now_ms, k->target, k->epoch)) {
         return WRITE;
     }
-    /* Other clients write to the root cell, and movers copy its ACLs to the other cells. */
+    /* Only the root cell, the first in the map, has the originals.  If another cell has taken
+     * that role, clients write there, and `lockctl group` overwrites all copies with that
+     * cell's ACLs. */
     if (cell_of_engine(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
         fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
                     "the cell that was written is no longer the root cell; write it again");
@@ -317,10 +344,12 @@ static void take_written(struct copier *k, const struct wire_reply *reply)
     }
 }
 
-/* ---------------------------------------------------------- without reading */
+/* ----------------------------- testing originals that the client may not read */
 
-/* Of two writes that require the same generation, the second always fails.  So nothing is
- * executed, and the place of the refusal shows whether the file has that generation. */
+/* Tests whether each original that the client may not read is unchanged since the client wrote
+ * it.  The test is a transaction with two writes that require the same generation.  One of them
+ * always fails, so nothing is executed, and the first fails only if the original has
+ * changed. */
 static void test_originals(struct copier *k, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < k->task->count; i++) {
@@ -343,8 +372,10 @@ static void test_originals(struct copier *k, uint64_t now_ms)
     }
 }
 
-/* A client that has lost the right to write can't have replaced a newer copy either, unless
- * that gave it the right back. */
+/* Processes the reply to the test of an unreadable original: a refusal of the first write means
+ * that another client has changed the original.  "Denied" counts as success: a client that has
+ * lost the right to write can't have overwritten a newer copy either, unless that copy gave the
+ * right back. */
 static void take_test(struct copier *k, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_DENIED && reply->refused_place == 0) {
@@ -353,7 +384,7 @@ static void take_test(struct copier *k, const struct wire_reply *reply)
     }
 }
 
-/* -------------------------------------------------------------------- steps */
+/* --------------------------------------------------------- the copier's steps */
 
 static void on_replied(struct fanout *f, uint64_t now_ms, const struct call *c,
                        const struct wire_reply *reply)
@@ -384,7 +415,9 @@ static bool proceed(struct fanout *f, uint64_t now_ms)
 {
     struct copier *k = LIST_ELEMENT(f, struct copier, fanout);
     if (f->rc == LOCKD_E_UNKNOWN && now_ms < f->deadline_ms) {
-        f->rc = LOCKD_OK; /* The connection was lost.  The next pass shows the outcome. */
+        /* The connection was lost, so the write's outcome is unknown.  The next pass reads the
+         * copies and finds out. */
+        f->rc = LOCKD_OK;
         k->next = READ_COPIES;
     }
     if (k->next == READ_COPIES && ++k->passes > PASSES_MAX) {

@@ -1,37 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * copier.h -- makes one cell's copies of some nodes equal to the originals; see copier.c.
+ * acl_copier.h -- makes one cell's copies of ACL nodes equal to the originals in the root cell;
+ * acl_copier.c describes the algorithm.
  */
 #ifndef LIBCLIENT_GROUP_ACL_COPIER_H
 #define LIBCLIENT_GROUP_ACL_COPIER_H
 
 #include "libclient/group/fanout.h"
 
-/* What a command has done to one node.  A client that may not read the node copies this. */
+/* The change that a command has made to one node.  If the client may not read the node, the
+ * copier replays this change instead of copying the node's state. */
 struct copied_change {
     char *name;
     enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } effect;
-    enum wire_kind kind;               /* This and the next four: if WRITTEN. */
-    struct wire_text content;          /* `data` NULL: a directory was created without any. */
-    uint64_t ttl_ms;                   /* As in the request. */
-    uint64_t instance, generation;     /* Of the original, after the command. */
-    struct wire_text acl[WIRE_RIGHTS]; /* `data` NULL: not set. */
+    /* The node's kind.  The members from here to `generation` are valid only for
+     * COPIED_WRITTEN. */
+    enum wire_kind kind;
+    /* The written content; `data` is NULL for a directory that was created without content. */
+    struct wire_text content;
+    uint64_t ttl_ms;               /* The time to live that the request specified. */
+    uint64_t instance, generation; /* The original node's numbers after the command. */
+    /* The ACL name that the command set for each right; `data` is NULL for a right that it left
+     * alone. */
+    struct wire_text acl[WIRE_RIGHTS];
 };
 
-/* `why` is NULL if the cell has the copies. */
+/* Called when the copier for one cell has finished.  `why` is the reason for a failure, or NULL
+ * if the cell's copies are up to date. */
 typedef void copier_ended(void *context, uint64_t now_ms, const char *cell, const char *why);
 
-/* Borrowed until the copier has ended. */
+/* The changes to copy.  The caller must keep this struct alive until the copier has called
+ * `ended`. */
 struct copier_task {
-    struct engine *origin;         /* Its cell has executed the command. */
-    struct copied_change *changes; /* In byte order of their names. */
+    struct engine *origin;         /* The engine of the cell that executed the command. */
+    struct copied_change *changes; /* One change for each node, sorted bytewise by name. */
     uint32_t count;
     uint64_t deadline_ms;
     copier_ended *ended;
     void *context;
 };
 
-/* Calls `ended` once, perhaps before it returns.  `target` NULL: the cell can't be used. */
+/* Starts copying the task's changes to the cell of `target`.  Calls the task's `ended` exactly
+ * once, possibly before returning.  If `target` is NULL, the copier fails because the cell
+ * can't be used. */
 void acl_copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
                       const char *cell);
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * copies.c -- after a write to acl/ or to the root directory, changes the other cells' copies.
+ * acl_copies.c -- after a write to acl/ or to the root directory, updates the copies in the
+ * group's other cells.
  *
- * Each cell checks rights by its own copy.  The writer carries the change, with its own rights.
- * Each cell has a copier of its own, so that one that is down doesn't delay a revocation in the
- * others.
+ * Each cell checks rights against its own copy of the ACLs.  The client that wrote the original
+ * copies the change, with its own rights.  Each cell gets a separate copier (acl_copier.c), so
+ * that a cell that is down doesn't delay a revocation in the others.
  */
 #include "libclient/group/acl_copier.h"
 #include "libclient/group/all_cells.h"
@@ -14,16 +15,21 @@
 
 #define ROOT "/ls/local"
 
-enum { WHY_MAX = 112 }; /* With it, a detail has room for a cell's name and the advice. */
+/* The size limit of a failure's reason, which leaves room in the error detail for the cell's
+ * name and the advice. */
+enum { WHY_MAX = 112 };
 
+/* The state of copying one command's changes to all other cells. */
 struct copies {
-    struct fanout fanout; /* Waits for the map. */
+    struct fanout fanout; /* Used only to wait for the group's map. */
     struct copier_task task;
     struct answer *answer;
     uint64_t epoch;
-    uint32_t references; /* Copiers, and one for the code that begins them. */
+    /* One reference for each running copier, and one while the copiers are being started. */
+    uint32_t references;
     bool failed;
-    struct wire_request request; /* The program's.  What it points at is in `data`. */
+    /* A copy of the program's request.  Its strings are stored in `data`. */
+    struct wire_request request;
     struct copied_change changes[WIRE_TXN_MAX];
     _Alignas(max_align_t) char data[];
 };
@@ -34,6 +40,8 @@ static bool is_write(enum operation method)
            method == OP_NODE_SET_ACL;
 }
 
+/* Returns the operations that a successful request has executed: the request itself, or the
+ * branch that its transaction took. */
 static const struct wire_request *executed(const struct wire_request *r,
                                            const struct wire_reply *reply, uint32_t *ret_count)
 {
@@ -51,16 +59,18 @@ static bool changes_copied_node(const struct wire_request *r, const struct wire_
     const struct wire_request *operations = executed(r, reply, &count);
     for (uint32_t i = 0; i < count; i++) {
         if (is_write(operations[i].method)) {
-            /* A cell refuses a transaction that mixes copied nodes with others. */
+            /* The first write decides, because a cell refuses a transaction that mixes nodes
+             * that all cells copy with other nodes. */
             return !group_is_sharded(group_top_of(operations[i].name));
         }
     }
     return false;
 }
 
-/* ------------------------------------------------------------------ changes */
+/* ------------------------------------------- collecting the command's changes */
 
-/* A cell that is just joining doesn't accept the group's name yet.  NULL: out of memory. */
+/* Returns an allocated copy of the name with the prefix "/ls/local", because a cell that is
+ * still joining doesn't accept the group's name yet.  Returns NULL if out of memory. */
 static char *local_name(struct wire_text name)
 {
     const struct bytes top = group_top_of(name);
@@ -77,7 +87,8 @@ static char *local_name(struct wire_text name)
     return local;
 }
 
-/* Finds or inserts the change of a node.  NULL: out of memory. */
+/* Returns the entry for this node in the sorted array of changes, and inserts one if there is
+ * none.  Returns NULL if out of memory. */
 static struct copied_change *change_of(struct copies *all, struct wire_text name)
 {
     char *local = local_name(name);
@@ -140,9 +151,10 @@ static void note_changes(struct copies *all, const struct wire_reply *reply)
     }
 }
 
-/* ------------------------------------------------------------------ copiers */
+/* ------------------------------------------- running one copier for each cell */
 
-/* `cell` NULL: all cells are concerned. */
+/* Sets the answer to "outcome unknown", with a detail that says that the original was written
+ * but a copy may be outdated.  `cell` is the cell that failed, or NULL for all other cells. */
 static void explain(struct answer *answer, const char *cell, const char *why)
 {
     char reason[WHY_MAX];

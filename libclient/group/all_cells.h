@@ -1,27 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * spread.h -- calls that concern all cells of a group.
+ * all_cells.h -- calls that involve all cells of a group.
  *
- * Such a call first goes to one cell like any other.  If the result has `group_epoch`, one of
- * these functions takes the call's answer, and reports it when the other cells have had their
- * turn.  So this also works for a client that hasn't noticed the group, or its newest cell.
+ * Such a call first goes to one cell, like any other.  If the reply has `group_epoch`, one of
+ * these functions takes over the call's answer, and reports it after the other cells have been
+ * contacted.  This also works for a client that doesn't know of the group yet, or of its newest
+ * cell.
  */
 #ifndef LIBCLIENT_GROUP_ALL_CELLS_H
 #define LIBCLIENT_GROUP_ALL_CELLS_H
 
 #include "libclient/engine/call.h"
 
-/* listing.c.  If the call lists the root directory, ends it and lists all cells.  False: it is
- * another call. */
+/* If the call lists the root directory, ends the call and builds its answer from the lists of
+ * all cells.  Returns false for any other call. */
 bool root_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
-/* lock_list.c.  The same for the list of all locks.  Before such a call begins, the index of
- * the cell must be taken out of its cursor. */
+/* If the call lists all locks, ends the call and builds its answer by asking the cells one
+ * after the other.  Returns false for any other call. */
 bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+/* Call before a request for the list of all locks begins.  Splits its page cursor into the
+ * index of a cell and that cell's own cursor. */
 void lock_list_split_cursor(struct call *c);
 
-/* copies.c.  If the call has changed a node of which each cell has a copy, ends it and changes
- * the other copies.  The answer must be filled.  False: it is another call. */
+/* If the call has changed a node of which every cell has a copy (the ACLs or the root
+ * directory), ends the call and updates the other cells' copies.  The call's answer must be
+ * filled.  Returns false for any other call. */
 bool acl_copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 #endif

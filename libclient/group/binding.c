@@ -1,26 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * binding.c -- telling a cell which part takes over if a directory moves.
+ * binding.c -- bindings: telling a cell which session at another cell inherits a session's
+ * locks when a directory migrates.
  *
- * Before a directory moves, its cell requests that each session with something in it be bound
- * to a session at the new cell, its partner.  The client opens that part and sends
- * session.bind.  A binding counts from when that request is made until the cell has confirmed
- * another.  In this time, whatever the part holds may pass to the partner without notice.
+ * Before a directory migrates, its cell asks each session that holds something in it to bind to
+ * a session at the destination cell.  The client opens that *destination session* (`partner` in
+ * the protocol) and sends session.bind.  The client treats a binding as in effect from the
+ * moment it makes that request until the cell has confirmed a different binding.  During that
+ * time, the locks and ephemeral handles of the per-cell session may pass to the destination
+ * session without notice.
  *
- * The client ends a binding when the cell no longer requests it.  It also ends it when the
- * partner's cell is in trouble, so that the locks that haven't moved don't depend on that cell.
+ * The client ends a binding when the cell no longer requests it.  It also ends the binding when
+ * the destination cell is unreachable, so that locks that haven't migrated don't depend on that
+ * cell.
  *
- * The program may rely on a lock until the time that it has last read, which came from the old
- * cell's lease.  So a binding begins only when the partner's lease lasts as long.
+ * The program may rely on a lock until the end of the lease that it last read, which came from
+ * the source cell.  A binding therefore begins only when the destination session's lease lasts
+ * at least that long.
  */
 #include "libclient/group/internal.h"
 
 enum {
-    /* After a request for a binding, the paused call gets this time to come again.  Until it
-     * has, KeepAlives show no need for the binding. */
+    /* When a cell pauses a call and requests a binding, the request stays valid this long,
+     * which gives the call time to be retried.  Until that retry, replies to KeepAlives don't
+     * ask for the binding, and must not cancel it.  Also the delay after a failed
+     * session.bind. */
     REQUEST_LASTS_MS = 250,
 };
 
+/* Returns the mask of the cells to which the session is bound or is being bound. */
 static uint64_t destination_mask(const struct lockd_session *cs)
 {
     return cs->cell_session.bound_mask | cs->cell_session.pending_mask;
@@ -84,9 +92,10 @@ void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell)
     group_session_set_dirty(cs->cell_session.parent);
 }
 
-/* ---------------------------------------------------------------- session.bind */
+/* ------------------------------------------------------- sending session.bind */
 
-/* Whether the part's partner is still a part of the whole. */
+/* Returns whether the session that would inherit this session's locks at the destination cell
+ * is still open. */
 static bool destination_is_open(const struct lockd_session *cs)
 {
     FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
@@ -123,7 +132,8 @@ static void on_bind_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind session_bind = {
     .overtakes = true, .must_arrive = true, .ended = on_bind_ended};
 
-/* `partner` NULL: ends the binding. */
+/* Sends session.bind, which makes `destination` inherit the locks of `cs` that migrate.  A NULL
+ * `destination` ends the binding. */
 static void bind(struct lockd_session *cs, const struct lockd_session *destination)
 {
     struct wire_request request = request_for(OP_SESSION_BIND, /* name= */ NULL);
@@ -143,7 +153,9 @@ static void bind(struct lockd_session *cs, const struct lockd_session *destinati
     call_begin(cs->cell_session.bind, TIMER_NEVER);
 }
 
-/* Opens it if necessary.  NULL: the part isn't to be bound now. */
+/* Returns the session at the requested destination cell to which `cs` should be bound, and
+ * starts opening it if necessary.  NULL if no binding is requested, or that session isn't ready
+ * and healthy. */
 static const struct lockd_session *choose_destination(struct lockd_session *cs)
 {
     const struct group_map *map = group_map_of(cs->engine);
@@ -157,8 +169,9 @@ static const struct lockd_session *choose_destination(struct lockd_session *cs)
     return is_fit ? destination : NULL;
 }
 
-/* Whether all leases in the partner's reach last as long as the program may rely on what `p`
- * holds.  Renews those that don't. */
+/* Returns whether every session that could inherit the locks of `cs` through `destination` has
+ * a lease that lasts as long as the lease already reported to the program.  Starts renewing the
+ * leases that are too short. */
 static bool covers_reported_lease(const struct lockd_session *cs,
                                   const struct lockd_session *destination)
 {
@@ -177,7 +190,9 @@ static bool covers_reported_lease(const struct lockd_session *cs,
         covers = false;
         if (cell_session_is_healthy(other)) {
             struct call *keepalive = other->keepalive;
-            state->lease_capped = true; /* Or a shorter lease would never catch up. */
+            /* Stop extending the program's lease; otherwise a cell that grants shorter leases
+             * would never catch up with it. */
+            state->lease_capped = true;
             if (keepalive->state == CALL_IDLE && keepalive->sent_ms < state->reported_at_ms) {
                 call_enqueue(keepalive, /* front= */ false);
             }
@@ -200,8 +215,9 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
         if (destination == NULL && cs->cell_session.requested_cell != 0 &&
             cs->cell_session.dependents > 0 &&
             s->group_session.reported_until_ms > now_ms + s->requested_lease_ms / 2) {
-            s->group_session.lease_capped =
-                true; /* The partner that is being opened must cover it. */
+            /* Stop extending the program's lease, so that the first lease of the destination
+             * session, which is being opened, can cover it. */
+            s->group_session.lease_capped = true;
         }
         const bool differs =
             destination == NULL

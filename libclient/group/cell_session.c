@@ -1,12 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cell_session.c -- per-cell sessions.
+ * cell_session.c -- per-cell sessions: the ordinary sessions, one for each cell in use, that
+ * make up the program's group session.
+ *
+ * A per-cell session belongs to one engine and has its own lease, queue and cache.  It is
+ * opened when a call or a binding (binding.c) needs it.
+ *
+ * A per-cell session is *essential* while a lock or an ephemeral handle depends on it.  The
+ * group session has the shortest lease among its essential per-cell sessions, and expires with
+ * any of them.  Its other per-cell sessions are then left to expire instead of being closed,
+ * because the program may rely on its locks until the end of the lease that it last read.
+ *
+ * A per-cell session that isn't essential may end without the program noticing.  The calls that
+ * it hasn't executed are retried in a new one.
  */
 #include "libclient/group/internal.h"
 
 #include <stdlib.h>
 
-enum { IDS_MAX = 1024 }; /* After so many, a whole keeps its id. */
+/* After exposing this many different ids to the program, a group session exposes no new ones,
+ * which bounds the memory for their copies. */
+enum { IDS_MAX = 1024 };
 
 struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e)
 {
@@ -30,7 +44,8 @@ struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine
 {
     struct lockd_session *cs = cell_session_at(s, e);
     if (cs != NULL) {
-        return cs->closing == NULL ? cs : NULL; /* Its cell had left the group, and is back. */
+        /* A session is being closed here if its cell left the group and has now rejoined. */
+        return cs->closing == NULL ? cs : NULL;
     }
     const struct lockd_session_options options = {
         .size = sizeof options, .grace_ms = (uint32_t)s->grace_ms, .cache = s->wants_cache};
@@ -47,7 +62,8 @@ bool cell_session_is_healthy(const struct lockd_session *cs)
     return cs->state == LOCKD_SAFE && cs->engine->link.state == LINK_READY;
 }
 
-/* Without a map, the client knows one cell, and its sessions behave as in no group. */
+/* Without a map the client knows only one cell, so the session there is essential, just as
+ * outside a group. */
 bool cell_session_is_essential(const struct lockd_session *cs)
 {
     return cs->cell_session.dependents > 0 || group_map_of(cs->engine) == NULL;
@@ -97,8 +113,9 @@ void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum loc
     struct lockd_session *s = cs->cell_session.parent;
     FOR_EACH_CELL_SESSION(other, s)
     {
-        other->cell_session.requested_cell =
-            0; /* Or the next update would try again at once. */
+        /* Drop the requests for bindings; otherwise the next update would immediately try to
+         * open the refused session again. */
+        other->cell_session.requested_cell = 0;
     }
     struct list refused;
     list_init(&refused);
@@ -126,8 +143,9 @@ void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc)
     }
 }
 
-/* Whether the cell may have granted what the program has given up, and has passed it on.  Only
- * the end of all parts then frees it. */
+/* Returns whether one of the calls is an acquire or open that the program has abandoned, but
+ * that the cell may have granted and a migration may have moved to another cell.  Only ending
+ * all per-cell sessions is sure to release such an orphan. */
 static bool may_have_orphans(const struct lockd_session *cs, const struct list *calls)
 {
     for (struct list *at = calls->next; cs->cell_session.was_bound && at != calls;
@@ -142,7 +160,8 @@ static bool may_have_orphans(const struct lockd_session *cs, const struct list *
     return false;
 }
 
-/* Whether the cell may still commit a delete for the other parts, which can't cancel it. */
+/* Returns whether one of the calls is a cross-cell delete that the cell may still commit on
+ * behalf of the other per-cell sessions, which have no way to cancel it. */
 static bool may_delete_elsewhere(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -154,6 +173,7 @@ static bool may_delete_elsewhere(const struct list *calls)
     return false;
 }
 
+/* Returns whether one of the calls releases a lock or closes a handle. */
 static bool has_release(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -170,8 +190,10 @@ static bool queue_has_release(const struct call_queue *q)
     return has_release(&q->sent) || has_release(&q->paused) || has_release(&q->unsent);
 }
 
-/* A part that the client gives up may live on in its cell for a lease.  No other part can free
- * what it holds there, and if it is bound, a move passes that on to its partner. */
+/* Returns whether a pending release or close could miss its target now that the bound session
+ * `cs` has expired at the client.  The cell may keep that session for another lease period.  No
+ * other per-cell session can release its locks there, and a migration would pass them to the
+ * destination session, which lives on. */
 static bool may_strand_release(const struct lockd_session *cs)
 {
     bool is_freeing =
@@ -183,7 +205,9 @@ static bool may_strand_release(const struct lockd_session *cs)
     return is_freeing && cs->state == LOCKD_EXPIRED && binding_exists(cs);
 }
 
-/* A release or a close may be executed twice, and what it frees may be in another cell. */
+/* Saves the calls of an ended per-cell session that can safely be retried in a new one: reads,
+ * commands that were never sent, and releases and closes.  Executing a release or close twice
+ * is harmless, and its target may have migrated to another cell. */
 static void rescue(struct list *calls, uint64_t now_ms)
 {
     for (struct list *at = calls->next, *next; at != calls; at = next) {
@@ -194,8 +218,9 @@ static void rescue(struct list *calls, uint64_t now_ms)
         if (route_name(c).size == 0 || (!may_repeat && call_maybe_received(c))) {
             continue;
         }
-        /* The next part doesn't know of this attempt, and would report "not executed".  So the
-         * program learns now that the outcome is unknown, and the call goes on. */
+        /* The new per-cell session wouldn't know of the earlier attempt, and could wrongly
+         * report "not executed".  So the program is told now that the outcome is unknown, and
+         * the call continues in the background. */
         if (c->kind->timed_out != NULL && call_abandoned_rc(c, LOCKD_OK) == LOCKD_E_UNKNOWN) {
             c->kind->timed_out(c, now_ms);
         }

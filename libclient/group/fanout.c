@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * errand.c -- see errand.h.
+ * fanout.c -- runs an operation that takes several requests to several cells, step by step;
+ * fanout.h has the contract.
  */
 #include "libclient/group/fanout.h"
 
@@ -38,7 +39,7 @@ void fanout_run(struct fanout *f, uint64_t now_ms)
     }
 }
 
-/* ----------------------------------------------------------------- requests */
+/* --------------------------------------------- sending the requests of a step */
 
 static void on_replied(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
@@ -98,9 +99,10 @@ void fanout_send(struct fanout *f, uint64_t now_ms, struct engine *e,
     }
 }
 
-/* ---------------------------------------------------------------------- map */
+/* ------------------------------------------------ waiting for the group's map */
 
-/* The client reads the map by itself, and mostly over the same connection before this stat. */
+/* The stat request only serves to wait.  map.c reads the map on its own, usually over the same
+ * connection and before the stat, so the map has normally arrived when the stat is answered. */
 bool fanout_has_map(struct fanout *f, uint64_t now_ms, struct engine *e, uint64_t epoch)
 {
     const struct wire_request stat = request_for(OP_NODE_STAT, "/ls/local/" GROUP_FILE);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * errand.h -- work in a group that takes several requests to several cells.
+ * fanout.h -- a fan-out: an operation that takes several requests to several cells of a group.
  *
- * An errand goes in steps.  A step makes any number of requests, and the next one begins when
- * all of them have ended.  The requests have the errand's deadline, and end when the engine
- * closes.  So an errand needs no timer, and is in no list.
+ * A fan-out runs in steps.  A step sends any number of requests, and the next step begins when
+ * all of them have ended.  The requests have the fan-out's deadline, and end when the engine
+ * closes, so a fan-out needs no timer of its own and isn't in any list.
  */
 #ifndef LIBCLIENT_GROUP_FANOUT_H
 #define LIBCLIENT_GROUP_FANOUT_H
@@ -13,44 +13,52 @@
 
 struct fanout;
 
+/* The callbacks that define one kind of fan-out. */
 struct fanout_kind {
-    /* Receives a result or a refusal.  May make further requests of the same step. */
+    /* Receives the result or error of one request.  May send further requests in the same
+     * step. */
     void (*replied)(struct fanout *f, uint64_t now_ms, const struct call *c,
                     const struct wire_reply *reply);
-    /* Begins the next step.  False: the errand has ended, and is freed. */
+    /* Begins the next step.  Returns false if the fan-out has finished and has freed itself. */
     bool (*proceed)(struct fanout *f, uint64_t now_ms);
 };
 
-/* Part of its owner's struct. */
+/* The progress of an operation that sends requests to several cells.  Embedded in that
+ * operation's own struct. */
 struct fanout {
     const struct fanout_kind *kind;
     uint64_t deadline_ms;
-    uint32_t pending; /* Requests that haven't ended. */
-    uint32_t backoff; /* Above 0, requests begin with a pause, which grows with it. */
-    enum lockd_rc rc; /* The first failure; LOCKD_OK: none. */
-    uint32_t failed;  /* The tag of the request that has failed. */
+    uint32_t pending; /* The number of requests that haven't ended. */
+    /* If not 0, new requests are delayed as if they had been retried this many times. */
+    uint32_t backoff;
+    enum lockd_rc rc; /* The first failure, or LOCKD_OK. */
+    uint32_t failed;  /* The tag of the request that caused `rc`. */
     char why[WIRE_DETAIL_MAX];
 };
 
-/* Runs steps until one has made a request.  May free the errand. */
+/* Runs the fan-out's steps until one has sent a request or the fan-out has finished.  May free
+ * the fan-out. */
 void fanout_run(struct fanout *f, uint64_t now_ms);
 
-/* Sends a request to the cell of `e`.  With `routed`, to the cell that has its name.  `tag` is
- * in the call that `replied` receives.  If `e` is NULL, or no reply comes, the errand fails. */
+/* Sends a request to the cell of engine `e` or, if `routed`, to the cell that stores the
+ * request's name.  The `replied` callback finds `tag` in the call's `fanout_tag`.  The fan-out
+ * fails if `e` is NULL or no reply arrives. */
 void fanout_send(struct fanout *f, uint64_t now_ms, struct engine *e,
                  const struct wire_request *request, uint32_t tag, bool routed);
 
-/* Records a failure, unless there is one already. */
+/* Records that the fan-out has failed.  Only the first failure is kept. */
 void fanout_fail(struct fanout *f, enum lockd_rc rc, uint32_t tag, const char *why);
+/* Like fanout_fail(), with the error and message of a cell's reply. */
 void fanout_fail_with_reply(struct fanout *f, uint32_t tag, const struct wire_reply *reply);
 
-/* Whether the client has the map of this epoch, which the cell of `e` has, or a newer one.  If
- * not, the errand fails or has made a request that ends with the map's arrival.  Its tag is
- * FANOUT_TAG_MAP, and `replied` doesn't receive it. */
+/* Returns whether the client has a group map of at least this epoch, which the cell of `e` has
+ * reported.  If not, either fails the fan-out or sends a request that delays the next step
+ * while the map is read.  That request has the tag FANOUT_TAG_MAP, and isn't passed to
+ * `replied`. */
 bool fanout_has_map(struct fanout *f, uint64_t now_ms, struct engine *e, uint64_t epoch);
 #define FANOUT_TAG_MAP UINT32_MAX
 
-/* Copies a text, and cuts it if it is too long. */
+/* Copies a text into a buffer of `size` bytes, truncates it if necessary, and appends a NUL. */
 void copy_terminated(char *ret_text, size_t size, const void *text, size_t text_size);
 
 #endif

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.c -- the group's lifetime, its engines, and the update after any change.
+ * group.c -- the state that a client shares among the cells of a group: its lifetime, one
+ * engine for each cell, and the update that runs after any change.
  *
- * An engine stands for the *name* of a cell.  A restored cell has another id and perhaps other
- * endpoints, but keeps its engine.
+ * An engine is tied to the *name* of a cell.  A cell that was restored from a backup has a new
+ * id and perhaps new endpoints, but keeps its engine.
  *
- * A reply at one engine can move calls to others, and change any whole.  Code that does so only
- * takes a note.  group_update() acts on the notes before control returns to the driver, when no
- * caller has a pointer to a call or a part any more.
+ * A reply at one engine can move calls to other engines and affect any group session.  The code
+ * that handles the reply only sets flags.  group_update() acts on these flags before control
+ * returns to the driver, when no caller still has a pointer to a call or a per-cell session.
  */
 #include "libclient/group/internal.h"
 
@@ -18,7 +19,7 @@ static struct bytes name_of(const struct engine *e)
     return bytes_of(e->cell, strlen(e->cell));
 }
 
-/* ------------------------------------------------------------------ lifetime */
+/* ------------------------------------- creating and freeing the group's state */
 
 bool group_prepare(struct call *c)
 {
@@ -33,7 +34,8 @@ static void wrap_all(const struct list *calls)
     }
 }
 
-/* False: out of memory. */
+/* Creates the group's state when the client discovers that its cell is in a group, and converts
+ * the existing sessions into group sessions.  Returns false if out of memory. */
 static bool begin(struct engine *entry_engine, uint64_t now_ms)
 {
     struct group *g = calloc(1, sizeof *g);
@@ -42,7 +44,8 @@ static bool begin(struct engine *entry_engine, uint64_t now_ms)
         return false;
     }
     g->entry_engine = entry_engine;
-    g->rerouted = entry_engine->newest_revision > 0; /* The home had all names until now. */
+    /* Until now, the entry cell has answered for all names. */
+    g->rerouted = entry_engine->newest_revision > 0;
     g->poll_ms = TIMER_NEVER;
     g->timer.kind = TIMER_GROUP;
     g->round_robin = (uint32_t)random_between(&entry_engine->endpoints, 0, GROUP_CELLS_MAX - 1);
@@ -70,7 +73,9 @@ void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *
         (request_needs_twophase(request) || request_guard_needs_twophase(request))) {
         e->in_group.expects_twophase = true;
         if (e->in_group.group_epoch != 0) {
-            (void)begin(e, now_ms); /* Otherwise the call will lack memory too. */
+            /* A lack of memory is ignored here, because the call that follows will fail for the
+             * same reason. */
+            (void)begin(e, now_ms);
         }
     }
 }
@@ -126,7 +131,7 @@ void group_free(struct engine *entry_engine)
     entry_engine->group = NULL;
 }
 
-/* ------------------------------------------------------------------- engines */
+/* --------------------------------------------------- one engine for each cell */
 
 struct engine *group_find_engine(const struct group *g, const struct group_cell *cell)
 {
@@ -151,7 +156,7 @@ static void copy_endpoints(const struct group_cell *cell,
     ret_text[cell->endpoints.size] = 0;
 }
 
-/* Returns why it has failed; NULL: it hasn't. */
+/* Creates the subengine for a cell of the map.  Returns an error text, or NULL on success. */
 static const char *add_subengine(struct group *g, const struct group_cell *cell)
 {
     static_assert((int)GROUP_NAME_MAX < (int)ENGINE_CELL_MAX, "an engine holds the name");
@@ -203,8 +208,9 @@ static const char superseded_text[] =
     "its cell doesn't have the id that the group's map names; if it was restored, readmit it "
     "with lockctl group add";
 
-/* A removed cell goes on running, and a new one may get its name.  If the cell's map isn't
- * older than the client's, the client's may be the one that is wrong. */
+/* Returns whether the engine is connected to a cell that has been replaced: a removed cell
+ * keeps running, and a new cell with a different id may get its name.  The client trusts the id
+ * in its own map only if that map is newer than the connected cell's. */
 static bool is_superseded(const struct engine *e)
 {
     const struct group_cell *cell = cell_of_engine(e);
@@ -245,7 +251,7 @@ const char *group_trouble(const struct engine *entry_engine)
     return NULL;
 }
 
-/* ------------------------------------------------------------------- replies */
+/* --------------------------------------------------------- processing replies */
 
 const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
@@ -269,7 +275,9 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     return is_superseded(e) ? superseded_text : NULL;
 }
 
-/* Whether the master has answered from its newest state. */
+/* Returns whether the reply comes from the master's newest state and answers a request sent
+ * after `must_confirm` was set.  The reply's revision then makes sequential reads at this cell
+ * safe again. */
 static bool confirms(const struct call *c, const struct wire_reply *reply)
 {
     return reply->has_position && !call_is_replica_read(c) && reply->error != WIRE_MOVED &&
@@ -287,7 +295,9 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
             return true;
         }
         if (call_of_id(e, wire_id) == NULL) {
-            return true; /* Its session has ended for lack of memory. */
+            /* Creating the group's state ran out of memory for the call's session, which ended
+             * the session and the call. */
+            return true;
         }
     }
     group_note_epoch(e, reply->group_epoch);
@@ -300,7 +310,9 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
     const bool is_routed = route_name(c).size > 0;
     if (reply->error == WIRE_BAD_NAME && is_routed && call_is_replica_read(c)) {
         call_detach(c);
-        call_require_master(c); /* A replica that lags may not know the group's name. */
+        /* A lagging replica may not know the group's name yet, so the read is retried at the
+         * master. */
+        call_require_master(c);
         group_enqueue(c, /* front= */ false);
         return true;
     }
@@ -316,7 +328,7 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
                                       : twophase_call_wrap_refused(c, now_ms, reply);
 }
 
-/* -------------------------------------------------------------------- update */
+/* -------------------------------------------------------- the deferred update */
 
 void group_update(struct engine *e, uint64_t now_ms)
 {

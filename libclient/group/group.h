@@ -1,28 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.h -- the client of a group of cells: one engine for each cell, and which of them a name
- * belongs to.
+ * group.h -- the client of a group: several cells that shard one namespace by top-level name.
  *
- *     group.c       the group's lifetime, the siblings, the update after any change
- *     map.c         reading the map, and reading it again
- *     route.c       which engine has a name, and how a call gets there
- *     refusal.c     `moved` and `paused`
- *     lane.c        the order of a session's commands to one top-level name
- *     twophase.c        a transaction with several top-level names
- *     unapplied.c   its writes, until their cells have applied them
- *     parts.c       a session as a set of parts, one for each cell
- *     update.c      the state of such a session, and its end
- *     binding.c     telling a cell which part takes over if a directory moves
- *     holding.c     the cells in which a lock or an opener may be
- *     follow.c      a watch follows its name from cell to cell
- *     errand.c      work that takes several requests to several cells:
- *     listing.c       the list of the root directory
- *     lock_list.c     the list of all locks
- *     copies.c        the copies of the ACLs; copier.c changes those of one cell
+ * The client has one engine (a connection and its queues) for each cell that it uses.  The
+ * *entry engine* is the one that the program created, for the entry cell whose endpoints it
+ * gave.  That engine creates a *subengine* for each further cell.  A call is routed by the
+ * group's map to the cell that stores its name.  A cell refuses a name that it doesn't store
+ * with the error `moved`, and one that is temporarily unavailable, as during a migration, with
+ * `paused`.
  *
- * `group` of an engine is NULL until a cell shows that it is in a group.  From then on the home
- * and its siblings share it.  Unless it says otherwise, a function takes any of these engines.
- * link_update() on one of them updates all.
+ * The program's session is a *group session*. It consists of one ordinary session for each cell
+ * in use, its *per-cell sessions*.
+ *
+ *     Routing
+ *       group.c            the shared state, the subengines, the update after any change
+ *       map.c              reading and refreshing the group's map
+ *       route.c            choosing the engine for a name, and sending a call there
+ *       refusal.c          retrying after the errors `moved` and `paused`
+ *       name_fifo.c        keeping a session's commands to one top-level name in order
+ *       watch_follow.c     moving a watch to the cell to which its name has migrated
+ *     Sessions
+ *       group_session.c    opening and closing a group session
+ *       cell_session.c     opening a per-cell session, and what happens when it ends
+ *       session_update.c   deriving a group session's lease and state from its cells
+ *       binding.c          naming the session that inherits locks in a migration
+ *       location.c         tracking the cells in which a lock or ephemeral handle may be
+ *     Cross-cell transactions
+ *       twophase.c         choosing the coordinator, and interpreting its reply
+ *       unapplied.c        read-your-writes until all participants have applied the writes
+ *     Calls that involve all cells (all_cells.h)
+ *       fanout.c           running requests to several cells in steps
+ *       root_list.c        listing the root directory
+ *       lock_list.c        listing all locks
+ *       acl_copies.c       copying a change of the ACLs to all cells
+ *       acl_copier.c       copying such a change to one cell
+ *
+ * An engine's `group` is NULL until a cell reports that it belongs to a group.  From then on
+ * the entry engine and its subengines share that struct.  A function accepts any of these
+ * engines unless its comment says otherwise.  link_update() on one of them updates all.
  */
 #ifndef LIBCLIENT_GROUP_GROUP_H
 #define LIBCLIENT_GROUP_GROUP_H
@@ -30,51 +45,62 @@
 #include "libclient/engine/call.h"
 #include "lease/api/group_map.h"
 
-/* ------------------------------------------------------------------- the map */
+/* ------------------------------------------------------------ the group's map */
 
-/* The newest map that was read, valid until the next reply is processed.  NULL: the client is
- * in no group, has no map yet, or may only use its given endpoints. */
+/* Returns the newest map of the group that the client has read.  The pointer is valid until the
+ * next reply is processed.  NULL if the client isn't in a group, has no map yet, or may only
+ * use its given endpoints. */
 const struct group_map *group_map_of(const struct engine *e);
 
-/* Whether the first read of the map is under way.  group_reroute() follows when it ends. */
+/* Returns whether the client is still waiting for its first read of the group's map.  When that
+ * read ends, group_reroute() runs for all engines. */
 bool group_awaits_map(const struct engine *e);
 
-/* The cell of `e` has a map of this epoch.  Reads it if it is newer. */
+/* Records that the cell of engine `e` has reported a map with this epoch.  Schedules a read of
+ * that map if it is newer than the client's. */
 void group_note_epoch(struct engine *e, uint64_t epoch);
 
-/* The map may be outdated.  Reads it again soon, from any cell. */
+/* Schedules a new read of the group's map, from any cell.  Call it when the client's map may be
+ * outdated. */
 void group_refresh_map(struct engine *e);
 
-/* ------------------------------------------------------------------- routing */
+/* ----------------------------------------------------- routing names to cells */
 
-/* The first component after "/ls/<cell>/"; empty for the root, and for a malformed name. */
+/* Returns the top-level name of a path: its first component after "/ls/<cell>/".  The result is
+ * empty for the root directory and for a malformed path. */
 struct bytes group_top_of(struct wire_text name);
 
-/* Makes the sibling if there is none yet.  NULL: out of memory, too many siblings, or malformed
- * endpoints; the home's trouble says which. */
+/* Returns the engine for a cell of the map, and creates it on first use.  NULL if memory is
+ * short, the client has too many subengines, or the cell's endpoints are malformed; the entry
+ * engine's `trouble` then has the reason. */
 struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *cell);
 
-/* The engine to ask about a name.  Without a map, also in no group, it is the home.  NULL: as
- * for group_engine_of_cell(). */
+/* Returns the engine to which requests about a name are sent.  Without a map, and outside a
+ * group, that is the entry engine.  NULL if group_engine_of_cell() can't create the engine. */
 struct engine *group_engine_of_name(struct engine *e, struct wire_text name);
 
-/* The cell of `e` has answered `moved` for the name.  Only `cell`, `group_epoch` and `ticket`
- * of the reply count.  group_engine_of_name() then returns that cell, if the map has it.  Sends
- * group.take before all other requests.  False: the client may not leave its endpoints. */
+/* Follows a redirect: the cell of engine `e` has answered `moved` for the name.  Afterwards
+ * group_engine_of_name() returns the engine of the cell named in the reply, if the map has that
+ * cell.  If the reply has a migration's ticket, sends group.take to that cell before all other
+ * requests.  Reads only `cell`, `group_epoch` and `ticket` of the reply.  Returns false if the
+ * client may only use its given endpoints. */
 bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
                   const struct wire_reply *reply);
 
-/* The pause after so many `moved` or `paused` in a row, from 1 on. */
+/* Returns the backoff, with jitter, before a request is retried that cells have refused with
+ * `moved` or `paused` this many times in a row (at least 1). */
 uint64_t group_pause_ms(struct engine *e, uint32_t refusals);
 
-/* Routes anew what waits at this engine.  Runs for all engines when a map has been read, and
- * repeatedly for one whose cell can't be reached. */
+/* Routes the calls and watches that are waiting at this engine again.  Runs for all engines
+ * after a new map has been read, and periodically for an engine whose cell is unreachable. */
 void group_reroute(struct engine *e, uint64_t now_ms);
 
-/* call_begin() sends a call that names a node to the engine of that name, and the call follows
- * `moved` before its kind sees a reply.  So `engine` and `session` of a call may change.
+/* In a group, call_begin() sends a call that names a node to the engine for that name, and the
+ * call follows `moved` redirects before its callbacks see a reply.  A call's `engine` and
+ * `session` may therefore change while it runs.
  *
- * A call for a certain cell is made on that cell's engine, with `fixed` set before
- * call_begin().  It is repeated after `paused`, but its kind receives `moved`. */
+ * To address one particular cell, create the call on that cell's engine and set `fixed_cell`
+ * before call_begin().  Such a call is still retried after `paused`, but its callbacks receive
+ * `moved` as an error. */
 
 #endif

@@ -1,16 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * parts.c -- the program's session as a set of parts, one for each cell that it uses.
+ * group_session.c -- the group session: the program's session in a group of cells.
  *
- * The program's struct is the *whole*.  It has the locks and handles, their one counter, and
- * the state that the program sees.  A part is an ordinary session of one engine, with a lease,
- * a queue and a cache.  It is opened when a call or a binding needs it.
+ * The group session has the locks and handles, the one counter that numbers them, and the state
+ * that the program sees.  It sends nothing itself.  For each cell that it uses it has a
+ * per-cell session (cell_session.c), and session_update.c derives its lease from theirs.
  *
- * A part *matters* while a holding depends on it.  The whole has the worst lease of these
- * parts, and expires with any of them.  Its other parts then expire too, rather than being
- * closed: the program may rely on its locks until the time that it has last read.
- *
- * A part that doesn't matter may end unnoticed.  Calls that it hasn't executed go to a new one.
+ * A session that was opened before the client discovered the group is converted in place, so
+ * the program's pointer stays valid.
  */
 #include "libclient/group/internal.h"
 
@@ -23,6 +20,7 @@ void group_session_set_dirty(struct lockd_session *s)
     }
 }
 
+/* Marks a session as a group session and adds it to the group's list. */
 static void register_group_session(struct lockd_session *s)
 {
     struct group *g = s->engine->group;
@@ -32,7 +30,8 @@ static void register_group_session(struct lockd_session *s)
     group_session_set_dirty(s);
 }
 
-/* The calls of a whole are never sent.  They hold the answer and the deadline. */
+/* Ends the opening or closing of a group session at its deadline, with the result and the error
+ * text of its per-cell sessions. */
 static void on_local_call_deadline(struct call *c, uint64_t now_ms)
 {
     const struct lockd_session *s = c->session;
@@ -42,7 +41,8 @@ static void on_local_call_deadline(struct call *c, uint64_t now_ms)
         const struct call *own = c == s->opening ? cs->opening : cs->closing;
         const char *why = cs->engine->trouble;
         rc = own != NULL ? call_abandoned_rc(own, rc) : rc;
-        /* If the home is a follower's local socket, the others' trouble only follows from that. */
+        /* If the entry cell is reached through a follower's local socket, errors of the other
+         * cells are only a consequence, so the first error text is kept. */
         const bool keeps = c->answer != NULL && c->answer->detail[0] != 0 &&
                            endpoints_is_local(&s->engine->endpoints);
         if (c->answer != NULL && why[0] != 0 && !keeps) {
@@ -57,7 +57,9 @@ static const struct call_kind group_session_opening = {
 static const struct call_kind group_session_closing = {
     .upkeep = true, .timed_out = on_local_call_deadline, .ended = session_close_ended};
 
-/* NULL: out of memory. */
+/* Creates the call that represents the opening or closing of a group session.  The call is
+ * never sent; it only holds the program's answer and deadline.  Returns NULL if out of
+ * memory. */
 static struct call *new_local_call(struct lockd_session *s, const struct call_kind *kind,
                                    uint64_t deadline_ms, struct answer *answer)
 {
@@ -114,8 +116,9 @@ size_t group_sessions_count(const struct engine *entry_engine)
     return entry_engine->group->group_sessions_count;
 }
 
-/* ------------------------------------------------- a session becomes a whole */
+/* ------------------------ converting an ordinary session into a group session */
 
+/* Makes a call belong to the per-cell session `cs`.  Accepts NULL for the call. */
 static void hand_over_call(struct call *c, struct lockd_session *cs)
 {
     if (c != NULL) {
@@ -147,7 +150,8 @@ static void hand_over_lease(struct lockd_session *s, struct lockd_session *cs)
     cs->next_keepalive_ms = s->next_keepalive_ms;
 }
 
-/* Gives all that concerns the cell to `p`, which takes the session's place in its engine. */
+/* Moves the lease, request numbers, cache and calls of session `s` to the new per-cell session
+ * `cs`, which replaces `s` in the engine's lists. */
 static void hand_over(struct lockd_session *s, struct lockd_session *cs)
 {
     hand_over_lease(s, cs);
@@ -180,7 +184,8 @@ static void hand_over(struct lockd_session *s, struct lockd_session *cs)
     call_queue_wake(cs->engine, &cs->queue);
 }
 
-/* The whole takes the answer and the deadline of a part's call.  False: out of memory. */
+/* Moves the program's answer and deadline from a per-cell session's open or close call, if
+ * there is one, to a new call of the group session.  Returns false if out of memory. */
 static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
                         struct call *from, struct call **ret_own)
 {
@@ -197,6 +202,8 @@ static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
     return true;
 }
 
+/* Adds calls that began before the group was discovered to their per-name FIFOs, except for
+ * waiting acquires that were already sent.  Returns false if out of memory. */
 static bool join_fifos(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -235,7 +242,7 @@ void group_session_convert(struct lockd_session *s, uint64_t now_ms)
     }
 }
 
-/* ------------------------------------------------------------------- closing */
+/* ---------------------------------------------------- closing a group session */
 
 bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct answer *answer)
 {
@@ -244,7 +251,7 @@ bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct a
     return s->closing != NULL;
 }
 
-/* -------------------------------------------------------------------- caches */
+/* -------------------------------------------------------- the per-cell caches */
 
 struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name)
 {

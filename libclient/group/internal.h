@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * internal.h -- what the files of the group's client share; see group.h.
+ * internal.h -- the types and functions that the files of this folder share.  group.h has the
+ * overview and a map of the files.
  */
 #ifndef LIBCLIENT_GROUP_INTERNAL_H
 #define LIBCLIENT_GROUP_INTERNAL_H
@@ -9,69 +10,87 @@
 #include "paxos/base/hash_table.h"
 
 enum {
-    GROUP_HINTS = 4096, /* A hint displaces the one with the same remainder of its hash. */
+    /* Size of the direct-mapped table of routing hints.  A new hint replaces the one in its
+     * slot. */
+    GROUP_HINTS = 4096,
 };
 
 static_assert(ENGINE_SUBENGINES_MAX < 64, "a set of cells has a bit for each engine");
 
-/* A cell has said where a top-level name is. */
+/* A routing hint: the cell that stores a top-level name, as learned from a `moved` redirect or
+ * from a lock's location.  A hint takes precedence over the map. */
 struct hint {
     uint64_t name_hash;
-    uint64_t cell;  /* 0: the entry is free. */
-    uint64_t epoch; /* Of the client's map when it got the hint. */
+    uint64_t cell;  /* The cell's id; 0 if this table slot is free. */
+    uint64_t epoch; /* The epoch of the client's map when the hint was recorded. */
 };
 
-/* The map, and the text at which it points. */
+/* A parsed map of the group, together with the text that its strings point into. */
 struct map_copy {
     struct group_map map;
     uint8_t text[];
 };
 
-/* The program may read an id that it has got for as long as the whole exists, on any thread. */
+/* A session id that has been exposed to the program.  The copy lives as long as the group
+ * session, because any thread of the program may still read it. */
 struct id_copy {
     struct id_copy *next;
     char text[WIRE_SESSION_ID + 1];
 };
 
-/* See unapplied.c. */
+/* The client's cross-cell writes that are committed, but that their cells may not have applied
+ * yet; see unapplied.c. */
 struct unapplied {
     struct hash_table records;
-    struct list idle;      /* The oldest first. */
-    bool is_incomplete;    /* A write has no record, so every read needs the master. */
+    struct list idle; /* The records without a pending barrier read, oldest first. */
+    /* A write couldn't be recorded, so from now on all sequential reads go to the master. */
+    bool is_incomplete;
 };
 
+/* The state that a client's entry engine and subengines share. */
 struct group {
     struct engine *entry_engine;
+    /* group_update() is running; guards against reentry. */
     bool updating;
-    bool changed; /* The update must look at all engines once more. */
+    bool changed; /* group_update() must make another pass over all engines. */
 
-    struct map_copy *copy; /* NULL: no map has been read. */
-    struct call *read;     /* Of the map; NULL: none is under way. */
-    bool first_read_done;  /* The first read has ended. */
-    bool refresh_due;      /* Another read is due. */
-    struct engine *source; /* Has shown a newer map; NULL: any cell will do. */
-    uint64_t newest_epoch; /* That any cell has shown. */
-    uint64_t next_read_ms; /* No read begins before this time. */
-    uint32_t fruitless_reads; /* In a row. */
-    uint32_t round_robin;     /* Spreads choices over the cells. */
-    uint64_t poll_ms;      /* When to look for cells that can't be reached; TIMER_NEVER. */
-    struct timer timer;    /* Among the home's. */
+    struct map_copy *copy; /* The newest map; NULL until one has been read. */
+    struct call *read;     /* The pending read of the map, or NULL. */
+    bool first_read_done;  /* The first read of the map has succeeded or failed. */
+    bool refresh_due;      /* The map may be outdated and must be read again. */
+    /* The engine whose cell has reported a newer map, and is read next; NULL if any cell will
+     * do. */
+    struct engine *source;
+    uint64_t newest_epoch;    /* The highest map epoch that any cell has reported. */
+    uint64_t next_read_ms;    /* The earliest time for the next read of the map. */
+    uint32_t fruitless_reads; /* Consecutive reads that returned no newer map. */
+    uint32_t round_robin;     /* Rotates the choice of a cell where any cell will do. */
+    uint64_t poll_ms;         /* When to check next for unreachable cells, or TIMER_NEVER. */
+    struct timer timer;       /* Calls group_tick(); one of the entry engine's timers. */
 
     struct hint hints[GROUP_HINTS];
-    struct engine *unreachable; /* While the calls of an unreachable cell are routed anew. */
-    bool rerouted;          /* A name may have changed its engine. */
+    /* While the calls of an unreachable cell are being routed again: that cell's engine.
+     * Otherwise NULL. */
+    struct engine *unreachable;
+    /* Some name may have been served by a different cell before, so a new subengine starts with
+     * `must_confirm` set. */
+    bool rerouted;
 
-    struct list group_sessions; /* Of struct lockd_session. */
+    struct list group_sessions; /* All group sessions (struct lockd_session). */
     size_t group_sessions_count;
-    struct list dirty;   /* Wholes that need an update. */
-    struct list ended;   /* Parts that are to be freed. */
+    struct list dirty; /* The group sessions that await an update. */
+    struct list ended; /* Ended per-cell sessions, which group_update() frees. */
+    /* The FIFOs that order commands, by group session and top-level name. */
     struct hash_table name_fifos;
 
     struct unapplied unapplied;
-    struct wire_partner txn_sessions[GROUP_CELLS_MAX]; /* Of the call that is being sent. */
+    /* Scratch space for the list of per-cell sessions in the cross-cell transaction that is
+     * being sent. */
+    struct wire_partner txn_sessions[GROUP_CELLS_MAX];
 };
 
-/* The home is the first. */
+/* Returns the client's engine with this index: 0 is the entry engine, and the subengines
+ * follow. */
 static inline struct engine *group_engine_at(const struct group *g, uint32_t index)
 {
     return index == 0 ? g->entry_engine : g->entry_engine->subengines[index - 1];
@@ -82,7 +101,7 @@ static inline uint32_t group_engines_count(const struct group *g)
     return 1 + g->entry_engine->subengines_count;
 }
 
-/* The set that has only the engine's cell. */
+/* Returns the bit that represents the engine's cell in a mask of cells. */
 static inline uint64_t cell_bit(const struct engine *e)
 {
     return UINT64_C(1) << e->in_group.index;
@@ -92,7 +111,8 @@ static inline uint64_t cell_bit(const struct engine *e)
     for (struct lockd_session * (cs) = cell_session_after((s), NULL); (cs) != NULL;            \
          (cs) = cell_session_after((s), (cs)))
 
-/* The first part of a whole if `p` is NULL.  NULL: there is no further one. */
+/* Iterates over the per-cell sessions of the group session `s`: returns the one after `cs`, or
+ * the first if `cs` is NULL.  Returns NULL at the end. */
 static inline struct lockd_session *cell_session_after(const struct lockd_session *s,
                                                        const struct lockd_session *cs)
 {
@@ -103,132 +123,202 @@ static inline struct lockd_session *cell_session_after(const struct lockd_sessio
                : LIST_ELEMENT(next, struct lockd_session, cell_session.at);
 }
 
-/* group.c */
-/* NULL: the client hasn't used this cell yet. */
+/* ------------------------------------------------------------------- group.c */
+
+/* Returns the engine for a cell of the map, or NULL if the client hasn't used that cell yet. */
 struct engine *group_find_engine(const struct group *g, const struct group_cell *cell);
-/* NULL: the map doesn't have the engine's cell. */
+/* Returns the map's entry for the engine's cell; NULL if there is no map, or the cell isn't in
+ * it. */
 const struct group_cell *cell_of_engine(const struct engine *e);
-/* Whether the engine is needed, and has no replica to send to. */
+/* Returns whether the engine has calls, sessions or watches, but no connection to a replica
+ * that could serve them. */
 bool engine_is_searching(const struct engine *e);
-/* Tells the engine what a new map has for its cell. */
+/* Applies a new map to one engine: passes on the cell's new endpoints, and disconnects if the
+ * map names a different cell id than the connected replica has. */
 void engine_adopt_map(struct engine *e, uint64_t now_ms);
 
-/* map.c */
-/* Begins a read that is due. */
+/* --------------------------------------------------------------------- map.c */
+
+/* Starts a read of the group's map if one is due. */
 void map_update(struct group *g, uint64_t now_ms);
+/* Sets the group's timer for the next read of the map or the next check for unreachable
+ * cells. */
 void map_set_timer(struct group *g, uint64_t now_ms);
-/* Whether the engine has been searching for longer than a fail-over usually takes. */
+/* Returns whether the engine has been looking for a usable replica for longer than a fail-over
+ * usually takes. */
 bool engine_is_unreachable(const struct engine *e, uint64_t now_ms);
 
-/* route.c */
-/* What follows "/ls/<cell>/"; empty for the root, and for a malformed name. */
+/* ------------------------------------------------------------------- route.c */
+
+/* Returns the rest of a path after "/ls/<cell>/".  The result is empty for the root directory
+ * and for a malformed path. */
 struct bytes route_path_of(struct wire_text name);
-/* The name by which the call is routed; empty: it isn't routed. */
+/* Returns the name that determines which cell the call is sent to.  The result is empty for a
+ * call that stays with its engine. */
 struct wire_text route_name(const struct call *c);
-/* The client must have a map. */
+/* Returns the cell to ask about a name: the cell of its routing hint, or else its default cell
+ * in the map.  The client must have a map. */
 const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name);
+/* Records that the cell with this id stores the top-level name of `name`. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell);
-/* Any name may have changed its engine. */
+/* Call when any name may now be routed to a different cell.  Each cell's sequential reads then
+ * go to its master until that master has answered once. */
 void route_changed(struct group *g);
-/* Takes the call from a part that has ended, if possible.  It comes again in a new one. */
+/* Moves a call from a per-cell session that has ended to the group session, which retries it in
+ * a new per-cell session.  Does nothing if the call is being cancelled or memory is short. */
 void route_rescue(struct call *c, uint64_t now_ms);
-/* Pauses the call until the map is there, or until its lane lets it go on. */
+/* Pauses the call without a timer, until the map has been read or the FIFO of its top-level
+ * name wakes it. */
 void route_block(struct call *c);
 
-/* refusal.c */
+/* ----------------------------------------------------------------- refusal.c */
+
+/* Handles the error `moved`: sends the call to the cell that the reply names. */
 void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+/* Handles the error `paused`: retries the call after a backoff. */
 void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
-/* twophase.c */
-/* Like wire_txn_next_name(), but yields only the first name below each top-level name. */
+/* ---------------------------------------------------------------- twophase.c */
+
+/* Iterates over the names of a transaction like wire_txn_next_name(), but yields only the first
+ * name under each top-level name. */
 bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name);
-/* Whether it is a plain write that would span as a transaction, because of its lock. */
+/* Returns whether the request is a single write whose guard lock is under a different top-level
+ * name than its node, so that it needs a cross-cell transaction. */
 bool request_guard_needs_twophase(const struct wire_request *r);
-/* Makes such a write a transaction, if no cell may have received it.  It must have no lane. */
+/* Turns a write whose guard lock may be in another cell into a transaction with one operation,
+ * unless a cell may already have received the write.  The call must not be attached to a
+ * per-name FIFO. */
 void twophase_call_wrap(struct call *c);
-/* The same for one that was sent before the client knew of the group, and is refused now. True:
- * it has dealt with the call. */
+/* Handles the refusal of a guarded write that was sent before the client knew of the group:
+ * sends the write again as a cross-cell transaction.  Returns true if the reply is consumed. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
-/* These take a call whose request spans.  The first returns the name that is best as `home`. */
+/* Chooses the coordinator of a cross-cell transaction.  Returns the transaction's name that is
+ * stored in the cell with the lowest id; the request carries that name as `home`. */
 struct wire_text twophase_call_coordinating_name(const struct call *c);
-/* For a client without a map: makes the next top-level name `home`.  False: there is none. */
+/* For a client without a map, whose cell has refused to coordinate a transaction: sets the
+ * request's `home` to the transaction's next top-level name.  Returns false if none is left. */
 bool twophase_call_try_next_coordinator(struct call *c);
-/* The caller must send the call at once. */
+/* Adds the client's sessions at the other cells to a cross-cell transaction that needs them.
+ * The list is in shared scratch space, so the caller must send the call immediately. */
 void twophase_call_add_sessions(struct call *c);
-/* True: it has dealt with the call. */
+/* Handles two special refusals of a cross-cell transaction: one that leaves the outcome
+ * unknown, and one from a cell that is too old.  Returns true if it has ended the call. */
 bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
-/* unapplied.c */
-/* The home has committed these operations of the call, whose request spans. */
+/* --------------------------------------------------------------- unapplied.c */
+
+/* Records the names in a cross-cell transaction that the coordinator has committed, because the
+ * other cells may not have applied these operations yet. */
 void unapplied_note(const struct call *c, uint64_t now_ms,
                     const struct wire_request *operations, uint32_t count);
-/* Whether a replica might answer this sequential read without the client's own writes. */
+/* Returns whether a replica might answer this sequential read without the client's own
+ * cross-cell writes.  If so, also starts the barrier reads that end that risk. */
 bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
-/* Whether the command might overtake its session's writes.  If so, it has left its queue. */
+/* Returns whether the command must wait because it could overtake a cross-cell write of its own
+ * session.  If so, the function has paused the call. */
 bool unapplied_delays(struct call *c, uint64_t now_ms);
-/* The whole is being destroyed. */
+/* Removes all references to a group session that is being freed from the records of unapplied
+ * writes. */
 void unapplied_disown(struct group *g, const struct lockd_session *session);
 void unapplied_free(struct group *g);
 
-/* lane.c */
-/* Gives a new command of a whole its lanes.  False: out of memory. */
+/* --------------------------------------------------------------- name_fifo.c */
+
+/* Finds or creates the FIFO for each top-level name that a session's new command touches.  The
+ * call enters them later, in name_fifo_join().  Returns false if out of memory. */
 bool name_fifo_attach(struct call *c);
-/* Whether the call is in exactly one lane. */
+/* Returns whether the call is queued in a per-name FIFO and touches only that one top-level
+ * name. */
 bool name_fifo_is_single(const struct call *c);
-/* Whether it is, and another call is behind it. */
+/* Returns whether the call touches a single top-level name, and a later command is queued
+ * behind it in that name's FIFO. */
 bool name_fifo_has_later(const struct call *c);
-/* Lets the first call of this lane try again, if there is one. */
+/* Wakes the first command in the session's FIFO for this top-level name, if that command is
+ * blocked. */
 void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top_hash);
-/* The engine that is known to have the lane's name; NULL: none. */
+/* Returns the engine whose cell has just executed an earlier command of the call's FIFO, and so
+ * is known to store the name.  NULL if there is none. */
 struct engine *name_fifo_engine(const struct call *c);
-/* Whether it is the call's turn.  If so, the caller must send it. */
+/* Returns whether the session's earlier commands to the same top-level names allow this call to
+ * be sent now.  If so, the caller must send it. */
 bool name_fifo_admits(struct call *c);
+/* Records whether the reply proves that the call's cell stores the top-level name, which allows
+ * later commands to be pipelined. */
 void name_fifo_answered(struct call *c, const struct wire_reply *reply);
-/* Acknowledges the paused call, and others of its lane, as soon as that keeps their order. */
+/* After the error `paused`, acknowledges the request numbers of the call and of the other
+ * commands in its FIFOs, so that they are retried under new numbers.  Does nothing while that
+ * could reorder them. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms);
 
-/* parts.c */
-/* Makes a whole of a session, with its state at the cell as the only part.  If memory runs out,
- * the session expires. */
+/* ----------------------------------------------------------- group_session.c */
+
+/* Converts an ordinary session into a group session, when the client discovers the group.  The
+ * session's state at its cell becomes the first per-cell session.  If memory runs out, the
+ * session expires. */
 void group_session_convert(struct lockd_session *s, uint64_t now_ms);
 
-/* cell_session.c */
+/* ------------------------------------------------------------ cell_session.c */
+
 /* Adds a per-cell session to the group session `s`. */
 void cell_session_attach(struct lockd_session *s, struct lockd_session *cs);
-/* NULL: the whole has no part at this engine. */
+/* Returns the per-cell session of the group session `s` at this engine, or NULL if there is
+ * none. */
 struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e);
-/* Opens the part if there is none.  NULL: out of memory, or the part is being closed. */
+/* Returns the per-cell session of `s` at this engine, and starts opening one if there is none.
+ * NULL if out of memory, or if the existing one is being closed. */
 struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine *e);
-/* The part has or requests a holding.  Gives the whole its id, unless the part whose id it has
- * holds something too. */
+/* Call when this per-cell session holds or requests a lock or ephemeral handle.  The group
+ * session then reports this session's id to the program, unless the session whose id it reports
+ * now also holds one. */
 void cell_session_expose_id(struct lockd_session *cs);
-/* Whether its lease is renewed in time, and its master is connected. */
+/* Returns whether the per-cell session's lease is being renewed in time and its engine is
+ * connected to the master. */
 bool cell_session_is_healthy(const struct lockd_session *cs);
-/* Whether the whole can't go on without the part. */
+/* Returns whether the group session must expire if this per-cell session does, as when a lock
+ * depends on it. */
 bool cell_session_is_essential(const struct lockd_session *cs);
 
-/* binding.c */
-/* The part's cell requests a binding to `cell`, or with 0 none, in its reply to `c`. */
+/* ----------------------------------------------------------------- binding.c */
+
+/* Records that the reply to call `c` asks its per-cell session to bind to a session at `cell`,
+ * a migration's destination.  A `cell` of 0 means that no binding is needed. */
 void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell);
-/* Begins and ends bindings.  True: one exists or is requested, so the parts must be watched. */
+/* Sends session.bind for each per-cell session whose binding differs from what its cell has
+ * requested.  Returns true while any binding exists or is requested, in which case the caller
+ * must poll. */
 bool bindings_update(struct lockd_session *s, uint64_t now_ms);
+/* Marks the bindings whose destination is this ended per-cell session as dangling. */
 void bindings_on_session_end(struct lockd_session *cs);
-/* The set of cells to which a directory may take what the part holds, including its own. */
+/* Returns the mask of all cells to which migrations can carry this session's locks, by
+ * following the bindings transitively.  The mask includes the session's own cell. */
 uint64_t binding_reachable_cells(const struct lockd_session *cs);
-/* Whether that may lead to a part that has ended. */
+/* Returns whether the chain of bindings from this session may lead to a session that has ended,
+ * where a migrated lock would be lost. */
 bool binding_dangles(const struct lockd_session *cs);
+/* Returns whether the per-cell session is bound to a session at another cell, or has sent a
+ * request to be. */
 bool binding_exists(const struct lockd_session *cs);
 
-/* holding.c */
-/* The call is about to be sent.  False: not now, because what it requests might be lost. */
+/* ---------------------------------------------------------------- location.c */
+
+/* Call just before a call is sent.  If it requests a lock or ephemeral handle, starts tracking
+ * the cells that may get it.  Returns false if the call must wait, because a migration could
+ * pass the grant to a session that has ended. */
 bool location_on_request(struct call *c);
-/* The cell hasn't executed the call, and won't. */
+/* Stops tracking the lock or handle that a call requested, when the cell hasn't executed the
+ * call and never will. */
 void location_on_refused(struct call *c);
-/* All that the session holds or has requested is at the home. */
+/* For a session that has just become a group session: records that all locks and ephemeral
+ * handles that it holds or has requested are in the entry cell. */
 void locations_init(struct lockd_session *s);
-/* What may be in the part's cell may now also be in those of its reach. */
+/* Marks this per-cell session's locks and ephemeral handles as possibly present in every cell
+ * to which they can migrate. */
 void locations_widen(struct lockd_session *cs);
+/* Starts a read for each lock or handle of the session that may be in several cells, to find
+ * out which cell has it. */
 void locations_look_up(struct lockd_session *s, uint64_t now_ms);
+/* Cancels the reads that locations_look_up() has started. */
 void locations_stop_lookups(struct lockd_session *s);
 
 #endif

@@ -1,28 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * holding.c -- the cells in which a lock or an opener may be.
+ * location.c -- tracks the cells in which a lock, or an open handle of an ephemeral node, may
+ * be.
  *
- * A holding depends on the leases of the parts at all these cells.  Its set begins as the cell
- * that got the request, and grows with each binding that can carry it further.  That includes
- * the time before the reply, which may come long after the grant.
+ * A migration can move a lock or handle to another cell without notice, so the client keeps a
+ * mask of the possible cells, and depends on its session's lease at each of them.  The mask
+ * starts as the cell that received the request, and grows with each binding (binding.c) along
+ * which the lock could migrate.  Tracking starts before the reply, which may arrive long after
+ * the grant.
  *
- * Only a read shrinks the set: a cell that has the name has the holding too, and only bindings
- * from there on can carry it away.  That holds if no binding began or ended during the read,
- * and if no part of the set may have expired.  If one may, the read must show the holding
- * itself.  So a lock survives when the cell that it has left is shut down.
+ * Only a read, the *lookup*, shrinks the mask: the cell that stores the name also has the lock,
+ * and only bindings from that cell onward can move it away.  That conclusion is valid if no
+ * binding began or ended during the read, and no session in the mask may have expired.  If one
+ * may have, the reply must list the lock's holder explicitly.  A lock thus survives when the
+ * cell that it has left is shut down.
  */
 #include "libclient/group/internal.h"
 
 enum {
+    /* The number of a lock's holders and waiters that one lookup requests. */
     CLAIMS_PAGE = 100,
 };
 
+/* Returns whether the lock or handle may be in more than one cell. */
 static bool is_ambiguous(const struct location *loc)
 {
     return (loc->cells & (loc->cells - 1)) != 0;
 }
 
-/* A request at a single cell ends with its part, as unknown.  Nothing depends on it. */
+/* Adds a location to the sessions' counters (`delta` 1) or subtracts it (`delta` -1).  A
+ * request that isn't granted yet and can only be in one cell makes no session essential: if
+ * that cell's session ends, the request just ends with an unknown outcome. */
 static void add_to_counters(struct lockd_session *s, const struct location *loc, size_t delta)
 {
     s->group_session.ambiguous_locations += is_ambiguous(loc) ? delta : 0;
@@ -61,9 +69,10 @@ void location_clear(struct lockd_session *s, struct location *loc)
     }
 }
 
-/* ------------------------------------------------------------------ requests */
+/* ----------------------------------------- tracking acquire and open requests */
 
-/* NULL: the call requests no holding, or the program has given it up. */
+/* Returns the location of the lock or handle that the call requests.  NULL if the call isn't an
+ * acquire or open, or the program has abandoned it. */
 static struct location *location_of(const struct call *c)
 {
     if (c->request.method == OP_LOCK_ACQUIRE && c->lock != NULL) {
@@ -116,9 +125,9 @@ void location_hint_route(struct lockd_session *s, const struct location *loc, co
     }
 }
 
-/* ------------------------------------------------------------------- walking */
+/* -------------------------------- visiting all locks and handles of a session */
 
-/* A lock or a handle. */
+/* A common view of a lock or a handle.  Exactly one of `lock` and `handle` is set. */
 struct resource {
     struct lockd_session *session;
     struct lockd_lock *lock;
@@ -139,6 +148,7 @@ static struct resource handle_as_resource(struct lockd_handle *loc)
         .session = loc->session, .handle = loc, .location = &loc->location, .call = loc->call};
 }
 
+/* Returns the lock or handle whose cell a lookup call is searching for. */
 static struct resource resource_of(const struct call *lookup)
 {
     return lookup->request.method == OP_LOCK_LIST ? lock_as_resource(lookup->lock)
@@ -147,6 +157,7 @@ static struct resource resource_of(const struct call *lookup)
 
 typedef void visitor(const struct resource *res, const void *context);
 
+/* Calls `visit` for each lock and each handle of a group session. */
 static void walk(struct lockd_session *s, visitor *visit, const void *context)
 {
     for (struct list *at = s->locks.next; at != &s->locks; at = at->next) {
@@ -205,8 +216,10 @@ void locations_stop_lookups(struct lockd_session *s)
     }
 }
 
-/* ------------------------------------------------------------------ locating */
+/* ------------------------------ looking up the cell that has a lock or handle */
 
+/* Returns whether the session's lease is certainly valid at every cell that may have the lock
+ * or handle. */
 static bool all_leases_valid(const struct resource *res, uint64_t now_ms)
 {
     FOR_EACH_CELL_SESSION(cs, res->session)
@@ -219,12 +232,12 @@ static bool all_leases_valid(const struct resource *res, uint64_t now_ms)
     return true;
 }
 
-/* Whether the reply shows the holding, as one of this part. */
+/* Returns whether a reply to lock.list shows that the per-cell session `cs` holds this lock. */
 static bool shows_lock(const struct resource *res, const struct lockd_session *cs,
                        const struct wire_reply *reply)
 {
     if (res->lock == NULL) {
-        return false; /* No read names the openers of a node. */
+        return false; /* No read lists the sessions that have a node open. */
     }
     for (uint32_t i = 0; reply->locks_count > 0 && i < reply->locks[0].claims_count; i++) {
         const struct wire_claim *claim = &reply->locks[0].claims[i];
@@ -236,6 +249,7 @@ static bool shows_lock(const struct resource *res, const struct lockd_session *c
     return false;
 }
 
+/* Returns whether the next page of a reply to lock.list may contain further holders. */
 static bool has_more_holders(const struct wire_reply *reply)
 {
     const struct wire_lock *lock = reply->locks_count > 0 ? &reply->locks[0] : NULL;
@@ -243,7 +257,9 @@ static bool has_more_holders(const struct wire_reply *reply)
            lock->claims[lock->claims_count - 1].held;
 }
 
-/* The cell of `c` has the name.  False: the next page of claims must show more. */
+/* Shrinks the mask of cells that may have a lock or handle, after the lookup `c` has shown that
+ * its cell stores the name.  Returns false if the next page of the lock's holders is needed to
+ * decide. */
 static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const struct resource res = resource_of(c);
@@ -251,7 +267,9 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
     struct lockd_session *cs = cell_session_at(res.session, c->engine);
     const bool is_possible = cs != NULL && (loc->cells & cell_bit(c->engine)) != 0;
     if (!loc->granted) {
-        /* If the name has left, the reply to the request shows whether it has taken a grant. */
+        /* The request is still unanswered.  Shrink the mask only if the name is still in the
+         * cell that got the request; otherwise only the request's reply shows whether a grant
+         * has migrated with the name. */
         if (is_possible && res.call->engine == c->engine && all_leases_valid(&res, now_ms)) {
             set_location(res.session, loc, loc->cells & binding_reachable_cells(cs),
                          /* granted= */ false);
@@ -261,8 +279,10 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
                      /* granted= */ true);
         cell_session_expose_id(cs);
     } else if (all_leases_valid(&res, now_ms)) {
+        /* The name is in a cell to which the lock or handle can't have migrated, so its node
+         * was deleted. */
         set_location(res.session, loc, /* cells= */ 0,
-                     /* granted= */ false); /* Its node was deleted. */
+                     /* granted= */ false);
     } else {
         return !is_possible || res.lock == NULL || !has_more_holders(reply);
     }
@@ -302,7 +322,9 @@ static void on_lookup_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind location_lookup = {
     .succeeded = on_lookup_succeeded, .failed = on_looked_up, .ended = on_lookup_ended};
 
-/* Where to begin the search.  NULL: it would be of no use now. */
+/* Returns the engine at which to start looking up a lock or handle: one of its possible cells
+ * that has a healthy session.  NULL if there is none, or if all are healthy and a binding still
+ * exists, since the lock could then migrate again anyway. */
 static struct engine *engine_to_ask(const struct resource *res)
 {
     struct engine *e = NULL;

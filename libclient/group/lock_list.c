@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lock_list.c -- the list of all locks of a group, cell by cell in the order of the map.
+ * lock_list.c -- lists all locks of a group, one cell after the other in the order of the map.
  *
- * The cursor of a page has the cell's index above the cell's own cursor, so it only grows.  A
- * lock whose directory moves between two pages may be in both, or in neither.
+ * The page cursor that the program sees has the cell's index in its high bits and that cell's
+ * own cursor in the low bits, so it only increases.  A lock whose directory migrates between
+ * two pages may appear in both pages, or in neither.
  */
 #include "libclient/group/fanout.h"
 #include "libclient/group/all_cells.h"
@@ -12,19 +13,21 @@
 #include <assert.h>
 #include <stdlib.h>
 
+/* The bit position of the cell's index in a page cursor. */
 enum { CELL_SHIFT = 56 };
 
 static_assert(WIRE_NUMBER_MAX >> CELL_SHIFT == 0, "a cell's own cursor is below the index");
 
+/* The state of a request for one page of the group's locks. */
 struct lock_list {
     struct fanout fanout;
-    struct engine *first; /* Has answered the program's call. */
+    struct engine *first; /* The engine whose cell answered the program's original call. */
     struct answer *answer;
     uint64_t epoch;
     uint32_t index, cells_count;
     uint64_t after_instance;
     char cell[GROUP_NAME_MAX + 1];
-    bool done; /* `answer` is filled. */
+    bool done; /* The page is complete, and `answer` holds it. */
 };
 
 void lock_list_split_cursor(struct call *c)
@@ -33,7 +36,9 @@ void lock_list_split_cursor(struct call *c)
     if (index > 0 && index < GROUP_CELLS_MAX) {
         c->lock_list_cell = (uint32_t)index;
         c->request.after_instance -= index << CELL_SHIFT;
-        c->request.limit = 1; /* Only the epoch of this reply is used. */
+        /* The cursor belongs to a later cell, so the first reply is needed only for its map
+         * epoch, and can be minimal. */
+        c->request.limit = 1;
     }
 }
 
@@ -64,7 +69,9 @@ static void ask_cell(struct lock_list *l, uint64_t now_ms)
     const struct group_map *map = group_map_of(l->first);
     l->cells_count = map->cells_count;
     if (l->index >= map->cells_count) {
-        l->done = true; /* A cell was removed since the page before. */
+        /* The cursor is beyond the last cell, because a cell was removed since the previous
+         * page. */
+        l->done = true;
         return;
     }
     const struct group_cell *cell = &map->cells[l->index];

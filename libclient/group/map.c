@@ -1,21 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * map.c -- reading the group's map, and reading it again.
+ * map.c -- reads and refreshes the group's map, which lists the cells and determines each
+ * name's default cell.
  *
- * Each cell has the map as a file.  The map only says where to ask first, and a cell refuses a
- * name that it doesn't have.  So an old map is safe, and any replica of any cell may answer,
- * also one without a master.  The client keeps the one with the highest epoch.
+ * Every cell stores the map as a file.  The map only tells the client where to ask first, and a
+ * cell refuses a name that it doesn't store.  An outdated map is therefore safe, and any
+ * replica of any cell may supply it, even one without a master.  The client keeps the map with
+ * the highest epoch.
  *
- * It reads the map at once when a cell shows a higher epoch.  While a cell can't be reached,
- * pauses for long, or names an unknown cell, it asks the cells in turn, with growing pauses.
+ * The client reads the map immediately when a cell reports a higher epoch.  While a cell is
+ * unreachable, pauses a call for long, or redirects to an unknown cell, the client asks the
+ * cells in rotation, with exponential backoff.
  */
 #include "libclient/group/internal.h"
 
 #include <stdlib.h>
 
 enum {
-    UNREACHABLE_MS = 500, /* A search for a master that takes longer makes the map doubtful. */
-    READ_PAUSE_MS = 50,   /* After a read that has brought nothing new. */
+    /* If the search for a cell's master takes longer than this, the client checks whether the
+     * map has changed. */
+    UNREACHABLE_MS = 500,
+    READ_PAUSE_MS = 50, /* The first backoff after a read that returned no newer map. */
     READ_PAUSE_DOUBLINGS = 6,
 };
 
@@ -56,9 +61,10 @@ void group_note_epoch(struct engine *e, uint64_t epoch)
     group_refresh_map(e);
 }
 
-/* ------------------------------------------------------------------- reading */
+/* ------------------------------------------------------------ reading the map */
 
-/* NULL: it isn't a newer map of this group, or out of memory. */
+/* Parses the text of a map into a new allocation.  Returns NULL if the text isn't a valid,
+ * newer map of the same group, or if out of memory. */
 static struct map_copy *copy_if_newer(const struct group *g, struct wire_text text)
 {
     struct map_copy *copy = text.size == 0 ? NULL : malloc(sizeof *copy + text.size);
@@ -82,6 +88,8 @@ static void reroute_all(struct group *g, uint64_t now_ms)
     }
 }
 
+/* Replaces the client's map with a newer one, which the group then owns, and updates all
+ * engines, sessions and waiting calls. */
 static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
 {
     if (g->copy != NULL) {
@@ -114,6 +122,7 @@ static void on_read(struct call *c, uint64_t now_ms, const struct wire_reply *re
     }
 }
 
+/* Increases the backoff after a read of the map has failed or returned nothing newer. */
 static void on_fruitless_read(struct group *g, uint64_t now_ms)
 {
     const uint64_t pause_ms = (uint64_t)READ_PAUSE_MS << g->fruitless_reads;
@@ -122,7 +131,9 @@ static void on_fruitless_read(struct group *g, uint64_t now_ms)
         now_ms + random_between(&g->entry_engine->endpoints, pause_ms / 2, pause_ms);
     if (!g->first_read_done) {
         g->first_read_done = true;
-        reroute_all(g, now_ms); /* The home answers them, or refuses them with a reason. */
+        /* Release the calls that were waiting for the first map.  The entry cell will answer
+         * them, or refuse them with a reason. */
+        reroute_all(g, now_ms);
     }
 }
 
@@ -137,8 +148,9 @@ static void on_read_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 
 static const struct call_kind map_read = {.succeeded = on_read, .ended = on_read_ended};
 
-/* The next cell in turn that isn't known to be in trouble.  A connected one doesn't come first,
- * since it may be the one that has been left behind. */
+/* Chooses the cell from which to read the map: the one that has reported a newer map, or else
+ * the next in rotation that isn't known to be unreachable.  Connected cells get no preference,
+ * since a connected cell may be the one whose map is outdated. */
 static struct engine *choose_source(struct group *g)
 {
     struct engine *shown = g->source;
@@ -148,8 +160,8 @@ static struct engine *choose_source(struct group *g)
     }
     const struct group_map *map = &g->copy->map;
     for (uint32_t tries = 0; tries <= map->cells_count; tries++) {
-        const uint32_t i =
-            g->round_robin++ % (map->cells_count + 1); /* The map may lack the home. */
+        /* One extra position stands for the entry cell, which may not be in the map. */
+        const uint32_t i = g->round_robin++ % (map->cells_count + 1);
         struct engine *e = i == map->cells_count
                                ? g->entry_engine
                                : group_engine_of_cell(g->entry_engine, &map->cells[i]);
@@ -185,7 +197,7 @@ void map_update(struct group *g, uint64_t now_ms)
     call_begin(g->read, now_ms + 2 * (uint64_t)e->config.connect_ms);
 }
 
-/* --------------------------------------------------------- unreachable cells */
+/* ------------------------------------------------ detecting unreachable cells */
 
 bool engine_is_unreachable(const struct engine *e, uint64_t now_ms)
 {
@@ -210,7 +222,8 @@ void map_set_timer(struct group *g, uint64_t now_ms)
 void group_tick(struct engine *entry_engine, uint64_t now_ms)
 {
     struct group *g = entry_engine->group;
-    timers_set(&entry_engine->timers, &g->timer, TIMER_NEVER); /* The update sets it again. */
+    /* group_update() sets the timer again. */
+    timers_set(&entry_engine->timers, &g->timer, TIMER_NEVER);
     if (now_ms < g->poll_ms) {
         return;
     }

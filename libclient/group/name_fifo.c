@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lane.c -- the order of a session's commands to one top-level name.
+ * name_fifo.c -- keeps a session's commands to one top-level name in order, across cells.
  *
- * A cell executes a session's commands in their order, but may refuse the first with `moved`
- * and execute the second, if the directory arrives in between.  So each name that has
- * unfinished commands has a lane, which lists them in order, whatever cell they are at:
+ * A cell executes a session's commands in order.  But if a directory arrives between two
+ * commands, the cell may refuse the first with `moved` and execute the second.  So each
+ * top-level name with unfinished commands of a session has a *per-name FIFO*, which lists these
+ * commands in order, whichever cell they are queued for:
  *
- *   - The first command of a lane is sent alone.
- *   - Once a cell has executed one, the lane is *confirmed* for that connection.  Further
- *     commands are pipelined.  If the directory freezes or leaves now, the cell refuses all
- *     from some point on.
- *   - A refusal ends the confirmation.  The commands come again one by one.
+ *   - The first command of a FIFO is sent alone.
+ *   - Once a cell has executed a command, the FIFO is *confirmed* for that connection, and
+ *     further commands are pipelined. If the directory now freezes or leaves, the cell refuses
+ *     all commands from some point on, which keeps their order.
+ *   - A refusal ends the confirmation, and the commands are retried one at a time.
  *
- * An acquire that may wait leaves its lane when it is sent, since its reply may never come.
+ * An acquire that may wait leaves its FIFO when it is sent, since its reply may never arrive.
  *
- * A transaction with several top-level names keeps no order at the cells.  It is in the lane of
- * each, and is sent alone when it is the first of all.  It joins them at once, so all lanes
- * have their calls in the same order, and no two calls wait for each other.
+ * The cells don't order a cross-cell transaction relative to the session's other commands.
+ * Such a transaction is therefore in the FIFO of each of its top-level names, and is sent alone
+ * when it is first in all of them.  It joins them atomically, so all FIFOs agree on the order
+ * of their calls, and no two calls can deadlock.
  */
 #include "libclient/group/internal.h"
 
@@ -24,17 +26,25 @@
 
 enum { BUCKETS_FIRST = 16 };
 
+/* The unfinished commands of one group session to one top-level name, in the order in which
+ * they must execute. */
 struct name_fifo {
     struct hash_link link;
     struct lockd_session *session;
-    uint64_t hash;            /* Of the name and the whole. */
-    size_t references;        /* Places that point at it, also those that have left `calls`. */
-    struct list calls;        /* Of struct name_fifo_entry. */
-    struct engine *confirmed; /* NULL: it isn't. */
+    uint64_t hash; /* Hash of the top-level name and the session. */
+    /* The number of entries that point to this FIFO, including those that aren't in `calls` at
+     * present. */
+    size_t references;
+    struct list calls; /* The queued commands (struct name_fifo_entry), oldest first. */
+    /* The engine whose cell executed the last answered command, and so stores the name; NULL if
+     * unknown. */
+    struct engine *confirmed;
+    /* The number of that engine's connection at the time.  A new connection ends the
+     * confirmation. */
     uint64_t confirmed_link;
 };
 
-/* --------------------------------------------------------------------- table */
+/* ---------------------------------------------------- the hash table of FIFOs */
 
 static uint64_t hash_of_link(const void *context, const struct hash_link *link)
 {
@@ -49,7 +59,8 @@ static bool is_same(const struct hash_link *link, const void *key)
     return fifo->hash == wanted->hash && fifo->session == wanted->session;
 }
 
-/* False: there is no table, and no memory for one. */
+/* Grows the hash table if it is full.  Returns false only if there is no table yet and no
+ * memory for one. */
 static bool reserve(struct hash_table *name_fifos)
 {
     if (!hash_table_full(name_fifos)) {
@@ -59,7 +70,8 @@ static bool reserve(struct hash_table *name_fifos)
         name_fifos->buckets == 0 ? (size_t)BUCKETS_FIRST : 2 * name_fifos->buckets;
     struct hash_link **first = calloc(count, sizeof *first);
     if (first == NULL) {
-        return name_fifos->buckets > 0; /* The chains get longer instead. */
+        /* Without memory, the old table still works, with longer chains. */
+        return name_fifos->buckets > 0;
     }
     free(hash_table_rehash(name_fifos, first, count, hash_of_link, /* context= */ NULL));
     return true;
@@ -77,7 +89,8 @@ static struct name_fifo *find(const struct hash_table *name_fifos, const struct 
     return link != NULL ? HASH_ELEMENT(link, struct name_fifo, link) : NULL;
 }
 
-/* False: out of memory. */
+/* Gives the call an entry for the FIFO of this name's top-level name, and creates that FIFO if
+ * necessary.  Returns false if out of memory. */
 static bool add_entry(struct call *c, struct wire_text name)
 {
     struct hash_table *name_fifos = &c->engine->group->name_fifos;
@@ -95,7 +108,9 @@ static bool add_entry(struct call *c, struct wire_text name)
     }
     for (uint32_t i = 0; i < c->fifo_entries_count; i++) {
         if (c->fifo_entries[i].fifo == fifo) {
-            return true; /* Two names have one hash, and the call would wait for itself. */
+            /* Two of the call's names have the same hash.  With two entries in one FIFO, the
+             * call would wait for itself. */
+            return true;
         }
     }
     struct name_fifo_entry *entry = &c->fifo_entries[c->fifo_entries_count++];
@@ -105,6 +120,8 @@ static bool add_entry(struct call *c, struct wire_text name)
     return true;
 }
 
+/* Gives a cross-cell transaction one FIFO entry for each of its top-level names.  Returns false
+ * if out of memory. */
 static bool add_entries(struct call *c)
 {
     struct wire_text name;
@@ -134,9 +151,9 @@ bool name_fifo_attach(struct call *c)
     return add_entry(c, name);
 }
 
-/* --------------------------------------------------------------------- order */
+/* ----------------------------------------- deciding which command may be sent */
 
-/* NULL: `at` is the lane's head. */
+/* Returns the call at a list position of the FIFO, or NULL if `at` is the list's head. */
 static struct call *call_at(const struct name_fifo *fifo, struct list *at)
 {
     return at == &fifo->calls ? NULL : LIST_ELEMENT(at, struct name_fifo_entry, at)->call;
@@ -147,7 +164,8 @@ static struct call *first_of(const struct name_fifo *fifo)
     return call_at(fifo, fifo->calls.next);
 }
 
-/* A call is in all of its lanes or in none. */
+/* Returns whether the call is queued in its FIFOs.  Testing the first is enough, because a call
+ * joins and leaves all of them together. */
 static bool is_in_fifos(const struct call *c)
 {
     return c->fifo_entries_count > 0 && list_linked(&c->fifo_entries[0].at);
@@ -164,7 +182,8 @@ bool name_fifo_has_later(const struct call *c)
            call_at(c->only_fifo_entry.fifo, c->only_fifo_entry.at.next) != NULL;
 }
 
-/* Takes NULL. */
+/* Queues a blocked call for sending again.  Does nothing if `c` is NULL or isn't blocked, or
+ * its session is closing or has ended. */
 static void wake(struct call *c)
 {
     if (c != NULL && c->blocked && session_usable(program_session(c->session))) {
@@ -179,6 +198,7 @@ void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top
     wake(fifo != NULL ? first_of(fifo) : NULL);
 }
 
+/* Removes the call from the order of its FIFOs, and wakes the calls that are now first. */
 static void leave(struct call *c)
 {
     if (!is_in_fifos(c)) {
@@ -228,8 +248,9 @@ struct engine *name_fifo_engine(const struct call *c)
     return is_current ? e : NULL;
 }
 
-/* A repeated request may get a `moved` that the cell has stored long ago, while the name is
- * back.  So nothing is pipelined behind one. */
+/* Returns whether `c` may be pipelined behind `before`, the previous command in its FIFO.
+ * Nothing is pipelined behind a retransmission: the cell may answer it with a `moved` that it
+ * stored long ago, although the name has since returned, and then execute `c` first. */
 static bool may_follow(const struct call *c, const struct call *before)
 {
     return !c->waits && name_fifo_engine(c) == c->engine && name_fifo_is_single(before) &&
@@ -256,8 +277,9 @@ bool name_fifo_admits(struct call *c)
     if (before != NULL && !may_follow(c, before)) {
         return false;
     }
-    /* An earlier command may have a new number, because it was routed elsewhere and back.  The
-     * cell could pause that one and execute this one. */
+    /* The previous command may have a higher request number than this one, if it was routed to
+     * another cell and back.  The cell could then pause that command and execute this one, so
+     * this one gets a new number too. */
     if (before != NULL && !c->maybe_executed && c->request.request < before->request.request) {
         call_acknowledge(c);
     }
@@ -283,11 +305,12 @@ void name_fifo_answered(struct call *c, const struct wire_reply *reply)
     }
 }
 
-/* ------------------------------------------------------------------- `paused` */
+/* ------------------------------- new request numbers after the error `paused` */
 
-/* The first command has left the cell and come back, with a new number.  If `later` is still
- * unanswered under its old one, each would wait for the other.  So `later` is given up as if it
- * had timed out.  What goes on in the background loses its place. */
+/* Breaks a deadlock between two commands of one FIFO.  `first` was redirected to another cell
+ * and back, and has a new request number.  If `later` is still unanswered under an older
+ * number, each would wait for the other.  So `later` times out now or, if it runs in the
+ * background without a deadline, is taken out of the order. */
 static void give_up_if_blocking(const struct call *first, struct call *later, uint64_t now_ms)
 {
     if (!later->blocked || later->request.request >= first->request.request) {
@@ -304,7 +327,8 @@ static void give_up_if_blocking(const struct call *first, struct call *later, ui
     }
 }
 
-/* Whether the cell may have received another call of the lane in the same part. */
+/* Returns whether the cell may have received another command of this FIFO from the same
+ * per-cell session.  Also breaks a deadlock between that command and `c`. */
 static bool has_other_in_flight(const struct name_fifo *fifo, const struct call *c,
                                 uint64_t now_ms)
 {
@@ -320,9 +344,10 @@ static bool has_other_in_flight(const struct name_fifo *fifo, const struct call 
     return false;
 }
 
-/* The cell pauses all later requests of the session until the paused one comes again or is
- * acknowledged.  Acknowledging it lets commands to other names pass.  But it also lets those of
- * its lanes pass, so none of them may be on its way. */
+/* After pausing a request, a cell pauses all later requests of the session until the first is
+ * retried or acknowledged.  Acknowledging it unblocks the commands to other names.  But it
+ * would also let later commands to the same names overtake it, so none of those may be in
+ * flight. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms)
 {
     const uint32_t count = is_in_fifos(c) ? c->fifo_entries_count : 0;

@@ -1,22 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * refusal.c -- what a call does after `moved` or `paused`.
+ * refusal.c -- retries a call after a cell has refused it with the error `moved` (another cell
+ * stores the name) or `paused` (the name is temporarily unavailable).
  *
- * `moved` is an outcome: the cell has stored it for the request's number, and has executed no
- * attempt.  So the call goes to the other cell as a new request.
+ * `moved` is a final outcome for the request's number: the cell has stored it, and has executed
+ * no attempt.  The call therefore goes to the other cell as a new request.
  *
- * `paused` isn't stored.  If an earlier attempt got no reply, that one may still be executed.
- * The call then stays with its cell and its number.
+ * The cell doesn't store `paused`.  If an earlier attempt got no reply, that attempt may still
+ * be executed, so the call then keeps its cell and its request number.
  */
 #include "libclient/group/internal.h"
 
 enum {
-    HOPS_AT_ONCE = 2,    /* After more `moved` in a row, the cells may point at each other. */
-    PAUSE_MS_FIRST = 4,  /* Doubles. */
-    PAUSE_MS_SHORT = 32, /* A move stops writes for this long at most beyond its own time. */
-    SHORT_PAUSES = 40,   /* They outlast the longest time for which a directory is frozen. */
+    /* The number of consecutive redirects that are followed without a backoff.  More suggest
+     * that the cells point at each other. */
+    HOPS_AT_ONCE = 2,
+    PAUSE_MS_FIRST = 4, /* The first backoff, which doubles with each refusal. */
+    /* The limit of the doubling, and so the longest delay that the backoff adds to a
+     * migration's downtime. */
+    PAUSE_MS_SHORT = 32,
+    /* The number of short backoffs.  Together they last longer than a migration may freeze a
+     * directory. */
+    SHORT_PAUSES = 40,
+    /* The backoff after the short ones are used up. */
     PAUSE_MS_LONG = 500,
-    REPLY_MARGIN_MS = 10, /* Besides two round trips, for the reply to the last attempt. */
+    /* Time allowed for the reply to the last attempt before a deadline, in addition to two
+     * round trips. */
+    REPLY_MARGIN_MS = 10,
     ROUND_TRIP_MS_MAX = 250,
 };
 
@@ -30,7 +40,7 @@ uint64_t group_pause_ms(struct engine *e, uint32_t refusals)
     return random_between(&e->endpoints, ms / 2, ms);
 }
 
-/* ---------------------------------------------------------------------- take */
+/* ------------------------------------- completing a migration with group.take */
 
 static void on_take_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
@@ -41,8 +51,9 @@ static void on_take_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 
 static const struct call_kind group_take = {.urgent = true, .ended = on_take_ended};
 
-/* Nothing waits for the reply.  If the cell doesn't have the name afterwards, it sends the call
- * back, and the old cell repeats the ticket. */
+/* Sends group.take, which asks a migration's destination cell to start serving the directory.
+ * No call waits for the reply: if the take fails, the destination redirects the call back, and
+ * the source cell supplies the ticket again. */
 static void take(struct engine *e, uint64_t now_ms, struct wire_ticket ticket)
 {
     if (e->in_group.take != NULL) {
@@ -79,9 +90,10 @@ bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
     return true;
 }
 
-/* --------------------------------------------------------------------- calls */
+/* ----------------------------------------------------- retrying refused calls */
 
-/* Ends a call that wasn't executed, if the program doesn't want it any more. */
+/* Ends a refused call instead of retrying it, if the program has cancelled or abandoned it or
+ * is closing its session.  Returns whether the call was ended. */
 static bool ends_here(struct call *c, uint64_t now_ms)
 {
     const struct wire_reply none = {.method = c->request.method};
@@ -97,9 +109,10 @@ static bool ends_here(struct call *c, uint64_t now_ms)
     return true;
 }
 
-/* The jitter keeps competing clients apart.  For a transaction between cells, the master makes
- * the pause grow.  It also keeps the names free for a client that has lost several times, which
- * a longer pause of the client's own would miss. */
+/* Counts a refusal and returns the backoff before the retry, with jitter to keep competing
+ * clients apart.  A cross-cell transaction uses only the delay that the master suggests.  The
+ * master increases that delay itself, and briefly keeps the names free for a client that has
+ * lost several conflicts; a longer backoff would miss that window. */
 static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
 {
     const uint64_t half_ms = reply->retry_ms / 2;
@@ -115,8 +128,9 @@ static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
     return cells_ms > own_ms ? cells_ms : own_ms;
 }
 
-/* How long the reply to another attempt may take.  If this one took long, it has waited for a
- * reservation or another cell, and the cell limits that time. */
+/* Estimates how long the reply to the next attempt may take: twice as long as the last one,
+ * plus a margin.  The second half is capped, because a slow attempt was waiting for a
+ * reservation or another cell, and the cell limits that wait. */
 static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
 {
     const uint64_t took_ms = now_ms - c->sent_ms;
@@ -124,8 +138,9 @@ static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
            REPLY_MARGIN_MS;
 }
 
-/* An attempt that is unanswered at the deadline would make the outcome unknown.  So the call
- * rather ends with the cell's reason. */
+/* Schedules the retry of a refused call.  If the reply couldn't arrive before the deadline, no
+ * retry is sent: an unanswered attempt would make the outcome unknown, whereas this way the
+ * call times out with the cell's reason. */
 static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const uint64_t at_ms = now_ms + pause_after(c, reply);
@@ -139,6 +154,7 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
                      continues || at_ms + margin_ms < c->deadline_ms ? at_ms : c->deadline_ms);
 }
 
+/* Fails a redirected call of a client that may only use its given endpoints. */
 static void refuse_to_leave(struct call *c, uint64_t now_ms)
 {
     static const char why[] = "another cell of the group has this name, and this client may "
@@ -157,7 +173,9 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     call_acknowledge(c);
     location_on_refused(c);
     if (now_ms - c->sent_ms >= PAUSE_MS_LONG) {
-        c->refusals = c->hops = 0; /* It has waited for a lock, and this is another move. */
+        /* The call was pending for long, as when it waits for a lock, so this redirect is due
+         * to a new migration and the backoff starts over. */
+        c->refusals = c->hops = 0;
     }
     if (!group_follow(c->engine, now_ms, route_name(c), reply)) {
         if (!request_needs_twophase(&c->request) || !twophase_call_try_next_coordinator(c)) {
@@ -171,7 +189,9 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
         return;
     }
     if (call_is_replica_read(c)) {
-        call_require_master(c); /* Another follower might not have the name yet. */
+        /* Retry the read at the master, because a follower of the new cell might not have the
+         * name yet. */
+        call_require_master(c);
     }
     if (++c->hops <= HOPS_AT_ONCE &&
         group_engine_of_name(c->engine, route_name(c)) != c->engine) {
@@ -181,9 +201,10 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     }
 }
 
-/* The cell also pauses each command that was sent before this refusal arrived, and then each
- * that is sent before theirs arrive.  So a busy session is quiet for a round trip, which ends
- * the chain. */
+/* After the error `paused`, stops the session from sending commands for one round trip.  The
+ * cell also pauses every command that was sent before this refusal arrived, and then every
+ * command sent before those refusals arrive.  Without the break, a busy session would never end
+ * that chain. */
 static void keep_quiet(const struct call *c, uint64_t now_ms)
 {
     if (c->session == NULL || !operation_is(c->request.method, OP_IS_COMMAND) ||

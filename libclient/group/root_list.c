@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * listing.c -- a page of the group's root directory, merged from the pages of all cells.
+ * root_list.c -- lists the group's root directory, by merging one page from each cell.
  *
- * The cells answer at different times.  A directory that moves meanwhile may be in two pages,
- * or in none: the new cell answers before it arrives, and the old one after it has left.  So
- * the client asks all cells in rounds, and keeps the names of all rounds.  If no cell's count
- * of moves differs between two rounds, nothing has moved at some moment between them, and a
- * directory that was under way is the `given` of its old cell.
+ * The cells answer at different times.  A directory that migrates meanwhile may be in two
+ * cells' pages or in none: the destination may answer before the directory arrives, and the
+ * source after it has left.  So the client asks all cells in rounds, and keeps the names from
+ * all rounds.  If no cell's count of migrations differs between two rounds, there was a moment
+ * between them at which nothing changed cells.  A directory that was in transit at that moment
+ * is reported by its source cell, as `given`.
  *
- * While directories move all the time, the counts always differ, and the client stops after
- * ROUNDS_MAX rounds.  To be missed then, one directory must make a whole move within each
- * round.
+ * If directories migrate continuously, the counts always differ, and the client stops after
+ * ROUNDS_MAX rounds.  A directory is then missed only if it makes a complete migration during
+ * every round.
  */
 #include "libclient/group/fanout.h"
 #include "libclient/group/all_cells.h"
@@ -20,33 +21,49 @@
 
 enum {
     ROUNDS_MAX = 6,
-    ENTRIES_MAX = 1000, /* Of a page, as in one cell. */
-    LEFT_OUT_MAX = 2,   /* Entries of a cell's page: the map, and a copy of the ACLs. */
+    /* The maximum number of entries in a page, the same as for a single cell. */
+    ENTRIES_MAX = 1000,
+    /* The number of entries in a cell's page that the merge may omit: the map file, and the
+     * cell's copy of acl/. */
+    LEFT_OUT_MAX = 2,
 };
 
 /* The tag of a request for a cell's page is the cell's index in the map.  These are the others. */
 enum {
-    TAG_GIVEN = GROUP_CELLS_MAX, /* The tag of a stat of a name that is under way. */
-    TAG_NO_CELL,                 /* A failure that no cell has caused. */
+    /* A stat of a directory that is in transit between two cells. */
+    TAG_GIVEN = GROUP_CELLS_MAX,
+    TAG_NO_CELL, /* A failure that no cell has caused. */
 };
 
 #define ROOT "/ls/local"
 
+/* The state of a request for one page of the group's root directory. */
 struct root_list {
     struct fanout fanout;
-    struct engine *first; /* Has answered the program's call. */
+    /* The engine whose cell has reported the newest map; initially the one that answered the
+     * program's call. */
+    struct engine *first;
     struct answer *answer;
-    struct wire_request request; /* For each cell.  What it points at is in `after`. */
-    struct wire_reply result;    /* Position and level of the first reply. */
+    /* The list request that is sent to each cell.  Its cursor points into `after`. */
+    struct wire_request request;
+    /* The merged reply, with the log position and read level of the first cell's reply. */
+    struct wire_reply result;
     uint32_t limit;
     uint32_t rounds;
-    uint64_t epoch;     /* The newest in any reply. */
-    uint64_t map_epoch; /* Of the map of this round. */
-    bool stable;        /* So far, this round agrees with the one before. */
+    uint64_t epoch;     /* The highest map epoch in any reply. */
+    uint64_t map_epoch; /* The epoch of the map that the current round uses. */
+    /* No reply of the current round has shown a migration or a new map since the previous
+     * round. */
+    bool stable;
+    /* Each cell's count of migrations, from its latest reply. */
     uint64_t moves[GROUP_CELLS_MAX];
     char cells[GROUP_CELLS_MAX][GROUP_NAME_MAX + 1];
-    char last[GROUP_TOP_MAX + 1]; /* Names after it may be missing; "": none is. */
-    struct wire_child *entries;   /* In order; one more than `limit` fit.  Own their names. */
+    /* The name at which the merged page ends, because later names may be incomplete; "" if the
+     * page reaches the directory's end. */
+    char last[GROUP_TOP_MAX + 1];
+    /* The merged entries, sorted by name, with room for `limit` + 1.  Each entry owns its
+     * name. */
+    struct wire_child *entries;
     uint32_t count;
     char after[];
 };
@@ -67,14 +84,14 @@ static bool is_in_page(const struct root_list *l, struct wire_text name)
            (l->last[0] == 0 || compare(name, last_of(l)) <= 0);
 }
 
-/* ------------------------------------------------------------------ merging */
+/* ------------------------------------------------- merging the cells' entries */
 
 static void drop_last(struct root_list *l)
 {
     free((char *)l->entries[--l->count].name.data);
 }
 
-/* The page ends with this name at the latest. */
+/* Makes the merged page end no later than this name, and drops the entries after it. */
 static void end_page_at(struct root_list *l, struct wire_text name)
 {
     if (is_in_page(l, name)) {
@@ -85,7 +102,7 @@ static void end_page_at(struct root_list *l, struct wire_text name)
     }
 }
 
-/* The index of the first entry that isn't before the name. */
+/* Returns the index of the first merged entry whose name isn't less than `name`. */
 static uint32_t lower_bound(const struct root_list *l, struct wire_text name)
 {
     uint32_t low = 0;
@@ -100,6 +117,7 @@ static uint32_t lower_bound(const struct root_list *l, struct wire_text name)
     return low;
 }
 
+/* Inserts an entry into the merged page, or updates the entry with the same name. */
 static void add_entry(struct root_list *l, struct wire_child entry)
 {
     if (!is_in_page(l, entry.name)) {
@@ -125,9 +143,10 @@ static void add_entry(struct root_list *l, struct wire_child entry)
     }
 }
 
-/* ------------------------------------------------------------------ replies */
+/* ---------------------------------------------- processing the cells' replies */
 
-/* The stat also completes the move, if that was interrupted. */
+/* Sends a stat for a directory that is in transit between two cells, and so in neither cell's
+ * list.  The stat also completes the migration if it was interrupted. */
 static void ask_for_given(struct root_list *l, uint64_t now_ms, struct wire_text given)
 {
     char top[GROUP_TOP_MAX + 1];
@@ -147,7 +166,9 @@ static void take_given(struct root_list *l, const struct call *c,
     if (reply->error == WIRE_OK) {
         add_entry(l, (struct wire_child){.name = name, .stat = reply->stat});
     } else if (reply->error == WIRE_DENIED) {
-        l->stable = false; /* It has arrived, so the next round shows its kind. */
+        /* The client may not stat the directory.  But the directory has arrived at its
+         * destination, whose list will show it in another round. */
+        l->stable = false;
     } else if (reply->error != WIRE_NO_NODE) {
         fanout_fail_with_reply(&l->fanout, TAG_GIVEN, reply);
     }
@@ -194,7 +215,7 @@ static void on_replied(struct fanout *f, uint64_t now_ms, const struct call *c,
     }
 }
 
-/* ------------------------------------------------------------------- rounds */
+/* -------------------------------------------- rounds of requests to all cells */
 
 static void begin_round(struct root_list *l, uint64_t now_ms)
 {
@@ -251,7 +272,8 @@ static bool proceed(struct fanout *f, uint64_t now_ms)
 
 static const struct fanout_kind root_list_kind = {.replied = on_replied, .proceed = proceed};
 
-/* NULL: out of memory. */
+/* Allocates the state for listing the page that the request asks for.  Returns NULL if out of
+ * memory. */
 static struct root_list *root_list_new(const struct wire_request *r)
 {
     const uint32_t limit = r->limit == 0 || r->limit > ENTRIES_MAX ? ENTRIES_MAX : r->limit;
@@ -267,7 +289,8 @@ static struct root_list *root_list_new(const struct wire_request *r)
     l->request = request_for(OP_NODE_LIST, ROOT);
     l->request.level = r->level;
     l->request.max_age_ms = r->max_age_ms;
-    /* A page of only names that are left out would give the program no name to go on from. */
+    /* Ask each cell for extra entries.  If a cell's page had only entries that the merge omits,
+     * the program would get no name to continue from. */
     l->request.limit = limit + LEFT_OUT_MAX < ENTRIES_MAX ? limit + LEFT_OUT_MAX : ENTRIES_MAX;
     if (r->after.size > 0) {
         copy_terminated(l->after, r->after.size + 1, r->after.data, r->after.size);

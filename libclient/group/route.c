@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * route.c -- which engine has a name, and how a call gets there.
+ * route.c -- chooses the cell for a name, and moves a call to that cell's engine.
  *
- * A name goes to the cell of its hint, or else to the cell in which the map places it.  A call
- * is routed when it begins, and again whenever it has waited.  It stays where it is while its
- * cell may have executed it, since only that cell can recognize it when it comes again.
+ * A name is routed to the cell of its routing hint, which an earlier redirect has left, or else
+ * to its default cell in the map.  A call is routed when it begins, and again after each wait.
+ * A command stays with its cell while that cell may have executed it, because only that cell
+ * can recognize a retry as a duplicate.
  */
 #include "libclient/group/internal.h"
 
-/* --------------------------------------------------------------------- names */
+/* ----------------------------------------- the name by which a call is routed */
 
 struct bytes route_path_of(struct wire_text name)
 {
@@ -27,7 +28,8 @@ struct bytes group_top_of(struct wire_text name)
     return group_top(route_path_of(name));
 }
 
-/* The name about which the cell would answer `moved`. */
+/* Returns the name by which a transaction is routed: the name for which a cell that doesn't
+ * store it answers `moved`. */
 static struct wire_text name_in_txn(const struct wire_request *r)
 {
     if (r->home.size > 0) {
@@ -47,11 +49,12 @@ struct wire_text route_name(const struct call *c)
     return c->request.method == OP_NODE_TXN ? name_in_txn(&c->request) : c->request.name;
 }
 
-/* --------------------------------------------------------------------- hints */
+/* -------------------------------------------------------------- routing hints */
 
-/* A follower may still have a directory that has left its cell and come back since.  The
- * revisions that the client has seen in between were another cell's, and don't exclude that
- * state.  So the master answers until the client has one of its revisions. */
+/* Sends this cell's sequential reads to its master until the master has answered once.  A
+ * lagging follower may still have an old copy of a directory that left the cell and has since
+ * returned.  The revisions that the client saw in between were another cell's, so they don't
+ * protect it from reading that old copy. */
 static void require_confirmation(struct engine *e)
 {
     e->in_group.must_confirm = true;
@@ -66,8 +69,9 @@ void route_changed(struct group *g)
     }
 }
 
-/* Every cell serves its copy of acl/ and of the root directory, so none would correct an outdated
- * hint for these names.  A newer map replaces it. */
+/* Returns whether a routing hint is valid for this top-level name.  A hint for acl/ or the root
+ * directory is valid only until the map changes: every cell answers from its own copy of these
+ * nodes, so no redirect would ever correct an outdated hint. */
 static bool applies(const struct hint *hint, const struct group_map *map, struct bytes top,
                     uint64_t hash)
 {
@@ -75,7 +79,8 @@ static bool applies(const struct hint *hint, const struct group_map *map, struct
            (map == NULL || map->epoch == hint->epoch || group_is_sharded(top));
 }
 
-/* `to` is the engine of `cell`, or any other if the map doesn't have that cell yet. */
+/* `to` is the engine of the hinted cell, or any engine if the map doesn't have that cell
+ * yet. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
 {
     const struct bytes top = group_top_of(name);
@@ -93,8 +98,9 @@ void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
     require_confirmation(to);
 }
 
-/* Whether the hint leads to a cell that can't be reached, while the map offers another.  The
- * name may have moved there since. */
+/* Returns whether a routing hint points to an unreachable cell while the name's default cell
+ * may be reachable.  The hint is then worth dropping, because the name may have migrated to its
+ * default cell since. */
 static bool is_dead_end(const struct group *g, const struct group_cell *hinted,
                         const struct group_cell *placed)
 {
@@ -129,8 +135,10 @@ struct engine *group_engine_of_name(struct engine *e, struct wire_text name)
                : group_engine_of_cell(e, route_cell_of_name(e->group, name));
 }
 
-/* --------------------------------------------------------------------- calls */
+/* ----------------------------------------------- moving calls between engines */
 
+/* Returns whether the call must not move to another cell: it isn't routed by name, is being
+ * cancelled, may already have been executed, or belongs to a session that is ending. */
 static bool must_stay(const struct call *c)
 {
     const bool is_command = operation_is(c->request.method, OP_IS_COMMAND);
@@ -139,7 +147,8 @@ static bool must_stay(const struct call *c)
            (c->session != NULL && !session_usable(program_session(c->session)));
 }
 
-/* False: the engine or the part can't be made now. */
+/* Moves the call to the engine and per-cell session of the cell that stores its name.  Returns
+ * false if either can't be created now. */
 static bool move_to_its_engine(struct call *c)
 {
     if (request_needs_twophase(&c->request)) {
@@ -172,10 +181,14 @@ void group_enqueue(struct call *c, bool front)
     const struct engine *from = c->engine;
     from->group->changed = true;
     if (c->answer != NULL) {
-        c->answer->detail[0] = 0; /* The last refusal may not be why the call fails. */
+        /* Clear the text of the last refusal, since the call may now fail for a different
+         * reason. */
+        c->answer->detail[0] = 0;
     }
     if (!must_stay(c)) {
-        (void)move_to_its_engine(c); /* If it stays, its cell refuses it, and it comes again. */
+        /* If the call can't be moved, its present cell refuses it, and the call is routed again
+         * then. */
+        (void)move_to_its_engine(c);
     }
     call_enqueue(c, front && c->engine == from);
     if (c->session != NULL && c->session->is_group_session) {
@@ -190,8 +203,8 @@ void route_rescue(struct call *c, uint64_t now_ms)
         return;
     }
     location_on_refused(c);
-    call_retry(c,
-               now_ms); /* The pause keeps a cell that refuses each part from being flooded. */
+    /* Retry with a backoff, so that a cell that refuses every new session isn't flooded. */
+    call_retry(c, now_ms);
 }
 
 void route_block(struct call *c)
@@ -200,8 +213,10 @@ void route_block(struct call *c)
     c->blocked = true;
 }
 
-/* Outside a group, the session's end stops a leader's write.  Here the write may reach its cell
- * in another part than the one that held the lock. */
+/* Makes the write with which an elected leader publishes its value conditional on holding the
+ * election's lock.  Outside a group, the write fails anyway once the lock's session has ended.
+ * In a group, it might be sent in a different per-cell session from the one that held the
+ * lock. */
 static void guard_leader_write(struct call *c)
 {
     struct wire_request *r = &c->request;
@@ -249,7 +264,8 @@ bool group_admits(struct call *c, uint64_t now_ms)
     return true;
 }
 
-/* Whether the call waits for a route, or belongs to another engine by now. */
+/* Returns whether a waiting call must be routed again: it is blocked, or its name now belongs
+ * to a different engine. */
 static bool needs_route(struct call *c)
 {
     if (c->blocked) {
@@ -264,6 +280,7 @@ static bool needs_route(struct call *c)
     return to != NULL && to != c->engine;
 }
 
+/* Moves the calls that must be routed again from the list `calls` to `ret_taken`. */
 static void take_out(struct list *calls, struct list *ret_taken)
 {
     for (struct list *at = calls->next, *next; at != calls; at = next) {

@@ -1,17 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * update.c -- what a whole does about its parts: its state, anchors, and closing.
+ * session_update.c -- derives a group session's lease and state from its per-cell sessions, and
+ * opens and closes these as needed.
  *
- * The whole has the worst lease of the parts that matter.  While none does, it has the best
- * lease of all.  If that isn't renewed in time, it opens a part at another cell, an *anchor*.
- * So a session that holds nothing lives as long as any cell does.
+ * The program's lease is the shortest among the per-cell sessions that a lock or an ephemeral
+ * handle depends on.  If there is no such session, it is the longest lease of all.  If even
+ * that lease isn't renewed in time, the client opens a *fallback session* at another cell.  A
+ * group session that holds nothing therefore lives as long as any cell is reachable.
  */
 #include "libclient/group/internal.h"
 
 enum {
-    POLL_MS = 100,     /* Between updates of a whole that waits for a part or a connection. */
-    LOOKUP_MS = 100,   /* Between searches for its holdings. */
-    FALLBACK_MS = 500, /* Between attempts to open an anchor, each at another cell. */
+    /* Interval between updates of a group session that is waiting for a per-cell session or a
+     * connection. */
+    POLL_MS = 100,
+    LOOKUP_MS = 100, /* Interval between attempts to find the cell that has a lock or handle. */
+    /* Interval between attempts to open a fallback session, each at a different cell. */
+    FALLBACK_MS = 500,
 };
 
 static bool has_calls(const struct lockd_session *cs)
@@ -20,9 +25,10 @@ static bool has_calls(const struct lockd_session *cs)
            !list_empty(&cs->queue.paused);
 }
 
-/* ------------------------------------------------------------------- closing */
+/* ---------------------------------------------------- closing a group session */
 
-/* Whether a call besides the close itself is unfinished. */
+/* Returns whether a closing per-cell session has unfinished calls, apart from the close itself
+ * and the calls that it keeps allocated for its lease and cache. */
 static bool has_other_calls(const struct lockd_session *cs)
 {
     const struct call *const own[] = {cs->closing, cs->keepalive, cs->cache.begin,
@@ -34,7 +40,9 @@ static bool has_other_calls(const struct lockd_session *cs)
     return cs->outstanding > own_count;
 }
 
-/* The close doesn't wait for a cell in trouble at which nothing is left.  That part expires. */
+/* Closes all per-cell sessions, and completes the group session's close when none is left.
+ * Doesn't wait for an unreachable cell at which the session holds nothing and has no calls; the
+ * session there is left to expire. */
 static void close_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
     locations_stop_lookups(s);
@@ -55,9 +63,11 @@ static void close_cell_sessions(struct lockd_session *s, uint64_t now_ms)
     }
 }
 
-/* -------------------------------------------------------------------- update */
+/* ---------------------------------- the lease and state that the program sees */
 
-/* The part whose lease is that of the whole.  NULL: none is open. */
+/* Returns the per-cell session that determines the group session's lease: the essential one
+ * with the shortest lease or, if none is essential, the one with the longest lease.  Also
+ * returns the state for the group session.  NULL if no per-cell session is open. */
 static const struct lockd_session *lease_source(const struct lockd_session *s,
                                                 enum lockd_state *ret_state)
 {
@@ -80,6 +90,8 @@ static const struct lockd_session *lease_source(const struct lockd_session *s,
     return worst != NULL ? worst : best;
 }
 
+/* Sets the end of the lease that the program sees, and remembers the latest end ever reported.
+ * While `lease_capped` is set, the lease doesn't grow beyond that. */
 static void report_lease(struct lockd_session *s, uint64_t now_ms, uint64_t until_ms)
 {
     struct group_session *state = &s->group_session;
@@ -91,7 +103,9 @@ static void report_lease(struct lockd_session *s, uint64_t now_ms, uint64_t unti
         until_ms < state->reported_until_ms ? until_ms : state->reported_until_ms;
 }
 
-/* Returns when the state changes by itself.  While a part is open, its timer sees to that. */
+/* Updates the group session's lease and state.  Returns the time at which the state must be
+ * checked again, or TIMER_NEVER while a per-cell session is open, since that session's timer
+ * triggers the updates. */
 static uint64_t update_state(struct lockd_session *s, uint64_t now_ms)
 {
     enum lockd_state state;
@@ -113,8 +127,10 @@ static uint64_t update_state(struct lockd_session *s, uint64_t now_ms)
     return cs != NULL ? TIMER_NEVER : s->valid_until_ms + s->grace_ms;
 }
 
-/* From when on the whole needs an anchor: after a KeepAlive is due, and before a lease is low.
- */
+/* Returns the time from which the group session needs a fallback session at another cell to
+ * stay alive.  That is when every lease is overdue for renewal, but before the last one runs
+ * low.  TIMER_NEVER if a per-cell session is essential, since a fallback couldn't replace
+ * it. */
 static uint64_t fallback_due_ms(const struct lockd_session *s)
 {
     uint64_t due_ms = 0;
@@ -131,7 +147,8 @@ static uint64_t fallback_due_ms(const struct lockd_session *s)
     return due_ms;
 }
 
-/* A connected cell, else the home, else the next in turn.  NULL: all have a part. */
+/* Chooses the cell for a fallback session: preferably a connected cell, then the entry cell,
+ * then any other.  Returns NULL if the group session already has a session at every cell. */
 static struct engine *choose_fallback_engine(const struct lockd_session *s)
 {
     struct group *g = s->engine->group;
@@ -157,6 +174,8 @@ static struct engine *choose_fallback_engine(const struct lockd_session *s)
     return NULL;
 }
 
+/* Returns whether another per-cell session is bound to this one for a migration, directly or
+ * indirectly, or has been asked to bind to it. */
 static bool is_destination(const struct lockd_session *cs)
 {
     const struct group_cell *cell = cell_of_engine(cs->engine);
@@ -170,7 +189,8 @@ static bool is_destination(const struct lockd_session *cs)
     return false;
 }
 
-/* Gives up parts without a purpose that still try to open, or whose cell has left the group. */
+/* Ends the per-cell sessions that nothing needs and that are still trying to open, or whose
+ * cell has left the group. */
 static void drop_unused_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
     for (struct lockd_session *cs = cell_session_after(s, NULL), *next; cs != NULL; cs = next) {
@@ -179,7 +199,8 @@ static void drop_unused_cell_sessions(struct lockd_session *s, uint64_t now_ms)
             cell_session_is_essential(cs) || has_calls(cs) || is_destination(cs)) {
             continue;
         }
-        /* If it only expired, a new master there would wait for its cache. */
+        /* Close the session properly if possible.  If it were left to expire, a new master of
+         * its cell would wait for the session's cache lease. */
         if (!cell_session_is_healthy(cs) ||
             !session_begin_close(cs, now_ms, now_ms + cs->engine->config.connect_ms,
                                  /* answer= */ NULL)) {
@@ -199,8 +220,8 @@ static bool has_opening_cell_session(const struct lockd_session *s)
     return false;
 }
 
-/* Call it when there is no further cell to try.  If none lets this client in, the opening of the
- * session times out now. */
+/* Call when no cell is left to try for a group session that is opening.  If every cell has
+ * rejected this client, the opening times out immediately instead of at its deadline. */
 static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
 {
     bool refused = s->opening != NULL && s->opening->deadline_ms != TIMER_NEVER;
@@ -214,10 +235,14 @@ static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
     }
 }
 
-/* Returns when it must be called again. */
+/* Does the periodic work of an open group session: retries stranded calls, updates bindings,
+ * looks up migrated locks, and opens or drops fallback sessions.  Returns the time at which it
+ * must run again. */
 static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
-    while (!list_empty(&s->queue.unsent)) { /* No part could take them. */
+    /* Calls are queued at the group session itself only if no per-cell session could be created
+     * for them. */
+    while (!list_empty(&s->queue.unsent)) {
         call_retry(LIST_ELEMENT(s->queue.unsent.next, struct call, at), now_ms);
     }
     const bool binds = bindings_update(s, now_ms);
@@ -228,8 +253,9 @@ static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
     uint64_t due_ms = fallback_due_ms(s);
     if (s->group_session.next_fallback_ms == 0 &&
         !list_empty(&s->group_session.cell_sessions)) {
-        s->group_session.next_fallback_ms =
-            now_ms + FALLBACK_MS; /* It was a session before the group began. */
+        /* The session was opened before the group was discovered, so its first cell gets the
+         * usual time before a fallback is tried. */
+        s->group_session.next_fallback_ms = now_ms + FALLBACK_MS;
     }
     if (now_ms < due_ms) {
         drop_unused_cell_sessions(s, now_ms);

@@ -1,26 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase.c -- a transaction with several top-level names, which may lie in several cells.
+ * twophase.c -- the client's side of a cross-cell transaction: one whose top-level names may be
+ * stored in different cells.
  *
- * The client sends it to one of these cells, whose master does the rest.  `home` names that
- * cell by one of the transaction's names, and the call is routed by that name.  Any cell would
- * be correct.  All clients choose the one with the lowest id, so that competing transactions
- * meet in one log before they have reserved anything elsewhere.
+ * The client sends the transaction to one of these cells, the coordinator, whose master runs
+ * the two-phase commit.  The request's `home` identifies the coordinator by one of the
+ * transaction's names, and the call is routed by that name.  Any of the cells would be correct.
+ * All clients choose the one with the lowest id, so that competing transactions meet in one log
+ * before they have reserved anything elsewhere.
  *
- * A plain write whose lock lies below another top-level name is sent as such a transaction.
+ * A single write whose guard lock is under a different top-level name is also sent as such a
+ * transaction.
  */
 #include "libclient/group/internal.h"
 
 #include <stdlib.h>
 
-/* --------------------------------------------------------------------- names */
+/* --------------------------------------- the top-level names of a transaction */
 
 static bool have_same_top(struct wire_text a, struct wire_text b)
 {
     return bytes_equal(group_top_of(a), group_top_of(b));
 }
 
-/* Whether the top-level name of `name`, which the iteration has yielded at `end`, is new. */
+/* Returns whether `name` is the transaction's first name under its top-level name.  `end` is
+ * the position of the iterator just after it has yielded `name`. */
 static bool is_first_of_top(const struct wire_request *txn, struct wire_text name, uint32_t end)
 {
     struct wire_text other;
@@ -67,7 +71,7 @@ bool request_guard_needs_twophase(const struct wire_request *r)
            group_is_sharded(group_top_of(r->guard.name));
 }
 
-/* ---------------------------------------------------------------------- home */
+/* --------------------------------------------------- choosing the coordinator */
 
 struct wire_text twophase_call_coordinating_name(const struct call *c)
 {
@@ -100,8 +104,10 @@ bool twophase_call_try_next_coordinator(struct call *c)
     return true;
 }
 
-/* ------------------------------------------------------------------ sessions */
+/* ---------------------------------- the client's sessions at the participants */
 
+/* Returns whether a guard requires the caller's own session to hold a lock, as opposed to
+ * naming a fencing token. */
 static bool is_own_lock(const struct wire_guard *guard)
 {
     return guard->name.data != NULL && guard->token == 0;
@@ -128,8 +134,9 @@ static bool needs_sessions(const struct wire_request *txn)
            depend_on_session(txn->otherwise, txn->otherwise_count);
 }
 
-/* Takes all parts, since the home may know better than the client where a name is.  Only its
- * holder may delete a locked node. */
+/* A transaction needs the sessions if a guard refers to the caller's own lock, or if it deletes
+ * a locked node, which only the holder may do.  All open per-cell sessions are listed, since
+ * the coordinator may know better than the client which cell stores a name. */
 void twophase_call_add_sessions(struct call *c)
 {
     static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one part for each cell");
@@ -152,10 +159,11 @@ void twophase_call_add_sessions(struct call *c)
     c->request.partners_count = count;
 }
 
-/* ------------------------------------------------------------------- results */
+/* ------------------------------------- the results of a committed transaction */
 
-/* A program may watch the node from its result's revision on.  That of the reply is the home's,
- * and could be ahead of the node's cell. */
+/* Replaces the coordinator's revision in the result of an operation that may have run in
+ * another cell, with the node's own revision or 0.  The program may start a watch from that
+ * revision, and the coordinator's could be ahead of the node's cell. */
 static void localize(const struct call *c, const struct wire_request *operation,
                      struct lockd_answer *result)
 {
@@ -173,8 +181,11 @@ void twophase_call_committed(struct call *c, uint64_t now_ms,
     unapplied_note(c, now_ms, operations, count);
 }
 
-/* ------------------------------------------------------------------ failures */
+/* ------------------------------------------------------ refusals and timeouts */
 
+/* Returns whether the reply is the refusal of a release that predates cross-cell transactions.
+ * Those releases have no error code of their own for this case, and their text can no longer
+ * change. */
 static bool is_from_older_build(const struct wire_reply *reply)
 {
     static const char text[] = "node.txn has no parameter";
@@ -184,8 +195,8 @@ static bool is_from_older_build(const struct wire_reply *reply)
 
 bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
-    /* Such a refusal doesn't come from the log, where an earlier attempt may have an outcome.
-     */
+    /* A refusal without a log position wasn't decided in the log, so it doesn't reveal whether
+     * an earlier, unanswered attempt was committed. */
     const bool settles_nothing = reply->error != WIRE_OK && !reply->has_position &&
                                  c->maybe_executed && error_is_outcome(reply->error);
     if (settles_nothing) {
@@ -219,8 +230,10 @@ void twophase_call_timed_out(struct call *c)
     }
 }
 
-/* ------------------------------------------------------------ guarded writes */
+/* -------------------------------- single writes that are sent as transactions */
 
+/* Converts the reply to a transaction that wraps a single write into the answer that the write
+ * itself would have had. */
 static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (!reply->succeeded || reply->results_count != 1) {
@@ -242,7 +255,9 @@ static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wir
     call_end(c, now_ms, c->answer->public.rc);
 }
 
-/* Takes "then[0], NAME: " off the message, in any spelling of the name. */
+/* Removes the prefix "then[0], NAME: " from a transaction's error message, because the program
+ * requested a single write and knows of no transaction.  NAME may have any "/ls/<cell>/"
+ * prefix. */
 static struct wire_text without_operation_prefix(struct wire_text message,
                                                  struct wire_text name)
 {
@@ -275,7 +290,7 @@ static void on_write_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 static const struct call_kind wrapped_write = {.succeeded = on_write_succeeded,
                                                .failed = on_write_failed};
 
-/* If memory runs out, the cell refuses the plain write. */
+/* If memory runs out, the write is sent unwrapped, and the cell refuses it. */
 void twophase_call_wrap(struct call *c)
 {
     if (c->kind != &call_plain || !request_guard_needs_twophase(&c->request) ||
@@ -294,7 +309,8 @@ void twophase_call_wrap(struct call *c)
     c->kind = &wrapped_write;
 }
 
-/* The write is sent again under a new number.  That must not put it behind a later one. */
+/* The write is sent again under a new request number.  That is done only if no later command to
+ * the same top-level name is queued, since the write would end up behind it. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_BAD_NAME || c->kind != &call_plain || c->maybe_executed ||

@@ -1,159 +1,235 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * types.h -- what engines, sessions, locks and handles contain for groups, and what the rest of
- * the engine calls for them.
+ * types.h -- the group's state inside engines, sessions, locks and handles, and the functions
+ * through which the engine calls the group code.  group.h has the overview.
  */
 #ifndef LIBCLIENT_GROUP_TYPES_H
 #define LIBCLIENT_GROUP_TYPES_H
 
 #include "libclient/engine/call.h"
 
-/* An engine as one of a group's. */
+/* The state that each of a client's engines has when the client talks to a group of cells. */
 struct group_engine {
-    uint32_t index;         /* 0: the home.  In a set of cells, the engine is this bit. */
-    uint64_t cell_id;       /* As its cell has reported it; 0: not yet. */
-    uint64_t group_epoch;   /* Of that cell's map. */
-    uint64_t endpoints_hash; /* Hash of the endpoints that the map has for the cell. */
-    bool must_confirm;      /* Sequential reads go to the master, until it has answered one. */
-    uint64_t confirm_after; /* Requests sent before that began; their answers don't count. */
-    bool expects_twophase;     /* With `only_given`: the program has made such a transaction. */
-    struct call *take;      /* group.take; NULL: none is under way. */
+    /* The engine's number, 0 for the entry engine.  Also its bit position in masks of cells. */
+    uint32_t index;
+    uint64_t cell_id;     /* The id that the engine's cell has reported; 0 until it has. */
+    uint64_t group_epoch; /* The epoch of the group map that the engine's cell has. */
+    /* Hash of the cell's endpoints in the map, to detect that a new map changes them. */
+    uint64_t endpoints_hash;
+    /* Names may have migrated to this cell, and its followers may have outdated copies.
+     * Sequential reads therefore go to the master until it has answered a request. */
+    bool must_confirm;
+    /* The number of the last request sent before `must_confirm` was set.  Only the answer to a
+     * later request clears that flag. */
+    uint64_t confirm_after;
+    /* The program has requested a cross-cell transaction.  Only then does a client that is
+     * restricted to its given endpoints (`only_given`) need the group's state. */
+    bool expects_twophase;
+    struct call *take; /* The pending group.take request to this cell, or NULL. */
 };
 
-/* In a group, the program's session is a *whole*.  It sends nothing itself. */
+/* The state of a group session: the session that the program sees in a group of cells.  It
+ * sends no requests itself; its per-cell sessions do. */
 struct group_session {
-    struct list cell_sessions;  /* Of struct lockd_session. */
-    struct list dirty;          /* In group->touched while it needs an update. */
-    uint64_t binding_changes;   /* Counts each beginning and end of a binding. */
-    size_t ambiguous_locations; /* Holdings that may be in more than one cell. */
-    size_t lookups;             /* Calls that look for them. */
-    uint64_t next_lookup_ms;    /* No such call begins before this time. */
-    uint64_t next_fallback_ms;  /* The same for a part that only keeps the session alive. */
+    struct list cell_sessions; /* The session's per-cell sessions (struct lockd_session). */
+    struct list dirty;         /* Link in group->dirty while the session awaits an update. */
+    /* Incremented whenever a session.bind request of a per-cell session begins or ends.  A
+     * lookup of a lock's cell compares this counter to detect that the bindings changed
+     * meanwhile. */
+    uint64_t binding_changes;
+    /* The number of locks and ephemeral handles that may be in more than one cell. */
+    size_t ambiguous_locations;
+    /* The number of pending reads that look up which cell has such a lock or handle. */
+    size_t lookups;
+    uint64_t next_lookup_ms; /* The earliest time for the next round of lookups. */
+    /* The earliest time at which another fallback session may be opened: a per-cell session
+     * whose only purpose is to keep the group session alive. */
+    uint64_t next_fallback_ms;
+    /* The result of closing the group session: the first error in closing a per-cell session
+     * that it depends on. */
     enum lockd_rc close_rc;
 
-    uint64_t
-        reported_until_ms;   /* The highest `valid_until_ms` that the program may have read. */
-    uint64_t reported_at_ms; /* When that has last grown. */
-    bool lease_capped;       /* It must not grow, because a binding waits for a lease. */
+    /* The latest end of the lease (`valid_until_ms`) that the program may have read.  The
+     * program may rely on its locks until then. */
+    uint64_t reported_until_ms;
+    uint64_t reported_at_ms; /* When `reported_until_ms` last increased. */
+    /* `reported_until_ms` must not increase for now, so that the lease at a migration's
+     * destination can catch up with it. */
+    bool lease_capped;
 
-    const char *reported_id; /* What the program gets as the session's id; NULL: `id_text`. */
-    struct id_copy *ids; /* All that it has got, the newest first. */
+    /* The session id that the program sees.  NULL means the session's own `id_text`. */
+    const char *reported_id;
+    struct id_copy *ids; /* Every id that has been exposed to the program, newest first. */
     uint32_t ids_count;
 };
 
-/* A session at one cell, which belongs to a whole. */
+/* The state of a per-cell session: an ordinary session at one cell, which acts for a group
+ * session. */
 struct cell_session {
-    struct lockd_session *parent; /* NULL: the session is not a part. */
-    struct list at;              /* In the whole's parts, or in group->ended. */
-    size_t dependents;           /* Holdings that depend on this part. */
-    uint64_t requested_cell;     /* Id of the cell to which it is to be bound; 0: none. */
-    uint64_t requested_ms;       /* When its cell last requested that. */
-    uint64_t bound_session;      /* Id of the session to which it is bound; 0: none. */
-    uint64_t bound_cell;         /* Id of that session's cell. */
-    uint64_t bound_mask;         /* That cell as a set. */
-    uint64_t next_bind_ms;       /* After a refusal, no session.bind begins before this time. */
-    uint64_t quiet_until_ms;     /* After `paused`, no command is sent before this time. */
-    struct call *bind;           /* session.bind; NULL: none is under way. */
-    uint64_t pending_mask;       /* The cell that it names, as a set. */
-    const char *id_copy;         /* The whole's copy of its id; NULL: none yet. */
-    bool dangling;               /* It may be bound to a part that has ended. */
+    /* The group session; NULL if this isn't a per-cell session. */
+    struct lockd_session *parent;
+    /* Link in the parent's `cell_sessions`, or in group->ended once this session has ended. */
+    struct list at;
+    /* The number of locks and ephemeral handles that depend on this session's lease. */
+    size_t dependents;
+    /* The id of a migration's destination cell, if this session's cell has requested a binding
+     * (session.bind) to a session there; otherwise 0. */
+    uint64_t requested_cell;
+    /* When the cell last requested that binding in reply to a call other than a KeepAlive. */
+    uint64_t requested_ms;
+    /* The id of the session that inherits this session's locks if they migrate; 0 if this
+     * session isn't bound. */
+    uint64_t bound_session;
+    uint64_t bound_cell; /* The id of the cell of `bound_session`. */
+    uint64_t bound_mask; /* The cell of `bound_session`, as a mask with one bit. */
+    /* The earliest time for the next session.bind after one has failed. */
+    uint64_t next_bind_ms;
+    /* After the error `paused`, the session sends no command before this time. */
+    uint64_t quiet_until_ms;
+    struct call *bind; /* The pending session.bind request, or NULL. */
+    /* The destination cell of the pending session.bind, as a mask with one bit; otherwise 0. */
+    uint64_t pending_mask;
+    /* This session's id in the parent's list `ids`; NULL if the program has never seen the
+     * id. */
+    const char *id_copy;
+    bool dangling; /* The session may still be bound to a destination session that has ended. */
+    /* The session has requested a binding at some time, so its locks may have migrated. */
     bool was_bound;
 };
 
-/* A lock or an opener of an ephemeral node, from when its request is sent. */
+/* Tracks which cells may have a lock, or an open handle of an ephemeral node, since a migration
+ * can move either without notice.  Tracking starts when the acquire or open request is sent. */
 struct location {
-    uint64_t cells; /* The set of cells in which it may be. */
+    uint64_t cells; /* Mask of the cells that may have the lock or handle. */
+    /* A cell has granted the acquire or open request. */
     bool granted;
-    struct call *lookup; /* Looks for it; NULL: none does. */
+    struct call *lookup; /* The pending read that looks up the actual cell, or NULL. */
 };
 
 /* ------------------------------------------------------------------- group.c */
 
-/* A client with `only_given` has no use for a group, until it sends a request with several
- * top-level names.  Call it before such a client makes a call. */
+/* Call before a client that is restricted to its given endpoints (`only_given`) makes a
+ * request.  Such a client creates the group's state only when a request needs a cross-cell
+ * transaction. */
 void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *request);
-/* Gives a new call what it needs in a group.  False: out of memory. */
+/* Prepares a new call for routing: turns a write whose guard lock may be in another cell into a
+ * transaction, and attaches a session's command to the FIFOs that keep it in order.  Returns
+ * false if out of memory. */
 bool group_prepare(struct call *c);
-/* Ends the wholes and closes the siblings. */
+/* Ends all group sessions and closes all engines of the group. */
 void group_close(struct engine *entry_engine, uint64_t now_ms);
+/* Frees all group sessions.  Call it before group_free(). */
 void group_destroy_sessions(struct engine *entry_engine);
+/* Frees the subengines and the group's shared state. */
 void group_free(struct engine *entry_engine);
-/* Acts on what has changed, in all engines. */
+/* Does the work that earlier events have deferred: updates dirty group sessions, starts a due
+ * read of the map, and updates the connection of every engine. */
 void group_update(struct engine *e, uint64_t now_ms);
-/* Why a cell that is needed can't be reached; NULL: all can. */
+/* Returns the error text of a cell that the client needs and can't reach; NULL if there is no
+ * such cell. */
 const char *group_trouble(const struct engine *entry_engine);
-/* Processes the reply to cell.status.  Returns why the replica must be left; NULL: it needn't.
- */
+/* Processes the group-related fields of a reply to cell.status.  Returns the reason if the
+ * client must disconnect from this replica, otherwise NULL. */
 const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_status *status);
 
+/* Returns whether a reply reveals that its cell belongs to a group, in a way that concerns this
+ * client. */
 static inline bool reply_shows_group(const struct wire_reply *reply, bool only_given)
 {
     return reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || reply->bind != 0 ||
            (reply->group_epoch != 0 && !only_given);
 }
 
-/* Sees each reply first.  True: it has dealt with the call. */
+/* Handles the group's aspects of a reply, such as redirects, before the call's own callbacks
+ * run.  Returns true if the reply is consumed, and the caller must not touch the call again. */
 bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 /* --------------------------------------------------------------------- map.c */
 
+/* Handles the group's timer: if a cell has become unreachable, refreshes the map and routes
+ * that cell's waiting calls again. */
 void group_tick(struct engine *entry_engine, uint64_t now_ms);
 
 /* ------------------------------------------------------------------- route.c */
 
-/* Like call_enqueue(), at the engine and the part that the call's name belongs to. */
+/* Like call_enqueue(), but first moves the call to the engine and per-cell session of the cell
+ * that stores its name. */
 void group_enqueue(struct call *c, bool front);
-/* Whether the call, which is next in its queue, may be sent.  If not, it has left the queue. */
+/* Returns whether the call at the head of its queue may be sent now.  If not, the function has
+ * paused the call or queued it elsewhere. */
 bool group_admits(struct call *c, uint64_t now_ms);
 
-/* -------------------------------------------------------------------- lane.c */
+/* ---------------------------------------------------------------- name_fifo.c */
 
+/* Removes the call from its per-name FIFOs for good, and frees the FIFOs that no other call
+ * uses. */
 void name_fifo_detach(struct call *c);
-/* Makes the call the last of its lanes. */
+/* Appends the call to the FIFO of each top-level name that it touches, so that it runs after
+ * the session's earlier commands to those names. */
 void name_fifo_join(struct call *c);
 
-/* -------------------------------------------------------------------- twophase.c */
+/* ----------------------------------------------------------------- twophase.c */
 
-/* Whether it is a transaction with several top-level names, all of which the map places. */
+/* Returns whether the request is a transaction that may involve several cells: it has several
+ * top-level names, and all of them are sharded, unlike acl/ and the root directory. */
 bool request_needs_twophase(const struct wire_request *r);
-/* The call's deadline has passed.  If it is such a transaction, names the silent cell. */
+/* Call when a call's deadline has passed.  For a cross-cell transaction, writes an error detail
+ * that names the cell that didn't answer. */
 void twophase_call_timed_out(struct call *c);
-/* Its home has executed these operations, and the answer is filled. */
+/* Call when the coordinator has committed these operations of a cross-cell transaction and the
+ * call's answer is filled.  Corrects the revisions in the results, and records the writes that
+ * other cells may not have applied yet. */
 void twophase_call_committed(struct call *c, uint64_t now_ms, const struct wire_request *operations,
                              uint32_t count);
 
-/* ------------------------------------------------------------------- parts.c */
+/* ------------------------------------------ group_session.c, session_update.c */
 
-/* These take over from the functions of session.c for a whole.  They own `answer` if they
- * succeed. */
+/* Starts opening a group session.  On success the session owns `answer`.  Returns NULL if out
+ * of memory. */
 struct lockd_session *group_session_open(struct engine *entry_engine, uint64_t deadline_ms,
                                          const struct lockd_session_options *options,
                                          uint32_t lease_ms, struct answer *answer);
+/* Starts closing a group session.  On success the session owns `answer`.  Returns false if out
+ * of memory. */
 bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct answer *answer);
+/* Opens, binds and closes per-cell sessions as needed, and derives the group session's state
+ * and lease from theirs. */
 void group_session_update(struct lockd_session *s, uint64_t now_ms);
+/* Call when a group session has expired or closed.  Ends its per-cell sessions too. */
 void group_session_on_end(struct lockd_session *s, uint64_t now_ms);
+/* Call when a group session is being freed.  Frees what the group code keeps for it. */
 void group_session_on_destroy(struct lockd_session *s);
 size_t group_sessions_count(const struct engine *entry_engine);
-/* The next group_update() calls group_session_update(). */
+/* Marks a group session as dirty, so that the next group_update() updates it. */
 void group_session_set_dirty(struct lockd_session *s);
-/* The part whose cache may have the name; NULL: none. */
+/* Returns the per-cell session whose cache may contain the name, or NULL if there is none. */
 struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name);
+/* Returns until when the group session's cached data is valid: the earliest end of its own
+ * lease and of the leases of its non-empty per-cell caches. */
 uint64_t group_session_cache_until_ms(const struct lockd_session *s);
 
+/* Call when a cell has opened a per-cell session.  The first one completes the opening of the
+ * group session. */
 void cell_session_on_opened(struct lockd_session *cs, uint64_t now_ms,
                             const struct wire_reply *reply);
+/* Call when a cell has refused to open a per-cell session.  Fails the calls that were waiting
+ * for that session. */
 void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum lockd_rc rc,
                              const struct wire_reply *reply);
+/* Call with the result of closing a per-cell session. */
 void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc);
-/* The part is over.  Call it before its calls are ended. */
+/* Call when a per-cell session has ended, before its calls are ended.  Either expires the group
+ * session, or saves the calls that a new per-cell session can retry. */
 void cell_session_on_end(struct lockd_session *cs, uint64_t now_ms);
 
-/* ----------------------------------------------------------------- holding.c */
+/* ----------------------------------------------------------------- location.c */
 
-/* The cell has granted what the call requested. */
+/* Records that the cell has granted the lock or ephemeral handle that the call requested. */
 void location_on_granted(struct call *c);
+/* Stops tracking a lock or handle that the session no longer holds or requests. */
 void location_clear(struct lockd_session *s, struct location *location);
-/* Routes the name to the cell that has the holding, if that is known. */
+/* If exactly one cell can have the lock or handle, routes further requests for its name to that
+ * cell. */
 void location_hint_route(struct lockd_session *s, const struct location *location,
                          const char *name);
 

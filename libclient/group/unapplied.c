@@ -1,23 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * unapplied.c -- the client's committed writes that their cells may not have applied yet.
+ * unapplied.c -- read-your-writes for cross-cell transactions: tracks the client's committed
+ * writes that their cells may not have applied yet.
  *
- * The home answers a transaction between cells before the other cells apply it, and its reply
- * has no revision of theirs.  Two things could therefore come before these writes:
+ * The coordinator answers a cross-cell transaction before the other participants apply it, and
+ * its reply has none of their revisions.  Two kinds of request could therefore overtake the
+ * writes:
  *
- *   - a sequential read of this client.  It is made linearizable instead.
- *   - a later command of the session to another name of the directory, so that watches would
- *     see the session's writes out of order.  It waits.
+ *   - A sequential read by this client. The read is made linearizable instead.
+ *   - A later command of the session to another name in the same top-level directory, so that
+ *     watches would see the session's writes out of order. The command waits.
  *
- * The first also applies to names that the transaction has only read or tested.  Otherwise the
- * client could read an older state than the transaction has shown it.
+ * The rule for reads also covers names that the transaction has only read or tested.  Otherwise
+ * the client could read an older state than the transaction has shown it.
  *
- * Both last until a *check* is answered: a linearizable read of a written name, or of a
- * directory above it.  The cell holds that read until it has applied the transaction, and the
- * reply raises the revision that sequential reads request.
+ * Both rules apply until a *barrier* is answered: a linearizable read of a written name, or of
+ * a directory above it.  The cell delays that read until it has applied the transaction, and
+ * the reply raises the minimum revision that sequential reads request.
  *
- * A check begins only when a call needs it, so a series of transactions causes none.  A
- * transaction between cells waits for no check, since that would cost each a third round.
+ * A barrier starts only when a call needs it, so a series of transactions causes none.  A
+ * cross-cell transaction never waits for a barrier, since that would add a third round trip to
+ * each.
  */
 #include "libclient/group/internal.h"
 
@@ -25,22 +28,32 @@
 
 enum {
     BUCKETS = 1024,
-    IDLE_MAX = 1024,        /* With more records, the oldest are checked without a need. */
-    RECORDS_MAX = 8 * 1024, /* Only reached while checks fail. */
-    BARRIER_MS = 10000,     /* After this time, a check is repeated only if it is needed. */
+    /* With more records than this, barrier reads start for the oldest even though no call needs
+     * them, so that they can be freed. */
+    IDLE_MAX = 1024,
+    /* The limit of records, reached only while barrier reads keep failing. */
+    RECORDS_MAX = 8 * 1024,
+    /* The timeout of a barrier read.  A barrier that times out is repeated only when a call
+     * needs it. */
+    BARRIER_MS = 10000,
 };
 
-/* The writes of one session below one top-level name. */
+/* The committed cross-cell writes of one session, under one top-level name, that the name's
+ * cell may not have applied yet. */
 struct unapplied_record {
     struct hash_link link;
-    struct list at; /* In `unchecked`, unless it has a check. */
+    struct list at; /* Link in the list `idle`, while the record has no pending barrier. */
     struct group *group;
     uint64_t top_hash;
-    struct lockd_session *session; /* NULL: reads, or writes of no or a destroyed session. */
-    struct call *barrier;          /* NULL: none is under way. */
-    bool has_newer;              /* A write has been added since the check began. */
+    /* The group session whose later commands must wait.  NULL for names that were only read,
+     * and for writes without a session or of a freed session. */
+    struct lockd_session *session;
+    /* The pending read that waits until the cell has applied the writes, or NULL. */
+    struct call *barrier;
+    /* A write was added after the pending barrier started, so that barrier doesn't cover it. */
+    bool has_newer;
     size_t size;
-    char name[]; /* Each of the writes is at or below this name. */
+    char name[]; /* The deepest common ancestor of the written names; `size` bytes long. */
 };
 
 struct key {
@@ -48,7 +61,7 @@ struct key {
     const struct lockd_session *session;
 };
 
-/* ------------------------------------------------------------------- records */
+/* -------------------------------------------- the records of unapplied writes */
 
 static struct unapplied_record *record_of(struct hash_link *link)
 {
@@ -77,7 +90,8 @@ static struct unapplied_record *find(const struct group *g, struct key key)
     return record_of(hash_table_find(&g->unapplied.records, key.top_hash, has_key, &key));
 }
 
-/* False: too many, or out of memory. */
+/* Adds a record for a session's unapplied write to this name.  Returns false if there are too
+ * many records, or if out of memory. */
 static bool add(struct group *g, struct lockd_session *session, struct wire_text name)
 {
     struct hash_table *records = &g->unapplied.records;
@@ -101,7 +115,8 @@ static bool add(struct group *g, struct lockd_session *session, struct wire_text
     return true;
 }
 
-/* Shortens the record's name to the deepest one that `name` is at or below. */
+/* Makes a record also cover a write to `name`, by shortening the record's name to the common
+ * ancestor of both. */
 static void widen(struct unapplied_record *r, struct wire_text name)
 {
     struct bytes own = route_path_of((struct wire_text){.data = r->name, .size = r->size});
@@ -116,7 +131,7 @@ static void widen(struct unapplied_record *r, struct wire_text name)
     r->has_newer = r->barrier != NULL;
 }
 
-/* -------------------------------------------------------------------- checks */
+/* -------------------------------------------------------------- barrier reads */
 
 static void on_barrier_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
@@ -137,7 +152,9 @@ static void on_barrier_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     }
 }
 
-/* A missing node or a missing right is an answer like any other. */
+/* Handles an error in reply to a barrier read.  An error such as "no such node" or "denied"
+ * proves just as well as a result that the cell has applied the writes; only overload needs a
+ * retry. */
 static void on_barrier_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                               const struct wire_reply *reply)
 {
@@ -152,6 +169,8 @@ static void on_barrier_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 static const struct call_kind barrier_kind = {.failed = on_barrier_failed,
                                               .ended = on_barrier_ended};
 
+/* Starts a linearizable stat of the record's name, which the cell answers only after it has
+ * applied the recorded writes.  Does nothing if one is already pending. */
 static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
 {
     if (r->barrier != NULL || r->group->entry_engine->closed) {
@@ -169,9 +188,10 @@ static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
     }
 }
 
-/* ----------------------------------------------------------------- interface */
+/* --------------------------------- recording writes, and delaying later calls */
 
-/* A numbered name is known by its directory. */
+/* Returns the name that an operation writes.  For a node with a sequence number the request has
+ * only a prefix of the name, so the parent directory is returned instead. */
 static struct wire_text written_name(const struct wire_request *operation)
 {
     struct wire_text name = operation->name;
@@ -186,7 +206,9 @@ static struct wire_text written_name(const struct wire_request *operation)
     return name;
 }
 
-/* `whole` is the session whose later commands must wait; NULL: none. */
+/* Records that a committed transaction has touched `name`, unless the name is under the
+ * top-level name by which the coordinator was chosen.  `session` is the group session whose
+ * later commands must wait, or NULL if none must. */
 static void note(const struct call *c, uint64_t now_ms, struct lockd_session *session,
                  struct wire_text name)
 {
@@ -219,7 +241,8 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
     }
 }
 
-/* The root directory shows something of every top-level name. */
+/* Starts a barrier for every record, as a read of the root directory requires, since it
+ * reflects all top-level names.  Returns whether there are any records. */
 static bool begin_all_barriers(struct group *g, uint64_t now_ms)
 {
     struct hash_walk walk = {.table = &g->unapplied.records};
@@ -229,6 +252,8 @@ static bool begin_all_barriers(struct group *g, uint64_t now_ms)
     return g->unapplied.records.count > 0;
 }
 
+/* Starts a barrier for each record under one top-level name.  Returns whether there are such
+ * records. */
 static bool begin_barriers_of_top(struct group *g, uint64_t now_ms, uint64_t top_hash)
 {
     bool has_records = false;

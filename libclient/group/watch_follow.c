@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * follow.c -- a watch follows its name from cell to cell.
+ * watch_follow.c -- moves a watch to another cell when its name migrates.
  *
- * A watch is in the lists, slots and timers of the engine at which it is set.  When that cell
- * ends it with the event `moved`, a stat of its name finds the next cell.  The stat follows
- * `moved`, waits while the name is paused, and completes a move that was interrupted.
+ * A watch is in the lists, slots and timers of the engine at whose cell it is set.  When that
+ * cell ends the watch with the event `moved`, the client finds the new cell with a stat of the
+ * name.  Like any call, the stat follows redirects, waits while the name is paused, and
+ * completes an interrupted migration.
  *
- * Events don't move with a name.  So a watch that was set in one cell begins anew in the next,
- * and reports a gap once it is set there; see watch_owes_gap().
+ * A name's past events don't migrate.  A watch therefore starts afresh in the new cell, and
+ * reports a gap once it is set there; see watch_owes_gap().
  */
 #include "libclient/engine/internal.h"
 
 #include <assert.h>
 
-/* The watch must not be at a cell.  Without memory it stays, and is refused again. */
+/* Moves a watch that isn't set at any cell to the engine `to`.  If memory is short, the watch
+ * stays with its engine, whose cell will refuse it again. */
 static void hand_over(struct lockd_watch *w, struct engine *to)
 {
     struct engine *from = w->engine;
@@ -48,16 +50,18 @@ void watches_reroute(struct engine *e)
     }
 }
 
-/* ---------------------------------------------------------------- the search */
+/* ----------------------------------------------- finding the watch's new cell */
 
-/* Cells may contradict each other while the map changes, so later attempts come after a pause.
- */
+/* Schedules setting the watch at its new cell.  After repeated redirects there is a backoff,
+ * because cells may point at each other while the map changes. */
 static void set_again(struct lockd_watch *w, uint64_t now_ms)
 {
     w->retry_ms = now_ms + (w->redirects > 1 ? group_pause_ms(w->engine, w->redirects - 1) : 0);
     watch_set_timer(w);
 }
 
+/* Handles the reply to the stat that searches for a watch's name: the cell that answered stores
+ * the name, so the watch moves to its engine. */
 static void on_found(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     (void)reply;
