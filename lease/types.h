@@ -144,16 +144,16 @@ enum lease_mode {
     X(LEASE_NO_NODE, 1, "there is no such node")                                               \
     X(LEASE_NO_PARENT, 2, "the directory that should hold it does not exist")                  \
     X(LEASE_EXISTS, 3, "the node exists")                                                      \
-    X(LEASE_CONFLICT, 4, "the node's generation is another one")                               \
+    X(LEASE_CONFLICT, 4, "the node has a different generation")                                \
     X(LEASE_NOT_EMPTY, 5, "the directory is not empty")                                        \
     X(LEASE_NOT_A_FILE, 6, "the node is a directory")                                          \
     X(LEASE_NOT_A_DIRECTORY, 7, "the node is a file")                                          \
     X(LEASE_STALE_INSTANCE, 8, "the node was deleted and made again")                          \
-    X(LEASE_IS_ROOT, 9, "the root can't be made or deleted")                                   \
+    X(LEASE_IS_ROOT, 9, "the root can't be created or deleted")                                \
     X(LEASE_LIMIT, 10, "a limit of the cell is reached")                                       \
     X(LEASE_BAD_PATH, 11, "the path is not valid")                                             \
     X(LEASE_TOO_LARGE, 12, "the content is larger than a file may be")                         \
-    X(LEASE_NO_SESSION, 13, "the session has ended, or never was")                             \
+    X(LEASE_NO_SESSION, 13, "the session has ended or never existed")                          \
     X(LEASE_WAITING, 14, "the lock is awaited; the outcome comes later")                       \
     X(LEASE_LOCKED, 15, "the lock is held or awaited by others")                               \
     X(LEASE_NOT_HELD, 16, "the lock is not held with this token by this session and handle")   \
@@ -165,7 +165,7 @@ enum lease_mode {
     X(LEASE_DENIED, 22, "not allowed")                                                         \
     X(LEASE_LOCK_DELAY, 23, "the lock is closed after its holder failed")                      \
     X(LEASE_NO_ACL, 24, "there is no ACL of this name")                                        \
-    X(LEASE_OTHER_PLACES, 25, "the lock has another number of places")                         \
+    X(LEASE_OTHER_PLACES, 25, "the semaphore has a different number of places")                \
     X(LEASE_QUOTA, 26, "a quota is reached")                                                   \
     X(LEASE_MOVED, 27, "another cell of the group has this name")                              \
     X(LEASE_PAUSED, 28, "the name can't be used for a moment; not executed")                   \

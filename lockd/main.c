@@ -65,14 +65,13 @@ struct arguments {
 const char *argp_program_version = "lockd " LOCKD_VERSION;
 
 static const char documentation[] =
-    "One replica of a lockd cell: a distributed lock and coordination service.\v"
-    "`lockd init --config FILE` makes the store of a new replica, once; `lockd --config "
-    "FILE` runs it until SIGTERM; `lockd --dev` runs a cell of one without any "
-    "configuration.  `lockd adopt` takes over a store that was copied; `lockd recover "
-    "--force` and `lockd restore BACKUP` make a new cell of what is left of a lost one.  "
-    "The line replica.ready of the log has the path of the local socket, through which "
-    "this machine's administrator always has access, whatever the ACLs say.  See lockd(8) "
-    "and lockd.conf(5).";
+    "One replica of a lockd cell: a distributed lock and coordination service.\v`lockd init "
+    "--config FILE` creates the store of a new replica, once; `lockd --config FILE` runs it until "
+    "SIGTERM; `lockd --dev` runs a cell of one without any configuration.  `lockd adopt` takes "
+    "over a store that was copied; `lockd recover --force` and `lockd restore BACKUP` create a new "
+    "cell from what is left of a lost one.  The line replica.ready of the log has the path of the "
+    "local socket, through which this machine's administrator always has access, whatever the ACLs "
+    "say.  See lockd(8) and lockd.conf(5).";
 
 static const struct argp_option options[] = {
     {"config", 'c', "FILE", 0, "the configuration of this replica", 0},
@@ -96,17 +95,17 @@ static void check_arguments(const struct argp_state *state, const struct argumen
         argp_error(state, "either --config FILE or --dev is needed");
     } else if (!arguments->dev && (arguments->listen != NULL || arguments->data_dir != NULL ||
                                    arguments->http != NULL)) {
-        argp_error(state, "--listen, --data-dir and --http go with --dev; a configuration has "
+        argp_error(state, "--listen, --data-dir and --http require --dev; a configuration has "
                           "fields for them");
     } else if (arguments->command != COMMAND_RUN && (arguments->dev || arguments->check)) {
-        argp_error(state, "%s goes with --config FILE; --dev initialises itself",
+        argp_error(state, "%s requires --config FILE; --dev initialises itself",
                    command_names[arguments->command]);
     } else if (arguments->join && arguments->command != COMMAND_INIT) {
-        argp_error(state, "--join goes with init");
+        argp_error(state, "--join is only valid with init");
     } else if (arguments->force && arguments->command != COMMAND_RECOVER) {
-        argp_error(state, "--force goes with recover");
+        argp_error(state, "--force is only valid with recover");
     } else if (arguments->salvage && arguments->command != COMMAND_RECOVER) {
-        argp_error(state, "--salvage goes with recover");
+        argp_error(state, "--salvage is only valid with recover");
     } else if (arguments->command == COMMAND_RESTORE && arguments->backup == NULL) {
         argp_error(state, "restore needs the file that `lockctl backup` has written");
     }
@@ -125,7 +124,7 @@ static void parse_command(struct argp_state *state, const char *word)
             return;
         }
     }
-    argp_error(state, "\"%s\" is no command; there are init, adopt, recover and restore",
+    argp_error(state, "\"%s\" is not a command; the commands are init, adopt, recover and restore",
                secret_path(word));
 }
 
@@ -236,7 +235,7 @@ static int run(const struct config *config, const char *file, struct loop_files 
     char error[BOOT_ERROR_MAX];
     enum boot_failure failure = BOOT_TROUBLE;
     enum loop_outcome outcome = LOOP_STOPPED;
-    (void)notify_send("STATUS=reads its store");
+    (void)notify_send("STATUS=reading its store");
     while (file == NULL ? open_dev(config, &booted, &failure, error)
                         : boot_open(config, &booted, &failure, error)) {
         outcome = loop_run(config, &booted, files, /* restarted= */ outcome == LOOP_RESTART);

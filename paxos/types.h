@@ -133,7 +133,7 @@ struct paxos_members {
     X(PAXOS_END_REMOVED, 1, "it was removed from the cell")                                    \
     X(PAXOS_END_ROLLED_BACK, 2, "its store is an old copy: it had promised or voted more")     \
     X(PAXOS_END_DAMAGED, 3, "its promise or a vote that counts was damaged")                   \
-    X(PAXOS_END_DIVERGED, 4, "its state differs from that of the others")
+    X(PAXOS_END_DIVERGED, 4, "its state differs from the other replicas' state")
 
 enum paxos_end {
 #define PAXOS_END_ENUM(name, value, text) name = (value),

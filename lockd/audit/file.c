@@ -40,7 +40,7 @@ bool audit_file_check(const char *path, char ret_reason[AUDIT_REASON_MAX])
     }
     /* A full file that can't be renamed would be noticed only after weeks. */
     return faccessat(AT_FDCWD, folder, W_OK | X_OK, AT_EACCESS) == 0 ||
-           fail(ret_reason, "lockd must be able to make and rename files in its folder: ");
+           fail(ret_reason, "lockd must be able to create and rename files in its folder: ");
 }
 
 /* Is the open file the one that the path names? */

@@ -127,7 +127,7 @@ static void report(struct audit_writer *w, const char *reason)
     if (changed && *reason != '\0') {
         trace_event(TRACE_ERROR, "audit.failed", trace_text("reason", reason),
                     trace_text("file", w->file.path),
-                    trace_text("consequence", "requests go on; lines wait, and are dropped if "
+                    trace_text("consequence", "requests continue; lines wait, and are dropped if "
                                               "there are too many"));
     } else if (changed) {
         trace_event(TRACE_INFO, "audit.resumed", trace_text("file", w->file.path));

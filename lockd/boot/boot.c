@@ -38,8 +38,8 @@ bool boot_fail_store(char ret_error[BOOT_ERROR_MAX], const struct config *config
     if (rc == STORE_IO && *detail != '\0' && is_disk_full(config->data_dir)) {
         snprintf(
             ret_error, BOOT_ERROR_MAX,
-            "%s; the disk is full: free some space, or delete %s/ballast, a file of 16 MiB "
-            "kept for this, and make it again later",
+            "%s; the disk is full: free some space, or delete %s/ballast, a file of 16 MiB kept "
+            "for this, and create it again later",
             detail, config->data_dir);
     } else if (*detail != '\0') {
         snprintf(ret_error, BOOT_ERROR_MAX, "%s", detail);
@@ -256,8 +256,8 @@ static bool fail_identity(char ret_error[BOOT_ERROR_MAX], const struct config *c
                           const char *what)
 {
     snprintf(ret_error, BOOT_ERROR_MAX,
-             "%s.  So this replica may have forgotten what it promised, and takes part no "
-             "more.  " STORE_REPLACE("%u") ".  If the cell has no other replica: `lockd "
+             "%s.  So this replica may have forgotten what it promised, and no longer takes "
+             "part.  " STORE_REPLACE("%u") ".  If the cell has no other replica: `lockd "
                                            "recover --salvage --force --config FILE`",
              what, config->replica);
     return false;
@@ -378,7 +378,8 @@ static void warn_of_differences(const struct config *config, const struct store_
         members->settings.drift_ppm != config->clock_drift_ppm) {
         trace_event(TRACE_WARN, "config.differs",
                     trace_text("fields", "lease_reads, clock_drift_percent"),
-                    trace_text("consequence", "the cell keeps what it was initialised with"));
+                    trace_text("consequence", "the cell keeps the settings that it was initialised "
+                                              "with"));
     }
     bool same = members->count == config->peers_count;
     for (uint32_t i = 0; same && i < members->count; i++) {
@@ -386,7 +387,7 @@ static void warn_of_differences(const struct config *config, const struct store_
     }
     if (!same) {
         trace_event(TRACE_WARN, "config.differs", trace_text("fields", "peers"),
-                    trace_text("consequence", "the cell's members are those of its log"));
+                    trace_text("consequence", "the cell's log determines its members"));
     }
 }
 
@@ -417,7 +418,7 @@ static void log_started(const struct config *config, const struct store_boot *bo
 static void log_repaired(const char *what)
 {
     trace_event(TRACE_ERROR, "store.mended", trace_text("damaged", what),
-                trace_text("consequence", "identity, promise and votes are whole; the state is "
+                trace_text("consequence", "identity, promise and votes are intact; the state is "
                                           "fetched from the other members"),
                 trace_text("kept", "store.db.before, until you delete it"));
 }

@@ -61,9 +61,9 @@ bool command_adopt(const struct config *config, const char *file)
     }
     demand_tls(config);
     printf(
-        "the store in %s is that of replica %u from now on; start it: lockd --config %s\n"
-        "If the replica has run anywhere since this copy was made, don't: put a new one in its "
-        "place, see lockd(8).\n",
+        "the store in %s belongs to replica %u from now on; start it: lockd --config %s\n"
+        "If the replica has run anywhere since this copy was made, don't start it: replace it with "
+        "a new replica, see lockd(8).\n",
         config->data_dir, config->replica, file);
     return true;
 }
@@ -104,12 +104,13 @@ static void print_new_cell(const struct config *config, const char *file,
                "\"first_admin\"; protect it with `lockctl acl set`.\n");
     }
     printf(
-        "Over: all %llu sessions, with their locks, their places in queues and their "
-        "ephemeral files.\n"
-        "Closed: all locks, for the first %u s in which the cell serves; holders in the "
-        "old cell may assume for that long that they still hold theirs.\n"
-        "Numbers: the revision went from %llu to %llu, and tokens are above all that the old "
-        "cell gave out.\n\n",
+        "Ended: all %llu sessions, with their locks, their positions in queues and their ephemeral "
+        "files.\n"
+        "Closed: all locks, for the first %u s in which the cell serves; holders in the old cell "
+        "may assume for that long that they still hold theirs.\n"
+        "Numbers: the revision went from %llu to %llu, and tokens are above all that the old cell "
+        "gave out.\n"
+        "\n",
         (unsigned long long)new_cell->sessions, new_cell->closed_ms / 1000,
         (unsigned long long)new_cell->revision, (unsigned long long)new_cell->first_revision);
     printf("Next: stop what is left of the old cell; its members can't come back with their "
@@ -127,15 +128,15 @@ bool command_recover(const struct config *config, const char *file, bool force, 
 {
     if (!force) {
         return fail(
-            "recover is for a cell that has lost its majority for good.  It makes a new cell "
-            "from this replica's store, with this replica as the only member.  Data that only "
-            "the lost replicas had is lost, all sessions end, and the other members' stores "
-            "can't be used any more.\n"
-            "While a majority can still be started, start it instead: nothing is lost then, "
-            "and recovering beside it would make two cells that grant the same locks.\n"
-            "If several stores are left, use the one with the highest last ballot, and of "
-            "equal ones that with the highest last slot (`lockdump --meta DIR` shows them): "
-            "lockd recover --force --config FILE");
+            "recover is for a cell that has lost its majority for good.  It makes a new cell from "
+            "this replica's store, with this replica as the only member.  Data that only the lost "
+            "replicas had is lost, all sessions end, and the other members' stores can't be used "
+            "any more.\n"
+            "While a majority can still be started, start it instead: nothing is lost then, and "
+            "recovering beside it would make two cells that grant the same locks.\n"
+            "If several stores are left, use the one with the highest last ballot, and among those "
+            "the one with the highest last slot (`lockdump --meta DIR` shows them): lockd recover "
+            "--force --config FILE");
     }
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];

@@ -89,7 +89,7 @@ static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_an
         return false;
     } else if (answer->rc == LOCKD_E_PROTOCOL) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "that one is too old for transactions between cells; upgrade its replicas");
+             "that cell is too old for cross-cell transactions; upgrade its replicas");
         return false;
     } else {
         return true; /* The message has expired. */

@@ -167,7 +167,7 @@ static bool check_relations(const struct source *source, const struct config *co
         if (config->peers_count > 1 && address_is_wildcard(config->peers[i].address)) {
             return config_refuse(source, NULL, "peers",
                                  "\"peers\" must have an address of replica %u; %s means every "
-                                 "interface, which belongs into its \"listen_peer\"",
+                                 "interface, which belongs in its \"listen_peer\"",
                                  config->peers[i].id, config->peers[i].address);
         }
     }
@@ -279,7 +279,7 @@ bool config_read(const char *path, struct config *ret_config, char ret_error[CON
         snprintf(ret_error, CONFIG_ERROR_MAX, "%s: %s", path, strerror(errno));
     } else if (size > CONFIG_FILE_MAX) {
         snprintf(ret_error, CONFIG_ERROR_MAX,
-                 "%s: larger than a configuration may be (%d bytes)", path, CONFIG_FILE_MAX);
+                 "%s: too large for a configuration (%d bytes)", path, CONFIG_FILE_MAX);
     } else {
         good = config_parse(path, text, size, ret_config, ret_error);
     }
@@ -365,7 +365,8 @@ bool config_dev(const char *listen, const char *data_dir, const char *http,
     if (!config_set_default_socket(&config)) {
         snprintf(
             ret_error, CONFIG_ERROR_MAX,
-            "%.200s: too long a path for a socket in it; give a shorter one with --data-dir",
+            "%.200s: the path is too long for a socket in that folder; give a shorter one with "
+            "--data-dir",
             config.data_dir);
         return false;
     }

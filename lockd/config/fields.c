@@ -313,10 +313,10 @@ static bool refuse_unknown(const struct source *source, const char *name)
     }
     return nearest.word != NULL
                ? config_refuse(source, NULL, name,
-                               "\"%s\" is no field of the configuration; did you mean \"%s\"?",
+                               "\"%s\" is not a field of the configuration; did you mean \"%s\"?",
                                name, nearest.word)
                : config_refuse(source, NULL, name,
-                               "\"%s\" is no field of the configuration; lockd.conf(5) lists "
+                               "\"%s\" is not a field of the configuration; lockd.conf(5) lists "
                                "them",
                                name);
 }

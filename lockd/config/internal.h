@@ -2,17 +2,17 @@
  *
  * internal.h -- shared by the files that read the configuration.
  *
- *     config.c            reads the file: defaults, peers, and checks across fields
- *     fields.c     the table of fields
- *     listeners.c  ports for clients and their principals
- *     limits.c     limits of principals
- *     tls.c        certificates
- *     identities.c which principals certificates stand for
- *     other_cells.c how a master connects to the other cells of its group
- *     audit.c      the log of requests
- *     http.c       the port for browsers and monitoring
- *     members.c    an object of the file, by a table of its members
- *     error.c      error messages, with their position in the file
+ *     config.c       reads the file: defaults, peers, and checks across fields
+ *     fields.c       the table of fields
+ *     listeners.c    ports for clients and their principals
+ *     limits.c       limits of principals
+ *     tls.c          certificates
+ *     identities.c   which principals certificates stand for
+ *     other_cells.c  how a master connects to the other cells of its group
+ *     audit.c        the log of requests
+ *     http.c         the port for browsers and monitoring
+ *     members.c      an object of the file, by a table of its members
+ *     error.c        error messages, with their position in the file
  */
 #ifndef LOCKD_CONFIG_INTERNAL_H
 #define LOCKD_CONFIG_INTERNAL_H

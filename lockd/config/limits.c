@@ -17,7 +17,7 @@ static bool read_rate(const struct source *source, const char *principal, const 
     const bool is_bytes = strcmp(name, "bytes") == 0;
     if (!is_bytes && strcmp(name, "requests") != 0) {
         return config_refuse(source, "limits", principal,
-                             "\"%s\" of \"%s\" in \"limits\" is no limit; there are "
+                             "\"%s\" of \"%s\" in \"limits\" is not a limit; the limits are "
                              "\"requests\" and \"bytes\"",
                              name, principal);
     }

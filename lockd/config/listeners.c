@@ -23,7 +23,7 @@ static bool read_listener(const struct source *source, const json_t *object,
                            strcmp(name, "principal") == 0 || strcmp(name, "tls") == 0;
         if (!known) {
             return config_refuse(source, NULL, "listeners",
-                                 "\"%s\" in \"listeners\" is no field of a port; it has "
+                                 "\"%s\" in \"listeners\" is not a field of a port; it has "
                                  "\"listen\", \"principal\", \"advertise\" and \"tls\"",
                                  name);
         }

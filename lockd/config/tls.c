@@ -76,8 +76,8 @@ bool config_read_tls_paths(const struct source *source, const char *field, const
         const char *text = config_text(path, 1, CONFIG_PATH_MAX - 1);
         if (into == NULL) {
             return config_refuse(source, NULL, field,
-                                 "\"%s\" in \"%s\" is no field of it; it has \"cert\", \"key\", "
-                                 "%s\"ca\" and \"crl\"",
+                                 "\"%s\" in \"%s\" is not a known field; the fields are \"cert\", "
+                                 "\"key\", %s\"ca\" and \"crl\"",
                                  name, field, for_clients ? "\"client_cert\", " : "");
         }
         if (text == NULL) {

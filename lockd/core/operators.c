@@ -29,10 +29,10 @@ enum { DENIAL_MAX = 512 };
     "only root and the operators on the access list @ may do this; an administrator can add "  \
     "your principal, which lockctl whoami prints, to acl/@"
 #define NOT_GUARDED                                                                            \
-    "the operators on the access list @ don't count, because others than administrators may "  \
-    "change it: acl, acl/@ and the lists that it includes need one and the same list for "     \
-    "\"write\" and \"change\", and the file of that list must name both as well; see lockctl " \
-    "acl get"
+    "the operators on the access list @ don't count, because principals other than "           \
+    "administrators may change it: acl, acl/@ and the lists that it includes need one and the " \
+    "same list for \"write\" and \"change\", and the file of that list must name both as well; " \
+    "see lockctl acl get"
 
 static_assert(sizeof NOT_GUARDED + (size_t)2 * LEASE_ACL_NAME_MAX <= DENIAL_MAX,
               "the longest text fits");

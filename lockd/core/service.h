@@ -292,7 +292,7 @@ struct service_lock {
       "replicas have little memory left, `lockctl health` names them: writes that need it "    \
       "are refused until there is some, all else works; delete what is not needed")            \
     X(SERVICE_TOO_OLD, "the state here is older than asked for")                               \
-    X(SERVICE_NOT_POSSIBLE, "the members can't be changed so; see members_rc")                 \
+    X(SERVICE_NOT_POSSIBLE, "this change of the members is not possible; see members_rc")      \
     X(SERVICE_NO_STATE, "this replica has no state yet, or none to be copied now")             \
     X(SERVICE_UNKNOWN,                                                                         \
       "mastership was lost, or a retry took its place; it may or may not have "                \

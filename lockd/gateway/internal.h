@@ -4,14 +4,14 @@
  *
  * gateway_take_*() fill in a request for the service, gateway_put_*() a reply on the wire.
  *
- *     gateway.c          requests, refusals, and results about nodes
- *     lock.c     sessions and their secrets, locks and their holders
- *     txn.c      transactions, conditions on locks, quotas
- *     watch.c    watches and events
- *     member.c   members, transfers, backups
- *     group.c    directions to other cells of a group
- *     status.c   cell.status
- *     overview.c cell.overview
+ *     gateway.c   requests, refusals, and results about nodes
+ *     lock.c      sessions and their secrets, locks and their holders
+ *     txn.c       transactions, conditions on locks, quotas
+ *     watch.c     watches and events
+ *     member.c    members, transfers, backups
+ *     group.c     directions to other cells of a group
+ *     status.c    cell.status
+ *     overview.c  cell.overview
  */
 #ifndef LOCKD_GATEWAY_INTERNAL_H
 #define LOCKD_GATEWAY_INTERNAL_H

@@ -115,14 +115,14 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
     *data_size = 0;
     if (!reads) {
         return refuse(connection, MHD_HTTP_METHOD_NOT_ALLOWED,
-                      "this port only reads: use GET\n");
+                      "this port is read-only: use GET\n");
     }
     if (!http_host_allowed(h->config, h->machine,
                            header_of(connection, MHD_HTTP_HEADER_HOST))) {
         return refuse(connection, MHD_HTTP_MISDIRECTED_REQUEST,
-                      "this replica doesn't know itself by the name in the address: use its IP "
-                      "address, or add the name to \"hosts\" of \"http\" in its configuration; "
-                      "see lockd.conf(5)\n");
+                      "this replica doesn't recognise the host name in the address: use its IP "
+                      "address, or add the name to \"hosts\" of \"http\" in its configuration; see "
+                      "lockd.conf(5)\n");
     }
     const struct http_request request = {
         .path = path,

@@ -65,7 +65,7 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
     struct service_status status;
     service_status(l->service, clock_boottime_ms(), &status);
     const struct check checks[] = {
-        {"state", !status.paxos.stateless, "this replica fetches the cell's state"},
+        {"state", !status.paxos.stateless, "this replica is fetching the cell's state"},
         {"master", loop_in_contact(&status),
          "this replica has no contact with a master, so it can't serve; `lockctl health` says "
          "why"},
@@ -94,7 +94,7 @@ static void on_http(void *context, const struct http_request *request,
         answer_ready(l, request->verbose, answer);
     } else {
         answer->status = 404;
-        wire_printf(&answer->body, "there are /, /metrics, /livez and /readyz\n");
+        wire_printf(&answer->body, "the pages are /, /metrics, /livez and /readyz\n");
     }
 }
 

@@ -61,8 +61,7 @@ static void take_credential(struct loop *l, uint64_t client, struct wire_text te
         refuse(ret_reply, "credentials are accepted only over TLS or the local socket; others may "
                           "have read this one, so revoke it");
     } else if (!credential_parse(text.data, text.size, &mark)) {
-        refuse(ret_reply, "this is no credential, which is what \"lockctl credential create\" "
-                          "prints");
+        refuse(ret_reply, "this is not a credential; \"lockctl credential create\" prints one");
     } else {
         identity = identities_add(clients_identities(l->clients), client);
         identity->by_credential = true;

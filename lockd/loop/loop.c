@@ -517,7 +517,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     ev_set_syserr_cb(on_libev_failed);
     l->ev = ev_default_loop(EVFLAG_AUTO);
     if (l->ev == NULL) {
-        snprintf(ret_error, CONFIG_ERROR_MAX, "libev finds no way to wait for events here");
+        snprintf(ret_error, CONFIG_ERROR_MAX, "libev has no usable backend on this system");
         return false;
     }
     start_watchers(l);
@@ -529,7 +529,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     }
     l->writer = writer_new(booted->store, wake_loop, l);
     if (l->writer == NULL) {
-        snprintf(ret_error, CONFIG_ERROR_MAX, "no thread for the store can be started");
+        snprintf(ret_error, CONFIG_ERROR_MAX, "the store's thread can't be started");
         return false;
     }
     loop_watch_certificates(l);
@@ -568,7 +568,7 @@ static void log_end(const struct loop *l)
                 trace_text("help", l->end == PAXOS_END_DIVERGED
                                        ? "if a majority agrees on a state, the next start "
                                          "fetches it; otherwise see `recover` in lockd(8)"
-                                       : "`lockctl member replace` puts another in its place"));
+                                       : "replace this replica with `lockctl member replace`"));
 }
 
 static paxos_slot chosen_by(const struct service *s)

@@ -50,9 +50,9 @@ static void put_members(struct view *v)
         learners += members->member[i].learner;
     }
     gauge(v, "lockd_voters", members->count - learners, "Replicas that vote.");
-    gauge(v, "lockd_learners", learners, "Replicas that catch up, and have no vote yet.");
+    gauge(v, "lockd_learners", learners, "Replicas that are catching up and have no vote yet.");
     gauge(v, "lockd_failures_survivable_max", members->count > 0 ? (members->count - 1) / 2 : 0,
-          "How many replicas may fail when all are well.");
+          "How many replicas may fail if all are healthy.");
     if (v->is_master) {
         gauge(v, "lockd_failures_survivable", v->status.survives,
               "How many more replicas may fail before the cell stops. Only the master knows.");
@@ -97,7 +97,7 @@ static void put_cell(struct view *v)
 {
     const struct paxos_status *paxos = &v->status.paxos;
     metrics_family(&v->text, METRICS_GAUGE, "lockd_build_info",
-                   "The version of this replica, and its place.");
+                   "The version, cell and id of this replica.");
     metrics_value(&v->text, 1, "version=\"%s\",cell=\"%s\",member=\"%u\"", LOCKD_VERSION,
                   v->l->config->cell, v->l->config->replica);
     gauge(v, "lockd_master", v->is_master, "1 if this replica is the master and serves.");
@@ -122,9 +122,9 @@ static void put_cell(struct view *v)
     gauge(v, "lockd_group_restored", v->status.group_membership == GROUP_RESTORED,
           "1 while a restored cell serves no name, because its group has not added it again.");
     gauge(v, "lockd_reservations", (double)v->status.twophase.reservations,
-          "Transactions between cells that have reserved names in this cell.");
+          "Cross-cell transactions that have reserved names in this cell.");
     gauge(v, "lockd_reservation_oldest_seconds", (double)v->status.reserved_ms / 1000,
-          "How long the oldest of them has waited for its decision.");
+          "How long the oldest cross-cell transaction has waited for its decision.");
     gauge(v, "lockd_decisions", (double)v->status.twophase.decisions,
           "Transactions that this cell has committed, and other cells have yet to confirm.");
     put_members(v);
@@ -166,7 +166,7 @@ static void put_clients(struct view *v)
     put_requests(v);
     gauge(v, "lockd_connections", (double)m->connections, "Connections of clients.");
     gauge(v, "lockd_connections_max", clients_max(v->l->clients),
-          "How many connections of clients this replica takes.");
+          "The most client connections that this replica accepts.");
     counter(v, "lockd_connections_accepted_total", (double)m->accepted,
             "Connections ever accepted.");
     gauge(v, "lockd_sessions", (double)counts->sessions, "Sessions of the cell.");
@@ -243,7 +243,8 @@ static void put_space(struct view *v)
           "Memory that the cell's state takes.");
     gauge(v, "lockd_memory_limit_bytes", (double)l->headroom.limit,
           "Memory that this replica may use.");
-    gauge(v, "lockd_memory_free_bytes", (double)l->headroom.free, "What is left of it.");
+    gauge(v, "lockd_memory_free_bytes", (double)l->headroom.free, "Memory that this replica has "
+                                                                  "left.");
     gauge(v, "lockd_store_bytes", (double)store_files(l->config->data_dir).bytes,
           "Size of the store.");
     gauge(v, "lockd_last_backup_timestamp_seconds",
@@ -263,7 +264,7 @@ static void put_space(struct view *v)
     metrics_value(&v->text, (v->status.cell_shortages & PAXOS_MEMORY_LOW) != 0,
                   "reason=\"memory\"");
     histogram(v, "lockd_disk_write_seconds", &l->report.log_commits,
-              "How long the disk takes to write and sync a part of the log.");
+              "How long the disk takes to write and sync a batch of log entries.");
 }
 
 /* What the certificates for one kind of connections have in common. */
@@ -298,8 +299,9 @@ static void put_uses(struct view *v, const struct use *uses, size_t count)
     static const char *const families[][2] = {
         {"lockd_certificate_expiry_timestamp_seconds",
          "When the certificate for these connections expires."},
-        {"lockd_certificate_renewal_timestamp_seconds", "When its renewal becomes overdue."},
-        {"lockd_certificate_lifetime_seconds", "How long it is valid in all."},
+        {"lockd_certificate_renewal_timestamp_seconds", "When the renewal of that certificate "
+                                                        "becomes overdue."},
+        {"lockd_certificate_lifetime_seconds", "The total lifetime of that certificate."},
         {"lockd_certificate_problems",
          "Reasons why the files for these connections aren't used, or make connections fail."},
     };
@@ -354,7 +356,8 @@ static void put_process(struct view *v)
     gauge(v, "process_resident_memory_bytes", (double)process.resident_bytes,
           "Resident memory of this process.");
     gauge(v, "process_open_fds", (double)process.descriptors, "Open descriptors.");
-    gauge(v, "process_max_fds", (double)process.descriptors_max, "Descriptors it may open.");
+    gauge(v, "process_max_fds", (double)process.descriptors_max, "Descriptors that this process "
+                                                                 "may open.");
     gauge(v, "process_start_time_seconds", (double)v->l->started_wall_ms / 1000,
           "When this process started, in Unix time.");
 }

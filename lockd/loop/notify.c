@@ -23,21 +23,21 @@ static void describe_role(const struct loop *l, char *text, size_t size)
     if (paxos->serving) {
         snprintf(text, size, "master, epoch %llu", (unsigned long long)paxos->epoch);
     } else if (paxos->master == l->config->replica) {
-        snprintf(text, size, "becomes master");
+        snprintf(text, size, "becoming master");
     } else if (paxos->master != 0) {
         snprintf(text, size, "%s replica %u",
-                 paxos->stateless ? "fetches the state, follows"
-                 : paxos->learner ? "has no vote yet, follows"
-                                  : "follows",
+                 paxos->stateless ? "fetching the state, following"
+                 : paxos->learner ? "no vote yet, following"
+                                  : "following",
                  paxos->master);
     } else {
-        snprintf(text, size, "knows no master");
+        snprintf(text, size, "no master known");
     }
 }
 
 static void describe(const struct loop *l, char text[LOOP_NOTIFIED_MAX])
 {
-    char role[64] = "stops";
+    char role[64] = "stopping";
     if (!l->stopping) {
         describe_role(l, role, sizeof role);
     }
@@ -94,7 +94,7 @@ void loop_notify_start(struct loop *l)
 void loop_notify_end(struct loop *l)
 {
     if (l->restart != NULL) {
-        (void)notify_send("WATCHDOG_USEC=0\nSTATUS=reads its store again");
+        (void)notify_send("WATCHDOG_USEC=0\nSTATUS=reading its store again");
         return;
     }
     l->stopping = true;

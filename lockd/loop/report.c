@@ -124,7 +124,7 @@ void loop_take_report(struct loop *l)
     }
     handle_damage(l, &report->scrub);
     if (report->received) {
-        l->restart = "a snapshot has come, and is its state now";
+        l->restart = "installed a snapshot";
     }
     if (l->restart != NULL || (l->end != PAXOS_END_NONE && report->ticket >= l->end_ticket)) {
         ev_break(l->ev, EVBREAK_ALL);

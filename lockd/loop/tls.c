@@ -207,7 +207,7 @@ static void demand_tls(struct loop *l)
     if (peers_all_use_tls(l->peers)) {
         const bool remembered = tls_only_write(l->config->data_dir);
         trace_event(TRACE_INFO, "tls.all_replicas",
-                    trace_text("consequence", "none may connect without it any more"),
+                    trace_text("consequence", "replicas can no longer connect without TLS"),
                     trace_text("until", remembered ? "this replica no longer uses it"
                                                    : strerror(errno)));
         peers_demand_tls(l->peers);

@@ -11,6 +11,6 @@
 void memory_exhausted(void)
 {
     trace_event(TRACE_ERROR, "memory.exhausted",
-                trace_text("consequence", "this replica stops; the others go on"));
+                trace_text("consequence", "this replica stops; the others continue"));
     _exit(1);
 }

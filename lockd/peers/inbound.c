@@ -173,7 +173,7 @@ static size_t process_hello(struct inbound *in)
     }
     const char *refusal =
         is_impostor(in, hello.from)
-            ? "the connecting replica's certificate names another one; see its \"peer_tls\""
+            ? "the connecting replica's certificate names a different replica; see its \"peer_tls\""
             : in->all->handler.hello(in->all->handler.context, &hello, in->tls != NULL);
     if (refusal != NULL) {
         const enum trace_level level = level_of(in->all, hello.from, refusal);
@@ -224,7 +224,7 @@ static size_t process_frame(struct inbound *in, uint64_t now_ms, struct bytes in
         return 0;
     }
     if (decoded->message.from != in->peer) {
-        end_inbound(in, TRACE_WARN, "a frame has another sender than the hello");
+        end_inbound(in, TRACE_WARN, "a frame's sender differs from the one in the hello");
         return 0;
     }
     in->all->handler.message(in->all->handler.context, now_ms, &decoded->message);
@@ -265,7 +265,8 @@ static void check_certificate(struct inbound *in)
     char beginning[CERTIFICATES_URI_MAX], names[TLS_NAMES_MAX], reason[HELLO_REFUSAL_MAX];
     snprintf(beginning, sizeof beginning, "lockd://%s/replica/", in->all->cell);
     if (!tls_stream_has_uri_below(in->tls, beginning)) {
-        snprintf(reason, sizeof reason, "the certificate names no replica of this cell, but %s",
+        snprintf(reason, sizeof reason, "the certificate doesn't name a replica of this cell; it "
+                                        "names %s",
                  tls_stream_names(in->tls, names));
         refuse_stranger(in, reason);
     }
@@ -365,7 +366,7 @@ static void begin(struct inbound *in)
     in->begun = true;
     if (first != TLS_FIRST_BYTE) {
         if (all->tls_only) {
-            refuse_stranger(in, "this cell demands TLS of its replicas; see \"peer_tls\" in "
+            refuse_stranger(in, "this cell requires TLS between its replicas; see \"peer_tls\" in "
                                 "lockd.conf(5)");
         }
         return;
@@ -477,7 +478,7 @@ static void end_oldest_unidentified(struct inbounds *all)
     DL_FOREACH(all->list, in)
     {
         if (in->peer == 0) {
-            end_inbound(in, TRACE_WARN, "it sent no hello, and others need its place");
+            end_inbound(in, TRACE_WARN, "it sent no hello, and other connections are waiting");
             free_inbound(in);
             return;
         }

@@ -107,7 +107,7 @@ static enum store_rc read_head(const struct backup *backup, struct store_backup 
         !read_number(backup, "position", 10, &position) ||
         !read_number(backup, "digest", 16, &head.digest) ||
         !read_number(backup, "made_ms", 10, &head.made_ms) || position > UINT32_MAX) {
-        return refuse(backup, "the backup is damaged: its description is not whole");
+        return refuse(backup, "the backup is damaged: its description is incomplete");
     }
     head.position = (uint32_t)position;
     head.level =
@@ -154,7 +154,7 @@ static enum store_rc begin_unwrapping(struct backup *backup)
 static enum store_rc refuse_row(const struct backup *backup, uint32_t level)
 {
     if (level <= paxos_level) {
-        return refuse(backup, "the backup is damaged: a row of it makes no sense");
+        return refuse(backup, "the backup is damaged: one of its rows is invalid");
     }
     snprintf(backup->detail, backup->detail_size,
              "%s: this is a backup of a cell at level %u, and this build supports levels up to "

@@ -28,7 +28,7 @@ enum {
 };
 
 #define SQLITE_MAGIC "SQLite format 3"
-#define NO_BACKUP "this is no backup that `lockctl backup` has made"
+#define NO_BACKUP "this is not a backup made by `lockctl backup`"
 
 /* ------------------------------------------------------------------------ files */
 

@@ -100,10 +100,10 @@ enum store_rc store_file_id_check(struct store *store)
     }
     return store_fail(
         store, STORE_MOVED,
-        "%s: this file was copied here.  Its replica may have promised more since "
-        "the copy was made, and with an old one the cell can lose what it "
-        "acknowledged.  If the replica has not run since, `lockd adopt --config "
-        "FILE` takes it over; else put another in its place: lockctl member replace",
+        "%s: this file was copied here.  Its replica may have promised more since the copy was "
+        "made, and with an old one the cell can lose what it acknowledged.  If the replica has not "
+        "run since, `lockd adopt --config FILE` takes it over; otherwise replace the replica: "
+        "lockctl member replace",
         store->path);
 }
 

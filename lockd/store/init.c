@@ -21,7 +21,7 @@ enum { BALLAST_BYTES = 16 * 1024 * 1024 };
 static enum store_rc run_sql(struct store *store, const char *sql)
 {
     if (sqlite3_exec(store->db, sql, NULL, NULL, NULL) != SQLITE_OK) {
-        return store_fail_sqlite(store, "making the store");
+        return store_fail_sqlite(store, "creating the store");
     }
     return STORE_OK;
 }
@@ -69,7 +69,7 @@ static enum store_rc fill_file(struct store *store, const struct store_content *
         rc = store_prepare(store);
     }
     if (rc == STORE_OK && !put_first_rows(store, content)) {
-        rc = store_fail_sqlite(store, "making the store");
+        rc = store_fail_sqlite(store, "creating the store");
     }
     if (rc == STORE_OK) {
         rc = run_sql(store, "COMMIT");
@@ -87,7 +87,7 @@ static enum store_rc write_file(struct store *store, const struct store_content 
     if (sqlite3_open_v2(store->path, &store->db, flags, NULL) != SQLITE_OK) {
         const enum store_rc rc = store->db == NULL
                                      ? store_fail(store, STORE_IO, "out of memory")
-                                     : store_fail_sqlite(store, "making the store");
+                                     : store_fail_sqlite(store, "creating the store");
         (void)sqlite3_close(store->db);
         return rc;
     }

@@ -2,28 +2,28 @@
  *
  * internal.h -- shared by the files of the SQLite store.
  *
- *     common.c    the format: schema, statements, checksums; errors
- *     lock.c      keeps a second process out
- *     init.c      makes a new store
- *     wal.c       tells damage in the WAL from a torn tail
- *     sqlite.c    opens, maintains and closes
+ *     common.c          the format: schema, statements, checksums; errors
+ *     lock.c            keeps a second process out
+ *     init.c            makes a new store
+ *     wal.c             tells damage in the WAL from a torn tail
+ *     sqlite.c          opens, maintains and closes
  *     wal_checkpoint.c  orders commits, checkpoints and the clean stop
- *     witness.c   detects at a start that commits are missing
- *     watch.c     detects that the files change under a running replica
- *     pages.c     reads rows without SQLite
- *     survey.c    reads a store that may be damaged, and changes nothing
- *     vfs.c       writes the WAL with few system calls
- *     rows.c      reads and writes rows
- *     snapshot.c  reads a snapshot of the state while the state changes
- *     receive.c   replaces the state by another replica's snapshot
- *     file_id.c   detects that the store was copied
- *     scrub.c     looks for damage while the replica runs
- *     disk.c      compares the file on the disk with what was written, for scrub.c
- *     repair.c    replaces a damaged store by one without a state
- *     state.c     makes a store that starts with a state; reads backups
- *     backup*.c     read backups; lockctl links them too
- *     old_builds.c  remembers that a member may run an old build
- *     copy.c      makes the readable copy for sqlite3(1)
+ *     witness.c         detects at a start that commits are missing
+ *     watch.c           detects that the files change under a running replica
+ *     pages.c           reads rows without SQLite
+ *     survey.c          reads a store that may be damaged, and changes nothing
+ *     vfs.c             writes the WAL with few system calls
+ *     rows.c            reads and writes rows
+ *     snapshot.c        reads a snapshot of the state while the state changes
+ *     receive.c         replaces the state by another replica's snapshot
+ *     file_id.c         detects that the store was copied
+ *     scrub.c           looks for damage while the replica runs
+ *     disk.c            compares the file on the disk with what was written, for scrub.c
+ *     repair.c          replaces a damaged store by one without a state
+ *     state.c           makes a store that starts with a state; reads backups
+ *     backup*.c         read backups; lockctl links them too
+ *     old_builds.c      remembers that a member may run an old build
+ *     copy.c            makes the readable copy for sqlite3(1)
  */
 #ifndef LOCKD_STORE_INTERNAL_H
 #define LOCKD_STORE_INTERNAL_H
@@ -344,7 +344,7 @@ void store_read_ahead(struct store *store, bool on);
 bool store_file_id_put(struct store *store, const char *name);
 enum store_rc store_file_id_check(struct store *store); /* STORE_MOVED: it was copied. */
 
-/* STORE_ENDED: the replica takes part no more.  In sqlite.c. */
+/* STORE_ENDED: the replica no longer takes part.  In sqlite.c. */
 enum store_rc store_check_ended(struct store *store);
 
 /* Returns STORE_DAMAGED if the log has rows that don't have the form of log rows.  Then a page of

@@ -199,8 +199,8 @@ enum store_rc store_fail_for_good(struct store *store)
     memcpy(what, store->error, sizeof(what));
     return store_fail(
         store, STORE_DAMAGED,
-        "%s.  So this replica may have forgotten what it promised, and takes part "
-        "no more.  " STORE_REPLACE("OLD") ".  If the cell has no other replica: " LAST_RESORTS,
+        "%s.  So this replica may have forgotten what it promised, and no longer takes "
+        "part.  " STORE_REPLACE("OLD") ".  If the cell has no other replica: " LAST_RESORTS,
         what);
 }
 
@@ -210,10 +210,10 @@ enum store_rc store_fail_incomplete(struct store *store)
     memcpy(what, store->error, sizeof(what));
     return store_fail(
         store, STORE_INCOMPLETE,
-        "%s.  So this replica may have lost writes and votes, and takes part no more, unless "
-        "you put the right files back.  If the cell has no other replica, `lockd recover "
-        "--force --config FILE` makes a new cell of what is left, with higher tokens.  "
-        "Otherwise replace the replica.  " STORE_REPLACE("%u"),
+        "%s.  So this replica may have lost writes and votes, and no longer takes part, unless you "
+        "put the right files back.  If the cell has no other replica, `lockd recover --force "
+        "--config FILE` makes a new cell of what is left, with higher tokens.  Otherwise replace "
+        "the replica.  " STORE_REPLACE("%u"),
         what, store->stamp.replica);
 }
 

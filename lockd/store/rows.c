@@ -207,7 +207,7 @@ enum store_rc store_visit_rows(struct store *store,
         rc = store_fail_sqlite(store, "reading the state");
     } else if (rc == STORE_OK && count != store->rows) {
         rc =
-            store_fail(store, STORE_DAMAGED, "%s: %llu rows of state are there instead of %llu",
+            store_fail(store, STORE_DAMAGED, "%s: %llu rows of state were found instead of %llu",
                        store->path, (unsigned long long)count, (unsigned long long)store->rows);
     }
     sqlite3_reset(stmt);

@@ -202,7 +202,7 @@ enum store_rc store_check_ended(struct store *store)
         return STORE_OK; /* Damage is handled elsewhere. */
     }
     return store_fail(store, STORE_ENDED,
-                      "%s: this replica takes part no more: %s.  " STORE_REPLACE("%u"),
+                      "%s: this replica no longer takes part: %s.  " STORE_REPLACE("%u"),
                       store->path, paxos_describe_end(boot.hard.end), boot.identity.replica);
 }
 
@@ -266,7 +266,7 @@ static enum store_rc begin_serving(struct store *store)
         rc = store_boot(store, &boot);
     }
     if (rc == STORE_OK && !store->stamp.known) {
-        rc = store_fail(store, STORE_IO, "%s: reading meta has failed once", store->path);
+        rc = store_fail(store, STORE_IO, "%s: reading meta failed earlier", store->path);
     }
     if (rc == STORE_OK) {
         rc = find_last_copy(store);

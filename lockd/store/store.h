@@ -63,7 +63,7 @@ struct store;
 /* Tells an operator how to replace a replica that must not take part any more.  `old` is its
  * id. */
 #define STORE_REPLACE(old)                                                                     \
-    "To put another in its place: `lockctl member replace " old                                \
+    "To replace it: `lockctl member replace " old                                              \
     " NEW HOST:PORT`, then `lockd init --join --config FILE` there, with an empty data_dir"
 
 #define STORE_RC_MAP(X)                                                                        \
@@ -77,7 +77,7 @@ struct store;
     X(STORE_MOVED, 8,                                                                          \
       "the store was copied here; `lockd adopt --config FILE` takes "                          \
       "it over if it is the newest and only copy")                                             \
-    X(STORE_ENDED, 9, "the replica that this store belongs to takes part no more")             \
+    X(STORE_ENDED, 9, "the replica that this store belongs to no longer takes part")           \
     X(STORE_INCOMPLETE, 10, "the store lacks writes that were acknowledged")
 
 enum store_rc {

@@ -199,7 +199,7 @@ enum store_rc store_scan_wal(struct store *store, struct wal_scan *ret_scan)
     }
     if (scan.transactions > 1) {
         return store_fail(store, STORE_DAMAGED,
-                          "%s-wal: damaged in front of acknowledged transactions", store->path);
+                          "%s-wal: damaged before acknowledged transactions", store->path);
     }
     return scan.format == 0 ? STORE_OK : store_check_format(store, scan.format);
 }

@@ -111,7 +111,7 @@ bool health_is_silent(const struct wire_status *master, const struct wire_member
 /* What to do about a replica that is down.  Nothing here shows whether its store has ended, but
  * then it refuses to start, and says so in these words. */
 #define REPAIR                                                                                 \
-    "; start it, or if its disk is lost or the start says that it takes part no more: "
+    "; start it, or if its disk is lost or the start says that it no longer takes part: "
 #define REPLACE "lockctl member replace %" PRIu64 " NEW HOST:PORT"
 
 static void add_contact(struct health *h, const struct wire_member *m, bool answers)

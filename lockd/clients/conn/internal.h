@@ -2,7 +2,7 @@
  *
  * internal.h -- the state of a connection, shared by the files of this folder.
  *
- *     conn.c         opening, closing, deadlines
+ *     conn.c    opening, closing, deadlines
  *     read.c    reading from sockets
  *     input.c   parsing lines
  *     window.c  how many requests may be outstanding

@@ -227,10 +227,10 @@ static void continue_handshake(struct conn *c, uint64_t now_ms)
         return;
     }
     if (got > 0 && c->tls == NULL && all->read_buffer[0] != TLS_FIRST_BYTE) {
-        log_failure(c, now_ms, "it doesn't speak TLS, which this port demands");
+        log_failure(c, now_ms, "it doesn't speak TLS, which this port requires");
         conn_refuse_all(c, now_ms, WIRE_DENIED,
-                        "this port demands TLS; give the client the file of a CA, such as "
-                        "lockctl --ca FILE");
+                        "this port requires TLS; give the client the file of a CA, such as lockctl "
+                        "--ca FILE");
         return;
     }
     c->active_ms = now_ms;
@@ -283,7 +283,7 @@ void conns_shake_hands(struct conns *all)
            handshake_steps_pending(all->handshake_thread) < STEPS_MAX) {
         struct conn *c = all->shaking;
         if (c->tls == NULL && all->awaited_count >= CONN_HANDSHAKES_MAX) {
-            conn_kill(all->awaited, "its handshake stalls, and others need its place");
+            conn_kill(all->awaited, "its handshake has stalled, and other clients are waiting");
         }
         leave_queue(c);
         continue_handshake(c, now_ms);

@@ -2,7 +2,7 @@
  *
  * internal.h -- the parts of the page, in their order.
  *
- *     page.c               the document, the verdict, the findings and the figures
+ *     page.c          the document, the verdict, the findings and the figures
  *     replicas.c      the members, and the recent masters
  *     locks.c         locks and sessions
  *     quotas.c        quotas

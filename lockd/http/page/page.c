@@ -149,7 +149,7 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
     html_clock(b, page->now_ms);
     HTML(b, ". ");
     if (page->still) {
-        HTML(b, "This page stands still. <a href=\"./\">Refresh it again</a>");
+        HTML(b, "This page is paused. <a href=\"./\">Resume refreshing</a>");
     } else {
         wire_printf(b, "Refreshed every %d&#160;s. <a href=\"?" PAGE_STILL_QUERY "\">Stop</a>",
                     is_calm(health->verdict) ? CALM_REFRESH_S : ALERT_REFRESH_S);

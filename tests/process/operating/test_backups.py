@@ -118,7 +118,8 @@ def _():
         for data, words in ((b"", "empty"), (good[:50], "truncated"), (good[:8192], "truncated"),
                             (good[:-1], "truncated"), (gzip.compress(good[:99]), "gzip"),
                             (bz2.compress(b""), "bzip2"), (lzma.compress(b"", preset=0), "xz"),
-                            (other.read_bytes(), "another SQLite file"), (b"text\n", "no backup"),
+                            (other.read_bytes(), "another SQLite file"),
+                            (b"text\n", "not a backup"),
                             ((replica.folder / "store.db").read_bytes(), "a replica's store")):
             other.write_bytes(data)
             fails(BAD, verify(other, path), words)

@@ -57,7 +57,7 @@ def _():
         other.client("x")
         files = other.files("client-x")
         unknown(cell.endpoints, only_ca(), "demands a certificate", "--cert")
-        unknown(cell.endpoints, {}, "demands TLS", "--ca")
+        unknown(cell.endpoints, {}, "requires TLS", "--ca")
         unknown(cell.endpoints, {**user, "LOCKD_CA": files["ca"]}, "no CA that is trusted", "--ca")
         unknown(cell.endpoints, {**user, "LOCKD_CERT": files["cert"], "LOCKD_KEY": files["key"]},
                 "certificate")
@@ -133,7 +133,7 @@ def _():
             fails(UNAVAILABLE, ask(follower.local, user, *LONG, command[0], name, *command[1:]),
                   f"replica {master.number} at {master.client}")
             fails(UNAVAILABLE, master.lockctl(*LONG, command[0], far, *command[1:]),
-                  "west", "demands TLS")
+                  "west", "requires TLS")
         shown = json.loads(ok(master.lockctl("-o", "json", "group", "show")))
         assert [cell["state"] for cell in shown["cells"]] == ["up", "unknown"], shown
         assert shown["partial"] and "--lost" not in str(shown["advice"]), shown

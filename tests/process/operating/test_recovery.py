@@ -118,7 +118,7 @@ def _():
         before = old.stat().st_ino
         status, text = command(first, "recover", "--force")
         assert status == 0, text
-        for words in ("What was written after that is lost", "Over: all 1 sessions",
+        for words in ("What was written after that is lost", "Ended: all 1 sessions",
                       "first 60 s", "can't come back", "lockd init --join", "store.db.before"):
             assert words in text, (words, text)
         assert (first.folder / "store.db.before").stat().st_ino == before
@@ -289,7 +289,7 @@ def _():
         replica = cell.replicas[0]
         for file, words in (("/none/\x1b[31m", "opened: No such file"),
                             (cell.folder, "this is a folder"),
-                            (replica.config_path, "this is no backup")):
+                            (replica.config_path, "this is not a backup")):
             status, output = command(replica, "restore", file)
             assert status == 1 and words in output and "\x1b" not in output, output
 

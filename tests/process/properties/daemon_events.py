@@ -302,7 +302,7 @@ def _(crowd, cell):
 # ---------------------------------------------------------------- snapshots
 
 def wait_for_snapshot(crowd, replica, before=0):
-    """It reads its store again after a snapshot, so some of these signals arrive then."""
+    """It reading its store again after a snapshot, so some of these signals arrive then."""
 
     def look(word):
         replica.signal(signal.SIGHUP)

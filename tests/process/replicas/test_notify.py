@@ -64,12 +64,12 @@ def _() -> None:
         for abstract in (False, True):
             with manager(cell, abstract) as reader:
                 notified(cell.replicas[0], reader)
-                assert reader.next() == {"STATUS": "reads its store"}
+                assert reader.next() == {"STATUS": "reading its store"}
                 epoch = cell.master().status()["epoch"]
                 assert reader.wait(READY="1") == {
                     "READY": "1", "STATUS": f"replica 1 of cell test: master, epoch {epoch}"}
                 assert cell.replicas[0].terminate() == 0
-                reader.wait(STOPPING="1", STATUS="stops")
+                reader.wait(STOPPING="1", STATUS="stopping")
 
 
 @case("a replica with peers is ready when it listens, and its status follows the cell")
@@ -78,11 +78,11 @@ def _() -> None:
         cell.init()
         first, *others = cell.replicas
         notified(first, reader)
-        reader.wait(READY="1", STATUS="knows no master")
+        reader.wait(READY="1", STATUS="no master known")
         for replica in others:
             replica.start()
         cell.transfer(2)
-        reader.wait(READY="1", STATUS="follows replica 2")
+        reader.wait(READY="1", STATUS="following replica 2")
 
 
 @case("the event loop feeds the watchdog regularly, and not while it hangs")
@@ -132,7 +132,7 @@ def _() -> None:
         done = cell.root("member", "add", 4, joiner.peer)
         assert done.returncode == 0, done
         assert reader.wait(WATCHDOG_USEC="0") == {
-            "WATCHDOG_USEC": "0", "STATUS": "reads its store again"}
+            "WATCHDOG_USEC": "0", "STATUS": "reading its store again"}
         reader.wait(READY="1", WATCHDOG_USEC="20000000")
 
 

@@ -129,7 +129,7 @@ def _():
                  "from no CA that is trusted here"),
                 (stranger.options("client-mallory"), "from no CA that is trusted here",
                  "it doesn't trust its CA"),
-                ([], "this port demands TLS", "it doesn't speak TLS"),
+                ([], "this port requires TLS", "it doesn't speak TLS"),
         ):
             done = run(LOCKCTL, "--endpoints", cell.endpoints, "--timeout", "1h", *options, "get",
                        FILE, identity={})
@@ -223,9 +223,10 @@ def _():
         replica = cell.replicas[0]
         authority.client()
         refusal = knock(replica, authority.context("client-alice"))
-        assert refusal == "the certificate names no replica of this cell, but alice\n", refusal
-        await_log(replica, "names no replica of this cell, but alice")
-        assert "demands TLS of its replicas" in knock(replica, None)
+        assert refusal == ("the certificate doesn't name a replica of this cell; "
+                           "it names alice\n"), refusal
+        await_log(replica, "replica of this cell; it names alice")
+        assert "requires TLS between its replicas" in knock(replica, None)
         with contextlib.suppress(ssl.SSLError, ConnectionError):
             assert knock(replica, authority.context()) == ""
         await_log(replica, "it gave no certificate, and one is demanded")
@@ -274,17 +275,17 @@ def _():
                 assert "without TLS until all use it; still missing: " in problems, problems
         wait_for("no warning about TLS", lambda: health(cell) == [], 30)
         for replica in cell.replicas:
-            assert "demands TLS of its replicas" in knock(replica, None)
+            assert "requires TLS between its replicas" in knock(replica, None)
         # That outlives a restart.
         replica = cell.replicas[0]
         replica.terminate()
         replica.start()
-        assert "demands TLS of its replicas" in knock(replica, None)
+        assert "requires TLS between its replicas" in knock(replica, None)
         # A replica that comes without TLS is told why it is refused.
         replica.terminate()
         replica.write_config()
         replica.start()
-        await_log(replica, "demands TLS of its replicas")
+        await_log(replica, "requires TLS between its replicas")
 
 
 # --------------------------------------------------------------------- reload

@@ -172,7 +172,7 @@ static void its_folder_must_be_writable(void **state)
     const uid_t user = geteuid();
     assert_int_equal(chmod(f->path, 0500), 0);
     assert_true(user != 0 || seteuid(65534) == 0); /* root may write everywhere. */
-    assert_refused(f->log, "must be able to make and rename files in its folder: Permission");
+    assert_refused(f->log, "must be able to create and rename files in its folder: Permission");
     assert_true(user != 0 || seteuid(user) == 0);
     assert_int_equal(chmod(f->path, 0700), 0);
 }

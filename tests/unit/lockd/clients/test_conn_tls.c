@@ -315,7 +315,7 @@ static void a_plain_client_is_told_to_use_tls(void **state)
     assert_int_equal(write(r.fd, "{}\n", 3), 3);
     turn(w);
     assert_true(read(r.fd, got, sizeof got - 1) > 0);
-    assert_non_null(strstr(got, "this port demands TLS"));
+    assert_non_null(strstr(got, "this port requires TLS"));
     assert_non_null(strstr(got, "\"code\":\"denied\""));
     close_client(&r);
 }

@@ -193,7 +193,7 @@ static const struct {
     {"", "f.json:1:"},
     {"[]", "one JSON object"},
     {"{\"cell\": \"a\",\n \"cell\": \"b\"}", "f.json:2:7: duplicate object key"},
-    {"{" BASE ",\n  \"hearbeat_ms\": 5}", "f.json:2:3: \"hearbeat_ms\" is no field"},
+    {"{" BASE ",\n  \"hearbeat_ms\": 5}", "f.json:2:3: \"hearbeat_ms\" is not a field"},
     {"{\"replica\": 1, \"data_dir\": \"/d\", " PEERS "}",
      "\"cell\" is missing: the cell's name"},
     {"{\"cell\": \"a\", \"data_dir\": \"/d\", " PEERS "}", "\"replica\" is missing"},
@@ -223,7 +223,8 @@ static const struct {
     {"{" BASE ", \"http\": {\"principal\": \"root\"}}", "neither \"*\" nor \"root\""},
     {"{" BASE ", \"http\": {\"hosts\": [\"a:80\"]}}", "names of this machine, without ports"},
     {"{" BASE ", \"http\":\n{\"port\": 1}}",
-     "f.json:2:2: \"port\" in \"http\" is no field of it; it has \"listen\", \"principal\" and "
+     "f.json:2:2: \"port\" in \"http\" is not a known field; the fields are \"listen\", "
+     "\"principal\" and "
      "\"hosts\""},
     {"{\"cell\": \"a\", \"replica\": 1, \"data_dir\": \"/d\", \"peers\": {}}",
      "\"peers\" must be an object of 1 to 7"},
@@ -309,7 +310,7 @@ static const struct {
      "\"advertise\" in \"listeners\" must be"},
     {"{" BASE ", \"listeners\": [{\"listen\": \"h:1\", \"principal\": \"x\", "
      "\"replica\": 9}]}",
-     "\"replica\" in \"listeners\" is no field of a port"},
+     "\"replica\" in \"listeners\" is not a field of a port"},
     {"{" BASE ", \"listeners\": [{\"listen\": \"h:1\", \"listen\": \"h:2\", "
      "\"principal\": \"x\"}]}",
      "duplicate object key"},
@@ -327,7 +328,7 @@ static const struct {
     {"{" BASE ", \"limits\": {\"two words\": {}}}", "\"two words\" in \"limits\" must be"},
     {"{" BASE ", \"limits\": {\"" TEXT_65 "\": {}}}", "in \"limits\" must be the name of a"},
     {"{" BASE ", \"limits\": {\"a\": {\"request\": 5}}}",
-     "\"request\" of \"a\" in \"limits\" is no limit"},
+     "\"request\" of \"a\" in \"limits\" is not a limit"},
     {"{" BASE ", \"limits\": {\"a\": {\"requests\": 0}}}",
      "\"requests\" of \"a\" in \"limits\" must be a whole number from 1 to 10000000;"},
     {"{" BASE ", \"limits\": {\"a\": {\"requests\": 10000001}}}", "from 1 to 10000000;"},
@@ -339,7 +340,7 @@ static const struct {
     {"{" BASE ", \"tls\": {\"cert\": \"c\"}}", "\"tls\" must have \"cert\" and \"key\""},
     {"{" BASE ", \"tls\": {" PAIR ", \"crl\": \"r\"}}",
      "\"crl\" in \"tls\" has no effect without \"ca\""},
-    {"{" BASE ", \"tls\": {" PAIR ", \"Ca\": \"a\"}}", "\"Ca\" in \"tls\" is no field of it"},
+    {"{" BASE ", \"tls\": {" PAIR ", \"Ca\": \"a\"}}", "\"Ca\" in \"tls\" is not a known field"},
     {"{" BASE ", \"tls\": {" PAIR ", \"ca\": \"\"}}", "\"ca\" in \"tls\" must be the path"},
     {"{" BASE ", \"tls\": {" PAIR ", \"client_cert\": \"optional\"}}",
      "\"client_cert\" in \"tls\" has no effect without \"ca\""},
@@ -348,7 +349,7 @@ static const struct {
     {"{" BASE ", \"tls\": {" PAIR ", \"ca\": \"a\", \"client_cert\": \"optional\"}}",
      "so any client could act as \"local\"; give it \"principal\": \"\""},
     {"{" BASE ", \"peer_tls\": {" PAIR ", \"ca\": \"a\", \"client_cert\": \"optional\"}}",
-     "\"client_cert\" in \"peer_tls\" is no field of it"},
+     "\"client_cert\" in \"peer_tls\" is not a known field"},
     {"{" BASE ", \"tls\": {" PAIR ", \"ca\": 7}}", "\"ca\" in \"tls\" must be the path"},
     {"{" BASE ", \"peer_tls\": {" PAIR "}}",
      "\"peer_tls\" must have \"ca\": without it, anyone could connect as a replica"},
@@ -369,7 +370,7 @@ static const struct {
     {"{" BASE ", \"audit\": {\"file\": \"l\", \"max_mib\": 1048577}}", "\"max_mib\" in"},
     {"{" BASE ", \"audit\": {\"file\": \"l\", \"max_mib\": \"9\"}}", "\"max_mib\" in"},
     {"{" BASE ", \"audit\": {\"file\": \"l\", \"max_mb\": 9}}",
-     "\"max_mb\" in \"audit\" is no field of it; it has \"file\", \"reads\" and"},
+     "\"max_mb\" in \"audit\" is not a known field; the fields are \"file\", \"reads\" and"},
     {"{" BASE ", \"advertise\": \"h:7\", \"listeners\": [{\"listen\": \"h:1\", "
      "\"principal\": \"x\", \"advertise\": \"h:7\"}]}",
      "two ports \"advertise\" h:7"},

@@ -178,7 +178,7 @@ static void a_list_that_others_can_change_does_not_count(void **state)
         protect(cell, rows[i].name, rows[i].write, rows[i].change);
         assert_int_equal(may_configure(cell, "ann"), rows[i].ann);
         assert_int_equal(may_configure(cell, "bob"), rows[i].bob);
-        assert_denial("others than administrators may change it");
+        assert_denial("principals other than administrators may change it");
         protect(cell, rows[i].name, "admins", "admins");
     }
     assert_true(may_configure(cell, "bob"));

@@ -98,7 +98,7 @@ static const struct {
     {"denied",
      {"hidden from this page", "principal <code>http</code>", "can't show 48 of them"},
      {NULL}},
-    {"unknown", {"can't show 48 of them", "Refresh it again"}, {"hidden from this page"}},
+    {"unknown", {"can't show 48 of them", "Resume refreshing"}, {"hidden from this page"}},
     {"crowded",
      {"the first of 10,000", "30,000 requests wait", "&lt;script&gt;", "[U+202E]"},
      {"<script", " onmouseover=\"", "<h1>healthy", "\xe2\x80\xae", "\x1b"}},

@@ -291,7 +291,7 @@ static void a_lost_root_costs_the_identity(void **state)
     assert_int_equal(page[0], 13); /* A leaf. */
     scene_poke(dir, "store.db", ROOT, page, sizeof page);
     assert_int_equal(open_rc(STORE_SERVE), STORE_DAMAGED);
-    assert_non_null(strstr(detail, "takes part no more"));
+    assert_non_null(strstr(detail, "no longer takes part"));
 }
 
 /* Reads stop at such a slot, and the next set deletes it. */

@@ -2,7 +2,7 @@
  *
  * command.c -- lockctl backup: its options, where the backup goes, and its output.
  *
- *     backup.c             fetches a snapshot, and reports a good backup to the cell
+ *     backup.c      fetches a snapshot, and reports a good backup to the cell
  *     file.c        writes it to a file or to standard output
  *     file_check.c  --verify
  *     folder.c      --keep

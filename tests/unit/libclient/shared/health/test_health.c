@@ -93,7 +93,7 @@ static const struct row rows[] = {
      HEALTH_WEAK,
      "survives 0 more failures of the 1",
      {"3: at h:1 is down or cut off: its last message to the master was 0.7 s ago; start it, "
-      "or if its disk is lost or the start says that it takes part no more: lockctl member "
+      "or if its disk is lost or the start says that it no longer takes part: lockctl member "
       "replace 3 NEW HOST:PORT"}},
     {"one of three never came",
      {MASTER},
