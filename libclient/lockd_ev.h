@@ -2,15 +2,7 @@
  *
  * lockd_ev.h -- drives a client from a libev loop.
  *
- *     struct lockd_ev adapter;
- *     lockd_ev_start(loop, &adapter, client);
- *     ev_run(loop, 0);
- *     lockd_ev_stop(loop, &adapter);
- *     lockd_client_free(client);
- *
- * For a client without a thread of its own.  Make all its calls on the loop's thread; its
- * callbacks run there too.  A program that includes this header links libev; liblockd
- * itself does not.
+ * "Adapters" in lockd.h has the rules that all adapters share.
  */
 #ifndef LOCKD_EV_H
 #define LOCKD_EV_H
@@ -23,15 +15,28 @@
 extern "C" {
 #endif
 
-/* Allocated by the program, and in use from start to stop.  It keeps the loop running like
- * any other watcher. */
+/* =============================================================================================
+ * lockd_loop(3), continued
+ */
+
+/* # The adapter for libev
+ *
+ * Include lockd_ev.h and link libev.  docs/examples/loop_ev.c is a complete program.
+ *
+ *     struct lockd_ev adapter;
+ *     lockd_ev_start(loop, &adapter, client);
+ *     ev_run(loop, 0);
+ *     lockd_ev_stop(loop, &adapter);
+ *     lockd_client_free(client);
+ */
+
+/* The state of the adapter.  The program allocates it, and it is in use from start to stop. */
 struct lockd_ev {
-    ev_io io;
+    ev_io io; /* The watcher of the client's descriptor. */
 };
 
-/* The descriptor also becomes readable when a deadline has passed, so no timer is
- * needed.  A callback in lockd_process() may free the client and the adapter, so don't
- * touch them afterwards. */
+/* Internal: the watcher's callback.  A callback in lockd_process() may free the client and the
+ * adapter, so this function must not touch them afterwards. */
 static inline void lockd_ev_ready(struct ev_loop *loop, ev_io *io, int revents)
 {
     (void)loop;
@@ -39,6 +44,7 @@ static inline void lockd_ev_ready(struct ev_loop *loop, ev_io *io, int revents)
     lockd_process((struct lockd_client *)io->data);
 }
 
+/* Lets the loop drive the client. */
 static inline void lockd_ev_start(struct ev_loop *loop, struct lockd_ev *adapter,
                                   struct lockd_client *client)
 {
@@ -47,7 +53,7 @@ static inline void lockd_ev_start(struct ev_loop *loop, struct lockd_ev *adapter
     ev_io_start(loop, &adapter->io);
 }
 
-/* Call it before the client is freed.  It may be called within a callback. */
+/* Removes the client from the loop.  Call it before the client is freed. */
 static inline void lockd_ev_stop(struct ev_loop *loop, struct lockd_ev *adapter)
 {
     ev_io_stop(loop, &adapter->io);

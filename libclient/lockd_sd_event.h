@@ -2,16 +2,7 @@
  *
  * lockd_sd_event.h -- drives a client from systemd's sd-event loop.
  *
- *     sd_event_source *source = NULL;
- *     if (lockd_sd_event_start(event, client, &source) >= 0) {
- *         sd_event_loop(event);
- *     }
- *     lockd_sd_event_stop(source);
- *     lockd_client_free(client);
- *
- * For a client without a thread of its own.  Make all its calls on the loop's thread; its
- * callbacks run there too.  A program that includes this header links libsystemd; liblockd
- * itself does not.
+ * "Adapters" in lockd.h has the rules that all adapters share.
  */
 #ifndef LOCKD_SD_EVENT_H
 #define LOCKD_SD_EVENT_H
@@ -25,8 +16,25 @@
 extern "C" {
 #endif
 
-/* The descriptor also becomes readable when a deadline has passed, so no timer is needed.  A
- * callback in lockd_process() may free the client, so don't touch it afterwards. */
+/* =============================================================================================
+ * lockd_loop(3), continued
+ */
+
+/* # The adapter for sd-event
+ *
+ * Include lockd_sd_event.h and link libsystemd.  docs/examples/loop_sd_event.c is a complete
+ * program.
+ *
+ *     sd_event_source *source = NULL;
+ *     if (lockd_sd_event_start(event, client, &source) >= 0) {
+ *         sd_event_loop(event);
+ *     }
+ *     lockd_sd_event_stop(source);
+ *     lockd_client_free(client);
+ */
+
+/* Internal: the source's callback.  A callback in lockd_process() may free the client, so this
+ * function must not touch the client afterwards. */
 static inline int lockd_sd_event_ready(sd_event_source *source, int fd, uint32_t revents,
                                        void *client)
 {
@@ -37,8 +45,10 @@ static inline int lockd_sd_event_ready(sd_event_source *source, int fd, uint32_t
     return 0;
 }
 
-/* The source is yours until lockd_sd_event_stop(); you may set its priority and description.  A
- * negative return value is sd-event's -errno; `*ret_source` is then unchanged. */
+/* Lets the loop drive the client.  The source belongs to the program until
+ * lockd_sd_event_stop(), and the program may set its priority and description.  Returns 0 or
+ * more, or sd-event's negative errno.  After an error, `*ret_source` is unchanged, and there is
+ * nothing to stop. */
 static inline int lockd_sd_event_start(sd_event *event, struct lockd_client *client,
                                        sd_event_source **ret_source)
 {
@@ -46,7 +56,8 @@ static inline int lockd_sd_event_start(sd_event *event, struct lockd_client *cli
                            client);
 }
 
-/* Call it before the client is freed.  It may be called within a callback.  Takes NULL. */
+/* Removes the client from the loop.  Call it before the client is freed.  `source` may be
+ * NULL. */
 static inline void lockd_sd_event_stop(sd_event_source *source)
 {
     (void)sd_event_source_disable_unref(source);

@@ -2,19 +2,7 @@
  *
  * lockd_uv.h -- drives a client from a libuv loop.
  *
- *     struct lockd_uv adapter;
- *     if (lockd_uv_start(loop, &adapter, client) == 0) {
- *         uv_run(loop, UV_RUN_DEFAULT);
- *     }
- *
- * To stop:
- *
- *     lockd_uv_stop(&adapter, closed);
- *     lockd_client_free(client);
- *
- * For a client without a thread of its own.  Make all its calls on the loop's thread; its
- * callbacks run there too.  A program that includes this header links libuv; liblockd
- * itself does not.
+ * "Adapters" in lockd.h has the rules that all adapters share.
  */
 #ifndef LOCKD_UV_H
 #define LOCKD_UV_H
@@ -27,14 +15,35 @@
 extern "C" {
 #endif
 
-/* Allocated by the program, and in use from start until it is closed.  It keeps the loop
- * running like any other handle; uv_unref() changes that. */
+/* =============================================================================================
+ * lockd_loop(3), continued
+ */
+
+/* # The adapter for libuv
+ *
+ * Include lockd_uv.h and link libuv.  docs/examples/loop_uv.c is a complete program.
+ *
+ *     struct lockd_uv adapter;
+ *     if (lockd_uv_start(loop, &adapter, client) == 0) {
+ *         uv_run(loop, UV_RUN_DEFAULT);
+ *     }
+ *
+ * To stop:
+ *
+ *     lockd_uv_stop(&adapter, closed);
+ *     lockd_client_free(client);
+ */
+
+/* The state of the adapter.  The program allocates it, and it is in use from the start until
+ * libuv has closed it. */
 struct lockd_uv {
+    /* The handle that polls the client's descriptor.  It keeps the loop running like any other
+     * handle, unless the program passes it to uv_unref(). */
     uv_poll_t poll;
 };
 
-/* The descriptor also becomes readable when a deadline has passed, so no timer is needed.  A
- * callback in lockd_process() may free the client, so don't touch it afterwards. */
+/* Internal: the handle's callback.  A callback in lockd_process() may free the client, so this
+ * function must not touch the client afterwards. */
 static inline void lockd_uv_ready(uv_poll_t *poll, int status, int events)
 {
     (void)status;
@@ -42,7 +51,8 @@ static inline void lockd_uv_ready(uv_poll_t *poll, int status, int events)
     lockd_process((struct lockd_client *)poll->data);
 }
 
-/* Returns 0 or libuv's error.  After an error there is nothing to stop. */
+/* Lets the loop drive the client.  Returns 0, or libuv's negative error code.  After an error
+ * there is nothing to stop. */
 static inline int lockd_uv_start(uv_loop_t *loop, struct lockd_uv *adapter,
                                  struct lockd_client *client)
 {
@@ -54,9 +64,9 @@ static inline int lockd_uv_start(uv_loop_t *loop, struct lockd_uv *adapter,
     return uv_poll_start(&adapter->poll, UV_READABLE, lockd_uv_ready);
 }
 
-/* Call it before the client is freed.  It may be called within a callback.  Don't free or
- * reuse the adapter until `closed`, which may be NULL, was called with its `poll`, or the
- * loop has ended. */
+/* Removes the client from the loop.  Call it before the client is freed.  Don't free or reuse
+ * the adapter until libuv has called `closed` with the adapter's `poll`, or the loop has ended.
+ * `closed` may be NULL. */
 static inline void lockd_uv_stop(struct lockd_uv *adapter, uv_close_cb closed)
 {
     uv_close((uv_handle_t *)&adapter->poll, closed);

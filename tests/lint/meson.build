@@ -9,6 +9,9 @@ test('promises', python,
      args: [files('../../tools/dev/check_promises.py'), meson.project_source_root(), lockctl_exe],
      suite: 'lint', protocol: 'tap')
 
+# The generator of the library's manual pages.
+test('man3', python, args: ['-B', files('test_man3.py')], suite: 'lint')
+
 # The ABI changes only on purpose.  To change it, call the same with --rewrite.
 if get_option('b_sanitize') == 'none'
   test('symbols', python,

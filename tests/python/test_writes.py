@@ -186,7 +186,7 @@ def test_program_of_the_page_works(program: str, endpoints: str, monkeypatch: py
     (lambda cell: cell.put("x", "", ttl="1"), TypeError, "a number of seconds"),
     (lambda cell: cell.put("x", "", ttl=5, directory=True), ValueError, "only files have a ttl"),
     (lambda cell: cell.put("x", "", if_lock=7), TypeError, "the sequencer of one, not int"),
-    (lambda cell: cell.put("x", "", if_lock="y"), ValueError, "the call is wrong"),
+    (lambda cell: cell.put("x", "", if_lock="y"), ValueError, "invalid call"),
 ])
 def test_wrong_argument_is_named(client: Any, call: Callable[[Any], Any], kind: type, text: str
                                  ) -> None:

@@ -154,7 +154,7 @@ TABLE = (
      Only(FIVE | {"stdlib.h"})),
 
     # Examples of users' programs: they include only installed headers.
-    ("docs/examples/*", ["docs/examples/*"],
+    (("docs/examples/*", "docs/man3/examples/*"), ["docs/examples/*"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h"})),
 
     # The tools are either clients, or read the store of a stopped replica.

@@ -261,47 +261,19 @@ def _():
     assert not errors, "\n".join(errors)
 
 
-# The code that the examples of the manual leave out: headers, ...
-HEADERS = """
-#include <lockd.h>
-#include <lockd_fence.h>
-#include <pthread.h>
-#include <stdio.h>
-#include <stdlib.h>
-"""
-# ... and, for an example that isn't a function, declarations and a function around it.
-FUNCTION_START = """
-extern struct lockd_session *session;
-extern pthread_mutex_t store;
-extern struct { const char *name; uint64_t token; } request;
-bool work_is_left(void);
-void work_for_a_second(uint64_t token);
-void write_it(const void *what);
-int manual(struct lockd_client *client)
-{
-    (void)client;
-    {
-"""
-
-
-def example_of(page):
-    section = re.search(r"^\.SH EXAMPLE\n(.*?)^\.SH ", page.read_text(), re.MULTILINE | re.DOTALL)
-    assert section is not None, f"{page.name} has no example"
-    text = "".join(re.findall(r"^\.nf\n(.*?)^\.fi$", section[1], re.MULTILINE | re.DOTALL))
-    return text.replace(r"\&...", "").replace(r"\-", "-").replace(r"\e", "\\")
-
-
-def example_compiles(page):
-    text = example_of(page)
-    if "static " not in text:
-        text = FUNCTION_START + text + "}\nreturn 0;\n}\n"
+def example_compiles(name):
+    """Compiles the example as a reader would paste it from the installed page."""
+    page = find(installed(), f"{name}.3").read_text()
+    example = re.search(r"^\.SH EXAMPLE\n\.EX\n(.*?)^\.EE$", page, re.MULTILINE | re.DOTALL)
+    assert example is not None, f"{name}(3) has no example"
+    text = example[1].replace(r"\-", "-").replace(r"\(aq", "'").replace(r"\e", "\\")
     ok(shell(f"cc -std=gnu11 {' '.join(STRICT)} -Wno-unused -fsyntax-only -xc - "
-             "$(pkg-config --cflags lockd)", stdin=(HEADERS + text).encode()))
+             "$(pkg-config --cflags lockd)", stdin=text.encode()))
 
 
-for manual_page in sorted((ROOT / "docs").glob("*.3")):
-    case(f"the example of {manual_page.stem}(3) compiles")(
-        lambda page=manual_page: example_compiles(page))
+for manual_example in sorted((ROOT / "docs" / "man3" / "examples").glob("*.c")):
+    case(f"the example of {manual_example.stem}(3) compiles")(
+        lambda name=manual_example.stem: example_compiles(name))
 
 
 # ------------------------------------------------------------- the completion
