@@ -620,8 +620,8 @@ __attribute__((warn_unused_result)) bool lease_row_load(struct lease_state *l,
 __attribute__((warn_unused_result)) bool lease_loaded(struct lease_state *l, uint64_t slot,
                                                       uint32_t position, uint64_t digest);
 
-/* Call if the stored row of this key is damaged: the next set then contains it, although the
- * record has not changed. False: there is no such record. */
+/* Call if the stored row of this key is damaged: the next checkpoint then contains it, although the
+ * record has not changed.  False: there is no such record. */
 bool lease_row_rewrite(struct lease_state *l, struct bytes key);
 
 /* --------------------------------------------------------------- new cells */

@@ -78,9 +78,9 @@ enum paxos_kind {
     PAXOS_CHECK = 6,    /* All replicas compare the digests of their states after this slot. */
 };
 
-/* The value of a slot.  `epoch` is that of the master that first proposed it, and stays
- * when a later master carries the value forward.  `wall_ms` is the proposer's wall clock;
- * no decision of this library depends on it.  `checksum` covers all other fields. */
+/* The value of a slot.  `epoch` is the epoch of the master that first proposed it, and stays when a
+ * later master carries the value forward.  `wall_ms` is the proposer's wall clock; no decision of
+ * this library depends on it.  `checksum` covers all other fields. */
 struct paxos_value {
     enum paxos_kind kind;
     uint64_t epoch;
@@ -268,8 +268,8 @@ struct paxos_message {
                                    * received from the receiver. */
     uint64_t stamp_incarnation;   /* HEARTBEAT: the incarnation whose clock `stamp_ms` shows; 0:
                                    * no stamp.  END: the incarnation that must stop. */
-    uint64_t checksum;            /* VOTE: that of the value voted for.  FOUND: the sender's
-                                   * paxos_config.terms. */
+    /* VOTE: the checksum of the value voted for.  FOUND: the sender's paxos_config.terms. */
+    uint64_t checksum;
     uint32_t lease_ms;            /* HEARTBEAT, ACCEPT: length of the requested master lease. */
     bool firm;                    /* HEARTBEAT, ACCEPT: as in paxos_settings. */
     uint32_t disk_ms;             /* HEARTBEAT_ACK: the sender's slowest recent write. */

@@ -238,7 +238,7 @@ bool lease_loaded(struct lease_state *l, uint64_t slot, uint32_t position, uint6
     assert(l->slot == 0);
     const bool rows = l->counters.record.stored && l->root->record.stored;
     if (slot == 0) {
-        /* No set has been written yet, so the new state is complete without rows. */
+        /* No checkpoint has been written yet, so the new state is complete without rows. */
         return !rows && position == 0 && (digest == 0 || digest == l->digest);
     }
     if (!rows || digest != l->digest ||

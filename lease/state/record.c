@@ -8,7 +8,7 @@
  *                                            |
  *                      without a stored row it is released at once;
  *                      with one it stays in the dirty list,
- *                      until the next set has deleted the row
+ *                      until the next checkpoint has deleted the row
  *
  * A record is in the dirty list at most once, however often it changes.
  */

@@ -121,7 +121,7 @@ void record_removed(struct lease_state *l, struct record *record);
 /* Call after record_added() for a record that was loaded from a row. It needn't be written. */
 void record_loaded(struct lease_state *l, struct record *record);
 
-/* Call if no store has any of the rows: the next set will contain every record. */
+/* Call if no store has any of the rows: the next checkpoint will contain every record. */
 void record_unstore_all(struct lease_state *l);
 
 /* Releases all records when the state is freed. */

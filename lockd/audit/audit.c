@@ -36,8 +36,8 @@ struct client {
     char from[FROM_MAX];
 };
 
-/* A request without a reply.  A watch.add has one of these for each watch.  The principal is
- * that of the request: a client may identify itself before the reply. */
+/* A request without a reply.  A watch.add has one of these for each watch.  The principal is the
+ * one with which the request arrived: a client may identify itself before the reply. */
 struct request {
     struct hash_link link; /* In audit.requests. */
     struct list of_client;
@@ -47,21 +47,21 @@ struct request {
     uint64_t session, token, if_generation, if_instance;
     uint8_t method, mode, scope;
     uint16_t principal_size, name_size, details_size; /* The first one with its NUL. */
-    uint32_t parts_size;
-    char text[]; /* These three, then the parts of a transaction. */
+    uint32_t elements_size;
+    char text[]; /* These three, then the conditions and operations of a transaction. */
 };
 
 /* A condition or an operation of a transaction.  Its name and details follow. */
-struct part {
+struct element {
     uint64_t if_generation, if_instance;
     uint16_t name_size, details_size;
-    uint8_t list; /* In which part it is: an index of part_names. */
-    uint8_t place;
+    uint8_t section; /* The section of the transaction that has it: an index of section_names. */
+    uint8_t index;
     uint8_t op; /* OP_NONE: a condition. */
 };
 
 enum { IF, THEN, ELSE };
-static const char *const part_names[] = {[IF] = "if", [THEN] = "then", [ELSE] = "else"};
+static const char *const section_names[] = {[IF] = "if", [THEN] = "then", [ELSE] = "else"};
 
 struct audit {
     const struct config *config;
@@ -76,7 +76,7 @@ struct audit {
     uint64_t lines_count;
     uint64_t lines_dropped;            /* So many does the first of them report as missing. */
     char time[CLOCK_TEXT_MAX];         /* Of this turn; "": not yet known. */
-    struct wire_buffer details, parts; /* Reused. */
+    struct wire_buffer details, elements; /* Reused. */
 };
 
 /* ------------------------------------------------------------------- tables */
@@ -145,7 +145,7 @@ static struct request *find_request(const struct audit *a, uint64_t client, uint
 
 static size_t size_of(const struct request *r)
 {
-    return sizeof *r + r->principal_size + r->name_size + r->details_size + r->parts_size;
+    return sizeof *r + r->principal_size + r->name_size + r->details_size + r->elements_size;
 }
 
 static void forget_request(struct audit *a, struct request *r)
@@ -214,93 +214,94 @@ static void write_line(struct audit *a, const struct client *from, struct audit_
 
 /* ------------------------------------------------------------- transactions */
 
-static void add_part(struct audit *a, struct part part, struct wire_text name)
+static void add_element(struct audit *a, struct element element, struct wire_text name)
 {
     name.size = wire_clip(name, AUDIT_NAME_MAX);
-    part.name_size = (uint16_t)name.size;
-    part.details_size = (uint16_t)a->details.size;
-    wire_append(&a->parts, &part, sizeof part);
-    wire_append(&a->parts, name.data, name.size);
-    wire_append(&a->parts, a->details.data, a->details.size);
+    element.name_size = (uint16_t)name.size;
+    element.details_size = (uint16_t)a->details.size;
+    wire_append(&a->elements, &element, sizeof element);
+    wire_append(&a->elements, name.data, name.size);
+    wire_append(&a->elements, a->details.data, a->details.size);
     a->details.size = 0;
 }
 
-static void add_operations(struct audit *a, uint8_t list, const struct wire_request *operations,
+static void add_operations(struct audit *a, uint8_t section, const struct wire_request *operations,
                            uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct wire_request *r = &operations[i];
         audit_print_details(&a->details, a->cell, r);
-        add_part(a,
-                 (struct part){.list = list,
-                               .place = (uint8_t)i,
-                               .op = (uint8_t)r->method,
-                               .if_generation = r->if_generation,
-                               .if_instance = r->if_instance},
-                 r->name);
+        add_element(a,
+                    (struct element){.section = section,
+                                     .index = (uint8_t)i,
+                                     .op = (uint8_t)r->method,
+                                     .if_generation = r->if_generation,
+                                     .if_instance = r->if_instance},
+                    r->name);
     }
 }
 
-static void add_parts(struct audit *a, const struct wire_request *txn)
+static void add_elements(struct audit *a, const struct wire_request *txn)
 {
     for (uint32_t i = 0; i < txn->conditions_count; i++) {
         const struct wire_condition *c = &txn->conditions[i];
         audit_print_guard(&a->details, a->cell, &c->guard);
-        add_part(a,
-                 (struct part){.list = IF,
-                               .place = (uint8_t)i,
-                               .if_generation = WIRE_ANY,
-                               .if_instance = WIRE_ANY},
-                 c->name);
+        add_element(a,
+                    (struct element){.section = IF,
+                                     .index = (uint8_t)i,
+                                     .if_generation = WIRE_ANY,
+                                     .if_instance = WIRE_ANY},
+                    c->name);
     }
     add_operations(a, THEN, txn->then, txn->then_count);
     add_operations(a, ELSE, txn->otherwise, txn->otherwise_count);
 }
 
-/* `reply` NULL: the client left before it.  Of a refused transaction, only the part that was
- * refused has a line, unless none was.  Of an executed one, its operations have. */
-static bool is_part_logged(const struct audit *a, const struct part *part,
-                           const struct wire_reply *reply)
+/* Decides whether a condition or operation gets a line.  `reply` NULL: the client left before the
+ * reply.  In a refused transaction only the refused element gets a line, if there is one.  In an
+ * executed transaction its operations do. */
+static bool is_element_logged(const struct audit *a, const struct element *element,
+                              const struct wire_reply *reply)
 {
-    const bool writes = operation_is(part->op, OP_IS_COMMAND);
+    const bool writes = operation_is(element->op, OP_IS_COMMAND);
     if (reply == NULL || (reply->error != WIRE_OK && reply->refused_part.size == 0)) {
         return writes;
     }
     if (reply->error != WIRE_OK) {
-        const char *name = part_names[part->list];
-        return part->place == reply->refused_place &&
+        const char *name = section_names[element->section];
+        return element->index == reply->refused_place &&
                wire_text_is(reply->refused_part, name, strlen(name));
     }
-    return (writes || a->config->audit.reads) && part->list == (part->op == OP_NONE ? IF
-                                                                : reply->succeeded  ? THEN
-                                                                                    : ELSE);
+    return (writes || a->config->audit.reads) && element->section == (element->op == OP_NONE ? IF
+                                                                      : reply->succeeded     ? THEN
+                                                                                         : ELSE);
 }
 
-/* Writes a line for each part of the transaction, or one for all if no part has one. */
+/* Writes a line for each element of the transaction, or one for all if no element gets one. */
 static void write_txn(struct audit *a, const struct client *from, const struct request *r,
                       const struct audit_entry *whole, const struct wire_reply *reply)
 {
     const char *at = whole->details.data + whole->details.size;
-    const char *const end = at + r->parts_size;
+    const char *const end = at + r->elements_size;
     bool written = false;
     while (at < end) {
-        struct part part;
-        memcpy(&part, at, sizeof part);
-        at += sizeof part;
+        struct element element;
+        memcpy(&element, at, sizeof element);
+        at += sizeof element;
         struct audit_entry entry = *whole;
-        entry.name = wire_text_of(at, part.name_size);
-        entry.details = wire_text_of(at + part.name_size, part.details_size);
-        at += part.name_size + part.details_size;
-        entry.part = part_names[part.list];
-        entry.place = part.place;
-        entry.op = (enum operation)part.op;
-        entry.if_generation = part.if_generation;
-        entry.if_instance = part.if_instance;
-        if (reply != NULL && part.op != OP_NONE && part.place < reply->results_count &&
-            reply->results[part.place].name.size > 0) {
-            entry.name = reply->results[part.place].name; /* With its number. */
+        entry.name = wire_text_of(at, element.name_size);
+        entry.details = wire_text_of(at + element.name_size, element.details_size);
+        at += element.name_size + element.details_size;
+        entry.section = section_names[element.section];
+        entry.index = element.index;
+        entry.op = (enum operation)element.op;
+        entry.if_generation = element.if_generation;
+        entry.if_instance = element.if_instance;
+        if (reply != NULL && element.op != OP_NONE && element.index < reply->results_count &&
+            reply->results[element.index].name.size > 0) {
+            entry.name = reply->results[element.index].name; /* With its number. */
         }
-        if (is_part_logged(a, &part, reply)) {
+        if (is_element_logged(a, &element, reply)) {
             write_line(a, from, &entry);
             written = true;
         }
@@ -391,7 +392,7 @@ static void remember(struct audit *a, struct client *c, uint64_t tag, const char
     const size_t name_size = wire_clip(name, AUDIT_NAME_MAX);
     const size_t principal_size = strlen(principal) + 1;
     const size_t size =
-        sizeof(struct request) + principal_size + name_size + a->details.size + a->parts.size;
+        sizeof(struct request) + principal_size + name_size + a->details.size + a->elements.size;
     struct request *r = a->outstanding + size > AUDIT_OUTSTANDING_MAX ? NULL : malloc(size);
     if (r == NULL) {
         return;
@@ -409,12 +410,12 @@ static void remember(struct audit *a, struct client *c, uint64_t tag, const char
         .principal_size = (uint16_t)principal_size,
         .name_size = (uint16_t)name_size,
         .details_size = (uint16_t)a->details.size,
-        .parts_size = (uint32_t)a->parts.size,
+        .elements_size = (uint32_t)a->elements.size,
     };
     char *end = append(r->text, principal, principal_size);
     end = append(end, name.data, name_size);
     end = append(end, a->details.data, a->details.size);
-    append(end, a->parts.data, a->parts.size);
+    append(end, a->elements.data, a->elements.size);
     if (!add_to(&a->requests, &r->link, hash_request)) {
         free(r);
         return;
@@ -432,15 +433,15 @@ void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *p
     }
     a->details.size = 0;
     a->details.failed = false;
-    a->parts.size = 0;
-    a->parts.failed = false;
+    a->elements.size = 0;
+    a->elements.failed = false;
     if (request->method == OP_NODE_TXN) {
-        add_parts(a, request);
+        add_elements(a, request);
     } else {
         audit_print_details(&a->details, a->cell, request);
     }
-    if (a->details.failed || a->parts.failed) { /* Out of memory: the line is less detailed. */
-        a->details.size = a->parts.size = 0;
+    if (a->details.failed || a->elements.failed) { /* Out of memory: the line is less detailed. */
+        a->details.size = a->elements.size = 0;
     }
     if (request->watches_count == 0) {
         remember(a, c, tag, principal, request, /* watch= */ NULL);
@@ -590,7 +591,7 @@ void audit_free(struct audit *a)
     }
     wire_buffer_free(&a->lines);
     wire_buffer_free(&a->details);
-    wire_buffer_free(&a->parts);
+    wire_buffer_free(&a->elements);
     free(a->clients.first);
     free(a->requests.first);
     free(a);

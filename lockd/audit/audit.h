@@ -29,7 +29,7 @@ enum {
 struct audit;
 struct audit_entry;
 
-/* Can the log be made at the configured place?  Changes nothing.  True if there is to be none.
+/* Can the log be created at the configured path?  Changes nothing.  True if there is to be none.
  * False: `ret_error` has the reason. */
 bool audit_check(const struct config *config, char ret_error[CONFIG_ERROR_MAX]);
 

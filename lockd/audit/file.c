@@ -137,7 +137,7 @@ bool audit_file_reopen(struct audit_file *f, bool *ret_changed,
 
 /* ------------------------------------------------------------------ writing */
 
-/* If somebody else has renamed the full file, it stays as it is. */
+/* If another program has renamed the full file, it stays as it is. */
 static bool begin_new(struct audit_file *f, char ret_reason[AUDIT_REASON_MAX])
 {
     char old[CONFIG_PATH_MAX + 2];
@@ -165,7 +165,7 @@ size_t audit_file_write(struct audit_file *f, const char *lines, size_t size,
     struct stat stat;
     size_t part = room_for(f, lines, size);
     if (part == 0 && fstat(f->fd, &stat) == 0) {
-        f->size = (uint64_t)stat.st_size; /* Smaller, if somebody has emptied the file. */
+        f->size = (uint64_t)stat.st_size; /* Smaller, if another program has emptied the file. */
         part = room_for(f, lines, size);
     }
     while (part == 0) {

@@ -34,8 +34,8 @@ void audit_file_close(struct audit_file *f);
 bool audit_file_reopen(struct audit_file *f, bool *ret_changed,
                        char ret_reason[AUDIT_REASON_MAX]);
 
-/* Appends `size` bytes of lines, or only a part of them.  Returns the size of that part; 0: it
- * has failed.  The next call must begin with the rest, unless another file was opened. */
+/* Appends up to `size` bytes of lines.  Returns how many it has written; 0: it has failed.  The
+ * next call must begin with the rest, unless another file was opened. */
 size_t audit_file_write(struct audit_file *f, const char *lines, size_t size,
                         char ret_reason[AUDIT_REASON_MAX]);
 

@@ -80,9 +80,9 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     if (e->if_instance != WIRE_ANY) {
         PUT_NUMBER(b, "if_instance", e->if_instance);
     }
-    if (e->part != NULL) {
-        PUT_STRING(b, "part", wire_word(e->part));
-        PUT_NUMBER(b, "place", e->place);
+    if (e->section != NULL) {
+        PUT_STRING(b, "part", wire_word(e->section));
+        PUT_NUMBER(b, "place", e->index);
     }
     if (e->op != OP_NONE) {
         PUT_STRING(b, "op", wire_word(operation_name(e->op) + sizeof "node." - 1));

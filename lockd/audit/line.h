@@ -16,7 +16,7 @@
 
 enum {
     AUDIT_NAME_MAX = sizeof "/ls//" + STORE_CELL_MAX + LEASE_PATH_MAX, /* With a NUL. */
-    /* Bytes of a line: that of a guarded write has two names, and each byte may take six. */
+    /* Bytes of a line: the line of a guarded write has two names, and each byte may take six. */
     AUDIT_LINE_MAX = 16 * 1024,
 };
 
@@ -34,10 +34,10 @@ struct audit_entry {
     enum wire_scope scope; /* Of a watch. */
     uint64_t token, revision;
     uint64_t if_generation, if_instance;
-    /* NODE_TXN: the part of the transaction that the line is about, "if", "then" or "else", its
-     * place there, and for an operation its method. */
-    const char *part; /* NULL: none. */
-    uint32_t place;
+    /* NODE_TXN: the section of the transaction that the line is about ("if", "then" or "else"), the
+     * index in that section, and for an operation its method. */
+    const char *section; /* NULL: none. */
+    uint32_t index;
     enum operation op;
     struct wire_text details; /* From audit_print_details(). */
     const char *verdict;      /* GROUP_ORDER: why the cell didn't execute it; NULL: it did. */
@@ -52,7 +52,7 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
 void audit_print_details(struct wire_buffer *b, const char *cell,
                          const struct wire_request *request);
 
-/* The same for a condition of a transaction. */
+/* Prints the details of a transaction's condition on a lock. */
 void audit_print_guard(struct wire_buffer *b, const char *cell, const struct wire_guard *guard);
 
 /* For `verdict` of an entry. */

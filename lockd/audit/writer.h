@@ -14,8 +14,8 @@
 enum {
     /* Bytes of lines that wait until the thread can take them.  It may have as many already. */
     AUDIT_WAITING_MAX = 16 * 1024 * 1024,
-    /* Pause after each write.  More writes would take processor time and caches from the loop.
-     * If the process is killed, so much of the log may be missing. */
+    /* Pause after each write.  More writes would take processor time and caches from the loop.  If
+     * the process is killed, the lines of this interval may be missing. */
     AUDIT_GATHER_MS = 50,
     AUDIT_RETRY_MS = 1000, /* Pause after an error. */
 };

@@ -223,8 +223,8 @@ static bool skip_gap(struct salvaging *s, uint64_t slot)
     if (next == slot) {
         return true;
     }
-    /* A hole among the votes is no damage.  A lost entry may have restricted access to what a
-     * later one writes. */
+    /* A hole among the votes isn't damage.  A lost entry may have restricted access to what a later
+     * one writes. */
     if ((!s->log_damaged && next > s->chosen_mark) || lease_uses_acls(s->state)) {
         return false;
     }

@@ -56,7 +56,7 @@ void clients_accept(struct clients *all, const struct conn_accepted *accepted);
 /* True if descriptors could run out unless new connections wait for a thread. */
 bool clients_are_busy(const struct clients *all);
 
-/* True while so many clients are active that the loop's turns are delayed. */
+/* True while enough clients are active that the loop's turns are delayed. */
 bool clients_are_crowd(const struct clients *all);
 
 /* The port to which the client has connected: its number, and its principal. */

@@ -65,7 +65,7 @@ struct service {
     unsigned shortages;      /* Of this replica: bits of enum paxos_shortage. */
     unsigned cell_shortages; /* What limits the whole cell. */
     bool closing;            /* A clean shutdown has begun. */
-    bool final_set;          /* In a shutdown: the last set was taken, or none was needed. */
+    bool final_set;          /* In a shutdown: the last checkpoint was taken, or none was needed. */
     bool released;           /* In a shutdown: paxos was asked to hand the mastership over. */
     uint64_t release_by_ms;
 
@@ -174,8 +174,8 @@ void service_update_mastership(struct service *s);
 void shutdown_continue(struct service *s);
 uint64_t shutdown_wake_ms(const struct service *s);
 
-/* True in a clean shutdown when this replica is no longer master and has answered all
- * requests.  The last set may still have to be written. */
+/* True in a clean shutdown when this replica is no longer master and has answered all requests.
+ * The last checkpoint may still have to be written. */
 bool is_handed_over(const struct service *s);
 
 /* ---------------------------------------------------------------- memory.c */

@@ -444,14 +444,14 @@ static const struct store_batch *fill_batch(struct service *s, const struct paxo
     if (is_handed_over(s) && tables_current(s)) {
         s->final_set = true;
     }
-    /* A set comes about once a second while there are changes, and needs a sync anyway. */
+    /* A checkpoint comes about once a second while there are changes, and needs a sync anyway. */
     const struct paxos_peers *peers =
         paxos_take_peers(s->paxos, /* at_once= */ set != NULL || is_handed_over(s));
     if (ready->ticket == 0 && ready->hard == NULL && ready->written_count == 0 && set == NULL &&
         peers == NULL) {
         return NULL;
     }
-    /* A set may have taken the stored mark beyond that of paxos. */
+    /* A checkpoint may have advanced the stored chosen mark past the one in paxos. */
     const paxos_slot stored = set != NULL ? set->applied_slot : s->batch.chosen_mark;
     s->batch = (struct store_batch){
         .ticket = ready->ticket,

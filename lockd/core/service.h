@@ -649,8 +649,8 @@ enum paxos_drop service_receive(struct service *s, uint64_t now_ms,
                                 const struct paxos_message *message);
 void service_durable(struct service *s, uint64_t now_ms, uint64_t ticket);
 
-/* The tables on disk contain all effects up to `applied_slot`.  Unlike the rest of an output,
- * its set stays valid until this call reports it. */
+/* The tables on disk contain all effects up to `applied_slot`.  Unlike the rest of an output, its
+ * checkpoint stays valid until this call reports it. */
 void service_set_durable(struct service *s, uint64_t applied_slot);
 void service_log_read(struct service *s, uint64_t now_ms, const struct paxos_log_read *answer);
 
@@ -664,7 +664,7 @@ void service_part_read(struct service *s, uint64_t now_ms,
  * that begin meanwhile have the true state, because they are the way back to that build. */
 void service_set_old_builds(struct service *s, bool any);
 
-/* The row with this key was found damaged on disk.  True: the next set rewrites it.  False:
+/* The row with this key was found damaged on disk.  True: the next checkpoint rewrites it.  False:
  * the state has no record for it, so the rest of the store can't be trusted either. */
 bool service_row_damaged(struct service *s, struct bytes key);
 void service_peer_gone(struct service *s, uint64_t now_ms, paxos_id peer);

@@ -2,9 +2,9 @@
  *
  * tables.c -- copies changed rows for the tables.
  *
- * The writer thread can't read the live state, which changes with every applied entry.  So the
- * rows that changed since the last set are copied, and the copy doesn't change until it is on
- * disk.  There is one copy at a time.  Rows that change in the meantime are in the next set.
+ * The writer thread can't read the live state, which changes with every applied entry.  So the rows
+ * that changed since the last checkpoint are copied, and the copy doesn't change until it is on
+ * disk.  There is one copy at a time.  Rows that change in the meantime are in the next checkpoint.
  */
 #include "lockd/core/tables.h"
 
@@ -13,7 +13,7 @@
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
-/* The rows of the last set. */
+/* The rows of the last checkpoint. */
 struct set_copy {
     struct lease_row *rows;
     size_t rows_capacity;
@@ -22,12 +22,12 @@ struct set_copy {
     size_t bytes_size;
     struct paxos_members members;
     struct store_set set;
-    bool outstanding; /* The set is not durable yet. */
+    bool outstanding; /* The checkpoint is not durable yet. */
 };
 
 struct tables {
     struct set_copy copy;
-    bool dirty;         /* Slots were applied since the last set. */
+    bool dirty;         /* Slots were applied since the last checkpoint. */
     uint64_t dirty_ms;  /* When the first of those slots was applied. */
     bool wanted;        /* A peer needs those slots. */
     uint64_t slot;      /* The tables on disk hold the state after this slot. */
@@ -68,9 +68,9 @@ static void point_rows(struct set_copy *copy)
     copy->set.rows = copy->rows;
 }
 
-/* The size of the changed rows at which a set is due.  It differs between replicas, and from
- * one set to the next.  Otherwise all replicas would write their sets at the same time, and no
- * majority would be free to vote. */
+/* The size of the changed rows at which a checkpoint is due.  It differs between replicas, and from
+ * one checkpoint to the next.  Otherwise all replicas would write their checkpoints at the same
+ * time, and no majority would be free to vote. */
 static size_t due_bytes(const struct service *s)
 {
     const uint64_t last = s->tables->copy.set.applied_slot;

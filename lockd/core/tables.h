@@ -7,19 +7,19 @@
 
 #include "lockd/core/core.h"
 
-/* Call when the state has changed.  A set with the changed rows will be due within
+/* Call when the state has changed.  A checkpoint with the changed rows will be due within
  * SERVICE_SET_MS. */
 void tables_changed(struct service *s);
 uint64_t tables_wake_ms(const struct service *s);
-void tables_hurry(struct service *s); /* If there are changes, a set is due at once. */
+void tables_hurry(struct service *s); /* If there are changes, a checkpoint is due at once. */
 bool tables_due(const struct service *s);
 
-/* Copies the changed rows.  Log rows up to `trim` may be deleted in the same transaction.
- * Borrowed until the set is durable. */
+/* Copies the changed rows.  Log rows up to `trim` may be deleted in the same transaction.  Borrowed
+ * until the checkpoint is durable. */
 const struct store_set *tables_take_set(struct service *s, paxos_slot trim);
 
-bool tables_current(const struct service *s);  /* Does the last set contain all changes? */
-bool tables_written(const struct service *s);  /* Is the last set durable? */
+bool tables_current(const struct service *s);  /* Does the last checkpoint contain all changes? */
+bool tables_written(const struct service *s);  /* Is the last checkpoint durable? */
 uint64_t tables_slot(const struct service *s); /* The tables on disk contain all up to it. */
 
 /* Call when the state is restored from the tables, which contain all slots up to this one. */

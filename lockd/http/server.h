@@ -6,9 +6,9 @@
  * its own connections, so that clients of the cell and monitoring can't take each other's.
  * libmicrohttpd speaks HTTP; the loop polls its one descriptor.
  *
- * When there are as many connections as there may be, a new one takes the place of the oldest.
- * A request is served as soon as it is complete, so only idle or slow connections lose their
- * place.  A client that holds all of them can't keep a probe away.
+ * When there are as many connections as there may be, a new one replaces the oldest.  A request is
+ * served as soon as it is complete, so only idle or slow connections are replaced.  A client that
+ * holds all of them can't keep a probe away.
  */
 #ifndef LOCKD_HTTP_SERVER_H
 #define LOCKD_HTTP_SERVER_H
@@ -19,7 +19,7 @@
 #include "lockd/config/config.h"
 
 enum {
-    /* Connections: a part of all descriptors, but within these limits.  They come out of those
+    /* Connections: a fraction of all descriptors, but within these limits.  They come out of those
      * that clients of the cell can't use. */
     HTTP_CONNECTIONS_MIN = 4,
     HTTP_CONNECTIONS_MAX = 32,

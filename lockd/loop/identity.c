@@ -5,12 +5,12 @@
  * A client acts as the first of these:
  *
  *     the principal of the credential that it has sent
- *     that of its certificate
- *     that of its port; if this is "", the client can do nothing yet
+ *     the principal of its certificate
+ *     the principal of its port; if this is "", the client can do nothing yet
  *
- * A credential that the cell doesn't accept leaves the client without any principal, rather
- * than with another one than it asked for.  A follower may not have a new credential yet.  So
- * it is looked up again for each request.
+ * A credential that the cell doesn't accept leaves the client without any principal, rather than
+ * with a different one from the one that it asked for.  A follower may not have a new credential
+ * yet.  So it is looked up again for each request.
  */
 #include "lockd/loop/internal.h"
 

@@ -121,7 +121,7 @@ struct loop {
     bool found_nothing; /* The last poll had no event, and another follows at once. */
 };
 
-/* Replies to a request: counts it, logs it and sends the answer.  `tag` is that of
+/* Replies to a request: counts it, logs it and sends the answer.  `tag` is the tag from
  * on_client_request() in loop.c, with the time of the request. */
 void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply *reply);
 

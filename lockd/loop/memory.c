@@ -10,7 +10,8 @@
 
 enum {
     CHECK_MS = 1000,
-    GROWN_PART = 8, /* Checks earlier when the state has grown by this part of the reserve. */
+    /* Checks earlier when the state has grown by the reserve divided by this. */
+    GROWTH_DIVISOR = 8,
 };
 
 /* The memory of deleted files may stay with the C library.  Returning it takes long if there is
@@ -20,7 +21,7 @@ static bool has_shrunk(struct loop *l, uint64_t state, uint64_t reserve)
     if (state > l->memory_trimmed) {
         l->memory_trimmed = state;
     }
-    if (l->memory_trimmed - state < reserve / GROWN_PART) {
+    if (l->memory_trimmed - state < reserve / GROWTH_DIVISOR) {
         return false;
     }
     l->memory_trimmed = state;
@@ -43,7 +44,7 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
     }
     l->headroom = h;
     l->memory_ms = now_ms;
-    l->memory_next = state + reserve / GROWN_PART;
+    l->memory_next = state + reserve / GROWTH_DIVISOR;
     if (loop_report_free(l, PAXOS_MEMORY_LOW, PAXOS_MEMORY_CRITICAL, h.free, reserve)) {
         const bool low = (l->shortages & PAXOS_MEMORY_LOW) != 0;
         trace_event(low ? TRACE_ERROR : TRACE_INFO, low ? "memory.low" : "memory.enough",

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Replicas tell each other their addresses for each principal.  That of the HTTP port has this
- * name, which no principal can have, so no client is ever sent there. */
+/* Replicas tell each other their addresses for each principal.  The address of the HTTP port has
+ * this name, which no principal can have, so no client is ever sent there. */
 static const struct hello_client http_port = {.principal = "*"};
 
 /* An address that others can use.  False: only the port is known. */

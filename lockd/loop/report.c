@@ -109,7 +109,8 @@ void loop_take_report(struct loop *l)
     if (report->ticket > 0) {
         service_durable(l->service, now_ms, report->ticket);
     }
-    /* The service may reuse a set once it is reported, so the writer must have none left. */
+    /* The service may reuse a checkpoint's memory once it is reported, so the writer must have none
+     * left. */
     if (report->applied_slot > 0 && report->sets_queued == 0) {
         service_set_durable(l->service, report->applied_slot);
     }

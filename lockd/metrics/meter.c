@@ -17,7 +17,7 @@ void meter_reply(struct meter *m, enum operation method, enum wire_error outcome
     }
 }
 
-/* A replica that was removed gives its place to a new one. */
+/* A replica that was removed gives its slot to a new one. */
 static struct meter_peer *peer_of(struct meter *m, paxos_id id)
 {
     struct meter_peer *oldest = &m->peers[0];

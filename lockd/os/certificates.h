@@ -37,8 +37,9 @@ bool certificates_warning(const struct tls_source *source, unsigned kind, uint64
 
 /* What a client's certificate shows. */
 struct certified {
-    char principal[LEASE_PRINCIPAL_MAX + 1]; /* "": the client acts as that of its port. */
-    char replica[CERTIFICATES_URI_MAX];      /* See certificates_uri(); "": it is no replica. */
+    char principal[LEASE_PRINCIPAL_MAX + 1]; /* "": the client acts as the principal of its port. */
+    /* See certificates_uri(); "": the client isn't a replica. */
+    char replica[CERTIFICATES_URI_MAX];
 };
 
 /* Finds the principal of the client that has this certificate.  False: it can have none;

@@ -6,7 +6,7 @@
 #ifndef LOCKD_OS_MEMORY_H
 #define LOCKD_OS_MEMORY_H
 
-/* Logs the reason and ends the process.  The other replicas go on. */
+/* Logs the reason and ends the process.  The other replicas continue. */
 __attribute__((noreturn)) void memory_exhausted(void);
 
 #endif

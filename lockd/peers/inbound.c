@@ -393,9 +393,10 @@ static void on_readable(struct ev_loop *loop, ev_io *io, int events)
         begin(in);
     }
     if (in->fd >= 0 && in->tls != NULL) {
-        const bool shaking = tls_stream_state(in->tls) == TLS_SHAKING;
-        const size_t got = receive(in, in->all->sealed,
-                                   shaking ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE);
+        const bool in_handshake = tls_stream_state(in->tls) == TLS_SHAKING;
+        const size_t got =
+            receive(in, in->all->sealed,
+                    in_handshake ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE);
         if (got > 0) {
             take_sealed(in, got);
         }

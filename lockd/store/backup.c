@@ -21,7 +21,7 @@ struct backup {
     size_t detail_size;
     bool (*visit)(void *context, const struct lease_row *row);
     void *context;
-    struct unwrapper *unwrapper; /* NULL: the rows are no wrapper. */
+    struct unwrapper *unwrapper; /* NULL: the rows aren't a wrapper. */
     sqlite3_stmt *find;          /* For the unwrapper. */
 };
 

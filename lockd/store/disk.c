@@ -11,7 +11,7 @@
  *     neither has it                 --> write again what only this replica has, from SQLite's
  *                                        cache, and search all rows for what is lost
  *
- * Only checkpoints write to the file, on the same thread, and each syncs it at its end.  So
+ * Only WAL checkpoints write to the file, on the same thread, and each syncs it at its end.  So
  * between two of them the disk must have every page as it was last written.
  */
 #include "lockd/store/internal.h"

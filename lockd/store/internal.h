@@ -396,8 +396,8 @@ bool store_stamp_put(struct store *store);
 /* Returns why a WAL with this stamp can't belong to the file; NULL: it can. */
 const char *store_stamp_mismatch(const struct store_stamp *file, const struct store_stamp *wal);
 
-/* Records store->stamp and store->wal, which must be durable.  `copying`: a checkpoint begins.
- */
+/* Records store->stamp and store->wal, which must be durable.  `copying`: a WAL checkpoint
+ * begins. */
 enum store_rc store_witness_put(struct store *store, bool copying, bool sync);
 
 /* ----------------------------------------------------------------- watch.c */

@@ -44,7 +44,7 @@ struct pages {
     uint32_t db_pages;
     struct overlay *overlays; /* By page. */
     uint32_t overlays_count;
-    uint8_t *seen;   /* enum page_use, by place_of(). */
+    uint8_t *seen;   /* enum page_use, by index_of(). */
     uint8_t *record; /* RECORD_MAX bytes. */
 };
 
@@ -111,7 +111,7 @@ void pages_free(struct pages *p)
 
 /* Returns the page's index in `seen`, from 1 on: the file's pages, then the overlays.  0:
  * neither file has the page. */
-static size_t place_of(const struct pages *p, uint32_t page)
+static size_t index_of(const struct pages *p, uint32_t page)
 {
     const struct overlay wanted = {.page = page};
     const struct overlay *found =
@@ -124,12 +124,12 @@ static size_t place_of(const struct pages *p, uint32_t page)
 
 static bool read_page(const struct pages *p, uint32_t page, uint8_t data[STORE_PAGE])
 {
-    const size_t place = place_of(p, page);
-    if (place > p->db_pages) {
-        const off_t at = wal_frame_at(p->overlays[place - p->db_pages - 1].frame);
+    const size_t index = index_of(p, page);
+    if (index > p->db_pages) {
+        const off_t at = wal_frame_at(p->overlays[index - p->db_pages - 1].frame);
         return pread(p->wal, data, STORE_PAGE, at + WAL_FRAME_HEADER) == STORE_PAGE;
     }
-    return place != 0 &&
+    return index != 0 &&
            pread(p->db, data, STORE_PAGE, (off_t)(page - 1) * STORE_PAGE) == STORE_PAGE;
 }
 
@@ -311,10 +311,10 @@ static bool enter_page(struct pages *p, struct level *level,
 {
     const struct pages_gap range = level->range;
     const bool is_index = range.tree == TREE_KEYS;
-    const size_t place = place_of(p, range.page);
+    const size_t index = index_of(p, range.page);
     const bool is_other_root = range.page <= TREE_KEYS && range.page != range.tree;
     const bool read =
-        !is_other_root && p->seen[place] == UNSEEN && read_page(p, range.page, level->data);
+        !is_other_root && p->seen[index] == UNSEEN && read_page(p, range.page, level->data);
     const bool leaf = read && level->data[0] == (is_index ? INDEX_LEAF : TABLE_LEAF);
     const bool interior =
         read && level->data[0] == (is_index ? INDEX_INTERIOR : TABLE_INTERIOR);
@@ -322,7 +322,7 @@ static bool enter_page(struct pages *p, struct level *level,
         report_gap(visitor, range);
         return false;
     }
-    p->seen[place] = IN_USE;
+    p->seen[index] = IN_USE;
     level->next = 0;
     if (leaf && !is_index) {
         walk_leaf(p, level->data, range, visitor);
@@ -381,8 +381,8 @@ static bool skip_free_pages(struct pages *p)
     }
     uint32_t trunk = (uint32_t)number_at(data, FREELIST_AT, 4);
     uint64_t left = number_at(data, FREELIST_AT + 4, 4);
-    while (left > 0 && p->seen[place_of(p, trunk)] == UNSEEN && read_page(p, trunk, data)) {
-        p->seen[place_of(p, trunk)] = FREE;
+    while (left > 0 && p->seen[index_of(p, trunk)] == UNSEEN && read_page(p, trunk, data)) {
+        p->seen[index_of(p, trunk)] = FREE;
         struct reader r = reader_at(data, 0);
         trunk = read_u32(&r);
         const uint64_t count = read_u32(&r);
@@ -394,7 +394,7 @@ static bool skip_free_pages(struct pages *p)
             if (page == 0) {
                 return false;
             }
-            p->seen[place_of(p, page)] = FREE;
+            p->seen[index_of(p, page)] = FREE;
         }
         left -= count + 1;
     }
@@ -406,29 +406,29 @@ static bool skip_free_pages(struct pages *p)
 static void skip_if_trunk(struct pages *p, uint32_t page)
 {
     uint8_t data[STORE_PAGE];
-    if (p->seen[place_of(p, page)] == IN_USE || !read_page(p, page, data)) {
+    if (p->seen[index_of(p, page)] == IN_USE || !read_page(p, page, data)) {
         return;
     }
     const uint32_t next = (uint32_t)number_at(data, 0, 4);
     const uint64_t count = number_at(data, 4, 4);
-    bool is_trunk = (next == 0 || place_of(p, next) != 0) && count <= (STORE_PAGE - 8) / 4;
+    bool is_trunk = (next == 0 || index_of(p, next) != 0) && count <= (STORE_PAGE - 8) / 4;
     for (size_t i = 0; i < count && is_trunk; i++) {
         const uint32_t entry = (uint32_t)number_at(data, 8 + 4 * i, 4);
-        is_trunk = entry > TREE_KEYS && p->seen[place_of(p, entry)] != IN_USE;
+        is_trunk = entry > TREE_KEYS && p->seen[index_of(p, entry)] != IN_USE;
     }
     for (size_t i = 0; i < count && is_trunk; i++) {
-        p->seen[place_of(p, (uint32_t)number_at(data, 8 + 4 * i, 4))] = FREE;
+        p->seen[index_of(p, (uint32_t)number_at(data, 8 + 4 * i, 4))] = FREE;
     }
 }
 
 static void visit_stray(struct pages *p, uint32_t page, const struct pages_visitor *visitor)
 {
     uint8_t data[STORE_PAGE];
-    const size_t place = place_of(p, page);
-    if (p->seen[place] != UNSEEN || !read_page(p, page, data) || data[0] != TABLE_LEAF) {
+    const size_t index = index_of(p, page);
+    if (p->seen[index] != UNSEEN || !read_page(p, page, data) || data[0] != TABLE_LEAF) {
         return;
     }
-    p->seen[place] = IN_USE;
+    p->seen[index] = IN_USE;
     for (uint16_t cell = 0; cell < cells_of(data); cell++) {
         struct pages_row row = {.page = page, .cell = cell};
         for (enum pages_tree tree = TREE_META; tree <= TREE_STATE && !row.intact; tree++) {

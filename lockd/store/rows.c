@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-enum { TRIM_SLOTS_MAX = 4096 }; /* Log rows that one set may delete. */
+enum { TRIM_SLOTS_MAX = 4096 }; /* Log rows that one checkpoint may delete. */
 
 /* --------------------------------------------------------------------- read */
 

@@ -8,7 +8,7 @@
  *     c       c 9         none                 added since
  *     d                   d 1         d 1      deleted since
  *
- * A snapshot shows the state at one slot, but reading it takes minutes, and sets are written
+ * A snapshot shows the state at one slot, but reading it takes minutes, and checkpoints are written
  * meanwhile.  So the transaction that first changes a row also saves the original in a separate
  * copy (copy on write).  That includes rows that a reader has already passed, because another
  * reader may have begun since, and a reader whose connection broke asks again.

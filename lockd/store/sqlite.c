@@ -2,7 +2,7 @@
  *
  * sqlite.c -- opens, maintains and closes the SQLite files.
  *
- *     store.db       three tables; only checkpoints write to it
+ *     store.db       three tables; only WAL checkpoints write to it
  *     store.db-wal   transactions since the last checkpoint, each with one sync
  *
  * A single connection has the file locked from opening to closing.  Because this lock is

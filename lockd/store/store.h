@@ -22,8 +22,8 @@
  * change of the format also needs a new level. */
 enum { STORE_FORMAT = 5, STORE_CELL_MAX = 64 };
 
-/* The rows that have changed since the last set, and the position to which they bring the
- * tables. */
+/* A checkpoint: the rows that have changed since the last one, and the position to which they bring
+ * the tables. */
 struct store_set {
     const struct lease_row *rows;
     uint32_t rows_count;
@@ -159,8 +159,8 @@ enum store_rc store_backup_read(const char *file, struct store_backup *ret_backu
 enum store_rc store_adopt(const char *dir, char *ret_detail, size_t detail_size);
 
 enum store_mode {
-    /* For running a replica.  Raises and syncs the incarnation.  Rewrites what a failed sync
-     * may have left only in the page cache, by a TRUNCATE checkpoint. */
+    /* For running a replica.  Raises and syncs the incarnation.  Rewrites what a failed sync may
+     * have left only in the page cache, by a TRUNCATE WAL checkpoint. */
     STORE_SERVE,
     /* For `lockd adopt`.  Like STORE_SERVE, but repairs nothing, keeps the incarnation, and
      * accepts a store that was copied or whose replica takes part no more. */

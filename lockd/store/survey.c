@@ -2,8 +2,8 @@
  *
  * survey.c -- reads a store that may be damaged, for lockdump and `lockd recover`.
  *
- * One pass over all pages finds every intact row and records the damage.  Only the places of
- * the rows are kept, in the order of their keys: 56 bytes for each.  A visit reads them again.
+ * One pass over all pages finds every intact row and records the damage.  Only the addresses of the
+ * rows are kept, in the order of their keys: 56 bytes for each.  A visit reads them again.
  */
 #include "lockd/store/pages.h"
 
@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct place {
+struct row_address {
     uint64_t id; /* The id in `meta`, the slot in `log`, the copy in `state`. */
     uint32_t page;
     uint32_t order; /* Of discovery.  Of two rows with one key, the first one counts. */
@@ -27,8 +27,8 @@ struct array {
 
 struct survey {
     struct pages *pages;
-    struct array places[TREE_STATE + 1]; /* struct place, of intact rows. */
-    struct array fragments;              /* struct place, of damaged rows of `state`. */
+    struct array addresses[TREE_STATE + 1]; /* struct row_address, of intact rows. */
+    struct array fragments;              /* struct row_address, of damaged rows of `state`. */
     struct array gaps;                   /* struct pages_gap */
     bool has_strays[TREE_STATE + 1];     /* The tree has lost pages, whose rows were found. */
     bool lacks_root[TREE_KEYS + 1];
@@ -62,17 +62,17 @@ static void take_row(void *context, const struct pages_row *row)
         return; /* Doubtful rows are better only than losing the whole table. */
     }
     const bool is_state = row->tree == TREE_STATE;
-    struct array *array = row->intact ? &s->places[row->tree] : &s->fragments;
-    struct place place = {.id = is_state ? row->number : row->id,
-                          .page = row->page,
-                          .order = (uint32_t)array->count,
-                          .cell = row->cell};
-    if (is_state && row->key.size <= sizeof(place.key)) {
-        place.key_size = (uint8_t)row->key.size;
-        memcpy(place.key, row->key.data, row->key.size);
+    struct array *array = row->intact ? &s->addresses[row->tree] : &s->fragments;
+    struct row_address address = {.id = is_state ? row->number : row->id,
+                                  .page = row->page,
+                                  .order = (uint32_t)array->count,
+                                  .cell = row->cell};
+    if (is_state && row->key.size <= sizeof(address.key)) {
+        address.key_size = (uint8_t)row->key.size;
+        memcpy(address.key, row->key.data, row->key.size);
     }
     if (row->intact || is_state) {
-        append(s, array, &place, sizeof(place));
+        append(s, array, &address, sizeof(address));
     }
     s->has_strays[row->tree] = s->has_strays[row->tree] || !s->in_trees;
 }
@@ -86,32 +86,32 @@ static void take_gap(void *context, const struct pages_gap *gap)
     }
 }
 
-static int compare_keys(const struct place *a, const struct place *b)
+static int compare_keys(const struct row_address *a, const struct row_address *b)
 {
     return a->id != b->id
                ? (a->id > b->id) - (a->id < b->id)
                : bytes_compare(bytes_of(a->key, a->key_size), bytes_of(b->key, b->key_size));
 }
 
-static int compare_places(const void *a, const void *b)
+static int compare_addresses(const void *a, const void *b)
 {
-    const struct place *x = a, *y = b;
+    const struct row_address *x = a, *y = b;
     const int by_key = compare_keys(x, y);
     return by_key != 0 ? by_key : (x->order > y->order) - (x->order < y->order);
 }
 
 /* A page that was written to the wrong place yields its rows twice. */
-static void sort_places(struct array *array)
+static void sort_addresses(struct array *array)
 {
-    struct place *places = array->items;
+    struct row_address *addresses = array->items;
     if (array->count == 0) {
         return;
     }
-    qsort(places, array->count, sizeof(*places), compare_places);
+    qsort(addresses, array->count, sizeof(*addresses), compare_addresses);
     size_t kept = 1;
     for (size_t i = 1; i < array->count; i++) {
-        if (compare_keys(&places[kept - 1], &places[i]) != 0) {
-            places[kept++] = places[i];
+        if (compare_keys(&addresses[kept - 1], &addresses[i]) != 0) {
+            addresses[kept++] = addresses[i];
         }
     }
     array->count = kept;
@@ -120,13 +120,13 @@ static void sort_places(struct array *array)
 /* Returns the copy of the state with the most rows, which counts if META_APPLIED is lost. */
 static uint64_t largest_copy(const struct array *array)
 {
-    const struct place *places = array->items;
+    const struct row_address *addresses = array->items;
     uint64_t copy = 1;
     for (size_t i = 0, run = 0, most = 0; i < array->count; i++) {
-        run = i > 0 && places[i].id == places[i - 1].id ? run + 1 : 1;
+        run = i > 0 && addresses[i].id == addresses[i - 1].id ? run + 1 : 1;
         if (run >= most) {
             most = run;
-            copy = places[i].id;
+            copy = addresses[i].id;
         }
     }
     return copy;
@@ -151,9 +151,9 @@ static enum store_rc find_rows(struct store *store, struct survey *s)
                  store->path);
     }
     for (enum pages_tree tree = TREE_META; tree <= TREE_STATE; tree++) {
-        sort_places(&s->places[tree]);
+        sort_addresses(&s->addresses[tree]);
     }
-    store->copy = largest_copy(&s->places[TREE_STATE]);
+    store->copy = largest_copy(&s->addresses[TREE_STATE]);
     return s->exhausted ? store_fail(store, STORE_IO, "out of memory") : STORE_OK;
 }
 
@@ -201,7 +201,7 @@ void survey_close(struct survey *s)
         return;
     }
     for (enum pages_tree tree = TREE_META; tree <= TREE_STATE; tree++) {
-        free(s->places[tree].items);
+        free(s->addresses[tree].items);
     }
     free(s->fragments.items);
     free(s->gaps.items);
@@ -211,19 +211,20 @@ void survey_close(struct survey *s)
 
 /* ------------------------------------------------------------------- visits */
 
-static bool read_again(const struct survey *s, enum pages_tree tree, const struct place *place,
-                       struct pages_row *ret_row)
+static bool read_again(const struct survey *s, enum pages_tree tree,
+                       const struct row_address *address, struct pages_row *ret_row)
 {
-    return pages_row(s->pages, tree, place->page, place->cell, ret_row) && ret_row->intact;
+    return pages_row(s->pages, tree, address->page, address->cell, ret_row) &&
+           ret_row->intact;
 }
 
 enum store_rc survey_meta(struct store *store, enum store_meta id, struct bytes *ret_value)
 {
-    const struct array *array = &store->survey->places[TREE_META];
-    const struct place *places = array->items;
+    const struct array *array = &store->survey->addresses[TREE_META];
+    const struct row_address *addresses = array->items;
     struct pages_row row;
     for (size_t i = 0; i < array->count; i++) {
-        if (places[i].id == id && read_again(store->survey, TREE_META, &places[i], &row)) {
+        if (addresses[i].id == id && read_again(store->survey, TREE_META, &addresses[i], &row)) {
             *ret_value = row.value;
             return STORE_OK;
         }
@@ -234,13 +235,13 @@ enum store_rc survey_meta(struct store *store, enum store_meta id, struct bytes 
 
 uint64_t survey_log_count(const struct store *store, struct store_boot *boot)
 {
-    const struct array *array = &store->survey->places[TREE_LOG];
-    const struct place *places = array->items;
+    const struct array *array = &store->survey->addresses[TREE_LOG];
+    const struct row_address *addresses = array->items;
     uint64_t count = 0;
     for (size_t i = 0; i < array->count; i++) {
-        boot->log_first = places[0].id;
-        boot->log_last = places[i].id;
-        count += places[i].id > boot->applied_slot && places[i].id <= boot->chosen_mark;
+        boot->log_first = addresses[0].id;
+        boot->log_last = addresses[i].id;
+        count += addresses[i].id > boot->applied_slot && addresses[i].id <= boot->chosen_mark;
     }
     return count;
 }
@@ -262,15 +263,15 @@ enum store_rc survey_visit_log(struct store *store, uint64_t first, uint64_t las
                                void *context)
 {
     const struct survey *s = store->survey;
-    const struct place *places = s->places[TREE_LOG].items;
+    const struct row_address *addresses = s->addresses[TREE_LOG].items;
     uint64_t left_out = 0;
-    for (size_t i = 0; i < s->places[TREE_LOG].count && limit > 0; i++) {
+    for (size_t i = 0; i < s->addresses[TREE_LOG].count && limit > 0; i++) {
         struct pages_row row;
         struct paxos_entry entry;
-        if (places[i].id < first || places[i].id > last) {
+        if (addresses[i].id < first || addresses[i].id > last) {
             continue;
         }
-        if (read_again(s, TREE_LOG, &places[i], &row) &&
+        if (read_again(s, TREE_LOG, &addresses[i], &row) &&
             store_entry_decode(row.id, row.number, row.value, &entry)) {
             limit = visit(context, &entry) ? limit - 1 : 0;
         } else {
@@ -292,13 +293,13 @@ enum store_rc survey_visit_rows(struct store *store,
                                 bool (*visit)(void *context, const struct lease_row *row),
                                 void *context)
 {
-    const struct array *array = &store->survey->places[TREE_STATE];
-    const struct place *places = array->items;
+    const struct array *array = &store->survey->addresses[TREE_STATE];
+    const struct row_address *addresses = array->items;
     uint64_t count = 0;
     for (size_t i = 0; i < array->count; i++) {
         struct pages_row row;
-        if (places[i].id != store->copy ||
-            !read_again(store->survey, TREE_STATE, &places[i], &row)) {
+        if (addresses[i].id != store->copy ||
+            !read_again(store->survey, TREE_STATE, &addresses[i], &row)) {
             continue;
         }
         if (!visit(context, &(struct lease_row){.key = row.key, .value = row.value})) {
@@ -316,11 +317,11 @@ void store_visit_fragments(struct store *store,
                            void *context)
 {
     const struct survey *s = store->survey;
-    const struct place *places = s->fragments.items;
+    const struct row_address *addresses = s->fragments.items;
     for (size_t i = 0; i < s->fragments.count; i++) {
         struct pages_row row;
-        if (places[i].id == store->copy &&
-            pages_row(s->pages, TREE_STATE, places[i].page, places[i].cell, &row)) {
+        if (addresses[i].id == store->copy &&
+            pages_row(s->pages, TREE_STATE, addresses[i].page, addresses[i].cell, &row)) {
             visit(context, &(struct lease_row){.key = row.key, .value = row.value});
         }
     }

@@ -2,9 +2,9 @@
  *
  * vfs.c -- a VFS for SQLite that writes the WAL with few system calls.
  *
- * SQLite writes each frame of the WAL with two calls, one for its header of 24 bytes and one
- * for the page.  That is four calls for the smallest commit, and a hundred for a batch of many
- * commands.  A checkpoint writes each page to the file, also with a call for each.
+ * SQLite writes each frame of the WAL with two calls, one for its header of 24 bytes and one for
+ * the page.  That is four calls for the smallest commit, and a hundred for a batch of many
+ * commands.  A WAL checkpoint writes each page to the file, also with a call for each.
  *
  * Most of these writes are contiguous, and nothing relies on them before the next sync.  So
  * this VFS gathers them in a buffer, which it writes before any operation that needs them in

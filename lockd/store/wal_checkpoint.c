@@ -106,7 +106,7 @@ enum store_rc store_finish(struct store *store)
     if (store->failed) {
         return STORE_IO;
     }
-    /* A checkpoint verifies no frame, and would hide damage from the next start. */
+    /* A WAL checkpoint verifies no frame, and would hide damage from the next start. */
     struct wal_scan scan;
     enum store_rc rc = store_scan_wal(store, &scan);
     if (rc == STORE_OK && scan.frames < store->wal.frames) {
@@ -115,7 +115,7 @@ enum store_rc store_finish(struct store *store)
         rc = store_fail(store, STORE_DAMAGED, "%s: it was damaged while the replica ran",
                         store->wal_path);
     }
-    /* Two checkpoints, so that the file never has a closed stamp before all other pages. */
+    /* Two WAL checkpoints, so that the file never has a closed stamp before all other pages. */
     if (rc == STORE_OK) {
         rc = begin_generation(store, /* truncate= */ false, /* closed= */ true);
     }

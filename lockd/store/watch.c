@@ -49,7 +49,7 @@ enum store_rc store_watch_reset(struct store *store)
         return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
     }
     store->watch.on = true;
-    /* The file never shrinks, so this happened during the checkpoint. */
+    /* The file never shrinks, so this happened during the WAL checkpoint. */
     return store->watch.file.st_size >= size ? STORE_OK
                                              : fail_changed(store, STORE_FILE " was truncated");
 }
@@ -77,7 +77,7 @@ static enum store_rc check_last_frame(struct store *store)
                : fail_changed(store, STORE_WAL " was truncated or overwritten");
 }
 
-/* Only checkpoints change the file, but touch(1) changes its time too.  Single pages that were
+/* Only WAL checkpoints change the file, but touch(1) changes its time too.  Single pages that were
  * overwritten are left to scrub.c. */
 static enum store_rc check_file(struct store *store, const struct stat *now)
 {
@@ -100,7 +100,7 @@ static enum store_rc check_file(struct store *store, const struct stat *now)
 
 /* -------------------------------------------------------------------- names */
 
-/* The file is in place, so a last checkpoint makes it complete. */
+/* The file is in place, so a last WAL checkpoint makes it complete. */
 static enum store_rc finish_without(struct store *store, const char *name)
 {
     store->watch.on = false;

@@ -5,9 +5,9 @@
  * To SQLite, a WAL that is missing, cut off or old looks like one after a crash, and any WAL
  * fits any file.  Two records tell these cases apart:
  *
- * The *stamp* is a row of `meta`.  After each checkpoint, a transaction of its own begins the
- * next *generation* of the WAL by raising it.  So the file alone has the stamp of its WAL or
- * the one before.  The stamp also shows a clean stop.
+ * The *stamp* is a row of `meta`.  After each WAL checkpoint, a transaction of its own begins the
+ * next *generation* of the WAL by raising it.  So the file alone has the stamp of its WAL or the
+ * one before.  The stamp also shows a clean stop.
  *
  * The *witness* is the content of store.lock: the generation, and how many frames it has.  It
  * is written after each commit is synced, so it is never ahead of the disk.  It is synced once
@@ -35,7 +35,7 @@ struct witness {
     uint64_t identity, incarnation, generation;
     uint64_t salt;   /* Of the WAL. */
     uint32_t frames; /* The WAL must have this many; 0: the file has them all. */
-    bool copying;    /* A checkpoint has begun, so the file may have a part of them. */
+    bool copying;    /* A WAL checkpoint has begun, so the file may have a part of them. */
 };
 
 /* -------------------------------------------------------------------- stamp */
@@ -109,8 +109,8 @@ const char *store_stamp_mismatch(const struct store_stamp *file, const struct st
         wal->incarnation == file->incarnation
             ? !same_run || wal->generation <= file->generation + 1
             : wal->incarnation == file->incarnation + 1 && wal->generation == 0;
-    /* In an interrupted checkpoint, a new root may lead to a page that was free, with old rows.
-     */
+    /* In an interrupted WAL checkpoint, a new root may lead to a page that was free, with old
+     * rows. */
     return is_next || !file->one_page ? NULL
                                       : STORE_FILE " is an old copy, older than " STORE_WAL;
 }

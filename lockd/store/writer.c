@@ -4,14 +4,14 @@
  *
  *     pass:   all log batches that queued  ->  one transaction  ->  wake
  *             one read                     ->  wake
- *             one set                      ->  one transaction  ->  wake
- *             a checkpoint, if one is due
+ *             one checkpoint               ->  one transaction  ->  wake
+ *             a WAL checkpoint, if one is due
  *
- * Every pass begins with the log, so a vote waits for at most one step of each other kind.  A
- * batch is split when it is queued: one job has what belongs to the log, another one the set.
- * Batches are numbered.  A set or a read has to wait until the log part of every batch up to
- * its own number is written.  A received piece of a snapshot belongs to the log part, because
- * the ticket of its batch confirms it.
+ * Every pass begins with the log, so a vote waits for at most one step of each other kind.  A batch
+ * is split when it is queued: one job has what belongs to the log, another one the checkpoint.
+ * Batches are numbered.  A checkpoint or a read has to wait until the log part of every batch up to
+ * its own number is written.  A received piece of a snapshot belongs to the log part, because the
+ * ticket of its batch confirms it.
  */
 #include "lockd/store/writer.h"
 
@@ -120,7 +120,7 @@ static uint32_t take_logs(struct store_writer *w, struct list *jobs)
     return count;
 }
 
-/* Takes the next set, if the log part of its batch is written.  Call with the lock held. */
+/* Takes the next checkpoint, if the log part of its batch is written.  Call with the lock held. */
 static uint32_t take_set(struct store_writer *w, struct list *jobs)
 {
     struct job *job = first_job(&w->sets);
@@ -380,7 +380,7 @@ static void *run(void *argument)
     struct store_writer *w = argument;
     uint64_t checked_us = 0; /* When the free space was last checked; 0: never. */
     uint32_t scrub_left = 0; /* Rows still to check for damage in this second. */
-    bool maintained = true;  /* There was no work since the last idle checkpoint. */
+    bool maintained = true;  /* There was no work since the last idle WAL checkpoint. */
     pthread_setname_np(pthread_self(), "lockd-store");
     while (!should_end(w)) {
         if (checked_us == 0 || now_us() - checked_us >= WRITER_SPACE_MS * UINT64_C(1000)) {
@@ -458,7 +458,7 @@ static void enqueue(struct store_writer *w, struct list *queue, struct job *job)
 void writer_put(struct store_writer *w, const struct store_batch *batch)
 {
     struct job *log = job_new_log(batch);
-    struct job *set = batch->set == NULL ? NULL : job_new_set(batch->set);
+    struct job *set = batch->set == NULL ? NULL : job_new_checkpoint(batch->set);
 
     pthread_mutex_lock(&w->lock);
     if (has_ended(w)) {

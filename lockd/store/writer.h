@@ -6,10 +6,10 @@
  *              writer_poll() <-- wake() <-- "durable up to ticket n"
  *
  * Group commit: the thread writes everything that has queued since its last sync as one
- * transaction.  So all batches that arrive during one sync share the next.  A set of changed
- * rows has a transaction of its own, after the log rows of its batch.  Log rows that have
- * queued meanwhile go before the next set.  So the loop never waits for a disk, and a vote
- * waits for one set at most, besides a read or a step of maintenance.
+ * transaction.  So all batches that arrive during one sync share the next.  A checkpoint of the
+ * changed rows has a transaction of its own, after the log rows of its batch.  Log rows that have
+ * queued meanwhile go before the next checkpoint.  So the loop never waits for a disk, and a vote
+ * waits for one checkpoint at most, besides a read or a step of maintenance.
  *
  * A snapshot that other replicas read here stays open between their reads.  If a replica needs
  * a newer one, it gets that when the open one hasn't been read for a while.
@@ -26,7 +26,7 @@ enum {
     WRITER_QUEUE_BATCHES = 1024,           /* Queued batches at which writer_full() is true. */
     WRITER_QUEUE_BYTES = 64 * 1024 * 1024, /* Queued bytes at which writer_full() is true. */
     WRITER_COMMIT_BYTES = 8 * 1024 * 1024, /* Log bytes in a transaction; one batch at least. */
-    WRITER_IDLE_MS = 50,                   /* Without work for this long: idle checkpoint. */
+    WRITER_IDLE_MS = 50,                   /* Without work for this long: idle WAL checkpoint. */
     WRITER_SCRUB_ROWS = 1024,              /* Checked for damage in a second. */
     WRITER_SCRUB_SLICE = 64,               /* Checked at once, while a vote may wait. */
     WRITER_SCRUB_PAUSE_MS = 600000,        /* Between two rounds, so that a disk can rest. */
@@ -61,7 +61,7 @@ bool writer_full(struct store_writer *w);
 /* Queues a read of the log, which sees all batches queued before it. */
 void writer_read_log(struct store_writer *w, const struct paxos_wanted *wanted);
 
-/* Queues a read of a piece of a snapshot, which sees all batches and sets queued before it.
+/* Queues a read of a piece of a snapshot, which sees all batches and checkpoints queued before it.
  * The result has the same `tag`.  Its slot is 0 if there is no such piece now; retry in a
  * moment. */
 void writer_read_part(struct store_writer *w, const struct paxos_part_wanted *wanted,

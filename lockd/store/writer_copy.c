@@ -91,7 +91,7 @@ struct job *job_new_log(const struct store_batch *batch)
     return job;
 }
 
-struct job *job_new_set(const struct store_set *set)
+struct job *job_new_checkpoint(const struct store_set *set)
 {
     struct job *job = malloc(sizeof(*job));
     if (job != NULL) {

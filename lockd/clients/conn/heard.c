@@ -2,10 +2,10 @@
  *
  * heard.c -- up to when all requests are taken, for conns_heard_ms().
  *
- * A session may only expire if no KeepAlive was already here.  A poll names all connections
- * that are readable when it begins, unless there are many: libev has room for 64 at first, and
- * for twice as many after each poll that fills it.  epoll goes on with those that it has not
- * named yet.  So after CONN_POLLS polls, all were named once.
+ * A session may only expire if no KeepAlive was already here.  A poll names all connections that
+ * are readable when it begins, unless there are many: libev has room for 64 at first, and for twice
+ * as many after each poll that fills it.  epoll continues with those that it has not named yet.  So
+ * after CONN_POLLS polls, all were named once.
  *
  * Connections with more input than a turn has time for are deferred, and marked.  When none of
  * them has input left, everything is taken that was here when they were marked.  Then the next

@@ -45,7 +45,7 @@ static void leave_queue(struct conn *c)
     c->queued = c->awaited = false;
 }
 
-/* Handshakes that have begun come first: each frees a place for another. */
+/* Handshakes that have begun come first: each frees a slot for another. */
 void conn_tls_queue(struct conn *c)
 {
     struct conns *all = c->all;
@@ -73,7 +73,7 @@ static bool has_stalled(const struct conn *c, uint64_t now_ms)
     return now_ms - c->active_ms >= CONN_STALLED_MS;
 }
 
-/* Can the first handshake of the queue continue?  A new one needs a place. */
+/* Can the first handshake of the queue continue?  A new one needs a slot. */
 static bool can_continue(const struct conns *all, uint64_t now_ms)
 {
     return all->shaking != NULL &&

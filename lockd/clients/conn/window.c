@@ -129,7 +129,7 @@ static void end_deadline(struct conn *c)
     c->overdue = c->deep = false;
 }
 
-/* While the disk stalls, replies to reads and KeepAlives are no progress. */
+/* While the disk stalls, replies to reads and KeepAlives don't count as progress. */
 void conn_on_answered(struct conn *c, bool was_command)
 {
     if (was_command ? !c->used_session : c->tags.command_bytes == 0) {

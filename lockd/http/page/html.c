@@ -36,7 +36,7 @@ static bool is_hidden(uint32_t point)
             return true;
         }
     }
-    return (point & 0xfffe) == 0xfffe; /* The last two of each plane are no characters. */
+    return (point & 0xfffe) == 0xfffe; /* The last two of each plane are noncharacters. */
 }
 
 static const char *entity_of(char c)

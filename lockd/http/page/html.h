@@ -11,7 +11,7 @@
 
 #include "libclient/shared/wire/text.h"
 
-/* Appends a literal as it is.  The empty string refuses everything that is no literal. */
+/* Appends a literal as it is.  The empty string refuses everything that isn't a literal. */
 #define HTML(buffer, literal) wire_put_literal((buffer), "" literal, sizeof("" literal) - 1)
 
 /* Appends text, for content and for attributes in double quotes.  Invalid UTF-8 becomes U+FFFD.

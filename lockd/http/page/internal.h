@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * internal.h -- the parts of the page, in their order.
+ * internal.h -- the sections of the page, in their order.
  *
  *     page.c          the document, the verdict, the findings and the figures
  *     replicas.c      the members, and the recent masters
  *     locks.c         locks and sessions
  *     quotas.c        quotas
- *     reservations.c  what transactions between cells have reserved
+ *     reservations.c  what cross-cell transactions have reserved
  *     style.c         how it looks
  */
 #ifndef LOCKD_HTTP_PAGE_INTERNAL_H

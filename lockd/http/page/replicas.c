@@ -12,7 +12,7 @@
 
 enum { HOUR_MS = 60 * 60 * 1000, MANY_CHANGES = 3 };
 
-/* A replica that isn't the master knows only its own role and that of the master. */
+/* A replica that isn't the master knows only its own role and which replica is the master. */
 static struct wire_text role_of(const struct wire_status *status, const struct wire_member *m)
 {
     if (m->id == status->master) {

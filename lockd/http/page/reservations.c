@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * reservations.c -- the names that transactions between cells have reserved.
+ * reservations.c -- the names that cross-cell transactions have reserved.
  *
  * Without reservations there is nothing, because each lasts only milliseconds.
  */
@@ -52,7 +52,7 @@ void page_put_reservations(struct wire_buffer *b, const struct page *page)
     if (page->status->reservations == 0) {
         return;
     }
-    HTML(b, "<section>\n<h2>Reserved by transactions between cells</h2>\n");
+    HTML(b, "<section>\n<h2>Reserved by cross-cell transactions</h2>\n");
     uint32_t shown = 0;
     if (listed > 0) {
         HTML(b, "<table class=\"locks\">\n<thead><tr><th scope=\"col\">Names</th>"

@@ -169,8 +169,8 @@ static void the_longest_line_has_a_limit(void **state)
     free(print((struct audit_entry){.method = OP_NODE_TXN,
                                     .name = worst,
                                     .result = "unknown_outcome",
-                                    .part = "then",
-                                    .place = 127,
+                                    .section = "then",
+                                    .index = 127,
                                     .op = OP_NODE_SET_ACL,
                                     .details = {.data = b.data, .size = b.size}}));
     wire_buffer_free(&b);
