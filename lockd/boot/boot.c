@@ -378,8 +378,7 @@ static void warn_of_differences(const struct config *config, const struct store_
         members->settings.drift_ppm != config->clock_drift_ppm) {
         trace_event(TRACE_WARN, "config.differs",
                     trace_text("fields", "lease_reads, clock_drift_percent"),
-                    trace_text("consequence", "the cell keeps the settings that it was initialised "
-                                              "with"));
+                    trace_text("consequence", "the cell keeps its initial settings"));
     }
     bool same = members->count == config->peers_count;
     for (uint32_t i = 0; same && i < members->count; i++) {

@@ -30,8 +30,8 @@ static bool read_member(const struct source *source, const char *parent,
         }
     }
     list_names(members, count, names, sizeof names);
-    return config_refuse(source, parent, name, "\"%s\" in \"%s\" is not a known field; the fields "
-                                               "are %s",
+    return config_refuse(source, parent, name,
+                         "\"%s\" in \"%s\" is not a known field; the fields are %s",
                          name, parent, names);
 }
 

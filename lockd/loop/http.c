@@ -11,13 +11,15 @@
 
 #include "lockd/os/clock.h"
 #include "lockd/http/page/page.h"
+#include "lockd/metrics/metrics.h"
 #include "lockd/metrics/text.h"
 
 #include <string.h>
 
 enum { CONTACT_MS = 5000 }; /* Several elections. */
 
-bool loop_in_contact(const struct service_status *status)
+/* Is this replica the master, or has it heard from the master lately? */
+static bool is_in_contact(const struct service_status *status)
 {
     return status->paxos.serving ||
            (status->paxos.master != 0 && status->has_age && status->age_ms < CONTACT_MS);
@@ -66,7 +68,7 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
     service_status(l->service, clock_boottime_ms(), &status);
     const struct check checks[] = {
         {"state", !status.paxos.stateless, "this replica is fetching the cell's state"},
-        {"master", loop_in_contact(&status),
+        {"master", is_in_contact(&status),
          "this replica has no contact with a master, so it can't serve; `lockctl health` says "
          "why"},
         {"vote", !status.paxos.learner, "this replica has no vote yet"},
@@ -76,6 +78,32 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
 }
 
 /* ------------------------------------------------------------------- routes */
+
+static void put_metrics(const struct loop *l, bool openmetrics, struct wire_buffer *out)
+{
+    struct service_status status;
+    service_status(l->service, clock_boottime_ms(), &status);
+    struct metrics_sources sources = {
+        .config = l->config,
+        .service = l->service,
+        .status = &status,
+        .meter = &l->meter,
+        .report = &l->report,
+        .headroom = &l->headroom,
+        .first_chosen = l->first_chosen,
+        .started_wall_ms = l->started_wall_ms,
+        .last_backup_wall_ms = last_backup_ms(l->last_backup, clock_wall_ms()),
+        .connections_max = clients_max(l->clients),
+        .in_contact = is_in_contact(&status),
+        .port_certificates = l->files->ports,
+        .peer_certificates = l->files->peers,
+        .cell_certificates = l->files->other_cells,
+    };
+    while (loop_warning(l, sources.warnings_count) != NULL) {
+        sources.warnings_count++;
+    }
+    metrics_print(&sources, openmetrics, out);
+}
 
 static void on_http(void *context, const struct http_request *request,
                     struct http_answer *answer)
@@ -87,7 +115,7 @@ static void on_http(void *context, const struct http_request *request,
     } else if (strcmp(request->path, "/metrics") == 0) {
         const bool openmetrics = metrics_wants_openmetrics(request->accept);
         answer->type = metrics_content_type(openmetrics);
-        loop_put_metrics(l, openmetrics, &answer->body);
+        put_metrics(l, openmetrics, &answer->body);
     } else if (strcmp(request->path, "/livez") == 0) {
         answer_alive(request->verbose, answer);
     } else if (strcmp(request->path, "/readyz") == 0) {

@@ -14,7 +14,6 @@
  *     cells.c     messages to and from the other cells of a group
  *     http.c      what the HTTP port answers
  *     page.c      the operator's page
- *     metrics.c   what /metrics shows
  *     notify.c    reports to the service manager
  */
 #ifndef LOCKD_LOOP_INTERNAL_H
@@ -196,9 +195,6 @@ const char *loop_limits_warning(const struct loop *l, uint32_t at);
 /* Opens the HTTP port, if there is to be one. */
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);
 
-/* Is this replica the master, or has it heard from the master lately? */
-bool loop_in_contact(const struct service_status *status);
-void loop_put_metrics(const struct loop *l, bool openmetrics, struct wire_buffer *out);
 void loop_put_page(struct loop *l, const struct http_request *request, struct wire_buffer *out);
 
 /* Tells the other replicas where the page is. */

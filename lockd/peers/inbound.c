@@ -265,8 +265,8 @@ static void check_certificate(struct inbound *in)
     char beginning[CERTIFICATES_URI_MAX], names[TLS_NAMES_MAX], reason[HELLO_REFUSAL_MAX];
     snprintf(beginning, sizeof beginning, "lockd://%s/replica/", in->all->cell);
     if (!tls_stream_has_uri_below(in->tls, beginning)) {
-        snprintf(reason, sizeof reason, "the certificate doesn't name a replica of this cell; it "
-                                        "names %s",
+        snprintf(reason, sizeof reason,
+                 "the certificate doesn't name a replica of this cell; it names %s",
                  tls_stream_names(in->tls, names));
         refuse_stranger(in, reason);
     }
