@@ -210,10 +210,11 @@ static void describe_order(struct line *line, struct bytes encoded)
         append(line, "group order (malformed)");
         return;
     }
+    const struct group_raw_order raw = group_order_to_raw(&order);
     append(line, "group %s ", group_step_text(order.step));
     append_quoted(line, order.name);
     append(line, " number %" PRIu64 " ticket %" PRIu64 " amount %" PRIu64 " data %zu bytes",
-           order.number, order.ticket.number, order.amount, order.data.size);
+           raw.number, raw.ticket.number, raw.amount, raw.data.size);
 }
 
 static void describe_arguments(struct line *line, const struct lease_command *c);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group_order.h -- what the mover and the cells of a group exchange.
+ * group_order.h -- the messages with which a group's shard map is changed, and directories are
+ * migrated between its cells.
  *
- * The *mover* (`lockctl group`) sends an order to one cell, and gets that cell's report back.
- * Orders may be lost, late or repeated, and several movers may run.  A cell that is to act
- * first gives a number in its own log, and the order to act must quote it.
- * docs/groups-protocol.md explains the protocol.
+ * The "mover" is the program that drives both (`lockctl group`).  It sends an "order", a command,
+ * to one cell, and the cell answers with a "report" of its state.  Orders may be lost, delayed or
+ * duplicated, and several movers may run at once.  This is safe because a cell first issues a
+ * number through its own log (a seal, a migration number or a ticket), and executes the following
+ * orders only if they quote its current number.  docs/groups-protocol.md explains the protocol.
  */
 #ifndef LEASE_API_GROUP_ORDER_H
 #define LEASE_API_GROUP_ORDER_H
@@ -13,87 +15,165 @@
 #include "lease/api/group_map.h"
 
 enum {
-    GROUP_PIECE_MAX = 256 * 1024, /* Bytes of `data` in an order or a report. */
-    GROUP_MIGRATION_BYTES_MAX =
-        8 * 1024 * 1024,               /* Bytes of a directory that can move, as it is sent. */
-    GROUP_MIGRATION_NODES_MAX = 20000, /* Its nodes. */
-    GROUP_MESSAGE_MAX = GROUP_PIECE_MAX + 1024, /* Bytes of an encoded order or report. */
-    GROUP_FREEZE_MS_DEFAULT = 800,              /* After this time the master thaws a directory. */
+    /* The most bytes of data in one order or report.  Larger data is sent in pieces. */
+    GROUP_PIECE_MAX = 256 * 1024,
+    /* The largest directory that can migrate: its serialised size, and its number of nodes. */
+    GROUP_MIGRATION_BYTES_MAX = 8 * 1024 * 1024,
+    GROUP_MIGRATION_NODES_MAX = 20000,
+    /* The longest encoded order or report: a piece, plus room for the fixed fields and names. */
+    GROUP_MESSAGE_MAX = GROUP_PIECE_MAX + 1024,
+    /* How long a migration may pause the writes to a directory before the master cancels it. */
+    GROUP_FREEZE_MS_DEFAULT = 800,
     GROUP_FREEZE_MS_MAX = 60000,
-    GROUP_ANNOUNCED_MAX = 256, /* Directories that a cell has announced at a time. */
-    GROUP_ANNOUNCE_MS = 30000, /* Without any order for so long, the master withdraws them. */
+    /* The most directories that a cell can have announced for migration at one time. */
+    GROUP_ANNOUNCED_MAX = 256,
+    /* A master withdraws its migration announcements after this long without a sign of a mover. */
+    GROUP_ANNOUNCE_MS = 30000,
 };
 
-/* O is the cell that has a directory, N the one that is to get it.  The comments name the
- * members of the order, and what `data` of the report has. */
+/* The kinds of orders.  Names in backquotes are members of struct group_order. */
 enum group_step {
-    /* Queries.  They are linearizable reads. */
-    GROUP_LOOK = 1, /* Only the report. */
-    GROUP_MAPS,     /* Data: the map in force or, with `amount` 1, that of the seal. */
-    GROUP_NAMES,    /* Data: the placed names that exist here after `name`, each ended by '\n'.
-                     * Empty: there are no more. */
-    GROUP_PROBE,    /* `name`: the verdict that FREEZE would get.  UNBOUND: data is the label of
-                     * a session that it waits for. */
-    GROUP_READ,     /* Data: piece `amount`, from 0, of the outgoing parcel `number`. */
+    /* The first five are queries: linearizable reads, which change nothing. */
 
-    /* A change of the map. */
-    GROUP_SEAL,   /* `data`: the next map.  `amount`: the epoch of the newest map in force that
-                   * the mover has seen.  `number`: random, to recognise a repeated order.
-                   * `adopt`: the parcels whose other cell is lost.  `peer`: a lost cell, whose
-                   * transactions are aborted if they are in the way. */
-    GROUP_ASSIGN, /* `number`: the seal.  `data`: for each name, u64 the cell that has it | u8
-                   * length, name.  If that is another cell, a copy here is deleted:
-                   * in a restored cell or, with `amount` 1, in one whose backup is from before
-                   * it joined. */
-    GROUP_OPEN,   /* `number`: the seal.  `amount`: the highest `highest` of all cells, read
-                   * with their last page of names.  `adopt`: see enum group_adopt. */
+    /* Returns only the cell's report, including the digest of its ACLs. */
+    GROUP_LOOK = 1,
+    /* Returns the text of the cell's shard map. */
+    GROUP_MAPS,
+    /* Returns a page of the sharded top-level names that exist in the cell. */
+    GROUP_NAMES,
+    /* Asks whether the directory `name` could be frozen for migration now. */
+    GROUP_PROBE,
+    /* Returns one piece of the payload (the serialised directory) of the outgoing `migration`. */
+    GROUP_READ,
 
-    /* A move. */
-    GROUP_ANNOUNCE, /* O: holders in `name` are to bind their sessions to `peer`. */
-    GROUP_WITHDRAW, /* O: ends the announcement of `name`, or all if that is empty. */
-    GROUP_FREEZE, /* O: packs the announced `name`.  `amount`: ms until the master thaws it. */
-    GROUP_EXPECT, /* N: `name` comes from `peer`, under its `number`.  `amount`: the epoch of
-                   * O's map.  `ticket.secret`: random. */
-    GROUP_PIECE,  /* N: `data` is piece `amount` for `ticket`. */
-    GROUP_FULL,   /* N: all pieces for `ticket` are there.  N can't refuse after this. */
-    GROUP_GIVE,   /* O: gives the frozen `number` to `peer`, which has issued `ticket`. */
-    GROUP_TAKE,   /* N: O has given it.  `ticket` is the proof, so any client may send this. */
-    GROUP_ACK,    /* O: N has taken `number`. */
-    GROUP_THAW,   /* O: the frozen `number` stays. */
-    GROUP_DROP,   /* N: drops `ticket` unless it is full. With `amount` 1 also then: O has
-                   * neither frozen nor given its number. */
+    /* The next three change the shard map.  Every cell gets them in this sequence. */
+
+    /* Stores the next map, and stops the cell from creating top-level names until GROUP_OPEN. */
+    GROUP_SEAL,
+    /* Records which cell has each name that isn't where the next map would put it. */
+    GROUP_ASSIGN,
+    /* Puts the next map in force, and lets the cell create top-level names again. */
+    GROUP_OPEN,
+
+    /* The remaining steps migrate a top-level directory from a source cell to a destination. */
+
+    /* To the source: ask the lock holders in the directory `name` to open sessions at the
+     * destination `peer`, and to bind their present sessions to those. */
+    GROUP_ANNOUNCE,
+    /* To the source: cancel the announced migration of `name`, or all if `name` is empty. */
+    GROUP_WITHDRAW,
+    /* To the source: pause writes to the announced directory `name`, serialise it into a payload,
+     * and issue a migration number. */
+    GROUP_FREEZE,
+    /* To the destination: prepare to receive `name` from the source `peer`, and issue a ticket.
+     * The mover chooses the ticket's secret at random, and passes it in `ticket.secret`. */
+    GROUP_EXPECT,
+    /* To the destination: store one piece of the payload for `ticket`. */
+    GROUP_PIECE,
+    /* To the destination: the payload for `ticket` is complete, so validate it.  A cell that
+     * accepts this order can no longer refuse the directory. */
+    GROUP_FULL,
+    /* To the source: hand the frozen directory over to `peer`, which has issued `ticket`.  This
+     * is the commit point of the migration. */
+    GROUP_GIVE,
+    /* To the destination: unpack the directory, and start serving it.  Any client may send this
+     * order, because knowing `ticket` proves that the source has handed the directory over. */
+    GROUP_TAKE,
+    /* To the source: the destination has completed `migration`, so discard the payload. */
+    GROUP_ACK,
+    /* To the source: cancel the uncommitted `migration`, and resume writes to the directory. */
+    GROUP_THAW,
+    /* To the destination: discard the payload for `ticket`. */
+    GROUP_DROP,
     GROUP_STEP_LAST = GROUP_DROP,
 };
 
-/* A parcel whose other cell is lost may be the only copy of its directory.  OPEN unpacks those
- * that these bits name, and discards the others. */
+/* Bits that select a cell's outgoing and incoming migration.  If the other cell of a migration is
+ * lost, the payload may be the only copy of the directory.  GROUP_OPEN then unpacks ("adopts") the
+ * selected payloads, and discards the others. */
 enum group_adopt { GROUP_ADOPT_OUTGOING = 1, GROUP_ADOPT_INCOMING = 2 };
 
-/* N's number for a move.  O shows the secret to clients once it has given the directory. */
+/* The destination cell's identifier for a migration.  The source cell reveals the secret to
+ * clients only after it has handed the directory over. */
 struct group_ticket {
     uint64_t number, secret;
 };
 
+/* A command or query from the mover to one cell.  `step` selects the member of the union, and
+ * enum group_step says which of the common members each step uses. */
 struct group_order {
     enum group_step step;
-    uint64_t cell; /* The id of the cell for which it is meant.  Queries may have 0. */
-    uint64_t peer; /* The id of the other cell. */
-    uint64_t number;
-    uint64_t amount;
-    struct group_ticket ticket;
-    uint8_t adopt;
-    struct bytes name; /* A top-level name. */
-    struct bytes data;
+    uint64_t cell;              /* The id of the receiving cell.  In a query, 0 means any cell. */
+    struct bytes name;          /* The top-level directory that migrates. */
+    uint64_t peer;              /* The id of the other cell of the migration. */
+    uint64_t migration;         /* The number that the source cell issued for the migration. */
+    struct group_ticket ticket; /* The ticket that the destination cell issued for it. */
+    union {
+        struct {
+            bool next; /* Return the next map of a change in progress, not the map in force. */
+        } maps;
+        struct {
+            struct bytes after; /* List the names that sort after this one. */
+        } names;
+        struct {
+            uint64_t index; /* Which piece of the payload to return, counted from 0. */
+        } read;
+        struct {
+            struct bytes map; /* The text of the next map. */
+            uint64_t nonce;   /* A random number, by which the cell recognises a resent order. */
+            /* The epoch of the newest map in force that the mover has seen in any cell. */
+            uint64_t known_epoch;
+            /* The id of a lost cell, or 0.  If its cross-cell transactions block the map change,
+             * they are aborted. */
+            uint64_t lost_cell;
+            /* Bits of enum group_adopt: the migrations that can't finish because their other cell
+             * is lost, and so don't block the map change. */
+            uint8_t orphans;
+        } seal;
+        struct {
+            uint64_t seal; /* The number that the cell issued in answer to GROUP_SEAL. */
+            /* For each name: u64 id of the cell that keeps it | u8 length, name.  A cell restored
+             * from a backup deletes its copy of a name that another cell keeps. */
+            struct bytes entries;
+            /* Treat the cell as restored although it shows no group, because its backup was made
+             * before it joined. */
+            bool restored;
+        } assign;
+        struct {
+            uint64_t seal; /* The number that the cell issued in answer to GROUP_SEAL. */
+            /* The largest revision or instance number that any cell reported with its last page
+             * of names.  The cell raises its own counters above it. */
+            uint64_t revision_floor;
+            uint8_t adopt; /* Bits of enum group_adopt: the migration payloads to unpack. */
+        } open;
+        struct {
+            /* The master cancels the migration after this long; 0 selects the default. */
+            uint64_t duration_ms;
+        } freeze;
+        struct {
+            uint64_t epoch; /* The epoch of the source's map, which the destination must share. */
+        } expect;
+        struct {
+            uint64_t index;    /* The position of this piece in the payload, counted from 0. */
+            struct bytes data; /* The bytes of the piece. */
+        } piece;
+        struct {
+            /* Discard even a complete payload, because the mover has seen that the source cell no
+             * longer has this migration. */
+            bool even_if_full;
+        } drop;
+    };
 };
 
+/* A cell's verdicts on an order: success, or the reason for a refusal, each with its message. */
 #define GROUP_VERDICT_MAP(X)                                                                   \
     X(GROUP_DONE, "done")                                                                      \
     X(GROUP_MALFORMED, "the order is malformed")                                               \
-    X(GROUP_OTHER_CELL, "the order is for a cell with another id")                             \
+    X(GROUP_OTHER_CELL, "the order is for a different cell id")                                \
     X(GROUP_OTHER_GROUP, "the cell belongs to another group")                                  \
-    X(GROUP_NO_MEMBER, "the cell is no member of the group")                                   \
+    X(GROUP_NO_MEMBER, "the cell isn't a member of the group")                                 \
     X(GROUP_FILE_EXISTS, "the cell has a node " GROUP_FILE " of its own")                      \
-    X(GROUP_OUTDATED, "another change or move has taken its place")                            \
+    X(GROUP_OUTDATED, "a newer map change or move has replaced it")                            \
     X(GROUP_LOCKS_CLOSED, "the cell's locks are closed after a restore")                       \
     X(GROUP_SEALED, "a change of the map is under way")                                        \
     X(GROUP_BUSY, "another move is under way")                                                 \
@@ -103,7 +183,7 @@ struct group_order {
     X(GROUP_TOO_LARGE, "the directory is too large to move")                                   \
     X(GROUP_NO_ROOM, "the new cell would exceed a limit or a quota")                           \
     X(GROUP_OTHER_ACLS, "the two cells have different ACLs")                                   \
-    X(GROUP_OTHER_PRINCIPAL, "a holder has another principal at the new cell")                 \
+    X(GROUP_OTHER_PRINCIPAL, "a holder has a different principal at the new cell")             \
     X(GROUP_RESERVED, "a transaction between cells is under way; see `lockctl status`")
 
 enum group_verdict {
@@ -113,45 +193,71 @@ enum group_verdict {
         GROUP_VERDICT_LAST = GROUP_RESERVED,
 };
 
+/* A cell's relation to a group. */
 enum group_membership {
-    GROUP_ALONE = 0, /* No map is in force.  The cell may be sealed, to join. */
+    /* The cell has no map in force.  It may be in the middle of joining a group. */
+    GROUP_ALONE = 0,
     GROUP_MEMBER,
-    GROUP_FORMER,   /* It was removed, and only forwards clients. */
-    GROUP_RESTORED, /* It has a member's state, and serves none of it until a map names it. */
+    /* The cell was removed from the group, and only redirects clients to the members. */
+    GROUP_FORMER,
+    /* The cell was restored from a member's backup, and serves no sharded name until a map lists
+     * its new id. */
+    GROUP_RESTORED,
 };
 
+/* How far a migration has progressed in one of its two cells. */
 enum group_phase {
     GROUP_IDLE = 0,
-    GROUP_PENDING,   /* Outgoing: frozen.  Incoming: pieces are missing. */
-    GROUP_COMMITTED, /* Outgoing: given.  Incoming: full. */
+    /* The cell may still cancel the migration: the source has only frozen the directory, or the
+     * destination is still receiving the payload. */
+    GROUP_PENDING,
+    /* The cell can't cancel the migration on its own any more: the source has handed the directory
+     * over, or the destination has accepted the complete payload. */
+    GROUP_COMMITTED,
 };
 
-/* A cell has at most one outgoing and one incoming move. */
+/* The state of a directory's migration in one of its two cells.  A cell has at most one outgoing
+ * and one incoming migration at a time. */
 struct group_migration {
     enum group_phase phase;
-    uint64_t peer;
-    uint64_t number;            /* O's. */
-    struct group_ticket ticket; /* Outgoing: only once it is given. */
-    uint32_t pieces;
+    uint64_t peer;   /* The id of the other cell. */
+    uint64_t number; /* The migration number, which the source cell issued. */
+    /* The destination cell's ticket.  The source has it only after handing the directory over. */
+    struct group_ticket ticket;
+    uint32_t pieces; /* How many pieces of the payload this cell stores. */
     struct bytes name;
 };
 
-/* The verdict on an order, and the state of the cell after it. */
+/* A cell's answer to an order: its verdict, and the cell's state after the order. */
 struct group_report {
     enum group_verdict verdict;
     enum group_membership membership;
     bool locks_closed;
     uint64_t cell;
-    uint64_t epoch;        /* Of the map in force; 0: there is none. */
-    uint64_t sealed_epoch; /* Of the last seal, also if that is over; 0: there was none. */
-    uint64_t seal;         /* Its number; 0: the cell isn't sealed. */
-    uint64_t highest;      /* No revision or instance of this cell is above it. */
-    uint64_t acls_digest;         /* LOOK: the digest of acl/, and of the root's ACL names. */
-    uint64_t names_count;        /* How many placed names exist here. */
-    uint64_t announced_to; /* The cell to which `announced` directories are to move. */
+    uint64_t epoch; /* The epoch (version) of the cell's map in force; 0 if it has none. */
+    /* The epoch of the map in the last GROUP_SEAL that the cell accepted, even if that map change
+     * is over; 0 if there was none. */
+    uint64_t sealed_epoch;
+    uint64_t seal;    /* The number that the cell issued for a map change in progress, or 0. */
+    uint64_t highest; /* The cell's largest revision or instance number. */
+    /* A hash of acl/ and of the root directory's ACL names.  Set only in answer to GROUP_LOOK. */
+    uint64_t acls_digest;
+    uint64_t names_count; /* How many sharded top-level names exist in the cell. */
+    /* The destination cell and the number of the directories that are announced for migration. */
+    uint64_t announced_to;
     uint32_t announced_count;
     struct group_migration outgoing, incoming;
-    struct bytes data;
+    /* The result of a query, by the query's step.  It is empty in answer to other orders. */
+    union {
+        struct bytes data; /* The result of any query, for code that only copies or encodes it. */
+        struct bytes map;  /* GROUP_MAPS: the map's text; empty if the cell has no such map. */
+        /* GROUP_NAMES: sorted names, each followed by '\n'; empty if there are no more. */
+        struct bytes names;
+        /* GROUP_PROBE with GROUP_UNBOUND: the label of a session that has yet to bind itself to
+         * the destination cell. */
+        struct bytes unbound_label;
+        struct bytes piece; /* GROUP_READ: the requested piece of the migration's payload. */
+    };
 };
 
 static inline bool group_is_query(enum group_step step)
@@ -180,44 +286,141 @@ static inline const char *group_verdict_text(enum group_verdict verdict)
 
 /* ---------------------------------------------------------------- encoding */
 
-/* Orders are stored in the log.  Both encodings begin with this byte. */
+/* The version byte with which encoded orders and reports begin.  Orders are stored in the log, so
+ * their encoding must stay readable. */
 enum { GROUP_FORMAT = 1 };
 
-static inline void group_order_encode(const struct group_order *o, struct writer *w)
+/* An order as it is encoded: every step has the same fields, and unused ones are 0.  Only the
+ * codec and debugging output use this form.  All other code uses struct group_order. */
+struct group_raw_order {
+    enum group_step step;
+    uint64_t cell, peer, number, amount;
+    struct group_ticket ticket;
+    uint8_t flags;
+    struct bytes name, data;
+};
+
+static inline struct group_raw_order group_order_to_raw(const struct group_order *o)
 {
-    write_u8(w, GROUP_FORMAT);
-    write_u8(w, (uint8_t)o->step);
-    write_u64(w, o->cell);
-    write_u64(w, o->peer);
-    write_u64(w, o->number);
-    write_u64(w, o->amount);
-    write_u64(w, o->ticket.number);
-    write_u64(w, o->ticket.secret);
-    write_u8(w, o->adopt);
-    write_bytes(w, o->name);
-    write_bytes(w, o->data);
+    struct group_raw_order raw = {.step = o->step,
+                                  .cell = o->cell,
+                                  .peer = o->peer,
+                                  .number = o->migration,
+                                  .ticket = o->ticket,
+                                  .name = o->name};
+    if (o->step == GROUP_MAPS) {
+        raw.amount = o->maps.next;
+    } else if (o->step == GROUP_NAMES) {
+        raw.name = o->names.after;
+    } else if (o->step == GROUP_READ) {
+        raw.amount = o->read.index;
+    } else if (o->step == GROUP_SEAL) {
+        raw.peer = o->seal.lost_cell;
+        raw.number = o->seal.nonce;
+        raw.amount = o->seal.known_epoch;
+        raw.flags = o->seal.orphans;
+        raw.data = o->seal.map;
+    } else if (o->step == GROUP_ASSIGN) {
+        raw.number = o->assign.seal;
+        raw.amount = o->assign.restored;
+        raw.data = o->assign.entries;
+    } else if (o->step == GROUP_OPEN) {
+        raw.number = o->open.seal;
+        raw.amount = o->open.revision_floor;
+        raw.flags = o->open.adopt;
+    } else if (o->step == GROUP_FREEZE) {
+        raw.amount = o->freeze.duration_ms;
+    } else if (o->step == GROUP_EXPECT) {
+        raw.amount = o->expect.epoch;
+    } else if (o->step == GROUP_PIECE) {
+        raw.amount = o->piece.index;
+        raw.data = o->piece.data;
+    } else if (o->step == GROUP_DROP) {
+        raw.amount = o->drop.even_if_full;
+    }
+    return raw;
 }
 
-/* Byte strings are borrowed from the input.  False: it is malformed. */
+/* Sorts the fields of a decoded order into the members that its step uses.  The common members are
+ * filled in for every step, but mean something only where enum group_step says so. */
+static inline struct group_order group_order_from_raw(const struct group_raw_order *raw)
+{
+    struct group_order o = {.step = raw->step,
+                            .cell = raw->cell,
+                            .name = raw->name,
+                            .peer = raw->peer,
+                            .migration = raw->number,
+                            .ticket = raw->ticket};
+    if (o.step == GROUP_MAPS) {
+        o.maps.next = raw->amount != 0;
+    } else if (o.step == GROUP_NAMES) {
+        o.names.after = raw->name;
+    } else if (o.step == GROUP_READ) {
+        o.read.index = raw->amount;
+    } else if (o.step == GROUP_SEAL) {
+        o.seal.lost_cell = raw->peer;
+        o.seal.nonce = raw->number;
+        o.seal.known_epoch = raw->amount;
+        o.seal.orphans = raw->flags;
+        o.seal.map = raw->data;
+    } else if (o.step == GROUP_ASSIGN) {
+        o.assign.seal = raw->number;
+        o.assign.restored = raw->amount == 1;
+        o.assign.entries = raw->data;
+    } else if (o.step == GROUP_OPEN) {
+        o.open.seal = raw->number;
+        o.open.revision_floor = raw->amount;
+        o.open.adopt = raw->flags;
+    } else if (o.step == GROUP_FREEZE) {
+        o.freeze.duration_ms = raw->amount;
+    } else if (o.step == GROUP_EXPECT) {
+        o.expect.epoch = raw->amount;
+    } else if (o.step == GROUP_PIECE) {
+        o.piece.index = raw->amount;
+        o.piece.data = raw->data;
+    } else if (o.step == GROUP_DROP) {
+        o.drop.even_if_full = raw->amount != 0;
+    }
+    return o;
+}
+
+static inline void group_order_encode(const struct group_order *order, struct writer *w)
+{
+    const struct group_raw_order raw = group_order_to_raw(order);
+    write_u8(w, GROUP_FORMAT);
+    write_u8(w, (uint8_t)raw.step);
+    write_u64(w, raw.cell);
+    write_u64(w, raw.peer);
+    write_u64(w, raw.number);
+    write_u64(w, raw.amount);
+    write_u64(w, raw.ticket.number);
+    write_u64(w, raw.ticket.secret);
+    write_u8(w, raw.flags);
+    write_bytes(w, raw.name);
+    write_bytes(w, raw.data);
+}
+
+/* Decodes an order, whose byte strings then point into `bytes`.  Returns false if `bytes` is
+ * malformed. */
 static inline bool group_order_decode(struct bytes bytes, struct group_order *ret_order)
 {
     struct reader r = reader_over(bytes);
-    struct group_order *o = ret_order;
     const uint8_t format = read_u8(&r);
     const uint8_t step = read_u8(&r);
-    o->step = (enum group_step)step;
-    o->cell = read_u64(&r);
-    o->peer = read_u64(&r);
-    o->number = read_u64(&r);
-    o->amount = read_u64(&r);
-    o->ticket.number = read_u64(&r);
-    o->ticket.secret = read_u64(&r);
-    o->adopt = read_u8(&r);
-    o->name = read_bytes(&r);
-    o->data = read_bytes(&r);
+    struct group_raw_order raw = {.step = (enum group_step)step};
+    raw.cell = read_u64(&r);
+    raw.peer = read_u64(&r);
+    raw.number = read_u64(&r);
+    raw.amount = read_u64(&r);
+    raw.ticket.number = read_u64(&r);
+    raw.ticket.secret = read_u64(&r);
+    raw.flags = read_u8(&r);
+    raw.name = read_bytes(&r);
+    raw.data = read_bytes(&r);
+    *ret_order = group_order_from_raw(&raw);
     return read_done(&r) && format == GROUP_FORMAT && step >= GROUP_LOOK &&
-           step <= GROUP_STEP_LAST && o->name.size <= GROUP_TOP_MAX &&
-           o->data.size <= GROUP_PIECE_MAX;
+           step <= GROUP_STEP_LAST && raw.name.size <= GROUP_TOP_MAX &&
+           raw.data.size <= GROUP_PIECE_MAX;
 }
 
 static inline void group_migration_encode(const struct group_migration *m, struct writer *w)
@@ -231,18 +434,18 @@ static inline void group_migration_encode(const struct group_migration *m, struc
     write_bytes(w, m->name);
 }
 
-static inline bool group_migration_decode(struct reader *r, struct group_migration *ret_move)
+static inline bool group_migration_decode(struct reader *r, struct group_migration *ret_migration)
 {
     const uint8_t phase = read_u8(r);
-    ret_move->phase = (enum group_phase)phase;
-    ret_move->peer = read_u64(r);
-    ret_move->number = read_u64(r);
-    ret_move->ticket.number = read_u64(r);
-    ret_move->ticket.secret = read_u64(r);
-    ret_move->pieces = read_u32(r);
-    ret_move->name = read_bytes(r);
-    return phase <= GROUP_COMMITTED && ret_move->name.size <= GROUP_TOP_MAX &&
-           (phase != GROUP_COMMITTED || ret_move->name.size > 0);
+    ret_migration->phase = (enum group_phase)phase;
+    ret_migration->peer = read_u64(r);
+    ret_migration->number = read_u64(r);
+    ret_migration->ticket.number = read_u64(r);
+    ret_migration->ticket.secret = read_u64(r);
+    ret_migration->pieces = read_u32(r);
+    ret_migration->name = read_bytes(r);
+    return phase <= GROUP_COMMITTED && ret_migration->name.size <= GROUP_TOP_MAX &&
+           (phase != GROUP_COMMITTED || ret_migration->name.size > 0);
 }
 
 static inline void group_report_encode(const struct group_report *report, struct writer *w)
@@ -284,10 +487,10 @@ static inline bool group_report_decode(struct bytes bytes, struct group_report *
     report->names_count = read_u64(&r);
     report->announced_to = read_u64(&r);
     report->announced_count = read_u32(&r);
-    const bool moves = group_migration_decode(&r, &report->outgoing) &&
+    const bool valid = group_migration_decode(&r, &report->outgoing) &&
                        group_migration_decode(&r, &report->incoming);
     report->data = read_bytes(&r);
-    return moves && read_done(&r) && format == GROUP_FORMAT && verdict <= GROUP_VERDICT_LAST &&
+    return valid && read_done(&r) && format == GROUP_FORMAT && verdict <= GROUP_VERDICT_LAST &&
            membership <= GROUP_RESTORED;
 }
 

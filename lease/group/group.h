@@ -41,6 +41,7 @@ struct lease_placement {
     enum lease_rc rc; /* LEASE_OK: here.  LEASE_MOVED or LEASE_PAUSED. */
     enum lease_pause pause;
     uint64_t cell;              /* MOVED: the cell to ask. */
+    uint64_t bind_to; /* With LEASE_PAUSE_UNBOUND: the cell to bind the session to. */
     uint64_t epoch;             /* Of this cell's map. */
     struct group_ticket ticket; /* MOVED: if its number isn't 0, send it to that cell first. */
     uint64_t reservation; /* LEASE_PAUSE_RESERVED: the number of one that is in the way. */

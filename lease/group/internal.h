@@ -53,19 +53,19 @@ struct group {
     struct record record;
     enum group_membership membership;
     uint64_t cell;    /* This cell's id, as of the last seal. */
-    uint64_t numbers; /* The last number given to a seal, a move, a ticket or a mark. */
+    uint64_t last_number; /* The last number given to a seal, a move, a ticket or a mark. */
     uint64_t sealed_epoch;
     uint64_t seal;  /* 0: not sealed.  The next map is the piece with this number. */
     uint64_t nonce; /* Of the order that sealed. */
-    uint64_t moves;
+    uint64_t relocations; /* The number of LEASE_RELOCATED events so far. */
     uint64_t relocated;    /* The revision of the last LEASE_RELOCATED. */
     uint64_t announced_to; /* 0 if nothing is announced. */
     uint32_t freeze_ms;
     struct migration outgoing, incoming;
 
     /* Derived from other records. */
-    struct tree marks;     /* By name. */
-    struct tree announced; /* The same. */
+    struct tree overrides;     /* By name. */
+    struct tree announcements; /* The same. */
     uint32_t announced_count;
     struct group_map map; /* Borrows the content of GROUP_FILE, unless the cell is ALONE. */
 
@@ -73,7 +73,7 @@ struct group {
 };
 
 /* Where a top-level name is, against the map; or that it is announced.  Key: its number, 0. */
-struct mark {
+struct name_record {
     struct record record;
     struct tree_link by_name;
     uint64_t cell; /* This cell or another; 0: the mark is an announcement. */
@@ -103,7 +103,7 @@ static inline struct bytes top_text(const struct top_name *name)
     return bytes_of(name->text, name->size);
 }
 
-static inline struct group_migration move_view(const struct migration *migration)
+static inline struct group_migration migration_view(const struct migration *migration)
 {
     return (struct group_migration){.phase = migration->phase,
                                .peer = migration->peer,
@@ -113,14 +113,14 @@ static inline struct group_migration move_view(const struct migration *migration
                                .name = top_text(&migration->name)};
 }
 
-static inline struct bytes mark_name(const struct mark *mark)
+static inline struct bytes name_record_text(const struct name_record *entry)
 {
-    return bytes_of(mark->name, mark->name_size);
+    return bytes_of(entry->name, entry->name_size);
 }
 
-static inline struct mark *mark_by_name(struct tree_link *link)
+static inline struct name_record *name_record_of(struct tree_link *link)
 {
-    return link == NULL ? NULL : tree_entry(link, struct mark, by_name);
+    return link == NULL ? NULL : tree_entry(link, struct name_record, by_name);
 }
 
 /* Can a placed top-level node have this name? */
@@ -189,14 +189,15 @@ void group_create(struct lease_state *l);
 uint64_t group_next_number(struct lease_state *l);
 void top_set(struct top_name *name, struct bytes text);
 
-/* `tree` is `marks` or `announced`.  NULL: there is none. */
-struct mark *mark_find(const struct tree *tree, struct bytes name);
+/* `tree` is `overrides` or `announced`.  NULL: there is none. */
+struct name_record *override_find(const struct group *g, struct bytes name);
+struct name_record *announcement_find(const struct group *g, struct bytes name);
 
 /* Adds a mark under this key, or an announcement if `cell` is 0.  The name must have none. */
-struct mark *mark_add(struct lease_state *l, uint64_t number, struct bytes name, uint64_t cell,
-                      uint64_t seal);
-void mark_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal);
-void mark_remove(struct lease_state *l, struct mark *mark); /* Takes NULL. */
+struct name_record *name_record_add(struct lease_state *l, uint64_t number, struct bytes name,
+                                    uint64_t cell, uint64_t seal);
+void override_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal);
+void name_record_remove(struct lease_state *l, struct name_record *entry); /* Takes NULL. */
 
 struct binding *binding_find(const struct lease_state *l, uint64_t session);
 struct binding *binding_ensure(struct lease_state *l, uint64_t session);
@@ -210,8 +211,8 @@ struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t i
 void pieces_remove(struct lease_state *l, uint64_t number);
 
 /* Ends the outgoing or the incoming move, and removes its pieces. */
-void move_end(struct lease_state *l, struct migration *migration);
-uint64_t move_key(const struct group *g, const struct migration *migration);
+void migration_end(struct lease_state *l, struct migration *migration);
+uint64_t migration_key(const struct group *g, const struct migration *migration);
 
 /* ------------------------------------------------------------------ orders */
 
@@ -223,9 +224,9 @@ group_execute order_announce, order_withdraw, order_freeze, order_give, order_ac
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
 
 /* migration.c: FREEZE's verdict. With GROUP_UNBOUND, `ret_label` is a holder's. */
-enum group_verdict move_probe(const struct lease_state *l, struct bytes name,
-                              struct bytes *ret_label);
-void move_withdraw_all(struct lease_state *l);
+enum group_verdict migration_probe(const struct lease_state *l, struct bytes name,
+                                   struct bytes *ret_label);
+void announcements_withdraw_all(struct lease_state *l);
 
 /* order.c: appends LEASE_RELOCATED, at a revision above `revision`.  New nodes then get
  * instances above `instances`. */
@@ -274,7 +275,7 @@ void directory_remove(struct lease_state *l, const struct lease_at *at, struct n
 const struct node *directory_next(const struct node *top, const struct node *node);
 
 /* unpack.c */
-bool migration_read_header(struct reader *r, struct migration_header *ret_head);
+bool migration_read_header(struct reader *r, struct migration_header *ret_header);
 
 /* Is the parcel well formed?  With `must_fit`, the limits, ACLs and sessions of this cell must
  * also allow it. */

@@ -45,8 +45,8 @@ static bool is_of_other_group(const struct lease_state *l, const struct group_ma
 
 /* A directory on its way would be in no cell's list.  If the other cell is lost, the move can't
  * end, and the mover decides on the parcel. */
-static bool hinders(const struct group *g, const struct migration *migration,
-                    const struct group_map *map, bool peer_is_lost)
+static bool migration_blocks_seal(const struct group *g, const struct migration *migration,
+                                  const struct group_map *map, bool peer_is_lost)
 {
     return migration->phase != GROUP_IDLE && g->membership != GROUP_RESTORED &&
            !(peer_is_lost && group_cell_by_id(map, migration->peer) == NULL);
@@ -74,14 +74,15 @@ static enum group_verdict check_seal(const struct lease_state *l,
     }
     /* A mover that hasn't seen this cell's map may not know all cells. */
     if (map->epoch <= g->sealed_epoch ||
-        (g->membership != GROUP_ALONE && g->map.epoch > order->amount)) {
+        (g->membership != GROUP_ALONE && g->map.epoch > order->seal.known_epoch)) {
         return GROUP_OUTDATED;
     }
-    const bool busy =
-        g->outgoing.phase == GROUP_PENDING ||
-        hinders(g, &g->outgoing, map, (order->adopt & GROUP_ADOPT_OUTGOING) != 0) ||
-        (g->incoming.phase == GROUP_COMMITTED &&
-         hinders(g, &g->incoming, map, (order->adopt & GROUP_ADOPT_INCOMING) != 0));
+    const bool busy = g->outgoing.phase == GROUP_PENDING ||
+                      migration_blocks_seal(g, &g->outgoing, map,
+                                            (order->seal.orphans & GROUP_ADOPT_OUTGOING) != 0) ||
+                      (g->incoming.phase == GROUP_COMMITTED &&
+                       migration_blocks_seal(g, &g->incoming, map,
+                                             (order->seal.orphans & GROUP_ADOPT_INCOMING) != 0));
     return busy ? GROUP_BUSY : GROUP_DONE;
 }
 
@@ -93,7 +94,8 @@ static bool twophase_blocks_seal(struct lease_state *l, const struct lease_at *a
     if (l->group == NULL || l->group->membership != GROUP_MEMBER) {
         return false;
     }
-    const uint64_t lost = group_cell_by_id(map, order->peer) == NULL ? order->peer : 0;
+    const uint64_t lost =
+        group_cell_by_id(map, order->seal.lost_cell) == NULL ? order->seal.lost_cell : 0;
     return !twophase_free_missing_tops(l, at, lost) ||
            (group_cell_by_id(map, l->group->cell) == NULL && twophase_coordinates_any(l));
 }
@@ -110,11 +112,11 @@ enum group_verdict order_seal(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
     struct group_map map;
-    if (!group_map_parse(order->data, &map)) {
+    if (!group_map_parse(order->seal.map, &map)) {
         return GROUP_MALFORMED;
     }
-    if (l->group != NULL && l->group->seal != 0 && l->group->nonce == order->number &&
-        bytes_equal(piece_data(l, l->group->seal, 0), order->data)) {
+    if (l->group != NULL && l->group->seal != 0 && l->group->nonce == order->seal.nonce &&
+        bytes_equal(piece_data(l, l->group->seal, 0), order->seal.map)) {
         return GROUP_DONE;
     }
     const enum group_verdict verdict = check_seal(l, order, &map);
@@ -128,16 +130,16 @@ enum group_verdict order_seal(struct lease_state *l, const struct lease_at *at,
         group_create(l);
     }
     struct group *g = l->group;
-    move_withdraw_all(l);
+    announcements_withdraw_all(l);
     if (g->incoming.phase == GROUP_PENDING) {
-        move_end(l, &g->incoming);
+        migration_end(l, &g->incoming);
     }
     unseal(l);
     g->cell = order->cell;
     g->sealed_epoch = map.epoch;
-    g->nonce = order->number;
+    g->nonce = order->seal.nonce;
     g->seal = group_next_number(l);
-    piece_add(l, g->seal, 0, order->data);
+    piece_add(l, g->seal, 0, order->seal.map);
     return GROUP_DONE;
 }
 
@@ -148,8 +150,8 @@ static enum group_verdict check_assignments(const struct lease_state *l,
 {
     const enum group_membership membership = l->group->membership;
     const bool is_restored =
-        membership == GROUP_RESTORED || (membership == GROUP_ALONE && order->amount == 1);
-    struct reader r = reader_over(order->data);
+        membership == GROUP_RESTORED || (membership == GROUP_ALONE && order->assign.restored);
+    struct reader r = reader_over(order->assign.entries);
     while (!read_done(&r)) {
         const uint64_t cell = read_u64(&r);
         const struct bytes name = read_short(&r);
@@ -168,11 +170,11 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
                                 const struct group_order *order)
 {
     const struct group *g = l->group;
-    if (g->seal == 0 || order->number != g->seal) {
+    if (g->seal == 0 || order->assign.seal != g->seal) {
         return GROUP_OUTDATED;
     }
     const enum group_verdict verdict = check_assignments(l, order);
-    struct reader r = reader_over(order->data);
+    struct reader r = reader_over(order->assign.entries);
     while (verdict == GROUP_DONE && !read_done(&r)) {
         const uint64_t cell = read_u64(&r);
         const struct bytes name = read_short(&r);
@@ -180,7 +182,7 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
         if (copy != NULL && cell != g->cell) {
             directory_remove(l, at, copy);
         }
-        mark_set(l, name, cell, g->seal);
+        override_set(l, name, cell, g->seal);
     }
     return verdict;
 }
@@ -188,15 +190,15 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
 /* -------------------------------------------------------------------- open */
 
 /* Removes the marks that weren't assigned under this seal; 0: all. */
-static void keep_marks_of(struct lease_state *l, uint64_t seal)
+static void keep_overrides_of(struct lease_state *l, uint64_t seal)
 {
-    struct mark *mark = mark_by_name(tree_first(&l->group->marks));
-    while (mark != NULL) {
-        struct mark *next = mark_by_name(tree_next(&mark->by_name));
-        if (seal == 0 || mark->seal != seal) {
-            mark_remove(l, mark);
+    struct name_record *override = name_record_of(tree_first(&l->group->overrides));
+    while (override != NULL) {
+        struct name_record *next = name_record_of(tree_next(&override->by_name));
+        if (seal == 0 || override->seal != seal) {
+            name_record_remove(l, override);
         }
-        mark = next;
+        override = next;
     }
 }
 
@@ -221,10 +223,10 @@ static void write_map(struct lease_state *l, const struct lease_at *at, struct b
 static uint64_t adopted_revision(const struct lease_state *l, const struct migration *migration,
                                  bool wanted)
 {
-    struct reader r = reader_over(piece_data(l, move_key(l->group, migration), 0));
-    struct migration_header head;
-    return wanted && migration->phase == GROUP_COMMITTED && migration_read_header(&r, &head)
-               ? head.revision
+    struct reader r = reader_over(piece_data(l, migration_key(l->group, migration), 0));
+    struct migration_header header;
+    return wanted && migration->phase == GROUP_COMMITTED && migration_read_header(&r, &header)
+               ? header.revision
                : 0;
 }
 
@@ -234,19 +236,19 @@ static void settle_orphan(struct lease_state *l, const struct lease_at *at,
     if (adopts && node_child(l->root, top_text(&migration->name)) == NULL) {
         migration_unpack(l, at, migration, /* orphan= */ true);
     }
-    move_end(l, migration);
+    migration_end(l, migration);
 }
 
 static void put_in_force(struct lease_state *l, const struct lease_at *at,
-                         const struct group_order *order, bool is_named)
+                         const struct group_order *order, bool is_in_map)
 {
     struct group *g = l->group;
     const uint64_t outgoing = adopted_revision(
-        l, &g->outgoing, is_named && (order->adopt & GROUP_ADOPT_OUTGOING) != 0);
+        l, &g->outgoing, is_in_map && (order->open.adopt & GROUP_ADOPT_OUTGOING) != 0);
     const uint64_t incoming = adopted_revision(
-        l, &g->incoming, is_named && (order->adopt & GROUP_ADOPT_INCOMING) != 0);
+        l, &g->incoming, is_in_map && (order->open.adopt & GROUP_ADOPT_INCOMING) != 0);
     const uint64_t floor =
-        max_of(order->amount + GROUP_REVISION_GAP, max_of(outgoing, incoming));
+        max_of(order->open.revision_floor + GROUP_REVISION_GAP, max_of(outgoing, incoming));
 
     /* Watchers may have received changes that are lost.  If the group's numbers were ahead of
      * the clock, the restore has not raised the floor of history above those. */
@@ -254,10 +256,10 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
         history_clear(l);
     }
     /* Any missing name may have been another cell's, with its tokens and instances. */
-    group_relocated(l, at, bytes_of(NULL, 0), floor, order->amount);
+    group_relocated(l, at, bytes_of(NULL, 0), floor, order->open.revision_floor);
     write_map(l, at, piece_data(l, g->seal, 0));
-    keep_marks_of(l, is_named ? g->seal : 0);
-    g->membership = is_named ? GROUP_MEMBER : GROUP_FORMER;
+    keep_overrides_of(l, is_in_map ? g->seal : 0);
+    g->membership = is_in_map ? GROUP_MEMBER : GROUP_FORMER;
     /* The incoming parcel first: if both have one name, it has left and was to come back. */
     settle_orphan(l, at, &g->incoming, incoming != 0);
     settle_orphan(l, at, &g->outgoing, outgoing != 0);
@@ -267,23 +269,23 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
     const struct group *g = l->group;
-    if (order->amount >= GROUP_NUMBER_MAX) {
+    if (order->open.revision_floor >= GROUP_NUMBER_MAX) {
         return GROUP_MALFORMED;
     }
-    if (g->seal == 0 || order->number != g->seal) {
+    if (g->seal == 0 || order->open.seal != g->seal) {
         return GROUP_OUTDATED;
     }
     struct group_map map;
     next_map(l, &map);
-    const bool is_named = group_cell_by_id(&map, g->cell) != NULL;
+    const bool is_in_map = group_cell_by_id(&map, g->cell) != NULL;
     const bool has_served = g->membership == GROUP_MEMBER || g->membership == GROUP_FORMER;
-    if (!is_named && has_served && group_names_count(l) > 0) {
+    if (!is_in_map && has_served && group_names_count(l) > 0) {
         return GROUP_OWNED;
     }
-    if (is_named || has_served) {
-        put_in_force(l, at, order, is_named);
+    if (is_in_map || has_served) {
+        put_in_force(l, at, order, is_in_map);
     } else {
-        keep_marks_of(l, 0); /* It hasn't joined after all. */
+        keep_overrides_of(l, 0); /* It hasn't joined after all. */
     }
     unseal(l);
     return GROUP_DONE;
@@ -295,11 +297,11 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
 void group_restored(struct lease_state *l)
 {
     struct group *g = l->group;
-    move_withdraw_all(l);
+    announcements_withdraw_all(l);
     if (g->incoming.phase == GROUP_PENDING) {
-        move_end(l, &g->incoming);
+        migration_end(l, &g->incoming);
     }
-    keep_marks_of(l, 0);
+    keep_overrides_of(l, 0);
     unseal(l);
     if (g->membership != GROUP_ALONE) {
         g->membership = GROUP_RESTORED;

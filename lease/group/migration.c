@@ -45,28 +45,28 @@ enum group_verdict order_announce(struct lease_state *l, const struct lease_at *
     if (g->announced_count > 0 && g->announced_to != order->peer) {
         return GROUP_BUSY;
     }
-    if (mark_find(&g->announced, order->name) == NULL) {
+    if (announcement_find(g, order->name) == NULL) {
         if (g->announced_count == GROUP_ANNOUNCED_MAX) {
             return GROUP_BUSY;
         }
-        mark_add(l, group_next_number(l), order->name, /* cell= */ 0, /* seal= */ 0);
+        name_record_add(l, group_next_number(l), order->name, /* cell= */ 0, /* seal= */ 0);
         g->announced_to = order->peer;
     }
     return GROUP_DONE;
 }
 
-static void withdraw(struct lease_state *l, struct mark *announcement)
+static void withdraw(struct lease_state *l, struct name_record *announcement)
 {
     if (announcement != NULL) {
-        group_path_changed(l, mark_name(announcement));
-        mark_remove(l, announcement);
+        group_path_changed(l, name_record_text(announcement));
+        name_record_remove(l, announcement);
     }
 }
 
-void move_withdraw_all(struct lease_state *l)
+void announcements_withdraw_all(struct lease_state *l)
 {
     while (l->group->announced_count > 0) {
-        withdraw(l, mark_by_name(tree_first(&l->group->announced)));
+        withdraw(l, name_record_of(tree_first(&l->group->announcements)));
     }
 }
 
@@ -75,22 +75,22 @@ enum group_verdict order_withdraw(struct lease_state *l, const struct lease_at *
 {
     (void)at;
     if (order->name.size == 0) {
-        move_withdraw_all(l);
+        announcements_withdraw_all(l);
     } else {
-        withdraw(l, mark_find(&l->group->announced, order->name));
+        withdraw(l, announcement_find(l->group, order->name));
     }
     return GROUP_DONE;
 }
 
-enum group_verdict move_probe(const struct lease_state *l, struct bytes name,
-                              struct bytes *ret_label)
+enum group_verdict migration_probe(const struct lease_state *l, struct bytes name,
+                                   struct bytes *ret_label)
 {
     const struct group *g = l->group;
     const struct node *top = top_valid(name) ? node_child(l->root, name) : NULL;
     if (top == NULL) {
         return GROUP_MISSING;
     }
-    if (mark_find(&g->announced, name) == NULL) {
+    if (announcement_find(g, name) == NULL) {
         return g->seal != 0 ? GROUP_SEALED : GROUP_OUTDATED;
     }
     if (g->outgoing.phase != GROUP_IDLE) {
@@ -105,10 +105,11 @@ enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at
 {
     (void)at;
     struct group *g = l->group;
+    const uint64_t duration_ms = order->freeze.duration_ms;
     struct bytes label;
-    const enum group_verdict verdict = order->amount > GROUP_FREEZE_MS_MAX
+    const enum group_verdict verdict = duration_ms > GROUP_FREEZE_MS_MAX
                                            ? GROUP_MALFORMED
-                                           : move_probe(l, order->name, &label);
+                                           : migration_probe(l, order->name, &label);
     if (verdict != GROUP_DONE || g->outgoing.phase != GROUP_IDLE) {
         return verdict;
     }
@@ -116,7 +117,7 @@ enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at
         return GROUP_RESERVED;
     }
     g->freeze_ms =
-        order->amount == 0 ? (uint32_t)GROUP_FREEZE_MS_DEFAULT : (uint32_t)order->amount;
+        duration_ms == 0 ? (uint32_t)GROUP_FREEZE_MS_DEFAULT : (uint32_t)duration_ms;
     g->outgoing = (struct migration){
         .phase = GROUP_PENDING, .peer = g->announced_to, .number = group_next_number(l)};
     top_set(&g->outgoing.name, order->name);
@@ -137,7 +138,7 @@ enum group_verdict order_give(struct lease_state *l, const struct lease_at *at,
     if (order->ticket.number == 0) {
         return GROUP_MALFORMED;
     }
-    if (migration->phase == GROUP_IDLE || migration->number != order->number ||
+    if (migration->phase == GROUP_IDLE || migration->number != order->migration ||
         migration->peer != order->peer) {
         return GROUP_OUTDATED;
     }
@@ -145,16 +146,16 @@ enum group_verdict order_give(struct lease_state *l, const struct lease_at *at,
         return same_ticket(migration->ticket, order->ticket) ? GROUP_DONE : GROUP_OUTDATED;
     }
     struct reader r = reader_over(piece_data(l, migration->number, 0));
-    struct migration_header head;
-    if (!migration_read_header(&r, &head) || l->counters.revision >= head.revision) {
+    struct migration_header header;
+    if (!migration_read_header(&r, &header) || l->counters.revision >= header.revision) {
         return GROUP_OUTDATED;
     }
     const struct bytes name = top_text(&migration->name);
     migration->phase = GROUP_COMMITTED;
     migration->ticket = order->ticket;
     directory_remove(l, at, node_child(l->root, name));
-    mark_remove(l, mark_find(&g->announced, name));
-    mark_set(l, name, migration->peer, /* seal= */ 0);
+    name_record_remove(l, announcement_find(g, name));
+    override_set(l, name, migration->peer, /* seal= */ 0);
     group_relocated(l, at, name, /* revision= */ 0, /* instances= */ 0);
     return GROUP_DONE;
 }
@@ -165,7 +166,7 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
     (void)at;
     struct group *g = l->group;
     struct migration *migration = &g->outgoing;
-    if (migration->phase == GROUP_IDLE || migration->number != order->number) {
+    if (migration->phase == GROUP_IDLE || migration->number != order->migration) {
         return GROUP_DONE;
     }
     if (migration->phase == GROUP_PENDING || g->membership != GROUP_MEMBER) {
@@ -173,12 +174,12 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
     }
     /* Other cells may forward clients to this one.  So the mark stays, unless the map says the
      * same. */
-    struct mark *mark = mark_find(&g->marks, top_text(&migration->name));
-    if (g->seal == 0 && mark != NULL &&
-        mark->cell == group_default_cell(&g->map, mark_name(mark))->id) {
-        mark_remove(l, mark);
+    struct name_record *override = override_find(g, top_text(&migration->name));
+    if (g->seal == 0 && override != NULL &&
+        override->cell == group_default_cell(&g->map, name_record_text(override))->id) {
+        name_record_remove(l, override);
     }
-    move_end(l, migration);
+    migration_end(l, migration);
     return GROUP_DONE;
 }
 
@@ -187,13 +188,13 @@ enum group_verdict order_thaw(struct lease_state *l, const struct lease_at *at,
 {
     (void)at;
     struct migration *migration = &l->group->outgoing;
-    if (migration->phase == GROUP_IDLE || migration->number != order->number) {
+    if (migration->phase == GROUP_IDLE || migration->number != order->migration) {
         return GROUP_DONE;
     }
     if (migration->phase == GROUP_COMMITTED) {
         return GROUP_OUTDATED;
     }
-    move_end(l, migration);
+    migration_end(l, migration);
     return GROUP_DONE;
 }
 
@@ -211,10 +212,10 @@ enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at
         return verdict;
     }
     if (migration->phase != GROUP_IDLE) {
-        return migration->peer == order->peer && migration->number == order->number ? GROUP_DONE
+        return migration->peer == order->peer && migration->number == order->migration ? GROUP_DONE
                                                                           : GROUP_BUSY;
     }
-    if (order->amount != g->map.epoch) {
+    if (order->expect.epoch != g->map.epoch) {
         return GROUP_OUTDATED;
     }
     if (lease_group_placement(l, order->name).rc != LEASE_MOVED) {
@@ -222,7 +223,7 @@ enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at
     }
     *migration = (struct migration){.phase = GROUP_PENDING,
                           .peer = order->peer,
-                          .number = order->number,
+                          .number = order->migration,
                           .ticket = {group_next_number(l), order->ticket.secret}};
     top_set(&migration->name, order->name);
     return GROUP_DONE;
@@ -241,14 +242,14 @@ enum group_verdict order_piece(struct lease_state *l, const struct lease_at *at,
     if (!is_incoming(l->group, order->ticket)) {
         return GROUP_OUTDATED;
     }
-    if (order->amount < migration->pieces) {
+    if (order->piece.index < migration->pieces) {
         return GROUP_DONE;
     }
-    if (migration->phase != GROUP_PENDING || order->amount > migration->pieces ||
-        order->data.size == 0 || migration->pieces == GROUP_PIECES_MAX) {
+    if (migration->phase != GROUP_PENDING || order->piece.index > migration->pieces ||
+        order->piece.data.size == 0 || migration->pieces == GROUP_PIECES_MAX) {
         return GROUP_MALFORMED;
     }
-    piece_add(l, migration->ticket.number, migration->pieces++, order->data);
+    piece_add(l, migration->ticket.number, migration->pieces++, order->piece.data);
     return GROUP_DONE;
 }
 
@@ -289,11 +290,11 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
     const struct bytes name = top_text(&migration->name);
     migration_unpack(l, at, migration, /* orphan= */ false);
     if (group_default_cell(&g->map, name)->id == g->cell) {
-        mark_remove(l, mark_find(&g->marks, name));
+        name_record_remove(l, override_find(g, name));
     } else {
-        mark_set(l, name, g->cell, /* seal= */ 0);
+        override_set(l, name, g->cell, /* seal= */ 0);
     }
-    move_end(l, migration);
+    migration_end(l, migration);
     return GROUP_DONE;
 }
 
@@ -306,9 +307,9 @@ enum group_verdict order_drop(struct lease_state *l, const struct lease_at *at,
         return GROUP_DONE;
     }
     /* It may have become full, and been given, since the mover has looked. */
-    if (g->incoming.phase == GROUP_COMMITTED && order->amount == 0) {
+    if (g->incoming.phase == GROUP_COMMITTED && !order->drop.even_if_full) {
         return GROUP_OUTDATED;
     }
-    move_end(l, &g->incoming);
+    migration_end(l, &g->incoming);
     return GROUP_DONE;
 }

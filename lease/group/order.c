@@ -74,5 +74,5 @@ void group_relocated(struct lease_state *l, const struct lease_at *at, struct by
     assert(counters->revision > revision);
     history_append_relocated(l, at, name);
     l->group->relocated = counters->revision;
-    l->group->moves++;
+    l->group->relocations++;
 }

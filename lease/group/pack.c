@@ -13,7 +13,7 @@
 
 /* Bytes without those of names and content. */
 enum {
-    HEAD_SIZE = 1 + 4 * 8,
+    HEADER_SIZE = 1 + 4 * 8,
     NODE_SIZE = 4 + 6 * 8 + LEASE_RIGHTS + 1 + 4 + 2 * 8 + 1 + 2 * 8 + 2 * 4,
     HOLDER_SIZE = 8 + 8 + 1,
     CLAIM_SIZE = 1 + 4 + 8 + 8 + 4 + 1 + HOLDER_SIZE,
@@ -31,14 +31,14 @@ const struct node *directory_next(const struct node *top, const struct node *nod
 }
 
 /* Holders and delayed claims are at the front of the list. */
-static const struct claim *unless_waiting(const struct claim *claim)
+static const struct claim *unless_waiter(const struct claim *claim)
 {
     return claim == NULL || claim->state == CLAIM_WAITS ? NULL : claim;
 }
 
 static const struct claim *first_claim(const struct node *node)
 {
-    return node->lock == NULL ? NULL : unless_waiting(node->lock->first);
+    return node->lock == NULL ? NULL : unless_waiter(node->lock->first);
 }
 
 /* ----------------------------------------------------------------- measure */
@@ -64,7 +64,7 @@ static void measure_node(struct measure *m, const struct node *node)
     for (int right = 0; right < LEASE_RIGHTS; right++) {
         m->size += acls_name(node->acls, (enum lease_right)right).size;
     }
-    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiting(c->next)) {
+    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiter(c->next)) {
         m->size += CLAIM_SIZE + claim_text_size(c);
         if (c->state == CLAIM_HELD) {
             const struct session *session = session_find(m->l, c->session);
@@ -81,7 +81,7 @@ static void measure_node(struct measure *m, const struct node *node)
 enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
                                      uint64_t peer, size_t *ret_size, struct bytes *ret_label)
 {
-    struct measure m = {.l = l, .peer = peer, .size = HEAD_SIZE};
+    struct measure m = {.l = l, .peer = peer, .size = HEADER_SIZE};
     uint32_t nodes = 0;
     for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
         measure_node(&m, node);
@@ -107,7 +107,7 @@ static void pack_holder(const struct lease_state *l, const struct session *sessi
 static void pack_claims(const struct lease_state *l, const struct node *node, struct writer *w)
 {
     write_u32(w, node->lock == NULL ? 0 : node->lock->held_count + node->lock->delayed_count);
-    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiting(c->next)) {
+    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiter(c->next)) {
         write_u8(w, c->mode);
         write_u32(w, c->places);
         write_u64(w, claim_token(c));
@@ -179,8 +179,8 @@ void migration_pack(struct lease_state *l, const struct node *top)
     const enum group_verdict verdict = migration_measure(l, top, migration->peer, &size, &label);
     assert(verdict == GROUP_DONE);
 
-    uint8_t *parcel = memory_allocate(l, size);
-    struct writer w = writer_over(parcel, size);
+    uint8_t *payload = memory_allocate(l, size);
+    struct writer w = writer_over(payload, size);
     write_u8(&w, MIGRATION_FORMAT);
     write_u64(&w, migration->number);
     write_u64(&w, l->counters.revision + GROUP_REVISION_GAP);
@@ -194,9 +194,9 @@ void migration_pack(struct lease_state *l, const struct node *top)
     for (size_t at = 0; at < size; at += GROUP_PIECE_MAX) {
         const size_t left = size - at;
         piece_add(l, migration->number, migration->pieces++,
-                  bytes_of(parcel + at, left < GROUP_PIECE_MAX ? left : GROUP_PIECE_MAX));
+                  bytes_of(payload + at, left < GROUP_PIECE_MAX ? left : GROUP_PIECE_MAX));
     }
-    memory_release(l, parcel, size);
+    memory_release(l, payload, size);
 }
 
 /* ------------------------------------------------------------------ remove */

@@ -24,7 +24,7 @@ const struct group_map *lease_group_map(const struct lease_state *l)
 
 /* ------------------------------------------------------------------- names */
 
-static struct lease_placement place_with(const struct group *g, enum lease_rc rc, uint64_t cell)
+static struct lease_placement placement_with(const struct group *g, enum lease_rc rc, uint64_t cell)
 {
     return (struct lease_placement){
         .rc = rc, .cell = cell, .epoch = g->membership == GROUP_ALONE ? 0 : g->map.epoch};
@@ -32,28 +32,28 @@ static struct lease_placement place_with(const struct group *g, enum lease_rc rc
 
 struct lease_placement group_paused(const struct group *g, enum lease_pause why)
 {
-    struct lease_placement place =
-        place_with(g, LEASE_PAUSED, why == LEASE_PAUSE_UNBOUND ? g->announced_to : 0);
-    place.pause = why;
-    return place;
+    struct lease_placement placement = placement_with(g, LEASE_PAUSED, /* cell= */ 0);
+    placement.bind_to = why == LEASE_PAUSE_UNBOUND ? g->announced_to : 0;
+    placement.pause = why;
+    return placement;
 }
 
-static struct lease_placement place_missing(const struct group *g, struct bytes top)
+static struct lease_placement placement_of_missing(const struct group *g, struct bytes top)
 {
-    const struct mark *mark = mark_find(&g->marks, top);
+    const struct name_record *override = override_find(g, top);
     const uint64_t cell = g->membership == GROUP_ALONE ? g->cell
-                          : mark != NULL             ? mark->cell
+                          : override != NULL             ? override->cell
                                                      : group_default_cell(&g->map, top)->id;
     if (cell == g->cell) {
         return g->seal != 0 ? group_paused(g, LEASE_PAUSE_SEALED)
-                            : place_with(g, LEASE_OK, cell);
+                            : placement_with(g, LEASE_OK, cell);
     }
-    struct lease_placement place = place_with(g, LEASE_MOVED, cell);
+    struct lease_placement placement = placement_with(g, LEASE_MOVED, cell);
     if (g->outgoing.phase == GROUP_COMMITTED && g->outgoing.peer == cell &&
         bytes_equal(top_text(&g->outgoing.name), top)) {
-        place.ticket = g->outgoing.ticket;
+        placement.ticket = g->outgoing.ticket;
     }
-    return place;
+    return placement;
 }
 
 struct lease_placement lease_group_placement(const struct lease_state *l, struct bytes path)
@@ -63,77 +63,77 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
     }
     const struct group *g = l->group;
     const struct bytes top = group_top(path);
-    struct lease_placement place = place_with(g, LEASE_OK, g->cell);
+    struct lease_placement placement = placement_with(g, LEASE_OK, g->cell);
     if (group_is_sharded(top) && g->membership == GROUP_RESTORED) {
-        place = group_paused(g, LEASE_PAUSE_RESTORED);
+        placement = group_paused(g, LEASE_PAUSE_RESTORED);
     } else if (group_is_sharded(top) && node_child(l->root, top) == NULL && top_valid(top)) {
-        place = place_missing(g, top);
+        placement = placement_of_missing(g, top);
     }
     /* GIVE and TAKE don't wait for caches, and change the number of the root's children. */
-    place.cacheable = place.rc == LEASE_OK && path.size > 0 && !group_is_frozen(g, top);
-    return place;
+    placement.cacheable = placement.rc == LEASE_OK && path.size > 0 && !group_is_frozen(g, top);
+    return placement;
 }
 
 /* ---------------------------------------------------------------- commands */
 
 /* The first component of all names in a command. */
-struct subject {
+struct path_summary {
     bool named;
     bool has_several_tops;      /* They have several, or one that isn't known yet. */
     bool writes_map; /* It would change or lock GROUP_FILE. */
     struct bytes top;
 };
 
-static void add_path(struct subject *subject, struct bytes path)
+static void add_path(struct path_summary *summary, struct bytes path)
 {
     const struct bytes top = group_top(path);
-    subject->has_several_tops =
-        subject->has_several_tops || (subject->named && !bytes_equal(subject->top, top));
-    subject->named = true;
-    subject->top = top;
+    summary->has_several_tops =
+        summary->has_several_tops || (summary->named && !bytes_equal(summary->top, top));
+    summary->named = true;
+    summary->top = top;
 }
 
-static void add_operation(struct subject *subject, const struct lease_command *c)
+static void add_operation(struct path_summary *summary, const struct lease_command *c)
 {
-    add_path(subject, c->path);
-    subject->has_several_tops =
-        subject->has_several_tops || (c->sequential && subject->top.size == c->path.size);
+    add_path(summary, c->path);
+    summary->has_several_tops =
+        summary->has_several_tops || (c->sequential && summary->top.size == c->path.size);
     const bool reads = c->type == LEASE_CMD_GET || (c->type == LEASE_CMD_OPEN && c->kind == 0);
-    subject->writes_map =
-        subject->writes_map || (!reads && group_is_word(subject->top, GROUP_FILE));
+    summary->writes_map =
+        summary->writes_map || (!reads && group_is_word(summary->top, GROUP_FILE));
     if (c->guard.path.data != NULL) {
-        add_path(subject, c->guard.path);
+        add_path(summary, c->guard.path);
     }
 }
 
-static void add_transaction(struct subject *subject, const struct lease_command *txn)
+static void add_transaction(struct path_summary *summary, const struct lease_command *txn)
 {
     struct lease_txn_reader body = lease_txn_reader_of(txn);
     for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
         lease_next_condition(&body, &condition);
-        add_path(subject, lease_condition_path(&condition));
+        add_path(summary, lease_condition_path(&condition));
     }
     for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         struct lease_command operation;
         lease_next_operation(&body, &operation);
-        add_operation(subject, &operation);
+        add_operation(summary, &operation);
     }
 }
 
-static struct subject subject_of(const struct lease_command *c)
+static struct path_summary summarise_paths(const struct lease_command *c)
 {
-    struct subject subject = {0};
+    struct path_summary summary = {0};
     const enum lease_command_type type = c->type;
     if (type == LEASE_CMD_TXN) {
-        add_transaction(&subject, c);
+        add_transaction(&summary, c);
     } else if (type == LEASE_CMD_PUT || type == LEASE_CMD_CREATE || type == LEASE_CMD_DELETE ||
                type == LEASE_CMD_SET_ACL || type == LEASE_CMD_OPEN || type == LEASE_CMD_CLOSE ||
                type == LEASE_CMD_ACQUIRE || type == LEASE_CMD_RELEASE ||
                (type == LEASE_CMD_SET_QUOTA && c->owner.data == NULL)) {
-        add_operation(&subject, c);
+        add_operation(&summary, c);
     }
-    return subject;
+    return summary;
 }
 
 /* What keeps later requests back: LEASE_PAUSED if the request is still to come, LEASE_MOVED if
@@ -191,7 +191,7 @@ static bool must_bind(const struct lease_state *l, const struct lease_command *c
     const struct group *g = l->group;
     return g->announced_count > 0 &&
            (c->type == LEASE_CMD_ACQUIRE || c->type == LEASE_CMD_OPEN) &&
-           mark_find(&g->announced, top) != NULL &&
+           announcement_find(g, top) != NULL &&
            binding_partner(l, c->session, g->announced_to) == 0;
 }
 
@@ -199,54 +199,57 @@ struct lease_placement group_check_reservations(const struct lease_state *l,
                                                 const struct lease_command *c)
 {
     const uint64_t number = lease_reserved_against(l, c);
-    struct lease_placement place = number == 0 ? place_with(l->group, LEASE_OK, l->group->cell)
+    struct lease_placement placement = number == 0
+                                           ? placement_with(l->group, LEASE_OK, l->group->cell)
                                            : group_paused(l->group, LEASE_PAUSE_RESERVED);
-    place.reservation = number;
-    return place;
+    placement.reservation = number;
+    return placement;
 }
 
-static struct lease_placement place_command(struct lease_state *l, const struct lease_command *c,
-                                            const struct session *session, struct bytes top)
+static struct lease_placement placement_of_command(struct lease_state *l,
+                                                   const struct lease_command *c,
+                                                   const struct session *session, struct bytes top)
 {
     const struct group *g = l->group;
     const bool is_twophase = c->type == LEASE_CMD_TWOPHASE_START;
-    struct lease_placement place = must_bind(l, c, top)      ? group_paused(g, LEASE_PAUSE_UNBOUND)
-                               : group_is_frozen(g, top) ? group_paused(g, LEASE_PAUSE_MOVING)
-                                                         : lease_group_placement(l, top);
-    if (place.rc == LEASE_OK && l->twophase.reservations > 0 && !is_twophase) {
-        place = group_check_reservations(l, c);
+    struct lease_placement placement = must_bind(l, c, top) ? group_paused(g, LEASE_PAUSE_UNBOUND)
+                                       : group_is_frozen(g, top)
+                                           ? group_paused(g, LEASE_PAUSE_MOVING)
+                                           : lease_group_placement(l, top);
+    if (placement.rc == LEASE_OK && l->twophase.reservations > 0 && !is_twophase) {
+        placement = group_check_reservations(l, c);
     }
     if (session == NULL) {
-        return place;
+        return placement;
     }
-    if (overtakes(l, session, c->request, place.rc) && place.rc != LEASE_PAUSED) {
-        place = group_paused(g, LEASE_PAUSE_MOVING);
+    if (overtakes(l, session, c->request, placement.rc) && placement.rc != LEASE_PAUSED) {
+        placement = group_paused(g, LEASE_PAUSE_MOVING);
     }
     /* Later requests may overtake a span anyway, because it may be aborted. */
-    if (place.rc != LEASE_OK && !is_twophase) {
+    if (placement.rc != LEASE_OK && !is_twophase) {
         defer(l, c->session, c->request);
     }
-    return place;
+    return placement;
 }
 
 enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
                           const struct session *session)
 {
-    const struct subject subject = subject_of(c);
-    if (!subject.named || !lease_in_group(l)) {
+    const struct path_summary summary = summarise_paths(c);
+    if (!summary.named || !lease_in_group(l)) {
         return LEASE_OK;
     }
-    if (subject.has_several_tops || subject.writes_map) {
-        return subject.has_several_tops ? LEASE_SEVERAL_TOP_NAMES : LEASE_DENIED;
+    if (summary.has_several_tops || summary.writes_map) {
+        return summary.has_several_tops ? LEASE_SEVERAL_TOP_NAMES : LEASE_DENIED;
     }
-    l->group->refusal = place_command(l, c, session, subject.top);
+    l->group->refusal = placement_of_command(l, c, session, summary.top);
     return l->group->refusal.rc;
 }
 
 enum lease_rc group_admit_twophase(struct lease_state *l, const struct lease_command *c,
                                    const struct session *session)
 {
-    l->group->refusal = place_command(l, c, session, group_top(c->path));
+    l->group->refusal = placement_of_command(l, c, session, group_top(c->path));
     return l->group->refusal.rc;
 }
 
@@ -258,19 +261,19 @@ struct lease_placement lease_group_refusal(const struct lease_state *l,
         return g->refusal;
     }
     /* A stored outcome, so the name may be anywhere by now. */
-    struct subject subject = subject_of(command);
+    struct path_summary summary = summarise_paths(command);
     if (command->type == LEASE_CMD_TWOPHASE_START) {
-        add_path(&subject, command->path);
+        add_path(&summary, command->path);
     }
-    const struct lease_placement now = lease_group_placement(l, subject.top);
+    const struct lease_placement now = lease_group_placement(l, summary.top);
     return now.rc == LEASE_MOVED ? now
-                                 : place_with(g, LEASE_MOVED, subject.named ? g->cell : 0);
+                                 : placement_with(g, LEASE_MOVED, summary.named ? g->cell : 0);
 }
 
 void group_path_changed(struct lease_state *l, struct bytes path)
 {
     if (group_is_frozen(l->group, group_top(path))) {
-        move_end(l, &l->group->outgoing);
+        migration_end(l, &l->group->outgoing);
     }
 }
 
@@ -286,12 +289,12 @@ static struct bytes top_of(const struct node *node)
 
 static bool is_announced(const struct group *g, struct bytes top)
 {
-    return mark_find(&g->announced, top) != NULL;
+    return announcement_find(g, top) != NULL;
 }
 
 /* Has the session a claim or an opener below a top-level name for which `matches` is true? */
-static bool has_part_in(const struct group *g, const struct session *session,
-                        bool (*matches)(const struct group *g, struct bytes top))
+static bool holds_something_in(const struct group *g, const struct session *session,
+                               bool (*matches)(const struct group *g, struct bytes top))
 {
     for (struct tree_link *at = tree_first(&session->claims); at != NULL; at = tree_next(at)) {
         if (matches(g, top_of(claim_by_handle(at)->node))) {
@@ -315,7 +318,7 @@ uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
     const struct session *session = session_find(l, id);
     /* A binding stays as long as directories leave, so that it is made only once. */
     const bool wanted = session != NULL && (binding_partner(l, id, g->announced_to) != 0 ||
-                                            has_part_in(g, session, is_announced));
+                                            holds_something_in(g, session, is_announced));
     return wanted ? g->announced_to : 0;
 }
 
@@ -328,8 +331,8 @@ static void set_binding(struct lease_state *l, const struct session *session, ui
     }
     /* The parcel names the former partner. */
     if (l->group->outgoing.phase == GROUP_PENDING &&
-        has_part_in(l->group, session, group_is_frozen)) {
-        move_end(l, &l->group->outgoing);
+        holds_something_in(l->group, session, group_is_frozen)) {
+        migration_end(l, &l->group->outgoing);
     }
     binding->cell = cell;
     binding->partner = partner;

@@ -15,7 +15,7 @@ void group_create(struct lease_state *l)
 
 uint64_t group_next_number(struct lease_state *l)
 {
-    return next_number(&l->group->numbers); /* machine_group() stores it. */
+    return next_number(&l->group->last_number); /* machine_group() stores it. */
 }
 
 void top_set(struct top_name *name, struct bytes text)
@@ -32,52 +32,58 @@ void top_set(struct top_name *name, struct bytes text)
 static int compare_name(const void *name, const struct tree_link *link)
 {
     return bytes_compare(*(const struct bytes *)name,
-                         mark_name(tree_entry(link, const struct mark, by_name)));
+                         name_record_text(tree_entry(link, const struct name_record, by_name)));
 }
 
-struct mark *mark_find(const struct tree *tree, struct bytes name)
+struct name_record *override_find(const struct group *g, struct bytes name)
 {
-    return mark_by_name(tree_find(tree, &name, compare_name));
+    return name_record_of(tree_find(&g->overrides, &name, compare_name));
 }
 
-struct mark *mark_add(struct lease_state *l, uint64_t number, struct bytes name, uint64_t cell,
-                      uint64_t seal)
+struct name_record *announcement_find(const struct group *g, struct bytes name)
+{
+    return name_record_of(tree_find(&g->announcements, &name, compare_name));
+}
+
+struct name_record *name_record_add(struct lease_state *l, uint64_t number, struct bytes name,
+                                    uint64_t cell, uint64_t seal)
 {
     assert(top_valid(name));
     struct group *g = l->group;
-    struct mark *mark = memory_allocate(l, sizeof *mark + name.size);
-    *mark = (struct mark){.cell = cell, .seal = seal, .name_size = (uint8_t)name.size};
-    memcpy(mark->name, name.data, name.size);
-    tree_insert(cell == 0 ? &g->announced : &g->marks, &name, &mark->by_name, compare_name);
+    struct name_record *entry = memory_allocate(l, sizeof *entry + name.size);
+    *entry = (struct name_record){.cell = cell, .seal = seal, .name_size = (uint8_t)name.size};
+    memcpy(entry->name, name.data, name.size);
+    tree_insert(cell == 0 ? &g->announcements : &g->overrides, &name, &entry->by_name,
+                compare_name);
     g->announced_count += cell == 0;
-    record_added(l, &mark->record, (struct record_key){.kind = RECORD_NAME, .id = number});
-    return mark;
+    record_added(l, &entry->record, (struct record_key){.kind = RECORD_NAME, .id = number});
+    return entry;
 }
 
-void mark_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal)
+void override_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal)
 {
     assert(cell != 0);
-    struct mark *mark = mark_find(&l->group->marks, name);
-    if (mark == NULL) {
-        mark_add(l, group_next_number(l), name, cell, seal);
+    struct name_record *entry = override_find(l->group, name);
+    if (entry == NULL) {
+        name_record_add(l, group_next_number(l), name, cell, seal);
         return;
     }
-    mark->cell = cell;
-    mark->seal = seal;
-    record_changed(l, &mark->record);
+    entry->cell = cell;
+    entry->seal = seal;
+    record_changed(l, &entry->record);
 }
 
-void mark_remove(struct lease_state *l, struct mark *mark)
+void name_record_remove(struct lease_state *l, struct name_record *entry)
 {
-    if (mark == NULL) {
+    if (entry == NULL) {
         return;
     }
     struct group *g = l->group;
-    tree_remove(mark->cell == 0 ? &g->announced : &g->marks, &mark->by_name);
-    if (mark->cell == 0 && --g->announced_count == 0) {
+    tree_remove(entry->cell == 0 ? &g->announcements : &g->overrides, &entry->by_name);
+    if (entry->cell == 0 && --g->announced_count == 0) {
         g->announced_to = 0;
     }
-    record_removed(l, &mark->record);
+    record_removed(l, &entry->record);
 }
 
 /* ---------------------------------------------------------------- bindings */
@@ -139,15 +145,15 @@ void pieces_remove(struct lease_state *l, uint64_t number)
     }
 }
 
-uint64_t move_key(const struct group *g, const struct migration *migration)
+uint64_t migration_key(const struct group *g, const struct migration *migration)
 {
     return migration == &g->outgoing ? migration->number : migration->ticket.number;
 }
 
-void move_end(struct lease_state *l, struct migration *migration)
+void migration_end(struct lease_state *l, struct migration *migration)
 {
     if (migration->phase != GROUP_IDLE) {
-        pieces_remove(l, move_key(l->group, migration));
+        pieces_remove(l, migration_key(l->group, migration));
         *migration = (struct migration){.phase = GROUP_IDLE};
         record_changed(l, &l->group->record);
     }

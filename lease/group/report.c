@@ -44,7 +44,7 @@ struct lease_migrations lease_group_migrations(const struct lease_state *l)
         return (struct lease_migrations){0};
     }
     const bool given = g->outgoing.phase == GROUP_COMMITTED;
-    return (struct lease_migrations){.count = g->moves,
+    return (struct lease_migrations){.count = g->relocations,
                                 .in_transit =
                                     given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0),
                                 .stale = g->membership == GROUP_RESTORED};
@@ -83,8 +83,8 @@ static struct group_report report_of(const struct lease_state *l, uint64_t cell)
         report.seal = g->seal;
         report.announced_to = g->announced_to;
         report.announced_count = g->announced_count;
-        report.outgoing = move_view(&g->outgoing);
-        report.incoming = move_view(&g->incoming);
+        report.outgoing = migration_view(&g->outgoing);
+        report.incoming = migration_view(&g->incoming);
     }
     return report;
 }
@@ -125,24 +125,24 @@ static struct bytes map_text(const struct lease_state *l, bool next)
 
 /* For queries that only a cell with a group can answer. */
 static enum group_verdict answer(const struct lease_state *l, const struct group_order *query,
-                                 struct bytes *ret_data)
+                                 struct group_report *report)
 {
     if (l->group == NULL) {
         return query->step == GROUP_MAPS ? GROUP_DONE : GROUP_NO_MEMBER;
     }
     if (query->step == GROUP_MAPS) {
-        *ret_data = map_text(l, query->amount != 0);
+        report->map = map_text(l, query->maps.next);
         return GROUP_DONE;
     }
     if (query->step == GROUP_PROBE) {
-        return move_probe(l, query->name, ret_data);
+        return migration_probe(l, query->name, &report->unbound_label);
     }
     const struct migration *migration = &l->group->outgoing;
-    if (migration->phase == GROUP_IDLE || migration->number != query->number) {
+    if (migration->phase == GROUP_IDLE || migration->number != query->migration) {
         return GROUP_OUTDATED;
     }
-    *ret_data = piece_data(l, migration->number, query->amount);
-    return ret_data->size > 0 ? GROUP_DONE : GROUP_MALFORMED;
+    report->piece = piece_data(l, migration->number, query->read.index);
+    return report->piece.size > 0 ? GROUP_DONE : GROUP_MALFORMED;
 }
 
 void lease_group_query(const struct lease_state *l, uint64_t cell,
@@ -156,11 +156,11 @@ void lease_group_query(const struct lease_state *l, uint64_t cell,
     } else if (query->step == GROUP_LOOK) {
         report.acls_digest = group_acls_digest(l);
     } else if (query->step != GROUP_NAMES) {
-        report.verdict = answer(l, query, &report.data);
+        report.verdict = answer(l, query, &report);
     }
     group_report_encode(&report, w);
     if (query->step == GROUP_NAMES && report.verdict == GROUP_DONE) {
-        append_names(l, query->name, w);
+        append_names(l, query->names.after, w);
     }
     assert(!w->failed);
 }

@@ -17,15 +17,15 @@
 
 static void encode_group(const struct group *g, struct writer *w)
 {
-    const uint64_t numbers[] = {g->cell,  g->numbers, g->sealed_epoch, g->seal,
-                                g->nonce, g->moves,   g->relocated,    g->announced_to};
+    const uint64_t numbers[] = {g->cell,  g->last_number, g->sealed_epoch, g->seal,
+                                g->nonce, g->relocations,   g->relocated,    g->announced_to};
     write_u8(w, (uint8_t)g->membership);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         write_u64(w, numbers[i]);
     }
     write_u32(w, g->freeze_ms);
-    const struct group_migration outgoing = move_view(&g->outgoing);
-    const struct group_migration incoming = move_view(&g->incoming);
+    const struct group_migration outgoing = migration_view(&g->outgoing);
+    const struct group_migration incoming = migration_view(&g->incoming);
     group_migration_encode(&outgoing, w);
     group_migration_encode(&incoming, w);
 }
@@ -36,10 +36,10 @@ void group_record_encode(const struct record *record, struct writer *w, struct b
     if (record->key.kind == RECORD_GROUP) {
         encode_group(RECORD_AS(group, record), w);
     } else if (record->key.kind == RECORD_NAME) {
-        const struct mark *mark = RECORD_AS(mark, record);
-        write_u64(w, mark->cell);
-        write_u64(w, mark->seal);
-        write_short(w, mark_name(mark));
+        const struct name_record *entry = RECORD_AS(name_record, record);
+        write_u64(w, entry->cell);
+        write_u64(w, entry->seal);
+        write_short(w, name_record_text(entry));
     } else if (record->key.kind == RECORD_BINDING) {
         const struct binding *binding = RECORD_AS(binding, record);
         write_u64(w, binding->cell);
@@ -57,7 +57,7 @@ void group_record_encode(const struct record *record, struct writer *w, struct b
 size_t group_record_size(const struct record *record)
 {
     if (record->key.kind == RECORD_NAME) {
-        return sizeof(struct mark) + RECORD_AS(mark, record)->name_size;
+        return sizeof(struct name_record) + RECORD_AS(name_record, record)->name_size;
     }
     if (record->key.kind == RECORD_PIECE) {
         return sizeof(struct piece) + RECORD_AS(piece, record)->size;
@@ -67,18 +67,18 @@ size_t group_record_size(const struct record *record)
 
 /* -------------------------------------------------------------------- load */
 
-static bool load_move(struct reader *r, struct migration *ret_move)
+static bool load_migration(struct reader *r, struct migration *ret_migration)
 {
     struct group_migration row;
     if (!group_migration_decode(r, &row) || row.pieces > GROUP_PIECES_MAX) {
         return false;
     }
-    *ret_move = (struct migration){.phase = row.phase,
+    *ret_migration = (struct migration){.phase = row.phase,
                               .peer = row.peer,
                               .number = row.number,
                               .ticket = row.ticket,
                               .pieces = row.pieces};
-    top_set(&ret_move->name, row.name);
+    top_set(&ret_migration->name, row.name);
     return row.phase == GROUP_IDLE ? row.pieces == 0 : top_valid(row.name);
 }
 
@@ -91,14 +91,15 @@ static struct record *load_group(struct lease_state *l, struct record_key key, s
     }
     group_create(l);
     struct group *g = l->group;
-    uint64_t *const numbers[] = {&g->cell,  &g->numbers, &g->sealed_epoch, &g->seal,
-                                 &g->nonce, &g->moves,   &g->relocated,    &g->announced_to};
+    uint64_t *const numbers[] = {&g->cell,  &g->last_number, &g->sealed_epoch, &g->seal,
+                                 &g->nonce, &g->relocations,   &g->relocated,    &g->announced_to};
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         *numbers[i] = read_u64(r);
     }
     g->freeze_ms = read_u32(r);
     const struct node *file = node_child(l->root, group_file_name());
-    const bool valid = load_move(r, &g->outgoing) && load_move(r, &g->incoming) && read_done(r) &&
+    const bool valid = load_migration(r, &g->outgoing) && load_migration(r, &g->incoming) &&
+                       read_done(r) &&
                        (membership == GROUP_ALONE ||
                         (file != NULL && group_map_parse(node_content(file), &g->map)));
     g->membership = valid ? (enum group_membership)membership : GROUP_ALONE;
@@ -106,16 +107,17 @@ static struct record *load_group(struct lease_state *l, struct record_key key, s
     return valid ? &g->record : NULL;
 }
 
-static struct record *load_mark(struct lease_state *l, struct record_key key, struct reader *r)
+static struct record *load_name_record(struct lease_state *l, struct record_key key,
+                                       struct reader *r)
 {
     const struct group *g = l->group;
     const uint64_t cell = read_u64(r);
     const uint64_t seal = read_u64(r);
     const struct bytes name = read_short(r);
-    const bool valid = read_done(r) && key.id >= 1 && key.id <= g->numbers && top_valid(name) &&
-                       seal <= g->numbers &&
-                       mark_find(cell == 0 ? &g->announced : &g->marks, name) == NULL;
-    return valid ? &mark_add(l, key.id, name, cell, seal)->record : NULL;
+    const bool valid = read_done(r) && key.id >= 1 && key.id <= g->last_number && top_valid(name) &&
+                       seal <= g->last_number &&
+                       (cell == 0 ? announcement_find : override_find)(g, name) == NULL;
+    return valid ? &name_record_add(l, key.id, name, cell, seal)->record : NULL;
 }
 
 static struct record *load_binding(struct lease_state *l, struct record_key key,
@@ -153,7 +155,7 @@ bool group_record_load(struct lease_state *l, struct record_key key, struct read
         return false;
     }
     struct record *record = key.kind == RECORD_GROUP     ? load_group(l, key, r)
-                            : key.kind == RECORD_NAME    ? load_mark(l, key, r)
+                            : key.kind == RECORD_NAME    ? load_name_record(l, key, r)
                             : key.kind == RECORD_BINDING ? load_binding(l, key, r)
                                                          : load_piece(l, key, r);
     if (record != NULL) {
@@ -177,7 +179,7 @@ static bool pieces_consistent(const struct lease_state *l)
         const bool used = (key.id == g->seal && key.sub == 0) ||
                           (key.id == g->outgoing.number && key.sub < g->outgoing.pieces) ||
                           (key.id == g->incoming.ticket.number && key.sub < g->incoming.pieces);
-        if (!used || key.id == 0 || key.id > g->numbers) {
+        if (!used || key.id == 0 || key.id > g->last_number) {
             return false;
         }
         count++;
@@ -193,7 +195,7 @@ static bool pieces_consistent(const struct lease_state *l)
 
 /* L25  Only a member that isn't sealed has announced a directory.  A frozen one exists, and is
  *      announced.  One that is on its way here doesn't exist. */
-static bool moves_consistent(const struct lease_state *l)
+static bool migrations_consistent(const struct lease_state *l)
 {
     const struct group *g = l->group;
     const struct bytes leaving = top_text(&g->outgoing.name);
@@ -201,14 +203,14 @@ static bool moves_consistent(const struct lease_state *l)
            (g->announced_count == 0 || (g->membership == GROUP_MEMBER && g->seal == 0)) &&
            (g->outgoing.phase != GROUP_PENDING ||
             (node_child(l->root, leaving) != NULL &&
-             mark_find(&g->announced, leaving) != NULL)) &&
+             announcement_find(g, leaving) != NULL)) &&
            (g->incoming.phase == GROUP_IDLE ||
             node_child(l->root, top_text(&g->incoming.name)) == NULL);
 }
 
 bool group_consistent(const struct lease_state *l)
 {
-    return l->group->numbers < LEASE_NUMBER_MAX &&
-           l->group->relocated <= l->counters.revision && moves_consistent(l) &&
+    return l->group->last_number < LEASE_NUMBER_MAX &&
+           l->group->relocated <= l->counters.revision && migrations_consistent(l) &&
            pieces_consistent(l);
 }

@@ -40,7 +40,7 @@ struct packed_claim {
 /* All pieces in one block, which the caller releases.  That leaves the state as it was. */
 static struct bytes join_pieces(struct lease_state *l, const struct migration *migration)
 {
-    const uint64_t key = move_key(l->group, migration);
+    const uint64_t key = migration_key(l->group, migration);
     size_t size = 0;
     for (uint32_t i = 0; i < migration->pieces; i++) {
         size += piece_data(l, key, i).size;
@@ -56,15 +56,15 @@ static struct bytes join_pieces(struct lease_state *l, const struct migration *m
     return bytes_of(w.data, size);
 }
 
-bool migration_read_header(struct reader *r, struct migration_header *ret_head)
+bool migration_read_header(struct reader *r, struct migration_header *ret_header)
 {
     const uint8_t format = read_u8(r);
-    ret_head->number = read_u64(r);
-    ret_head->revision = read_u64(r);
-    ret_head->instances = read_u64(r);
-    ret_head->acls = read_u64(r);
-    return !r->failed && format == MIGRATION_FORMAT && ret_head->revision < GROUP_NUMBER_MAX &&
-           ret_head->instances < GROUP_NUMBER_MAX;
+    ret_header->number = read_u64(r);
+    ret_header->revision = read_u64(r);
+    ret_header->instances = read_u64(r);
+    ret_header->acls = read_u64(r);
+    return !r->failed && format == MIGRATION_FORMAT && ret_header->revision < GROUP_NUMBER_MAX &&
+           ret_header->instances < GROUP_NUMBER_MAX;
 }
 
 static struct packed_node read_node(struct reader *r)
@@ -122,7 +122,7 @@ static bool has_quota(const struct packed_node *n)
 struct check {
     const struct lease_state *l;
     struct reader r;
-    struct migration_header head;
+    struct migration_header header;
     /* The last node, and the directories above it. */
     struct {
         struct bytes name;
@@ -153,7 +153,7 @@ static bool check_position(struct check *c, const struct packed_node *n)
     return c->path[at].path_size <= LEASE_PATH_MAX;
 }
 
-static bool node_valid(const struct migration_header *head, const struct packed_node *n)
+static bool node_valid(const struct migration_header *header, const struct packed_node *n)
 {
     for (int right = 0; right < LEASE_RIGHTS; right++) {
         if (!acl_name_valid(n->acls[right])) {
@@ -166,8 +166,8 @@ static bool node_valid(const struct migration_header *head, const struct packed_
                                  : is_file && n->ttl_ms >= LEASE_TTL_MS_MIN &&
                                        n->ttl_ms <= LEASE_TTL_MS_MAX && n->expired <= 1;
     return (is_file || n->kind == LEASE_DIRECTORY) && n->ephemeral <= 1 && timer_valid &&
-           !(is_file && has_quota(n)) && n->instance <= head->instances &&
-           n->revision <= head->revision && n->content_generation < GROUP_NUMBER_MAX &&
+           !(is_file && has_quota(n)) && n->instance <= header->instances &&
+           n->revision <= header->revision && n->content_generation < GROUP_NUMBER_MAX &&
            n->lock_generation < GROUP_NUMBER_MAX && n->acl_generation < GROUP_NUMBER_MAX &&
            n->owner.size <= LEASE_PRINCIPAL_MAX && n->content.size <= LEASE_CONTENT_MAX &&
            (n->content_generation > 0 || (!is_file && n->content.size == 0));
@@ -202,7 +202,7 @@ static bool check_claims(struct check *c, const struct packed_node *n)
                                                             claim.places <= LEASE_PLACES_MAX)
                                     : claim.mode == LEASE_EXCLUSIVE && claim.places == 0;
         if (!check_holder(c, &claim.holder) || !mode_valid || n->lock_generation == 0 ||
-            claim.token == 0 || claim.token > c->head.revision ||
+            claim.token == 0 || claim.token > c->header.revision ||
             claim.delay_ms > LEASE_DELAY_MS_MAX || claim.label.size > LEASE_LABEL_MAX ||
             (i > 0 && !claim_follows(&before, &claim))) {
             return false;
@@ -216,7 +216,7 @@ static bool check_claims(struct check *c, const struct packed_node *n)
 static bool check_node(struct check *c)
 {
     const struct packed_node n = read_node(&c->r);
-    if (c->r.failed || !node_valid(&c->head, &n) || !check_position(c, &n) ||
+    if (c->r.failed || !node_valid(&c->header, &n) || !check_position(c, &n) ||
         !check_claims(c, &n)) {
         return false;
     }
@@ -238,7 +238,7 @@ static enum group_verdict check_fit(const struct check *c)
 {
     const struct lease_state *l = c->l;
     const struct lease_counts *has = &l->counts;
-    if (c->head.acls != group_acls_digest(l)) {
+    if (c->header.acls != group_acls_digest(l)) {
         return GROUP_OTHER_ACLS;
     }
     if (c->other_principal) {
@@ -257,14 +257,14 @@ enum group_verdict migration_check(const struct lease_state *l, const struct mig
                                    bool must_fit)
 {
     struct lease_state *allocating = (struct lease_state *)l;
-    const struct bytes parcel = join_pieces(allocating, migration);
-    struct check c = {.l = l, .r = reader_over(parcel)};
-    bool valid = migration_read_header(&c.r, &c.head) && c.head.number == migration->number &&
+    const struct bytes payload = join_pieces(allocating, migration);
+    struct check c = {.l = l, .r = reader_over(payload)};
+    bool valid = migration_read_header(&c.r, &c.header) && c.header.number == migration->number &&
                  check_node(&c) && bytes_equal(c.path[0].name, top_text(&migration->name));
     while (valid && !read_done(&c.r)) {
         valid = check_node(&c);
     }
-    memory_release(allocating, (void *)parcel.data, parcel.size);
+    memory_release(allocating, (void *)payload.data, payload.size);
     return !valid ? GROUP_MALFORMED : must_fit ? check_fit(&c) : GROUP_DONE;
 }
 
@@ -363,18 +363,18 @@ static void unpack_node(struct unpacking *u)
 void migration_unpack(struct lease_state *l, const struct lease_at *at,
                       const struct migration *migration, bool orphan)
 {
-    const struct bytes parcel = join_pieces(l, migration);
-    struct unpacking u = {.l = l, .r = reader_over(parcel), .orphan = orphan};
-    struct migration_header head;
-    const bool valid = migration_read_header(&u.r, &head);
+    const struct bytes payload = join_pieces(l, migration);
+    struct unpacking u = {.l = l, .r = reader_over(payload), .orphan = orphan};
+    struct migration_header header;
+    const bool valid = migration_read_header(&u.r, &header);
     assert(valid);
-    group_relocated(l, at, top_text(&migration->name), head.revision, head.instances);
+    group_relocated(l, at, top_text(&migration->name), header.revision, header.instances);
 
     const uint64_t before = l->counters.instances;
     while (!read_done(&u.r)) {
         unpack_node(&u);
     }
-    memory_release(l, (void *)parcel.data, parcel.size);
+    memory_release(l, (void *)payload.data, payload.size);
 
     /* Ephemeral nodes whose sessions have ended on the way. */
     for (uint64_t key = l->counters.instances; key > before; key--) {

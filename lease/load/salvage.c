@@ -278,7 +278,7 @@ static void mend_group(struct lease_salvage *s)
     g->seal = 0;
     g->relocated = g->relocated < l->counters.revision ? g->relocated : l->counters.revision;
     while (g->announced_count > 0) {
-        mark_remove(l, mark_by_name(tree_first(&g->announced)));
+        name_record_remove(l, name_record_of(tree_first(&g->announcements)));
     }
     g->announced_to = 0;
     struct record *piece;

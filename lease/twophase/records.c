@@ -313,7 +313,7 @@ static struct record *load_decision(struct lease_state *l, uint64_t number, stru
 
 bool twophase_record_load(struct lease_state *l, struct record_key key, struct reader *r)
 {
-    if (l->group == NULL || key.sub != 0 || key.id == 0 || key.id > l->group->numbers) {
+    if (l->group == NULL || key.sub != 0 || key.id == 0 || key.id > l->group->last_number) {
         return false;
     }
     struct record *record = key.kind == RECORD_RESERVATION ? load_reservation(l, key.id, r)

@@ -144,20 +144,11 @@ static void print_quota(struct wire_buffer *b, const struct wire_request *reques
 /* The rest of an order may contain the secret of a ticket, or the contents of files. */
 static void print_order(struct wire_buffer *b, const char *cell, struct wire_text encoded)
 {
-    static const char *const steps[GROUP_STEP_LAST + 1] = {
-        [GROUP_LOOK] = "look",         [GROUP_MAPS] = "maps",     [GROUP_NAMES] = "names",
-        [GROUP_PROBE] = "probe",       [GROUP_READ] = "read",     [GROUP_SEAL] = "seal",
-        [GROUP_ASSIGN] = "assign",     [GROUP_OPEN] = "open",     [GROUP_ANNOUNCE] = "announce",
-        [GROUP_WITHDRAW] = "withdraw", [GROUP_FREEZE] = "freeze", [GROUP_EXPECT] = "expect",
-        [GROUP_PIECE] = "piece",       [GROUP_FULL] = "full",     [GROUP_GIVE] = "give",
-        [GROUP_TAKE] = "take",         [GROUP_ACK] = "ack",       [GROUP_THAW] = "thaw",
-        [GROUP_DROP] = "drop",
-    };
     struct group_order order;
     if (!group_order_decode(bytes_of(encoded.data, encoded.size), &order)) {
         return;
     }
-    PUT_STRING(b, "step", wire_word(steps[order.step]));
+    PUT_STRING(b, "step", wire_word(group_step_text(order.step)));
     const struct wire_text top = wire_text_of((const char *)order.name.data, order.name.size);
     if (top.size > 0 && wire_is_text(top)) {
         char name[AUDIT_NAME_MAX];

@@ -38,11 +38,11 @@ static void copy_name(char to[SERVICE_CELL_MAX], struct bytes name)
 }
 
 /* Writes the report on the map of the seal to `room`, from which it borrows. */
-static struct group_report ask_for_seal(const struct service *s, uint8_t *room)
+static struct group_report query_next_map(const struct service *s, uint8_t *room)
 {
     struct writer w = writer_over(room, GROUP_MESSAGE_MAX);
     lease_group_query(s->state, s->cell_id,
-                      &(struct group_order){.step = GROUP_MAPS, .amount = 1}, &w);
+                      &(struct group_order){.step = GROUP_MAPS, .maps.next = true}, &w);
     struct group_report report;
     const bool decoded = group_report_decode(bytes_of(w.data, w.size), &report);
     assert(decoded);
@@ -54,11 +54,11 @@ static void update_from_report(struct service *s)
 {
     struct group *g = s->group;
     uint8_t *room = table_new(s, GROUP_MESSAGE_MAX, 1);
-    const struct group_report report = ask_for_seal(s, room);
+    const struct group_report report = query_next_map(s, room);
     struct group_map next;
     s->sealed = report.seal != 0;
     s->group_membership = report.membership;
-    if (s->sealed && group_map_parse(report.data, &next)) {
+    if (s->sealed && group_map_parse(report.map, &next)) {
         copy_name(g->next_names[g->next_count++], next.name);
         for (uint32_t i = 0; i < next.cells_count; i++) {
             copy_name(g->next_names[g->next_count++], next.cells[i].name);
@@ -120,23 +120,25 @@ static uint32_t retry_ms(enum lease_pause pause)
                                                                            : RETRY_MOVING_MS;
 }
 
-static void direct(struct service *s, enum lease_rc rc, const struct lease_placement *place,
+static void direct(struct service *s, enum lease_rc rc, const struct lease_placement *placement,
                    struct service_reply *reply)
 {
     const struct group_map *map = lease_group_map(s->state);
-    const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, place->cell);
+    const uint64_t id =
+        placement->pause == LEASE_PAUSE_UNBOUND ? placement->bind_to : placement->cell;
+    const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, id);
     struct service_directions *directions = add_directions(s, reply);
     if (cell != NULL) {
         copy_name(directions->cell_name, cell->name);
     }
     if (rc == LEASE_MOVED) {
-        directions->cell = place->cell;
-        directions->ticket = place->ticket;
+        directions->cell = placement->cell;
+        directions->ticket = placement->ticket;
         return;
     }
-    directions->pause = place->pause;
-    directions->bind = place->pause == LEASE_PAUSE_UNBOUND ? place->cell : 0;
-    reply->retry_ms = retry_ms(place->pause);
+    directions->pause = placement->pause;
+    directions->bind = placement->bind_to;
+    reply->retry_ms = retry_ms(placement->pause);
 }
 
 void group_direct_pause(struct service *s, enum lease_pause pause, struct service_reply *reply)
@@ -151,11 +153,11 @@ bool group_serves(const struct service *s, struct bytes path)
 
 enum lease_rc group_direct(struct service *s, struct bytes path, struct service_reply *reply)
 {
-    const struct lease_placement place = lease_group_placement(s->state, path);
-    if (place.rc != LEASE_OK) {
-        direct(s, place.rc, &place, reply);
+    const struct lease_placement placement = lease_group_placement(s->state, path);
+    if (placement.rc != LEASE_OK) {
+        direct(s, placement.rc, &placement, reply);
     }
-    return place.rc;
+    return placement.rc;
 }
 
 /* A move changes the metadata of the root directory, and doesn't wait for caches. */
@@ -169,8 +171,8 @@ void group_direct_command(struct service *s, const struct lease_command *command
                           struct service_reply *reply)
 {
     if (reply->rc == LEASE_MOVED || reply->rc == LEASE_PAUSED) {
-        const struct lease_placement place = lease_group_refusal(s->state, command);
-        direct(s, reply->rc, &place, reply);
+        const struct lease_placement placement = lease_group_refusal(s->state, command);
+        direct(s, reply->rc, &placement, reply);
     }
 }
 

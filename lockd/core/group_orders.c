@@ -32,7 +32,7 @@ struct orders {
     uint64_t frozen;         /* The number of the frozen directory; 0: there is none. */
     uint64_t thaw_at_ms;     /* UINT64_MAX: there is none, or the order is proposed. */
     uint64_t withdraw_at_ms; /* UINT64_MAX: nothing is announced. */
-    uint64_t moves;          /* Of lease_group_migrations(), after the last order. */
+    uint64_t relocations;          /* Of lease_group_migrations(), after the last order. */
     uint8_t due[SHORT_ORDER_MAX];
 };
 
@@ -76,7 +76,6 @@ static void request_order(struct service *s, const struct service_request *reque
     if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query) {
         reply_to(s, request, SERVICE_BAD_ORDER);
     } else if (is_query) {
-        order.data = bytes_of(NULL, 0); /* No query uses it. */
         read_request(s, s->now_ms, request, encode_short(&order, room));
     } else {
         commands_request(s, request, bytes_of(NULL, 0));
@@ -161,32 +160,32 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
 
 /* ------------------------------------------------------- the master's orders */
 
-static void watch_freeze(struct service *s, uint32_t freeze_ms_max)
+static void update_thaw_timeout(struct service *s, uint32_t freeze_ms_max)
 {
     struct orders *o = s->orders;
-    const struct lease_group_pending waits = lease_group_pending(s->state);
-    if (waits.frozen == o->frozen) {
+    const struct lease_group_pending pending = lease_group_pending(s->state);
+    if (pending.frozen == o->frozen) {
         return;
     }
     const uint32_t freeze_ms =
-        waits.freeze_ms < freeze_ms_max ? waits.freeze_ms : freeze_ms_max;
-    o->frozen = waits.frozen;
-    o->thaw_at_ms = waits.frozen == 0 ? UINT64_MAX : s->now_ms + freeze_ms;
+        pending.freeze_ms < freeze_ms_max ? pending.freeze_ms : freeze_ms_max;
+    o->frozen = pending.frozen;
+    o->thaw_at_ms = pending.frozen == 0 ? UINT64_MAX : s->now_ms + freeze_ms;
 }
 
 void orders_begin(struct service *s)
 {
     *s->orders = (struct orders){.thaw_at_ms = UINT64_MAX, .withdraw_at_ms = UINT64_MAX};
     if (s->in_group) {
-        s->orders->moves = lease_group_migrations(s->state).count;
-        watch_freeze(s, INHERITED_FREEZE_MS);
+        s->orders->relocations = lease_group_migrations(s->state).count;
+        update_thaw_timeout(s, INHERITED_FREEZE_MS);
         postpone_withdrawal(s);
     }
 }
 
 void orders_applied(struct service *s, const struct lease_command *command)
 {
-    watch_freeze(s, GROUP_FREEZE_MS_MAX); /* Any command may thaw. */
+    update_thaw_timeout(s, GROUP_FREEZE_MS_MAX); /* Any command may thaw. */
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
@@ -194,11 +193,11 @@ void orders_applied(struct service *s, const struct lease_command *command)
     if (step != GROUP_TAKE) { /* Any client may send that. */
         postpone_withdrawal(s);
     }
-    const uint64_t moves = lease_group_migrations(s->state).count;
-    if (step == GROUP_OPEN || (step == GROUP_TAKE && moves != s->orders->moves)) {
+    const uint64_t relocations = lease_group_migrations(s->state).count;
+    if (step == GROUP_OPEN || (step == GROUP_TAKE && relocations != s->orders->relocations)) {
         caches_names_arrived(s);
     }
-    s->orders->moves = moves;
+    s->orders->relocations = relocations;
 }
 
 uint64_t orders_wake_ms(const struct service *s)
@@ -213,7 +212,7 @@ bool orders_due(struct service *s, struct lease_command *ret_command)
     struct group_order order = {.cell = s->cell_id};
     if (s->now_ms >= o->thaw_at_ms) {
         order.step = GROUP_THAW;
-        order.number = o->frozen;
+        order.migration = o->frozen;
         o->thaw_at_ms = UINT64_MAX;
     } else if (s->now_ms >= o->withdraw_at_ms) {
         order.step = GROUP_WITHDRAW;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The cells of a group and its mover, whose orders and reports are damaged on the way, with the
- * maps, lists of names and parcels in them.  Each state keeps its invariants, and can be loaded
+ * maps, lists of names and payloads in them.  Each state keeps its invariants, and can be loaded
  * from its rows.  An order that is refused changes nothing.  A cell's reports can be decoded.
- * A map places each name in one of its cells.
+ * A map assigns each name to one of its cells.
  *
  * At first the cells a and b are a group, and c is alone.  a has all names.
  *
- * Input: steps.  Each is a run of the mover, an order, a map, a parcel, a client's command or a
+ * Input: steps.  Each is a run of the mover, an order, a map, a payload, a client's command or a
  * restore.  Orders are made from the cell's last report, so most of them concern its move.
  */
 #include "tests/fuzz/fuzz.h"
@@ -163,11 +163,11 @@ static void run_mover(uint32_t at)
                               .cell = word(cell_names[at]),
                               .id = cells[at].id,
                               .endpoints = word(cell_names[at]),
-                              .floor = UINT64_C(1) << 40,
+                              .revision_floor = UINT64_C(1) << 40,
                               .bind_ms = 100,
                               .timeout_ms = 100};
     const uint32_t flags = pick(&input, 256);
-    goal.name = word(paths[flags & 1]);
+    goal.name = goal.group_name = word(paths[flags & 1]);
     goal.lost = goal.kind == MOVER_REMOVE && (flags & 2) != 0;
     goal.no_survivor = (flags & 4) != 0;
     goal.entry = word(cell_names[(flags >> 3) % CELLS]);
@@ -193,19 +193,18 @@ static void send_order(struct cell *cell)
 {
     const struct group_report *last = &cell->report;
     const enum group_step step = (enum group_step)(1 + pick(&input, GROUP_STEP_LAST));
-    struct group_order order = {.step = step,
-                                .cell = cell->id,
-                                .number = step <= GROUP_OPEN && step != GROUP_READ
-                                              ? last->seal
-                                              : last->outgoing.number,
-                                .ticket = last->incoming.ticket};
+    const bool quotes_seal = step <= GROUP_OPEN && step != GROUP_READ;
+    struct group_raw_order order = {.step = step,
+                                    .cell = cell->id,
+                                    .number = quotes_seal ? last->seal : last->outgoing.number,
+                                    .ticket = last->incoming.ticket};
     order.peer = cells[pick(&input, CELLS)].id;
     order.amount = pick_number(&input);
-    order.adopt = read_u8(&input);
+    order.flags = read_u8(&input);
     order.name = pick_path();
     order.ticket.number += step == GROUP_GIVE;
     order.data = step == GROUP_ASSIGN || step == GROUP_PIECE ? pick_bytes(&input, 64) : word("");
-    tell(cell, order, /* damaged= */ pick(&input, 4) == 3);
+    tell(cell, group_order_from_raw(&order), /* damaged= */ pick(&input, 4) == 3);
 }
 
 static struct bytes pick_long(void)
@@ -226,12 +225,12 @@ static void send_map(struct cell *cell)
             assert(group_default_cell(&map, map.pins[i].name) == &map.cells[map.pins[i].cell]);
         }
     }
-    TELL(cell, .step = GROUP_SEAL, .amount = cell->report.epoch, .data = text);
+    TELL(cell, .step = GROUP_SEAL, .seal.known_epoch = cell->report.epoch, .seal.map = text);
     assert(valid != (cell->report.verdict == GROUP_MALFORMED));
 }
 
 /* The head is valid, and the nodes come from the input. */
-static void send_parcel(struct cell *cell)
+static void send_payload(struct cell *cell)
 {
     uint8_t space[SPACE];
     struct writer w = writer_over(space, sizeof space);
@@ -242,10 +241,10 @@ static void send_parcel(struct cell *cell)
     write_u64(&w, group_acls_digest(cell->l));
     const struct bytes nodes = pick_long();
     write_raw(&w, nodes.data, nodes.size);
-    TELL(cell, .step = GROUP_EXPECT, .name = word("z"), .peer = cells[0].id, .number = 1,
-         .amount = cell->report.epoch);
+    TELL(cell, .step = GROUP_EXPECT, .name = word("z"), .peer = cells[0].id, .migration = 1,
+         .expect.epoch = cell->report.epoch);
     const struct group_ticket ticket = cell->report.incoming.ticket;
-    TELL(cell, .step = GROUP_PIECE, .ticket = ticket, .data = bytes_of(space, w.size));
+    TELL(cell, .step = GROUP_PIECE, .ticket = ticket, .piece.data = bytes_of(space, w.size));
     TELL(cell, .step = GROUP_FULL, .ticket = ticket);
     TELL(cell, .step = GROUP_TAKE, .ticket = ticket);
 }
@@ -287,7 +286,7 @@ static void restore(struct cell *cell)
 static void step(void)
 {
     static void (*const steps[])(struct cell *cell) = {send_order,  send_command, send_map,
-                                                       send_parcel, restore,      reload};
+                                                       send_payload, restore,      reload};
     const uint32_t choice = pick(&input, 8), at = pick(&input, CELLS);
     if (choice < sizeof steps / sizeof *steps) {
         steps[choice](&cells[at]);
@@ -304,8 +303,9 @@ static void begin(struct cell *cell, uint64_t id)
         apply(cell,
               (struct lease_command){.type = LEASE_CMD_SESSION_OPEN, .target.session = session});
     }
-    TELL(cell, .step = GROUP_SEAL, .data = word("group g\nepoch 1\ncell a 1 1 a\ncell b 2 0 b\n"));
-    TELL(cell, .step = GROUP_OPEN, .number = cell->report.seal);
+    TELL(cell, .step = GROUP_SEAL,
+         .seal.map = word("group g\nepoch 1\ncell a 1 1 a\ncell b 2 0 b\n"));
+    TELL(cell, .step = GROUP_OPEN, .open.seal = cell->report.seal);
     assert((cell->report.membership == GROUP_MEMBER) == (id < CELLS));
 }
 

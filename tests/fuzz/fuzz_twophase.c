@@ -230,10 +230,10 @@ static void seal(struct scene *s, uint32_t cells)
              (cells & 2) != 0 ? "cell two 2 0 h:2\n" : "", (cells & 1) == 0,
              (cells & 2) != 0 ? "pin two b\n" : "");
     order(s, (struct group_order){.step = GROUP_SEAL,
-                                  .number = s->epoch,
-                                  .amount = s->epoch - 1,
-                                  .peer = 2,
-                                  .data = word(map)});
+                                  .seal.nonce = s->epoch,
+                                  .seal.known_epoch = s->epoch - 1,
+                                  .seal.lost_cell = 2,
+                                  .seal.map = word(map)});
 }
 
 static void open_seal(struct scene *s)
@@ -244,7 +244,8 @@ static void open_seal(struct scene *s)
     lease_group_report(s->cell->second, s->id, GROUP_DONE, &w);
     const bool decoded = group_report_decode(bytes_of(space, w.size), &report);
     assert(decoded);
-    order(s, (struct group_order){.step = GROUP_OPEN, .number = report.seal, .amount = 20});
+    order(s, (struct group_order){
+                 .step = GROUP_OPEN, .open.seal = report.seal, .open.revision_floor = 20});
 }
 
 static void send_order(struct scene *s)

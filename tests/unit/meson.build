@@ -9,10 +9,10 @@ draw_samples_exe = executable('draw_samples', 'lockd/http/draw_samples.c',
 # optimised: with sanitizers, that would take four times as long to compile.
 engine_libs = [client_engine_lib, wire_lib]
 foreach unit : [
-  ['paxos', paxos_lib, ['ballot', 'codec', 'group_map', 'heap_walk', 'memory', 'nearest', 'retired']],
+  ['paxos', paxos_lib, ['ballot', 'codec', 'heap_walk', 'memory', 'nearest', 'retired']],
   ['lease', lease_lib,
-   ['acl', 'acl_index', 'acl_model', 'acl_names', 'command', 'group_change', 'group_move', 'history',
-    'keeper', 'lock', 'lock_model',
+   ['acl', 'acl_index', 'acl_model', 'acl_names', 'command', 'group_change', 'group_map',
+    'group_migration', 'group_order', 'history', 'keeper', 'lock', 'lock_model',
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
     'salvage',
     'session', 'twophase', 'twophase_bounds', 'twophase_model', 'twophase_orders',

@@ -158,8 +158,9 @@ static bool is_faulty(struct group *g, uint32_t percent)
 }
 
 static void trace_order(struct group *g, uint32_t who, const struct cell *c,
-                        const struct group_order *o)
+                        const struct group_order *order)
 {
+    const struct group_raw_order raw = group_order_to_raw(order), *o = &raw;
     world_trace(&g->world, WORLD_MOVER + who, "order",
                 "%c  %s %.*s  number %" PRIu64 ", amount %" PRIu64 ", ticket %" PRIu64,
                 c->world.letter, group_step_text(o->step), (int)o->name.size,
@@ -277,9 +278,10 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
     static const char *const aims[] = {"show", "create", "add",  "remove",
                                        "pin",  "unpin",  "move", "rebalance"};
     struct mover_process *p = &g->movers->all[who];
+    const struct bytes name = goal.kind == MOVER_CREATE ? goal.group_name : goal.name;
     world_trace(&g->world, WORLD_MOVER + who, "begins", "%s%s %.*s %.*s, weight %d",
-                aims[goal.kind], goal.lost ? " --lost" : "", (int)goal.name.size,
-                goal.name.size == 0 ? "" : (const char *)goal.name.data, (int)goal.cell.size,
+                aims[goal.kind], goal.lost ? " --lost" : "", (int)name.size,
+                name.size == 0 ? "" : (const char *)name.data, (int)goal.cell.size,
                 goal.cell.size == 0 ? "" : (const char *)goal.cell.data,
                 goal.has_weight ? (int)goal.weight : -1);
     sometimes_if(movers_running(g) != NULL, movers_overlap);
@@ -297,7 +299,7 @@ static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, con
                               .timeout_ms = PATIENCE_MS,
                               .bind_ms = BIND_MS};
     if (kind == MOVER_CREATE) {
-        goal.name = bytes_of_string(GROUP_NAME);
+        goal.group_name = bytes_of_string(GROUP_NAME);
     }
     if (c != NULL) {
         goal.cell = bytes_of_string(c->name);
@@ -307,7 +309,7 @@ static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, con
     if (kind == MOVER_REMOVE && c != NULL && c->fate != CELL_ALIVE) {
         goal.lost = true;
         goal.lost_ms = CLOSED_MS;
-        goal.floor = (g->world.now_us / WORLD_SECOND + 1) << REVISION_BITS;
+        goal.revision_floor = (g->world.now_us / WORLD_SECOND + 1) << REVISION_BITS;
     }
     return goal;
 }

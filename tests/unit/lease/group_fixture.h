@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group_fixture.h -- the states of two cells, and the orders of a mover by hand.
+ * group_fixture.h -- the states of two cells, and helpers that send them a mover's orders.
  *
  * After each order the state is checked, and replaced by one that is loaded from its rows.
  */
@@ -72,7 +72,8 @@ static inline struct group_order seal_order(uint64_t epoch, const char *cells)
 {
     static char map[256];
     snprintf(map, sizeof map, "group prod\nepoch %u\n%s", (unsigned)epoch, cells);
-    return ORDER(.step = GROUP_SEAL, .data = text(map), .amount = epoch - 1, .number = epoch);
+    return ORDER(.step = GROUP_SEAL, .seal.map = text(map), .seal.known_epoch = epoch - 1,
+                 .seal.nonce = epoch);
 }
 
 static inline void seal_both(struct cells *c, const char *cells)
@@ -89,8 +90,8 @@ static inline enum group_verdict assign(struct cell *cell, const char *name, uin
     write_u64(&w, holder);
     write_u8(&w, (uint8_t)strlen(name));
     write_raw(&w, name, strlen(name));
-    return tell(cell, ORDER(.step = GROUP_ASSIGN, .number = cell->report.seal,
-                            .data = bytes_of(space, w.size)));
+    return tell(cell, ORDER(.step = GROUP_ASSIGN, .assign.seal = cell->report.seal,
+                            .assign.entries = bytes_of(space, w.size)));
 }
 
 static inline void open_both(struct cells *c, uint8_t adopt)
@@ -100,8 +101,8 @@ static inline void open_both(struct cells *c, uint8_t adopt)
     const uint64_t a = c->old.report.highest, b = c->new.report.highest;
     struct cell *const both[] = {&c->old, &c->new};
     for (int i = 0; i < 2; i++) {
-        assert_done(both[i], .step = GROUP_OPEN, .number = both[i]->report.seal,
-                    .amount = a > b ? a : b, .adopt = adopt);
+        assert_done(both[i], .step = GROUP_OPEN, .open.seal = both[i]->report.seal,
+                    .open.revision_floor = a > b ? a : b, .open.adopt = adopt);
     }
 }
 
@@ -129,7 +130,7 @@ static inline struct lease_command bind_to(uint64_t session, uint64_t request, u
                                   .bind.partner = partner};
 }
 
-/* Returns the number of the move. */
+/* Announces and freezes the directory, and returns the number of the migration. */
 static inline uint64_t freeze(struct cell *from, const struct cell *to, const char *name)
 {
     assert_done(from, .step = GROUP_ANNOUNCE, .name = text(name), .peer = to->id);
@@ -137,18 +138,19 @@ static inline uint64_t freeze(struct cell *from, const struct cell *to, const ch
     return from->report.outgoing.number;
 }
 
-/* Copies the frozen parcel, without FULL. */
+/* Copies the payload of the frozen directory to the cell `to`, but doesn't send FULL. */
 static inline struct group_ticket copy(struct cell *from, struct cell *to)
 {
     assert_done(from, .step = GROUP_LOOK);
     const struct group_migration move = from->report.outgoing;
     assert_done(to, .step = GROUP_EXPECT, .name = move.name, .peer = from->id,
-                .number = move.number, .amount = from->report.epoch, .ticket.secret = SECRET);
+                .migration = move.number, .expect.epoch = from->report.epoch,
+                .ticket.secret = SECRET);
     const struct group_ticket ticket = to->report.incoming.ticket;
     for (uint32_t i = 0; i < move.pieces; i++) {
-        assert_done(from, .step = GROUP_READ, .number = move.number, .amount = i);
-        assert_done(to, .step = GROUP_PIECE, .ticket = ticket, .amount = i,
-                    .data = from->report.data);
+        assert_done(from, .step = GROUP_READ, .migration = move.number, .read.index = i);
+        assert_done(to, .step = GROUP_PIECE, .ticket = ticket, .piece.index = i,
+                    .piece.data = from->report.piece);
     }
     return ticket;
 }
@@ -164,7 +166,7 @@ static inline struct group_ticket give(struct cell *from, struct cell *to, const
 {
     const uint64_t number = freeze(from, to, name);
     const struct group_ticket ticket = fill(from, to);
-    assert_done(from, .step = GROUP_GIVE, .number = number, .peer = to->id, .ticket = ticket);
+    assert_done(from, .step = GROUP_GIVE, .migration = number, .peer = to->id, .ticket = ticket);
     return ticket;
 }
 
@@ -172,26 +174,26 @@ static inline void move(struct cell *from, struct cell *to, const char *name)
 {
     const struct group_ticket ticket = give(from, to, name);
     assert_done(to, .step = GROUP_TAKE, .ticket = ticket);
-    assert_done(from, .step = GROUP_ACK, .number = from->report.outgoing.number);
+    assert_done(from, .step = GROUP_ACK, .migration = from->report.outgoing.number);
 }
 
 /* ----------------------------------------------------------------- looking */
 
-static inline struct lease_placement place(const struct cell *cell, const char *path)
+static inline struct lease_placement placement_of(const struct cell *cell, const char *path)
 {
     return lease_group_placement(cell->l, text(path));
 }
 
-#define assert_served(cell, path) assert_int_equal(place(cell, path).rc, LEASE_OK)
-#define assert_moved(at, path, to)                                                             \
-    do {                                                                                       \
-        assert_int_equal(place(at, path).rc, LEASE_MOVED);                                     \
-        assert_int_equal(place(at, path).cell, to);                                            \
+#define assert_served(cell, path) assert_int_equal(placement_of(cell, path).rc, LEASE_OK)
+#define assert_moved(at, path, to)                                                                 \
+    do {                                                                                           \
+        assert_int_equal(placement_of(at, path).rc, LEASE_MOVED);                                  \
+        assert_int_equal(placement_of(at, path).cell, to);                                         \
     } while (0)
 #define assert_rc(expected, cell, command)                                                     \
     assert_int_equal(apply((cell)->l, command).rc, expected)
 
-/* Its instance is 0 if the node is missing. */
+/* Returns the metadata of a node, with instance 0 if the node is missing. */
 static inline struct lease_stat stat_of(const struct cell *cell, const char *path)
 {
     struct lease_stat stat = {0};

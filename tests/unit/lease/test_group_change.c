@@ -26,7 +26,7 @@ static void test_joiner_gives_up(void **state)
     assert_int_equal(tell(&c->new, seal_order(1, ALL_OLD)), GROUP_DONE);
     assert_rc(LEASE_PAUSED, &c->new, put("mine", ""));
     assert_int_equal(tell(&c->new, seal_order(2, "cell old 1 1 a:1\n")), GROUP_DONE);
-    assert_done(&c->new, .step = GROUP_OPEN, .number = c->new.report.seal);
+    assert_done(&c->new, .step = GROUP_OPEN, .open.seal = c->new.report.seal);
     assert_false(lease_in_group(c->new.l));
     assert_rc(LEASE_OK, &c->new, put("mine", ""));
 }
@@ -40,15 +40,15 @@ static void test_sealed_serves_what_exists(void **state)
     assert_rc(LEASE_OK, &c->old, put("web/more", ""));
     assert_rc(LEASE_OK, &c->old, put("acl/admins", "me"));
     assert_rc(LEASE_PAUSED, &c->old, put("fresh", ""));
-    assert_int_equal(place(&c->old, "fresh").pause, LEASE_PAUSE_SEALED);
+    assert_int_equal(placement_of(&c->old, "fresh").pause, LEASE_PAUSE_SEALED);
     assert_moved(&c->new, "web", OLD);
     assert_verdict(GROUP_SEALED, &c->old, .step = GROUP_ANNOUNCE, .name = text("web"),
                    .peer = NEW);
 
     assert_done(&c->old, .step = GROUP_NAMES);
-    assert_true(bytes_equal(c->old.report.data, text("gone\nweb\n")));
-    assert_done(&c->old, .step = GROUP_NAMES, .name = text("gone"));
-    assert_true(bytes_equal(c->old.report.data, text("web\n")));
+    assert_true(bytes_equal(c->old.report.names, text("gone\nweb\n")));
+    assert_done(&c->old, .step = GROUP_NAMES, .names.after = text("gone"));
+    assert_true(bytes_equal(c->old.report.names, text("web\n")));
     must(c->old.l, delete_any("gone"));
     assert_rc(LEASE_PAUSED, &c->old, put("gone", ""));
 }
@@ -70,7 +70,7 @@ static void test_names_change_hands(void **state)
     assert_true(after.revision > before.revision);
     assert_true(after.stat.instance > before.stat.instance);
 
-    /* The next map drops these marks. */
+    /* The next map drops these placement overrides. */
     must(c->old.l, delete_any("web/lock"));
     must(c->old.l, delete_any("web"));
     assert_served(&c->old, "web");
@@ -90,14 +90,14 @@ static void test_seals_void_each_other(void **state)
     assert_int_equal(tell(&c->old, seal_order(2, ALL_OLD)), GROUP_OUTDATED);
 
     struct group_order uninformed = seal_order(3, ALL_OLD);
-    uninformed.amount = 0;
+    uninformed.seal.known_epoch = 0;
     assert_int_equal(tell(&c->old, uninformed), GROUP_OUTDATED);
-    assert_verdict(GROUP_OTHER_GROUP, &c->old, .step = GROUP_SEAL, .amount = 1,
-                   .data = text("group test\nepoch 3\n" ALL_OLD));
+    assert_verdict(GROUP_OTHER_GROUP, &c->old, .step = GROUP_SEAL, .seal.known_epoch = 1,
+                   .seal.map = text("group test\nepoch 3\n" ALL_OLD));
     assert_int_equal(tell(&c->old, seal_order(3, ALL_OLD)), GROUP_DONE);
-    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_OPEN, .number = first);
-    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_ASSIGN, .number = first);
-    assert_done(&c->old, .step = GROUP_OPEN, .number = c->old.report.seal);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_OPEN, .open.seal = first);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_ASSIGN, .assign.seal = first);
+    assert_done(&c->old, .step = GROUP_OPEN, .open.seal = c->old.report.seal);
     assert_int_equal(lease_group_map(c->old.l)->epoch, 3);
 }
 
@@ -107,7 +107,7 @@ static void test_no_seal_during_a_move(void **state)
     const uint64_t number = freeze(&c->old, &c->new, "web");
     assert_int_equal(tell(&c->old, seal_order(2, ALL_NEW)), GROUP_BUSY);
     const struct group_ticket ticket = fill(&c->old, &c->new);
-    assert_done(&c->old, .step = GROUP_GIVE, .number = number, .peer = NEW, .ticket = ticket);
+    assert_done(&c->old, .step = GROUP_GIVE, .migration = number, .peer = NEW, .ticket = ticket);
     assert_int_equal(tell(&c->old, seal_order(2, ALL_NEW)), GROUP_BUSY);
     /* The old cell is to leave, but isn't lost. */
     assert_int_equal(tell(&c->new, seal_order(2, "cell new 2 1 b:1\n")), GROUP_BUSY);
@@ -117,7 +117,7 @@ static void test_former_member_forwards(void **state)
 {
     struct cells *c = *state;
     seal_both(c, "cell new 2 1 b:1\n");
-    assert_verdict(GROUP_OWNED, &c->old, .step = GROUP_OPEN, .number = c->old.report.seal);
+    assert_verdict(GROUP_OWNED, &c->old, .step = GROUP_OPEN, .open.seal = c->old.report.seal);
     must(c->old.l, delete_any("web/lock"));
     must(c->old.l, delete_any("web"));
     open_both(c, /* adopt= */ 0);
@@ -135,7 +135,7 @@ static void test_restored_serves_nothing(void **state)
     lease_free(c->old.l);
     c->old.l = backup;
     restore(&c->old, /* opens_locks= */ false);
-    assert_int_equal(place(&c->old, "kept").pause, LEASE_PAUSE_RESTORED);
+    assert_int_equal(placement_of(&c->old, "kept").pause, LEASE_PAUSE_RESTORED);
     assert_rc(LEASE_PAUSED, &c->old, put("web/lock", ""));
     assert_int_equal(tell(&c->old, seal_order(2, OLD_RESTORED)), GROUP_LOCKS_CLOSED);
 
@@ -149,13 +149,14 @@ static void test_restored_serves_nothing(void **state)
     assert_rc(LEASE_OK, &c->old, put("kept", ""));
 }
 
-/* Seals both cells after one was restored.  The other has a parcel whose peer was that one. */
+/* Seals both cells after one was restored.  The `live` cell has a committed migration with
+ * the lost one, which blocks the seal unless the order declares it an orphan. */
 static void seal_with_orphan(struct cells *c, struct cell *live, const char *cells,
-                             uint8_t parcel)
+                             uint8_t orphans)
 {
     struct group_order order = seal_order(c->epoch + 1, cells);
     assert_int_equal(tell(live, order), GROUP_BUSY);
-    order.adopt = parcel;
+    order.seal.orphans = orphans;
     assert_int_equal(tell(live, order), GROUP_DONE);
     seal_both(c, cells);
 }

@@ -235,7 +235,8 @@ static void a_seal_waits_for_missing_names(void **state)
     assert_int_equal(tell(cell, seal_order(2, BOTH_CELLS)), GROUP_DONE);
 
     assert_int_equal(offer(cell, 3, ASKS(missing("d"))).vote.pause, LEASE_PAUSE_SEALED);
-    assert_done(cell, .step = GROUP_OPEN, .number = cell->report.seal, .amount = 100);
+    assert_done(cell, .step = GROUP_OPEN, .open.seal = cell->report.seal,
+                .open.revision_floor = 100);
     assert_ok(cell, commit_of(present));
     assert_content(cell, "b/new", "1");
 }
@@ -245,11 +246,11 @@ static void a_seal_aborts_what_a_lost_coordinator_has_in_the_way(void **state)
     struct cell *cell = participant_of(state);
     reserve(cell, 1, WRITES(put("d", "1")));
     struct group_order order = seal_order(2, BOTH_CELLS);
-    order.peer = COORDINATOR; /* A cell of the next map isn't lost. */
+    order.seal.lost_cell = COORDINATOR; /* A cell of the next map isn't lost. */
     assert_int_equal(tell(cell, order), GROUP_RESERVED);
     order = seal_order(2, "cell c2 2 1 h:1\n");
     assert_int_equal(tell(cell, order), GROUP_RESERVED);
-    order.peer = COORDINATOR;
+    order.seal.lost_cell = COORDINATOR;
     assert_int_equal(tell(cell, order), GROUP_DONE);
     assert_counts(cell, 0, 0);
     assert_content(cell, "d", NULL);

@@ -177,7 +177,8 @@ static inline struct twophase_group *twophase_group_new(uint32_t count,
         struct cell *cell = &g->cell[i];
         cell_begin(cell, i + 1, limits);
         assert_int_equal(tell(cell, seal_order(1, map)), GROUP_DONE);
-        assert_done(cell, .step = GROUP_OPEN, .number = cell->report.seal, .amount = 10);
+        assert_done(cell, .step = GROUP_OPEN, .open.seal = cell->report.seal,
+                    .open.revision_floor = 10);
     }
     return g;
 }

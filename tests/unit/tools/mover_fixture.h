@@ -221,7 +221,8 @@ static inline struct mover_goal goal_of(const struct world *w, enum mover_goal_k
 {
     return (struct mover_goal){.kind = kind,
                                .entry = text("a"),
-                               .name = text(name),
+                               .group_name = text(kind == MOVER_CREATE ? name : ""),
+                               .name = text(kind == MOVER_CREATE ? "" : name),
                                .cell = text(cell_names[cell]),
                                .id = w->cells[cell].id,
                                .endpoints = text(cell_names[cell])};
@@ -312,17 +313,18 @@ static inline const struct group_map *assert_quiet(struct world *w, unsigned mem
     return map;
 }
 
-/* The same, and every name is in its place, and only there. */
+/* Also asserts that every name is in its default cell, and only there. */
 static inline void assert_balanced(struct world *w, unsigned member, unsigned cells)
 {
     const struct group_map *map = assert_quiet(w, member, cells);
     for (unsigned i = 0; i < w->names; i++) {
         const char *name = name_of(i);
-        const struct cell *place = cell_at(w, group_default_cell(map, text(name))->endpoints);
+        const struct cell *default_cell =
+            cell_at(w, group_default_cell(map, text(name))->endpoints);
         struct lease_stat stat;
         struct bytes content;
-        assert_int_equal(owner(w, name), place - w->cells);
-        assert_int_equal(lease_get(place->l, text(name), &stat, &content), LEASE_OK);
+        assert_int_equal(owner(w, name), default_cell - w->cells);
+        assert_int_equal(lease_get(default_cell->l, text(name), &stat, &content), LEASE_OK);
         assert_true(bytes_equal(content, text(name)));
     }
 }

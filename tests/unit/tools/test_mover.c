@@ -122,7 +122,7 @@ static void test_joiner_that_fails_late_is_released(void **state)
     world_end(&w);
 }
 
-/* While its old mark lasts, a cell of weight 0 can create a name again. */
+/* A cell of weight 0 can create a name again as long as it has a placement override for it. */
 static void create_in_leaver(struct world *w, struct cell *to, const struct group_order *order)
 {
     if (order->step == GROUP_SEAL && to == &w->cells[A]) {
@@ -275,7 +275,7 @@ static void test_names_that_cannot_move_hold_up_no_others(void **state)
 static void thaw(struct cell *cell)
 {
     const struct group_order order = {
-        .step = GROUP_THAW, .cell = cell->id, .number = look(cell).outgoing.number};
+        .step = GROUP_THAW, .cell = cell->id, .migration = look(cell).outgoing.number};
     assert_int_equal(tell(cell, &order).verdict, GROUP_DONE);
 }
 

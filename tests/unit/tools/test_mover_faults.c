@@ -62,7 +62,7 @@ static struct mover_goal lost_story(struct world *w)
     w->cells[A].down = true;
     goal = through(B, removing(w, A));
     goal.lost = true;
-    goal.floor = FLOOR;
+    goal.revision_floor = FLOOR;
     return goal;
 }
 
@@ -94,7 +94,7 @@ static void test_repeating_finishes_after_any_order(void **state)
             outcome = run_for(&w, goal, orders);
             finish(&w, goal);
             assert_balanced(&w, stories[i].member, stories[i].cells);
-            assert_true(look(&w.cells[B]).highest > goal.floor || !goal.lost);
+            assert_true(look(&w.cells[B]).highest > goal.revision_floor || !goal.lost);
             world_end(&w);
         }
         assert_int_equal(outcome, MOVER_DONE);
@@ -249,9 +249,10 @@ static void test_one_cell_restored_and_another_lost(void **state)
     w.before = open_locks_later;
     struct mover_goal goal = adding(&w, B);
     expect(&w, goal, MOVER_UNREACHABLE, "the cell c");
-    goal.others = &(struct group_cell){.name = text("c")};
-    goal.others_count = 1;
-    goal.floor = FLOOR;
+    const struct bytes also_lost = text("c");
+    goal.lost_cells = &also_lost;
+    goal.lost_count = 1;
+    goal.revision_floor = FLOOR;
     expect(&w, goal, MOVER_DONE, "waiting for the locks of b");
     assert_non_null(strstr(w.notes, "lock of the lost cell"));
     assert_true(look(&w.cells[A]).highest > FLOOR);

@@ -114,9 +114,10 @@ static void test_lost_coordinators_hold_up_no_change(void **state)
     w.cells[C].down = true;
     struct mover_goal goal = removing(&w, B);
     goal.lost = true;
-    goal.floor = 1 << 30;
-    goal.others = &(const struct group_cell){.name = text("c")};
-    goal.others_count = 1;
+    goal.revision_floor = 1 << 30;
+    const struct bytes also_lost = text("c");
+    goal.lost_cells = &also_lost;
+    goal.lost_count = 1;
     succeed(&w, goal);
     assert_int_equal(lease_twophase_counts(w.cells[A].l).reservations, 0);
     assert_false(has(&w.cells[A], name));

@@ -228,7 +228,7 @@ static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
 /* ---------------------------------------------------------------- comparing */
 
 /* The node of the same name and kind; NULL: there is none. */
-static const struct acl_node *twin(const struct acl_tree *tree, const struct acl_node *node)
+static const struct acl_node *counterpart(const struct acl_tree *tree, const struct acl_node *node)
 {
     const struct acl_node *other =
         bsearch(node, tree->nodes, tree->count, sizeof *node, compare_nodes);
@@ -252,7 +252,7 @@ static bool same_lists(const struct acl_node *a, const struct acl_node *b)
 }
 
 /* Is this a list as "first_admin" of lockd.conf makes it? */
-static bool is_as_founded(const struct acl_node *node)
+static bool is_initial_list(const struct acl_node *node)
 {
     const struct bytes content = bytes_of(node->content.data, node->content.size);
     static const char operators[] = "list admins\n";
@@ -274,9 +274,9 @@ static enum exit_code check_joiner(const struct copier *c)
     }
     const bool has_data = reply.stat.children > 1; /* Beside acl. */
     for (size_t i = c->found.count; i-- > 0;) {
-        const struct acl_node *node = &c->found.nodes[i], *wanted = twin(&c->wanted, node);
+        const struct acl_node *node = &c->found.nodes[i], *wanted = counterpart(&c->wanted, node);
         const bool is_empty_top = strcmp(node->name, ACLS) == 0 && node->content.size == 0;
-        if (!is_empty_top && (has_data || !is_as_founded(node)) &&
+        if (!is_empty_top && (has_data || !is_initial_list(node)) &&
             (wanted == NULL || !same_content(node, wanted))) {
             print_error(
                 c->ctl, /* name= */ NULL,
@@ -358,7 +358,7 @@ static enum exit_code delete_nodes(struct copier *c, bool in_the_way)
     enum exit_code code = EXIT_DONE;
     for (size_t i = c->found.count; i-- > 0 && code == EXIT_DONE;) {
         const struct acl_node *node = &c->found.nodes[i];
-        if (twin(&c->wanted, node) == NULL && is_in_the_way(c, node) == in_the_way) {
+        if (counterpart(&c->wanted, node) == NULL && is_in_the_way(c, node) == in_the_way) {
             struct wire_request request = request_for(OP_NODE_DELETE, node->name);
             struct wire_reply reply;
             code = call(c->ctl, c->to, &request, &reply);
@@ -379,7 +379,7 @@ static enum exit_code write_contents(struct copier *c, bool administrators)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = 0; i < c->wanted.count && code == EXIT_DONE; i++) {
-        const struct acl_node *node = &c->wanted.nodes[i], *found = twin(&c->found, node);
+        const struct acl_node *node = &c->wanted.nodes[i], *found = counterpart(&c->found, node);
         if (lists_administrators(c, node) == administrators &&
             (found == NULL || !same_content(node, found))) {
             struct wire_request request =
@@ -416,9 +416,9 @@ static enum exit_code resume_credential(struct copier *c)
     char top[] = ACLS, file[sizeof CREDENTIALS + CREDENTIAL_ID];
     snprintf(file, sizeof file, CREDENTIALS "%016" PRIx64, remote_credential_id(c->to));
     const struct acl_node *directory =
-        twin(&c->wanted, &(struct acl_node){.name = top, .kind = WIRE_DIRECTORY});
+        counterpart(&c->wanted, &(struct acl_node){.name = top, .kind = WIRE_DIRECTORY});
     const struct acl_node *own =
-        twin(&c->wanted, &(struct acl_node){.name = file, .kind = WIRE_FILE});
+        counterpart(&c->wanted, &(struct acl_node){.name = file, .kind = WIRE_FILE});
     if (directory == NULL || own == NULL) {
         print_error(c->ctl, /* name= */ NULL, "the cell at %s doesn't have your credential",
                     remote_endpoints(c->from));
@@ -445,7 +445,7 @@ static enum exit_code write_lists(struct copier *c)
     enum exit_code code = EXIT_DONE;
     for (size_t i = 1; i <= c->wanted.count && code == EXIT_DONE; i++) {
         const struct acl_node *node = &c->wanted.nodes[i % c->wanted.count],
-                              *found = twin(&c->found, node);
+                              *found = counterpart(&c->found, node);
         if (found == NULL || !same_lists(node, found)) {
             struct wire_request request = set_lists(node);
             struct wire_reply reply;

@@ -68,9 +68,10 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
             remote_endpoints(r));
         return EXIT_OTHER;
     }
+    const struct bytes name = group_order_to_raw(&action->order).name;
     print_verbose(d->ctl, /* name= */ NULL, "%s: %s%s%.*s: %s", remote_endpoints(r),
-                  group_step_text(action->order.step), action->order.name.size > 0 ? " " : "",
-                  SHOWN(action->order.name),
+                  group_step_text(action->order.step), name.size > 0 ? " " : "",
+                  SHOWN(name),
                   answered ? group_verdict_text(report.verdict) : remote_trouble(r));
     d->silent = answered ? d->silent : r;
     d->has_sent = true;

@@ -48,7 +48,8 @@ struct group_command {
     struct remotes all;
     struct mover_goal goal;
     struct remote_facts facts[GROUP_CELLS_MAX];
-    struct group_cell others[GROUP_CELLS_MAX];
+    struct bytes lost_cells[GROUP_CELLS_MAX];
+    struct group_cell restored_cells[GROUP_CELLS_MAX];
 };
 
 /* --------------------------------------------------------------- arguments */
@@ -131,10 +132,10 @@ static enum exit_code check_advertised(struct group_command *c, struct remote_fa
                     found.name, facts->name);
         return EXIT_CONFLICT;
     }
-    const char *stranger = code == EXIT_DONE ? remote_stranger(r) : NULL;
-    if (stranger != NULL) {
+    const char *foreign = code == EXIT_DONE ? remote_foreign_endpoint(r) : NULL;
+    if (foreign != NULL) {
         print_error(c->ctl, /* name= */ NULL,
-                    "--advertise has %s, which leads to another cell than %s", stranger,
+                    "--advertise has %s, which leads to another cell than %s", foreign,
                     facts->name);
         return EXIT_CONFLICT;
     }
@@ -184,7 +185,7 @@ static enum exit_code describe(struct group_command *c, const char *endpoints,
     return code;
 }
 
-static void aim_at(struct mover_goal *goal, const struct remote_facts *facts)
+static void set_goal_cell(struct mover_goal *goal, const struct remote_facts *facts)
 {
     const struct group_cell cell = cell_of(facts);
     goal->cell = cell.name;
@@ -209,13 +210,13 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
 
 /* The cell of --endpoints is then reached there, whatever the map says.  It may be a restored
  * cell that the change must readmit. */
-static enum exit_code meet_entry(struct group_command *c)
+static enum exit_code contact_entry_cell(struct group_command *c)
 {
     struct remote_facts *facts = &c->facts[GROUP_CELLS_MAX - 1];
     struct remote *r = find(c, "--endpoints", c->ctl->endpoints);
     const enum exit_code code = r == NULL ? EXIT_USAGE : remote_describe(r, facts);
     if (code == EXIT_DONE && c->goal.lost && facts->endpoints[0] != 0) {
-        c->others[c->goal.others_count++] = cell_of(facts);
+        c->restored_cells[c->goal.restored_count++] = cell_of(facts);
     }
     return code == EXIT_DONE && c->full_name != NULL ? check_group_of_name(c, r) : code;
 }
@@ -223,7 +224,7 @@ static enum exit_code meet_entry(struct group_command *c)
 static enum exit_code drive(struct group_command *c, enum mover_goal_kind kind)
 {
     c->goal.kind = kind;
-    const enum exit_code code = meet_entry(c);
+    const enum exit_code code = contact_entry_cell(c);
     return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal);
 }
 
@@ -232,9 +233,9 @@ static enum exit_code drive(struct group_command *c, enum mover_goal_kind kind)
 static enum exit_code create(struct group_command *c)
 {
     c->goal.kind = MOVER_CREATE;
-    c->goal.name = bytes_of_text(c->arguments[0]);
+    c->goal.group_name = bytes_of_text(c->arguments[0]);
     const enum exit_code code = describe(c, c->ctl->endpoints, &c->facts[0]);
-    aim_at(&c->goal, &c->facts[0]);
+    set_goal_cell(&c->goal, &c->facts[0]);
     return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal);
 }
 
@@ -253,10 +254,10 @@ static enum exit_code add(struct group_command *c)
             return code;
         }
         if (c->facts[i].id != c->facts[0].id) {
-            c->others[c->goal.others_count++] = cell_of(&c->facts[i]);
+            c->restored_cells[c->goal.restored_count++] = cell_of(&c->facts[i]);
         }
     }
-    aim_at(&c->goal, &c->facts[0]);
+    set_goal_cell(&c->goal, &c->facts[0]);
     return drive(c, MOVER_ADD);
 }
 
@@ -268,7 +269,7 @@ static enum exit_code remove_cell(struct group_command *c)
     }
     c->goal.cell = bytes_of_text(c->arguments[0]);
     for (int i = 1; i < c->count; i++) {
-        c->others[c->goal.others_count++].name = bytes_of_text(c->arguments[i]);
+        c->lost_cells[c->goal.lost_count++] = bytes_of_text(c->arguments[i]);
     }
     return drive(c, MOVER_REMOVE);
 }
@@ -363,10 +364,11 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     }
     remotes_begin(&c->all, c->ctl);
     c->goal.entry = bytes_of_text(c->ctl->endpoints);
-    c->goal.others = c->others;
+    c->goal.lost_cells = c->lost_cells;
+    c->goal.restored_cells = c->restored_cells;
     c->goal.no_survivor = (c->given & NO_SURVIVOR) != 0;
     c->goal.timeout_ms = (uint32_t)c->ctl->timeout_ms;
-    c->goal.floor = (clock_us(CLOCK_REALTIME) / 1000000 + 1) << REVISION_BITS;
+    c->goal.revision_floor = (clock_us(CLOCK_REALTIME) / 1000000 + 1) << REVISION_BITS;
     const enum exit_code code = verb->run(c);
     remotes_end(&c->all);
     return code;

@@ -147,15 +147,15 @@ static bool call_master(struct remote *r, const struct wire_request *request,
         return false;
     }
     const enum wire_error error = ret_reply->error;
-    const bool lasting = error != WIRE_UNKNOWN_OUTCOME && error != WIRE_PAUSED &&
+    const bool is_final = error != WIRE_UNKNOWN_OUTCOME && error != WIRE_PAUSED &&
                          (error != WIRE_OVERLOADED || ret_reply->quota != NULL);
     r->answer_ms -= r->answer_ms / 8;
     r->trouble[0] = 0;
-    if (!lasting) {
+    if (!is_final) {
         snprintf(r->trouble, sizeof r->trouble, "%s: %.*s", r->endpoints,
                  width(ret_reply->message), ret_reply->message.data);
     }
-    return lasting;
+    return is_final;
 }
 
 static bool follow_master(struct remote *r, const struct wire_request *request,
@@ -185,7 +185,7 @@ static bool call_at_level(struct remote *r, const struct wire_request *request,
 }
 
 /* Does any replica respond, if only by refusing this client? */
-static bool runs(struct remote *r, uint64_t wait_ms)
+static bool any_replica_responds(struct remote *r, uint64_t wait_ms)
 {
     struct cell_status s;
     bool any = false;
@@ -202,7 +202,8 @@ static bool runs(struct remote *r, uint64_t wait_ms)
 bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_ms,
                  struct wire_reply *ret_reply)
 {
-    return (r->reached || runs(r, wait_ms)) && call_at_level(r, request, wait_ms, ret_reply);
+    return (r->reached || any_replica_responds(r, wait_ms)) &&
+           call_at_level(r, request, wait_ms, ret_reply);
 }
 
 enum exit_code remote_ask(struct remote *r, struct wire_request *request,
@@ -271,20 +272,20 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
     return EXIT_DONE;
 }
 
-const char *remote_stranger(struct remote *r)
+const char *remote_foreign_endpoint(struct remote *r)
 {
     struct cell_status s;
-    const char *stranger = NULL;
+    const char *foreign = NULL;
     cell_status_take(r->cell, clock_now_ms() + r->all->ctl->timeout_ms, &s);
-    for (size_t i = 0; i < s.count && stranger == NULL; i++) {
+    for (size_t i = 0; i < s.count && foreign == NULL; i++) {
         const struct wire_status *status = s.views[i].status;
         uint64_t id = 0; /* Also that of a replica that hasn't joined yet. */
         if (s.views[i].answered &&
             group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &id) &&
             id != 0 && id != r->id) {
-            stranger = cell_endpoint(r->cell, i);
+            foreign = cell_endpoint(r->cell, i);
         }
     }
     cell_status_free(&s);
-    return stranger;
+    return foreign;
 }

@@ -41,7 +41,7 @@ struct remote_facts {
 enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts);
 
 /* An endpoint of a described cell at which another cell answers; NULL: there is none. */
-const char *remote_stranger(struct remote *r);
+const char *remote_foreign_endpoint(struct remote *r);
 
 /* Sends a request to the master, and follows a fail-over for up to `wait_ms`.  The request may
  * be executed more than once.  The reply is valid until the next call.  False: no master has

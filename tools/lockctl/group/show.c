@@ -239,14 +239,14 @@ static json_t *cell_json(const struct group_view *v, const struct row *row)
     return object;
 }
 
-static json_t *move_json(const struct group_view *v, const struct row *row)
+static json_t *migration_json(const struct group_view *v, const struct row *row)
 {
-    const struct group_migration *move = &row->cell->report.outgoing;
+    const struct group_migration *migration = &row->cell->report.outgoing;
     json_t *object = json_object();
-    set_name(object, "name", move->name);
+    set_name(object, "name", migration->name);
     set_name(object, "from", row->entry->name);
-    set_name(object, "to", name_of(v, move->peer));
-    set_text(object, "phase", move->phase == GROUP_PENDING ? "frozen" : "given");
+    set_name(object, "to", name_of(v, migration->peer));
+    set_text(object, "phase", migration->phase == GROUP_PENDING ? "frozen" : "given");
     return object;
 }
 
@@ -257,7 +257,7 @@ static void print_group_json(struct group_view *v)
     for (const struct row *row = v->rows; row < v->rows + v->count; row++) {
         json_array_append_new(cells, cell_json(v, row));
         if (is_moving(row)) {
-            json_array_append_new(moves, move_json(v, row));
+            json_array_append_new(moves, migration_json(v, row));
         }
     }
     for (uint32_t i = 0; i < v->map->pins_count; i++) {
@@ -367,21 +367,21 @@ void show_group(struct remotes *all, const struct mover *m)
 
 /* ---------------------------------------------------------------- one name */
 
-struct whereabouts {
+struct location {
     struct bytes cell; /* Empty: no cell that serves has it. */
     struct bytes moving_to;
     bool certain; /* It was found, or all cells serve. */
 };
 
-static struct whereabouts locate(const struct group_view *v, struct bytes name)
+static struct location locate(const struct group_view *v, struct bytes name)
 {
-    struct whereabouts w = {.certain = true};
+    struct location w = {.certain = true};
     for (const struct row *row = v->rows; row < v->rows + v->map->cells_count; row++) {
-        const struct group_migration *move = &row->cell->report.outgoing;
+        const struct group_migration *migration = &row->cell->report.outgoing;
         w.cell = row->cell->has_name ? row->entry->name : w.cell;
         w.certain = w.certain && (serves(row) || row->state == JOINING);
-        if (is_moving(row) && bytes_equal(move->name, name)) {
-            w.moving_to = name_of(v, move->peer);
+        if (is_moving(row) && bytes_equal(migration->name, name)) {
+            w.moving_to = name_of(v, migration->peer);
         }
     }
     w.cell = group_is_sharded(name) ? w.cell : v->map->cells[0].name;
@@ -393,8 +393,8 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
 {
     struct group_view v;
     make_view(m, &v);
-    const struct whereabouts w = locate(&v, name);
-    const struct bytes place = group_default_cell(v.map, name)->name;
+    const struct location w = locate(&v, name);
+    const struct bytes default_cell = group_default_cell(v.map, name)->name;
     const bool pinned = group_find_pin(v.map, name) != NULL;
     if (ctl->output == OUTPUT_JSON) {
         json_t *object = json_object();
@@ -403,7 +403,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
         if (w.cell.size > 0) {
             set_name(object, "cell", w.cell);
         }
-        set_name(object, "place", place);
+        set_name(object, "place", default_cell);
         json_object_set_new(object, "pinned", json_boolean(pinned));
         json_object_set_new(object, "certain", json_boolean(w.certain));
         if (w.moving_to.size > 0) {
@@ -414,7 +414,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
     }
     print_name(name);
     if (!group_is_sharded(name)) {
-        printf(" has a copy in every cell; clients use that of %.*s\n", SHOWN(place));
+        printf(" has a copy in every cell; clients use that of %.*s\n", SHOWN(default_cell));
         return;
     }
     if (w.moving_to.size > 0) {
@@ -424,9 +424,9 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
     } else {
         fputs(w.certain ? " doesn't exist" : " is in none of the cells that serve", stdout);
     }
-    if (w.moving_to.size == 0 && bytes_equal(w.cell, place)) {
+    if (w.moving_to.size == 0 && bytes_equal(w.cell, default_cell)) {
         printf(", where it %s\n", pinned ? "is pinned" : "belongs");
     } else {
-        printf("; it %s %.*s\n", pinned ? "is pinned to" : "belongs in", SHOWN(place));
+        printf("; it %s %.*s\n", pinned ? "is pinned to" : "belongs in", SHOWN(default_cell));
     }
 }

@@ -193,10 +193,10 @@ static void orders_show_only_step_and_name(void **state)
     (void)state;
     uint8_t room[256];
     struct writer w = writer_over(room, sizeof room);
-    group_order_encode(&(struct group_order){.step = GROUP_EXPECT,
+    group_order_encode(&(struct group_order){.step = GROUP_PIECE,
                                              .ticket = {.number = 1, .secret = 2},
                                              .name = bytes_of("web", 3),
-                                             .data = bytes_of("private", 7)},
+                                             .piece.data = bytes_of("private", 7)},
                        &w);
     const struct wire_request requests[] = {
         {.method = OP_GROUP_ORDER, .content = {.data = (const char *)room, .size = w.size}},
@@ -208,7 +208,7 @@ static void orders_show_only_step_and_name(void **state)
         audit_print_details(&b, "g", &requests[i]);
     }
     wire_append(&b, "", 1);
-    assert_string_equal(b.data, ",\"step\":\"expect\",\"name\":\"/ls/g/web\"");
+    assert_string_equal(b.data, ",\"step\":\"piece\",\"name\":\"/ls/g/web\"");
     wire_buffer_free(&b);
 }
 

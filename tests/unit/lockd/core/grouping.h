@@ -2,7 +2,7 @@
  *
  * grouping.h -- two cells in memory, and the orders that make a group of them and move names.
  *
- * The map of the group "g" places every name in the cell "east", which is the root.  Each cell
+ * The map of the group "g" assigns every name to the cell "east", which is the root.  Each cell
  * has its own time.
  */
 #ifndef TESTS_UNIT_LOCKD_CORE_GROUPING_H
@@ -121,7 +121,7 @@ static inline struct group_order seal_of(const struct pair *p, const char *pins)
              (unsigned)p->epoch + 1, (unsigned long long)id_of(p->east),
              (unsigned long long)id_of(p->west), pins);
     return (struct group_order){
-        .step = GROUP_SEAL, .number = 1, .amount = p->epoch, .data = word(text)};
+        .step = GROUP_SEAL, .seal.nonce = 1, .seal.known_epoch = p->epoch, .seal.map = word(text)};
 }
 
 static inline void seal_both(struct pair *p, const char *pins)
@@ -135,8 +135,8 @@ static inline void open_cell(const struct pair *p, struct cell *cell)
 {
     const uint64_t east = look(p->east).highest, west = look(p->west).highest;
     order(cell, (struct group_order){.step = GROUP_OPEN,
-                                     .number = look(cell).seal,
-                                     .amount = east > west ? east : west});
+                                     .open.seal = look(cell).seal,
+                                     .open.revision_floor = east > west ? east : west});
 }
 
 static inline void change_map(struct pair *p, const char *pins)
@@ -187,7 +187,7 @@ static inline void announce(struct cell *from, struct cell *to)
 static inline struct group_order freeze_of(struct cell *to, uint32_t ms)
 {
     return (struct group_order){
-        .step = GROUP_FREEZE, .peer = id_of(to), .name = word("d"), .amount = ms};
+        .step = GROUP_FREEZE, .peer = id_of(to), .name = word("d"), .freeze.duration_ms = ms};
 }
 
 static inline void freeze(struct cell *from, struct cell *to, uint32_t ms)
@@ -197,28 +197,30 @@ static inline void freeze(struct cell *from, struct cell *to, uint32_t ms)
 }
 
 /* Copies the frozen directory.  Returns the order that gives it. */
-static inline struct group_order copy_parcel(struct cell *from, struct cell *to)
+static inline struct group_order copy_payload(struct cell *from, struct cell *to)
 {
     const struct group_report old = look(from);
     const uint64_t number = old.outgoing.number;
     const struct group_ticket ticket = {
         .number = order(to, (struct group_order){.step = GROUP_EXPECT,
                                                  .peer = old.cell,
-                                                 .number = number,
-                                                 .amount = old.epoch,
+                                                 .migration = number,
+                                                 .expect.epoch = old.epoch,
                                                  .ticket = {.secret = SECRET},
                                                  .name = word("d")})
                       .incoming.ticket.number,
         .secret = SECRET};
     for (uint32_t i = 0; i < old.outgoing.pieces; i++) {
-        const struct group_report piece = order(
-            from, (struct group_order){.step = GROUP_READ, .number = number, .amount = i});
-        order(to, (struct group_order){
-                      .step = GROUP_PIECE, .ticket = ticket, .amount = i, .data = piece.data});
+        const struct group_report read = order(
+            from, (struct group_order){.step = GROUP_READ, .migration = number, .read.index = i});
+        order(to, (struct group_order){.step = GROUP_PIECE,
+                                       .ticket = ticket,
+                                       .piece.index = i,
+                                       .piece.data = read.piece});
     }
     order(to, (struct group_order){.step = GROUP_FULL, .ticket = ticket});
     return (struct group_order){
-        .step = GROUP_GIVE, .peer = id_of(to), .number = number, .ticket = ticket};
+        .step = GROUP_GIVE, .peer = id_of(to), .migration = number, .ticket = ticket};
 }
 
 static inline struct service_request take_of(struct group_ticket ticket)
@@ -231,10 +233,10 @@ static inline struct service_request take_of(struct group_ticket ticket)
 static inline void move(struct cell *from, struct cell *to)
 {
     freeze(from, to, GROUP_FREEZE_MS_DEFAULT);
-    const struct group_order give = copy_parcel(from, to);
+    const struct group_order give = copy_payload(from, to);
     order(from, give);
     order(to, (struct group_order){.step = GROUP_TAKE, .ticket = give.ticket});
-    order(from, (struct group_order){.step = GROUP_ACK, .number = give.number});
+    order(from, (struct group_order){.step = GROUP_ACK, .migration = give.migration});
 }
 
 static inline void bind_session(struct cell *from, uint64_t tag, uint64_t session,

@@ -196,7 +196,7 @@ static void no_move_takes_its_lock_to_a_partner(void **state)
     (void)state;
     struct pair p = start_bound();
     freeze(p.east, p.west, GROUP_FREEZE_MS_DEFAULT);
-    const struct group_order give = copy_parcel(p.east, p.west);
+    const struct group_order give = copy_payload(p.east, p.west);
     assert_int_equal(end(p.east, HUNG)->outcome, SERVICE_DONE);
     assert_int_equal(verdict_of(p.east, give), GROUP_OUTDATED);
     assert_int_equal(verdict_of(p.east, freeze_of(p.west, 0)), GROUP_UNBOUND);

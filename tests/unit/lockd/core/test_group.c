@@ -118,7 +118,7 @@ static void every_read_is_directed(void **state)
     const struct answer *paused = try_name(p.east, OP_NODE_PUT, "/ls/g/d/f");
     assert_int_equal(paused->reply.rc, LEASE_PAUSED);
     assert_int_equal(paused->reply.retry_ms, 10);
-    const struct group_order give = copy_parcel(p.east, p.west);
+    const struct group_order give = copy_payload(p.east, p.west);
     order(p.east, give);
 
     static const enum operation ops[] = {OP_NODE_GET,     OP_NODE_STAT, OP_NODE_LIST,

@@ -26,7 +26,7 @@ static void a_freeze_waits_for_caches(void **state)
     assert_false(may_cache(p.east, 0, 5, 11, "/ls/g/d/f"));
     assert_false(may_cache(p.east, 0, 6, 11, "/ls/g/d/missing"));
 
-    order(p.east, copy_parcel(p.east, p.west));
+    order(p.east, copy_payload(p.east, p.west));
     assert_false(may_cache(p.east, 0, 7, 11, "/ls/g/d/f"));
     pair_free(&p);
 }
@@ -58,7 +58,7 @@ static void a_move_ends_without_the_wait_of_a_new_master(void **state)
     const struct service_request write = about(OP_NODE_PUT, "/ls/g/d/f");
     assert_null(execute(p.west, &write));
 
-    const struct group_order give = copy_parcel(p.east, p.west);
+    const struct group_order give = copy_payload(p.east, p.west);
     order(p.east, give);
     const struct service_request take = take_of(give.ticket); /* On the writer's connection. */
     assert_int_equal(execute(p.west, &take)->reply.outcome, SERVICE_DONE);
@@ -82,7 +82,7 @@ static void a_new_master_thaws_without_that_wait(void **state)
 }
 
 /* A session is closed right after the TAKE that gives it an ephemeral file.  The close was
- * checked when the session had nothing, so no mark protects the file. */
+ * checked when the session had nothing, so no write intent protects the file. */
 static void nothing_is_granted_behind_an_arrival(void **state)
 {
     (void)state;
@@ -97,7 +97,7 @@ static void nothing_is_granted_behind_an_arrival(void **state)
     open_cache(p.west, west, 2, 22);
     bind_session(p.east, 3, 11, p.west, 21);
     freeze(p.east, p.west, GROUP_FREEZE_MS_DEFAULT);
-    const struct group_order give = copy_parcel(p.east, p.west);
+    const struct group_order give = copy_payload(p.east, p.west);
     order(p.east, give);
 
     for (uint32_t i = 0; i < 3; i++) {

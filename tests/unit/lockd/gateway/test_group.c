@@ -27,7 +27,7 @@ static const struct service_directions listed = {.moves = {.count = 3, .in_trans
 
 static const struct {
     struct service_reply reply;
-    const char *part;
+    const char *excerpt;
 } replies[] = {
     {{.op = OP_NODE_GET, REFUSED(LEASE_MOVED), .directions = &moved},
      "\"cell\":\"00000000000000ab\",\"group_epoch\":7,"
@@ -61,7 +61,7 @@ static const struct lease_event written = {
 
 static const struct {
     struct service_event event;
-    const char *part;
+    const char *excerpt;
 } events[] = {
     {{.kind = SERVICE_EVENT_MOVED, .watch = 2, .revision = 9},
      "\"watch\":2,\"event\":{\"kind\":\"moved\",\"revision\":9}"},
@@ -73,12 +73,12 @@ static const struct {
      "[\"/ls/g/d/f\"]"},
 };
 
-static void expect_part(struct wire_buffer *out, const char *part)
+static void expect_excerpt(struct wire_buffer *out, const char *excerpt)
 {
     wire_append(out, "", 1);
     assert_false(out->failed);
-    if (strstr(out->data, part) == NULL) {
-        fail_msg("%s\n  lacks %s", out->data, part);
+    if (strstr(out->data, excerpt) == NULL) {
+        fail_msg("%s\n  lacks %s", out->data, excerpt);
     }
     wire_buffer_free(out);
 }
@@ -89,12 +89,12 @@ static void replies_and_events(void **state)
         struct wire_buffer out = {0};
         print_reply(*state, &replies[i].reply, (struct wire_text){.data = "1", .size = 1},
                     "local", &out);
-        expect_part(&out, replies[i].part);
+        expect_excerpt(&out, replies[i].excerpt);
     }
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
         struct wire_buffer out = {0};
         print_event(*state, &events[i].event, "local", &out);
-        expect_part(&out, events[i].part);
+        expect_excerpt(&out, events[i].excerpt);
     }
 }
 

@@ -26,20 +26,20 @@ static bool stays(const struct mover *m, const struct peer *peer)
 /* The cell can't join.  The next round takes it out of the target. */
 static void abandon(struct mover *m, const struct peer *peer)
 {
-    if (m->memory.abandoned == peer->cell.id) {
-        mover_end(m, MOVER_REFUSED, "%s", m->memory.refusal);
+    if (m->remembered.abandoned == peer->cell.id) {
+        mover_end(m, MOVER_REFUSED, "%s", m->remembered.refusal);
         return;
     }
-    m->memory.abandoned = peer->cell.id;
-    if (peer->cell.id != m->given.id) {
-        mover_note(m, "%s", m->memory.refusal);
+    m->remembered.abandoned = peer->cell.id;
+    if (peer->cell.id != m->goal_cell.id) {
+        mover_note(m, "%s", m->remembered.refusal);
     }
     mover_survey(m);
 }
 
 /* ------------------------------------------------------------------ copies */
 
-static bool takes_part(const struct mover *m, uint64_t cell)
+static bool is_in_change(const struct mover *m, uint64_t cell)
 {
     for (uint32_t i = 0; i < m->change.count; i++) {
         if (m->change.peers[i]->cell.id == cell) {
@@ -51,20 +51,20 @@ static bool takes_part(const struct mover *m, uint64_t cell)
 
 /* Is this a whole directory that may be nowhere else?  A cell that merely leaves isn't lost. */
 static bool is_orphan(const struct mover *m, const struct peer *peer,
-                      const struct group_migration *move)
+                      const struct group_migration *migration)
 {
-    return move->phase == GROUP_COMMITTED &&
-           (!takes_part(m, move->peer) || peer->cell.report.membership == GROUP_RESTORED);
+    return migration->phase == GROUP_COMMITTED &&
+           (!is_in_change(m, migration->peer) || peer->cell.report.membership == GROUP_RESTORED);
 }
 
 /* One of the members that this change does without; another for each attempt.  0: none. */
-static uint64_t a_lost_cell(const struct mover *m)
+static uint64_t choose_lost_cell(const struct mover *m)
 {
     uint64_t lost[GROUP_CELLS_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
         const uint64_t id = m->in_force.map.cells[i].id;
-        if (!takes_part(m, id)) {
+        if (!is_in_change(m, id)) {
             lost[count++] = id;
         }
     }
@@ -135,7 +135,7 @@ bool mover_abandon_clashing(struct mover *m)
     if (count > 1) {
         snprintf(more, sizeof more, " (and %" PRIu64 " more)", count - 1);
     }
-    snprintf(m->memory.refusal, sizeof m->memory.refusal,
+    snprintf(m->remembered.refusal, sizeof m->remembered.refusal,
              "the cell %.*s can't join: both it and the group have the top-level name %.*s%s; "
              "remove it from one of them",
              SHOWN(first->at->cell.name), SHOWN(first->name), more);
@@ -164,8 +164,9 @@ static void on_sealed(struct mover *m)
     } else if (mover_is_joining(peer) && stays(m, peer) &&
                (verdict == GROUP_FILE_EXISTS || verdict == GROUP_OTHER_GROUP ||
                 verdict == GROUP_NO_ROOM)) {
-        snprintf(m->memory.refusal, sizeof m->memory.refusal, "the cell %.*s can't join: %s",
-                 SHOWN(peer->cell.name), group_verdict_text(verdict));
+        snprintf(m->remembered.refusal, sizeof m->remembered.refusal,
+                 "the cell %.*s can't join: %s", SHOWN(peer->cell.name),
+                 group_verdict_text(verdict));
         abandon(m, peer);
     } else if (!mover_await_twophase(m, verdict, seal_next)) {
         mover_retry_refused(m);
@@ -175,8 +176,8 @@ static void on_sealed(struct mover *m)
 /* A cell that was to leave has a name after all.  The next round keeps it. */
 static void keep(struct mover *m, const struct peer *peer)
 {
-    if (m->memory.kept_count < GROUP_CELLS_MAX) {
-        m->memory.kept[m->memory.kept_count++] = peer->cell.id;
+    if (m->remembered.kept_count < GROUP_CELLS_MAX) {
+        m->remembered.kept[m->remembered.kept_count++] = peer->cell.id;
     }
     mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
 }
@@ -193,7 +194,7 @@ static uint64_t choose_floor(const struct mover *m)
     for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
         lost = lost || peer->lost;
     }
-    uint64_t floor = m->goal.lost || m->memory.leases_end_ms != 0 ? m->goal.floor : 0;
+    uint64_t floor = m->goal.lost || m->remembered.leases_end_ms != 0 ? m->goal.revision_floor : 0;
     for (uint32_t i = 0; i < m->change.count; i++) {
         const uint64_t highest =
             m->change.peers[i]->cell.report.highest + (lost ? LOST_LEAD_MAX : 0);
@@ -211,8 +212,8 @@ static void on_copies(struct mover *m)
     for (size_t i = 0; i < m->names.count; i++) {
         struct copy *copy = &m->names.copies[i];
         const bool first = is_first_copy(m, i);
-        copy->to = first ? copy->at : copy[-1].to;
-        copy->place = group_default_cell(&m->change.target.map, copy->name)->id;
+        copy->owner = first ? copy->at : copy[-1].owner;
+        copy->default_cell = group_default_cell(&m->change.target.map, copy->name)->id;
         if (first && !stays(m, copy->at)) {
             keep(m, copy->at);
             return;
@@ -222,11 +223,11 @@ static void on_copies(struct mover *m)
                 m, MOVER_REFUSED,
                 "both %.*s and %.*s serve %.*s; remove it from one of them, and repeat the "
                 "command",
-                SHOWN(copy->to->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
+                SHOWN(copy->owner->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
             return;
         }
         /* A cell that has several copies chooses among them itself. */
-        if (copy->to == copy->at &&
+        if (copy->owner == copy->at &&
             (copy->rank == COPY_OUTGOING || copy->rank == COPY_INCOMING)) {
             copy->at->adopt |=
                 copy->rank == COPY_OUTGOING ? GROUP_ADOPT_OUTGOING : GROUP_ADOPT_INCOMING;
@@ -247,11 +248,11 @@ static void seal_next(struct mover *m)
     struct peer *peer = m->change.peers[m->change.next];
     const struct group_order seal = {
         .step = GROUP_SEAL,
-        .data = bytes_of(m->change.target.text, m->change.target.size),
-        .amount = m->in_force.map.epoch,
-        .number = m->random | 1,
-        .adopt = orphans_of(m, peer),
-        .peer = a_lost_cell(m),
+        .seal.map = bytes_of(m->change.target.text, m->change.target.size),
+        .seal.known_epoch = m->in_force.map.epoch,
+        .seal.nonce = m->random | 1,
+        .seal.orphans = orphans_of(m, peer),
+        .seal.lost_cell = choose_lost_cell(m),
     };
     mover_send(m, peer, seal, on_sealed);
 }
@@ -259,14 +260,14 @@ static void seal_next(struct mover *m)
 /* ------------------------------------------------------------------ assign */
 
 /* Must this peer learn which cell has the name of the copy? */
-static bool concerns(const struct mover *m, size_t i, const struct peer *peer)
+static bool needs_assignment(const struct mover *m, size_t i, const struct peer *peer)
 {
     const struct copy *copy = &m->names.copies[i];
     if (!is_first_copy(m, i)) {
-        return copy->at == peer && copy->to != peer;
+        return copy->at == peer && copy->owner != peer;
     }
-    return copy->place != copy->at->cell.id &&
-           (peer == copy->at || peer->cell.id == copy->place);
+    return copy->default_cell != copy->at->cell.id &&
+           (peer == copy->at || peer->cell.id == copy->default_cell);
 }
 
 static void on_assigned(struct mover *m)
@@ -283,17 +284,17 @@ static void assign_next(struct mover *m)
         for (; m->change.next_copy < m->names.count && w.capacity - w.size >= ASSIGNMENT_MAX;
              m->change.next_copy++) {
             const struct copy *copy = &m->names.copies[m->change.next_copy];
-            if (concerns(m, m->change.next_copy, peer)) {
-                write_u64(&w, copy->to->cell.id);
+            if (needs_assignment(m, m->change.next_copy, peer)) {
+                write_u64(&w, copy->owner->cell.id);
                 write_u8(&w, (uint8_t)copy->name.size);
                 write_raw(&w, copy->name.data, copy->name.size);
             }
         }
         if (w.size > 0) {
             const struct group_order assign = {.step = GROUP_ASSIGN,
-                                               .number = peer->seal,
-                                               .amount = peer->succeeds,
-                                               .data = bytes_of(w.data, w.size)};
+                                               .assign.seal = peer->seal,
+                                               .assign.restored = peer->is_successor,
+                                               .assign.entries = bytes_of(w.data, w.size)};
             mover_send(m, peer, assign, on_assigned);
             return;
         }
@@ -333,16 +334,16 @@ static void open_next(struct mover *m)
         struct peer *peer = m->change.peers[m->change.next % count];
         if (turn_of(m, peer) == m->change.next / count) {
             const struct group_order open = {.step = GROUP_OPEN,
-                                             .number = peer->seal,
-                                             .amount = m->change.floor,
-                                             .adopt = peer->adopt};
+                                             .open.seal = peer->seal,
+                                             .open.revision_floor = m->change.floor,
+                                             .open.adopt = peer->adopt};
             mover_send(m, peer, open, on_opened);
             return;
         }
     }
     mover_note(m, "the map of epoch %" PRIu64 " is in force", m->change.target.map.epoch);
     m->totals.changes++;
-    m->memory.kept_count = 0;
+    m->remembered.kept_count = 0;
     mover_progress(m);
     mover_survey(m);
 }

@@ -12,13 +12,13 @@ enum {
 };
 
 static void show(struct mover *m);
-static void plan_moves(struct mover *m);
+static void plan_migrations(struct mover *m);
 
 bool mover_is_joining(const struct peer *peer)
 {
     const enum group_membership membership = peer->cell.report.membership;
     return !peer->member &&
-           ((membership == GROUP_ALONE && !peer->succeeds) || membership == GROUP_FORMER);
+           ((membership == GROUP_ALONE && !peer->is_successor) || membership == GROUP_FORMER);
 }
 
 /* A cell that no map names any more, but that an interrupted change has left sealed.  A member
@@ -62,7 +62,7 @@ static void choose_live_members(struct mover *m, const struct group_map *map)
 
 static void end_removal(struct mover *m)
 {
-    if (m->memory.cell_seen || m->memory.cell_lost || m->totals.changes > 0) {
+    if (m->remembered.cell_seen || m->remembered.cell_lost || m->totals.changes > 0) {
         mover_done(m);
     } else {
         mover_end(
@@ -74,11 +74,11 @@ static void end_removal(struct mover *m)
 }
 
 /* The target is in force. */
-static void go_on_after_change(struct mover *m)
+static void continue_after_change(struct mover *m)
 {
     const struct group_map *map = &m->in_force.map;
-    if (m->memory.abandoned != 0 && m->memory.abandoned == m->given.id) {
-        mover_end(m, MOVER_REFUSED, "%s", m->memory.refusal);
+    if (m->remembered.abandoned != 0 && m->remembered.abandoned == m->goal_cell.id) {
+        mover_end(m, MOVER_REFUSED, "%s", m->remembered.refusal);
         return;
     }
     if (m->goal.kind == MOVER_CREATE) {
@@ -99,7 +99,7 @@ static void go_on_after_change(struct mover *m)
             return;
         }
     }
-    mover_list(m, is_about_one_name(m) ? m->goal.name : bytes_of(NULL, 0), plan_moves);
+    mover_list(m, is_about_one_name(m) ? m->goal.name : bytes_of(NULL, 0), plan_migrations);
 }
 
 void mover_decide(struct mover *m)
@@ -116,11 +116,11 @@ void mover_decide(struct mover *m)
     } else if (!mover_target_in_force(m) || change_is_under_way(m)) {
         mover_prepare_change(m);
     } else {
-        go_on_after_change(m);
+        continue_after_change(m);
     }
 }
 
-void mover_miss(struct mover *m, struct peer *peer)
+void mover_handle_absent(struct mover *m, struct peer *peer)
 {
     const struct mover_cell *cell = &peer->cell;
     assert(cell->presence != MOVER_PRESENT && cell->presence != MOVER_UNASKED);
@@ -164,9 +164,9 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
     if (source == NULL || source->cell.report.acls_digest == peer->cell.report.acls_digest) {
         return false;
     }
-    m->memory.copies = m->memory.copied_to == peer->cell.id ? m->memory.copies + 1 : 1;
-    m->memory.copied_to = peer->cell.id;
-    if (m->memory.copies > ACL_COPIES_MAX) {
+    m->remembered.copies = m->remembered.copied_to == peer->cell.id ? m->remembered.copies + 1 : 1;
+    m->remembered.copied_to = peer->cell.id;
+    if (m->remembered.copies > ACL_COPIES_MAX) {
         mover_end(m, MOVER_REFUSED,
                   "the ACLs of %.*s still differ from those of %.*s after they were copied; "
                   "repeat the command when no client changes them",
@@ -197,9 +197,9 @@ static struct peer *destination(struct mover *m, const struct copy *copy)
 }
 
 /* The absent cell without which this move can't end; NULL: there is none. */
-static struct peer *absent_partner(struct mover *m, const struct group_migration *move)
+static struct peer *absent_other_cell(struct mover *m, const struct group_migration *migration)
 {
-    struct peer *peer = move->phase == GROUP_IDLE ? NULL : mover_peer(m, move->peer);
+    struct peer *peer = migration->phase == GROUP_IDLE ? NULL : mover_peer(m, migration->peer);
     return peer != NULL && peer->cell.presence != MOVER_PRESENT ? peer : NULL;
 }
 
@@ -209,9 +209,9 @@ static struct peer *obstacle(struct mover *m, const struct copy *copy)
     if (copy->to->cell.presence != MOVER_PRESENT) {
         return copy->to;
     }
-    struct peer *absent = absent_partner(m, &copy->at->cell.report.outgoing);
+    struct peer *absent = absent_other_cell(m, &copy->at->cell.report.outgoing);
     if (absent == NULL) {
-        absent = absent_partner(m, &copy->to->cell.report.incoming);
+        absent = absent_other_cell(m, &copy->to->cell.report.incoming);
     }
     /* Only the root can tell which ACLs are right. */
     struct peer *root = mover_peer(m, m->in_force.map.cells[0].id);
@@ -235,7 +235,7 @@ static struct peer *first_absent_member(struct mover *m)
 
 static void end_without_name(struct mover *m)
 {
-    if (++m->memory.misses < MISSES_MAX) {
+    if (++m->remembered.misses < MISSES_MAX) {
         mover_survey(m);
     } else if (m->goal.kind == MOVER_MOVE) {
         mover_end(m, MOVER_NOT_FOUND, "the group %.*s has no top-level name %.*s",
@@ -246,14 +246,14 @@ static void end_without_name(struct mover *m)
 }
 
 /* Nothing can move in this round.  `found`: the lists had a name. */
-static void end_moves(struct mover *m, struct peer *absent, bool found)
+static void end_migrations(struct mover *m, struct peer *absent, bool found)
 {
     const uint64_t skipped = m->totals.skipped;
     if (absent == NULL && !(is_about_one_name(m) && found)) {
         absent = first_absent_member(m);
     }
     if (absent != NULL) {
-        mover_miss(m, absent);
+        mover_handle_absent(m, absent);
     } else if (skipped > 0) {
         mover_end(m, MOVER_INCOMPLETE,
                   "%" PRIu64 " %s could not move, and %s served where %s; repeat the command "
@@ -269,17 +269,17 @@ static void end_moves(struct mover *m, struct peer *absent, bool found)
     }
 }
 
-static void plan_moves(struct mover *m)
+static void plan_migrations(struct mover *m)
 {
     struct copy_list *names = &m->names;
     const bool found = names->count > 0;
     struct peer *absent = NULL;
     size_t count = 0;
-    copy_list_sort(&m->memory.skipped);
+    copy_list_sort(&m->remembered.skipped);
     for (size_t i = 0; i < names->count; i++) {
         struct copy copy = names->copies[i];
         copy.to = destination(m, &copy);
-        if (copy.to == copy.at || copy_list_has(&m->memory.skipped, copy.name)) {
+        if (copy.to == copy.at || copy_list_has(&m->remembered.skipped, copy.name)) {
             continue;
         }
         struct peer *missing = obstacle(m, &copy);
@@ -291,9 +291,9 @@ static void plan_moves(struct mover *m)
     }
     names->count = count;
     if (count > 0) {
-        mover_move_all(m);
+        mover_migrate_all(m);
     } else {
-        end_moves(m, absent, found);
+        end_migrations(m, absent, found);
     }
 }
 

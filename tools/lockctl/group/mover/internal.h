@@ -28,7 +28,7 @@ enum {
 
 typedef void mover_step(struct mover *m);
 
-struct top_name {
+struct name_buffer {
     uint8_t data[GROUP_TOP_MAX];
 };
 
@@ -38,11 +38,11 @@ struct peer {
     bool needed;   /* The survey waits for it. */
     bool lost;     /* The goal says so, or a restored cell takes its place. */
     bool member;   /* The map in force names it.  It may not have opened that map yet. */
-    bool succeeds; /* The target gives it the name of a member with another id. */
+    bool is_successor; /* The target gives it the name of a member with another id. */
     uint64_t seal; /* Ours. */
     uint8_t adopt; /* For its OPEN. */
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
-    struct top_name outgoing, incoming;
+    struct name_buffer outgoing, incoming;
 };
 
 struct held_map {
@@ -57,8 +57,10 @@ enum copy_rank { COPY_LIVE, COPY_RESTORED, COPY_OUTGOING, COPY_INCOMING, COPY_JO
 struct copy {
     struct bytes name; /* In a page of its list. */
     enum copy_rank rank;
-    struct peer *at, *to;
-    uint64_t place; /* In a change: the cell in which the target places the name. */
+    struct peer *at; /* The cell in which this copy was found. */
+    struct peer *to; /* For a migration: the destination cell. */
+    struct peer *owner; /* During a map change: the cell whose copy of this name survives. */
+    uint64_t default_cell; /* In a change: the cell in which the target places the name. */
 };
 
 struct copy_list {
@@ -75,15 +77,15 @@ struct window_slot {
     uint64_t unbound_ms; /* Since when a holder is awaited; 0: none is. */
 };
 
-enum carry_end {
-    CARRY_MOVED,
-    CARRY_THAWED,
-    CARRY_REFUSED, /* See `verdict`. */
+enum migration_result {
+    MIGRATION_DONE,
+    MIGRATION_THAWED,
+    MIGRATION_REFUSED, /* See `verdict`. */
 };
 
 struct mover {
     struct mover_goal goal;
-    struct group_cell given; /* The cell of CREATE or ADD; else its id is 0. */
+    struct group_cell goal_cell; /* The cell of CREATE or ADD; else its id is 0. */
     struct mover_totals totals;
     uint64_t now_ms; /* Never 0. */
     uint64_t random;
@@ -94,7 +96,7 @@ struct mover {
     mover_step *then, *on_answer;
     struct group_order order; /* The last one. */
     struct peer *asked;       /* Its receiver. */
-    bool awaited, patient;    /* Its answer is not in yet; silence repeats it. */
+    bool awaited, until_answered;    /* Its answer is not in yet; silence repeats it. */
     bool answered;
     uint64_t sent_ms;
     unsigned repeats;
@@ -121,14 +123,14 @@ struct mover {
     struct {
         struct peer *peer;
         uint32_t next;
-        struct group_migration move;
+        struct group_migration migration;
     } settle;
 
     struct {
         struct peer *peers[MOVER_PEERS_MAX];
         uint32_t count, next;
         struct bytes only; /* Empty: all names. */
-        struct top_name after;
+        struct name_buffer after;
         mover_step *then;
     } listing;
 
@@ -146,7 +148,7 @@ struct mover {
         uint32_t kept_count;
         uint64_t kept[GROUP_CELLS_MAX]; /* Cells that were to leave, but have names. */
         struct copy_list skipped;       /* Only names. */
-    } memory;
+    } remembered;
 
     unsigned reserved_waits; /* In a row; see mover_await_twophase(). */
 
@@ -177,10 +179,10 @@ struct mover {
         uint64_t number, frozen_ms, took_ms;
         struct group_ticket ticket;
         uint32_t piece, pieces;
-        enum carry_end end;
+        enum migration_result result;
         enum group_verdict verdict;
         mover_step *then;
-    } carry;
+    } migration;
 };
 
 /* ----------------------------------------------------------------- mover.c */
@@ -190,7 +192,7 @@ struct mover {
 void mover_send(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
 
 /* Sends it once.  `then` must look at `answered`, and at the id in the report. */
-void mover_try(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
+void mover_send_once(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
 
 void mover_wait(struct mover *m, uint64_t wait_ms, mover_step *then);
 void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer *to);
@@ -268,7 +270,7 @@ void mover_prepare_change(struct mover *m);
 bool mover_align_acls(struct mover *m, const struct peer *peer);
 
 /* Ends the mover, or waits, because a cell that is needed isn't present. */
-void mover_miss(struct mover *m, struct peer *peer);
+void mover_handle_absent(struct mover *m, struct peer *peer);
 
 /* Lists and sorts the copies in `change.peers`, orphan parcels included. */
 void mover_list_copies(struct mover *m, mover_step *then);
@@ -280,9 +282,9 @@ bool mover_abandon_clashing(struct mover *m);
 void mover_change(struct mover *m);
 
 /* Moves each of `names` from `at` to `to`, then begins a new round. */
-void mover_move_all(struct mover *m);
+void mover_migrate_all(struct mover *m);
 
 /* Moves an announced directory.  `then` finds the result in `carry.end`. */
-void mover_carry(struct mover *m, const struct copy *copy, mover_step *then);
+void mover_migrate(struct mover *m, const struct copy *copy, mover_step *then);
 
 #endif

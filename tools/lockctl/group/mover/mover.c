@@ -15,20 +15,20 @@ enum {
     RETRY_DOUBLINGS_MAX = 6,
 };
 
-static void take_answer(struct mover *m);
+static void handle_answer(struct mover *m);
 static void remember_report(struct peer *peer, const struct group_report *report, bool is_look);
 static void set_action(struct mover *m, enum mover_action_kind kind, mover_step *then);
 static void give_up(struct mover *m);
 static void finish(struct mover *m);
 
-static uint32_t or_default(uint32_t given, uint32_t otherwise)
+static uint32_t or_default(uint32_t value, uint32_t otherwise)
 {
-    return given != 0 ? given : otherwise;
+    return value != 0 ? value : otherwise;
 }
 
 struct mover *mover_create(const struct mover_goal *goal)
 {
-    assert(goal->others_count <= GROUP_CELLS_MAX);
+    assert(goal->lost_count <= GROUP_CELLS_MAX && goal->restored_count <= GROUP_CELLS_MAX);
     struct mover *m = calloc(1, sizeof *m);
     if (m == NULL) {
         return NULL;
@@ -48,7 +48,7 @@ const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t
     m->now_ms = now_ms + 1;
     m->random = random;
     if (!m->has_action && m->action.kind == MOVER_SEND && m->asked != NULL) {
-        take_answer(m);
+        handle_answer(m);
     } else if (!m->has_action && m->action.kind == MOVER_WAIT && now_ms < m->action.until_ms) {
         m->has_action = true;
     } else if (!m->has_action) {
@@ -93,7 +93,7 @@ void mover_destroy(struct mover *m)
 {
     if (m != NULL) {
         copy_list_clear(&m->names);
-        copy_list_clear(&m->memory.skipped);
+        copy_list_clear(&m->remembered.skipped);
         free(m->notes);
         free(m);
     }
@@ -110,13 +110,13 @@ static void send_again(struct mover *m)
     m->action.order = m->order;
 }
 
-void mover_try(struct mover *m, struct peer *to, struct group_order order, mover_step *then)
+void mover_send_once(struct mover *m, struct peer *to, struct group_order order, mover_step *then)
 {
     m->asked = to;
     m->order = order;
     m->order.cell = order.step == GROUP_LOOK ? 0 : to->cell.id;
     m->on_answer = then;
-    m->patient = false;
+    m->until_answered = false;
     m->sent_ms = m->now_ms;
     m->repeats = 0;
     send_again(m);
@@ -124,11 +124,11 @@ void mover_try(struct mover *m, struct peer *to, struct group_order order, mover
 
 void mover_send(struct mover *m, struct peer *to, struct group_order order, mover_step *then)
 {
-    mover_try(m, to, order, then);
-    m->patient = true;
+    mover_send_once(m, to, order, then);
+    m->until_answered = true;
 }
 
-static void take_silence(struct mover *m)
+static void handle_no_answer(struct mover *m)
 {
     const struct mover_cell *cell = &m->asked->cell;
     if (m->now_ms - m->sent_ms < m->goal.timeout_ms) {
@@ -149,18 +149,18 @@ static void take_silence(struct mover *m)
     }
 }
 
-static void take_answer(struct mover *m)
+static void handle_answer(struct mover *m)
 {
-    if (m->patient && !m->answered) {
-        take_silence(m);
-    } else if (m->patient && m->order.cell != 0 && m->report.cell != m->order.cell) {
+    if (m->until_answered && !m->answered) {
+        handle_no_answer(m);
+    } else if (m->until_answered && m->order.cell != 0 && m->report.cell != m->order.cell) {
         mover_retry(m, "another cell answers in place of %.*s", SHOWN(m->asked->cell.name));
     } else {
         m->on_answer(m);
     }
 }
 
-static struct bytes remember_name(struct top_name *room, struct bytes name)
+static struct bytes remember_name(struct name_buffer *room, struct bytes name)
 {
     assert(name.size <= sizeof room->data);
     if (name.size > 0) {
@@ -280,7 +280,7 @@ void mover_out_of_memory(struct mover *m)
 static void give_up(struct mover *m)
 {
     if (m->window.from != NULL && m->window.from != m->asked) {
-        mover_try(m, m->window.from, (struct group_order){.step = GROUP_WITHDRAW}, finish);
+        mover_send_once(m, m->window.from, (struct group_order){.step = GROUP_WITHDRAW}, finish);
     } else {
         finish(m);
     }

@@ -49,7 +49,8 @@ enum mover_goal_kind {
 struct mover_goal {
     enum mover_goal_kind kind;
     struct bytes entry; /* The endpoints of any cell of the group. */
-    struct bytes name;
+    struct bytes group_name; /* MOVER_CREATE: the name of the new group. */
+    struct bytes name;  /* The top-level name to show, pin, unpin or migrate. */
     struct bytes cell;      /* The name of a cell. */
     uint64_t id;            /* Its id. */
     struct bytes endpoints; /* Its endpoints, for the map. */
@@ -61,15 +62,16 @@ struct mover_goal {
      * while one is missing.  With id 0 the cell of that name is lost.  Else it is readmitted
      * with this id and these endpoints, if it is a restored one.  A restored cell that answers
      * at its endpoints in the map need not be listed. */
-    const struct group_cell *others;
-    uint32_t others_count; /* At most GROUP_CELLS_MAX. */
+    const struct bytes *lost_cells;
+    const struct group_cell *restored_cells;
+    uint32_t lost_count, restored_count; /* At most GROUP_CELLS_MAX. */
 
     /* No member has survived.  Without this, restored cells are readmitted only if one answers,
      * because their own maps may lack cells that still serve. */
     bool no_survivor;
 
     bool lost;        /* REMOVE: the cell has stopped for good, and its names are given up. */
-    uint64_t floor;   /* Above every revision and instance that a lost cell has issued. */
+    uint64_t revision_floor;   /* Above every revision and instance that a lost cell has issued. */
     uint32_t lost_ms; /* The wait for its leases.  Default: MOVER_LOST_MS. */
 
     uint32_t freeze_ms;   /* The longest pause of a directory's writes. */

@@ -96,7 +96,7 @@ static void ask_for_page(struct mover *m, struct bytes after)
         memcpy(m->listing.after.data, after.data, after.size);
     }
     const struct group_order order = {.step = GROUP_NAMES,
-                                      .name = bytes_of(m->listing.after.data, after.size)};
+                                      .names.after = bytes_of(m->listing.after.data, after.size)};
     mover_send(m, m->listing.peers[m->listing.next], order, on_page);
 }
 
@@ -122,7 +122,7 @@ void mover_list(struct mover *m, struct bytes only, mover_step *then)
 
 static enum copy_rank rank_of(const struct peer *peer)
 {
-    if (peer->cell.report.membership == GROUP_RESTORED || peer->succeeds) {
+    if (peer->cell.report.membership == GROUP_RESTORED || peer->is_successor) {
         return COPY_RESTORED;
     }
     return mover_is_joining(peer) ? COPY_JOINING : COPY_LIVE;
@@ -136,8 +136,8 @@ static void on_page(struct mover *m)
         mover_retry_refused(m);
         return;
     }
-    struct bytes last = m->order.name;
-    for (struct bytes rest = m->report.data; rest.size > 0;) {
+    struct bytes last = m->order.names.after;
+    for (struct bytes rest = m->report.names; rest.size > 0;) {
         const struct copy copy = {
             .name = group_cut(&rest, '\n'), .rank = rank_of(peer), .at = peer};
         if (copy.name.size > GROUP_TOP_MAX || bytes_compare(copy.name, last) <= 0) {
@@ -152,7 +152,7 @@ static void on_page(struct mover *m)
         }
         last = copy.name;
     }
-    if (m->report.data.size == 0 || (only.size > 0 && bytes_compare(last, only) >= 0)) {
+    if (m->report.names.size == 0 || (only.size > 0 && bytes_compare(last, only) >= 0)) {
         m->listing.next++;
         list_next_cell(m);
     } else {

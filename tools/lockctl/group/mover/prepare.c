@@ -48,11 +48,11 @@ static void choose_peers(struct mover *m)
 
 /* Each of these returns true if it has ended the step. */
 
-static bool miss_a_cell(struct mover *m)
+static bool handle_absent_cell(struct mover *m)
 {
     for (uint32_t i = 0; i < m->change.count; i++) {
         if (m->change.peers[i]->cell.presence != MOVER_PRESENT) {
-            mover_miss(m, m->change.peers[i]);
+            mover_handle_absent(m, m->change.peers[i]);
             return true;
         }
     }
@@ -66,9 +66,9 @@ static bool wait_for_closed_locks(struct mover *m)
         if (!cell->report.locks_closed) {
             continue;
         }
-        const bool first = m->memory.closed_ms == 0;
-        m->memory.closed_ms = first ? m->now_ms : m->memory.closed_ms;
-        const uint64_t waited_ms = m->now_ms - m->memory.closed_ms;
+        const bool first = m->remembered.closed_ms == 0;
+        m->remembered.closed_ms = first ? m->now_ms : m->remembered.closed_ms;
+        const uint64_t waited_ms = m->now_ms - m->remembered.closed_ms;
         if (waited_ms >= CLOSED_MS_MAX) {
             mover_end(m, MOVER_REFUSED,
                       "the locks of %.*s stay closed; see 'lockctl status' for that cell",
@@ -84,17 +84,17 @@ static bool wait_for_closed_locks(struct mover *m)
         mover_wait(m, CLOSED_POLL_MS, mover_survey);
         return true;
     }
-    m->memory.closed_ms = 0;
+    m->remembered.closed_ms = 0;
     return false;
 }
 
 static void count_down(struct mover *m)
 {
-    if (m->now_ms >= m->memory.leases_end_ms) {
+    if (m->now_ms >= m->remembered.leases_end_ms) {
         mover_survey(m);
         return;
     }
-    const uint64_t left_ms = m->memory.leases_end_ms - m->now_ms;
+    const uint64_t left_ms = m->remembered.leases_end_ms - m->now_ms;
     mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell",
                (left_ms + 999) / 1000);
     mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
@@ -104,15 +104,15 @@ static void count_down(struct mover *m)
  * only the operator says that it is restored. */
 static bool wait_for_lost_leases(struct mover *m)
 {
-    bool lost = m->memory.cell_lost;
+    bool lost = m->remembered.cell_lost;
     for (uint32_t i = 0; i < m->change.count; i++) {
         const struct peer *peer = m->change.peers[i];
-        lost = lost || (peer->succeeds && peer->cell.report.membership == GROUP_ALONE);
+        lost = lost || (peer->is_successor && peer->cell.report.membership == GROUP_ALONE);
     }
-    if (!lost || m->memory.leases_end_ms != 0) {
+    if (!lost || m->remembered.leases_end_ms != 0) {
         return false;
     }
-    m->memory.leases_end_ms = m->now_ms + m->goal.lost_ms;
+    m->remembered.leases_end_ms = m->now_ms + m->goal.lost_ms;
     count_down(m);
     return true;
 }
@@ -139,7 +139,7 @@ static void on_copies(struct mover *m)
     }
 }
 
-static bool a_cell_brings_names(struct mover *m)
+static bool joining_cell_has_names(struct mover *m)
 {
     const struct group_map *target = &m->change.target.map;
     for (uint32_t i = 0; i < target->cells_count; i++) {
@@ -160,10 +160,10 @@ void mover_prepare_change(struct mover *m)
         return;
     }
     choose_peers(m);
-    if (miss_a_cell(m) || wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
+    if (handle_absent_cell(m) || wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
         return;
     }
-    if (a_cell_brings_names(m)) {
+    if (joining_cell_has_names(m)) {
         mover_list_copies(m, on_copies);
     } else {
         align_acls_and_change(m);

@@ -35,24 +35,25 @@ static const struct group_report *next_report(struct mover *m)
 
 static void on_taken(struct mover *m)
 {
-    const struct group_migration *move = &m->settle.peer->cell.report.outgoing;
+    const struct group_migration *migration = &m->settle.peer->cell.report.outgoing;
     if (m->report.verdict != GROUP_DONE) {
         next_outgoing(m);
         return;
     }
     mover_send(m, m->settle.peer,
-               (struct group_order){.step = GROUP_ACK, .number = move->number}, next_outgoing);
+               (struct group_order){.step = GROUP_ACK, .migration = migration->number},
+               next_outgoing);
 }
 
-static void finish_if_given(struct mover *m)
+static void finish_if_handed_over(struct mover *m)
 {
-    const struct group_migration *move = &m->settle.peer->cell.report.outgoing;
-    struct peer *to = mover_live_peer(m, move->peer);
-    if (move->phase != GROUP_COMMITTED || to == NULL) {
+    const struct group_migration *migration = &m->settle.peer->cell.report.outgoing;
+    struct peer *to = mover_live_peer(m, migration->peer);
+    if (migration->phase != GROUP_COMMITTED || to == NULL) {
         next_outgoing(m);
         return;
     }
-    mover_send(m, to, (struct group_order){.step = GROUP_TAKE, .ticket = move->ticket},
+    mover_send(m, to, (struct group_order){.step = GROUP_TAKE, .ticket = migration->ticket},
                on_taken);
 }
 
@@ -61,12 +62,12 @@ static void next_outgoing(struct mover *m)
     for (const struct group_report *report; (report = next_report(m)) != NULL;) {
         if (report->outgoing.phase == GROUP_PENDING) {
             const struct group_order thaw = {.step = GROUP_THAW,
-                                             .number = report->outgoing.number};
-            mover_send(m, m->settle.peer, thaw, finish_if_given);
+                                             .migration = report->outgoing.number};
+            mover_send(m, m->settle.peer, thaw, finish_if_handed_over);
             return;
         }
         if (report->outgoing.phase == GROUP_COMMITTED) {
-            finish_if_given(m);
+            finish_if_handed_over(m);
             return;
         }
     }
@@ -77,8 +78,9 @@ static void next_outgoing(struct mover *m)
 
 static void drop(struct mover *m, bool even_if_full)
 {
-    const struct group_order order = {
-        .step = GROUP_DROP, .ticket = m->settle.move.ticket, .amount = even_if_full};
+    const struct group_order order = {.step = GROUP_DROP,
+                                      .ticket = m->settle.migration.ticket,
+                                      .drop.even_if_full = even_if_full};
     mover_send(m, m->settle.peer, order, next_incoming);
 }
 
@@ -86,9 +88,9 @@ static void drop(struct mover *m, bool even_if_full)
 static void on_source_seen(struct mover *m)
 {
     const struct group_migration *outgoing = &m->report.outgoing;
-    if (m->report.cell != m->settle.move.peer) {
+    if (m->report.cell != m->settle.migration.peer) {
         mover_retry(m, "another cell answers in place of %.*s", SHOWN(m->asked->cell.name));
-    } else if (outgoing->phase != GROUP_IDLE && outgoing->number == m->settle.move.number) {
+    } else if (outgoing->phase != GROUP_IDLE && outgoing->number == m->settle.migration.number) {
         next_incoming(m);
     } else {
         drop(m, /* even_if_full= */ true);
@@ -99,7 +101,7 @@ static void next_incoming(struct mover *m)
 {
     for (const struct group_report *report; (report = next_report(m)) != NULL;) {
         struct peer *from = mover_live_peer(m, report->incoming.peer);
-        m->settle.move = report->incoming;
+        m->settle.migration = report->incoming;
         if (report->incoming.phase != GROUP_IDLE && from != NULL) {
             mover_send(m, from, (struct group_order){.step = GROUP_LOOK}, on_source_seen);
             return;

@@ -45,8 +45,8 @@ static bool learn_cell(struct mover *m, const struct group_cell *cell)
 /* The newest word on a cell: the goal's, the sealed map's, or that of the map in force. */
 static const struct group_cell *describe(const struct mover *m, const struct group_cell *cell)
 {
-    if (cell->id == m->given.id) {
-        return &m->given;
+    if (cell->id == m->goal_cell.id) {
+        return &m->goal_cell;
     }
     const struct group_map *sealed = mover_map_sealed(m);
     const struct group_cell *newer = sealed == NULL ? NULL : group_cell_by_id(sealed, cell->id);
@@ -96,7 +96,7 @@ void mover_survey_also(struct mover *m, const struct group_cell *cell)
 
 static void ask(struct mover *m, struct peer *peer, struct group_order order, mover_step *then)
 {
-    (peer->needed ? mover_send : mover_try)(m, peer, order, then);
+    (peer->needed ? mover_send : mover_send_once)(m, peer, order, then);
 }
 
 static void ask_next(struct mover *m)
@@ -115,8 +115,8 @@ static void ask_next(struct mover *m)
             }
         }
         /* The goal's cells come last: their maps count only if they fit the group's. */
-        if (!learn_cells(m, &m->given, 1) ||
-            !learn_cells(m, m->goal.others, m->goal.others_count)) {
+        if (!learn_cells(m, &m->goal_cell, 1) ||
+            !learn_cells(m, m->goal.restored_cells, m->goal.restored_count)) {
             mover_retry(m, "the map keeps changing");
             return;
         }
@@ -145,7 +145,7 @@ static void ask_for_map(struct mover *m, bool sealed)
     if (sealed && m->looked.seal == 0) {
         conclude(m, MOVER_PRESENT);
     } else {
-        ask(m, m->asked, (struct group_order){.step = GROUP_MAPS, .amount = sealed}, on_map);
+        ask(m, m->asked, (struct group_order){.step = GROUP_MAPS, .maps.next = sealed}, on_map);
     }
 }
 
@@ -184,7 +184,7 @@ static bool is_of_this_group(const struct mover *m, const struct group_map *map)
 
 static void on_map(struct mover *m)
 {
-    const bool sealed = m->order.amount == 1;
+    const bool sealed = m->order.maps.next;
     const struct group_report *report = &m->report;
     if (!m->answered) {
         conclude(m, MOVER_SILENT);
@@ -195,7 +195,7 @@ static void on_map(struct mover *m)
         mover_retry(m, "the map keeps changing");
         return;
     }
-    if (!group_map_parse(report->data, &m->parsed)) {
+    if (!group_map_parse(report->map, &m->parsed)) {
         mover_end(m, MOVER_REFUSED,
                   "the cell at %.*s has a map that this lockctl can't read; use a newer one",
                   SHOWN(m->asked->cell.endpoints));
@@ -213,9 +213,9 @@ static void on_map(struct mover *m)
     }
     struct held_map *held = sealed ? &m->sealed : &m->in_force;
     if (m->parsed.epoch > held->map.epoch) {
-        held->size = report->data.size;
+        held->size = report->map.size;
         const bool valid =
-            group_map_parse(copy_into(held->text, sizeof held->text, report->data), &held->map);
+            group_map_parse(copy_into(held->text, sizeof held->text, report->map), &held->map);
         assert(valid);
     }
     if (sealed) {

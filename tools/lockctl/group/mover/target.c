@@ -70,15 +70,16 @@ void mover_check_goal(struct mover *m)
     const struct mover_goal *goal = &m->goal;
     const enum mover_goal_kind kind = goal->kind;
     if (kind == MOVER_CREATE || kind == MOVER_ADD) {
-        m->given = (struct group_cell){.name = goal->cell,
+        m->goal_cell = (struct group_cell){.name = goal->cell,
                                        .id = goal->id,
                                        .weight = goal->has_weight ? goal->weight : 1,
                                        .endpoints = goal->endpoints};
     }
     const bool has_top = kind == MOVER_PIN || kind == MOVER_UNPIN || kind == MOVER_MOVE ||
                          (kind == MOVER_SHOW && goal->name.size > 0);
-    if ((kind != MOVER_CREATE || check_name(m, "group", goal->name)) &&
-        (m->given.id == 0 || check_cell(m, &m->given)) && (!has_top || check_top(m, goal->name))) {
+    if ((kind != MOVER_CREATE || check_name(m, "group", goal->group_name)) &&
+        (m->goal_cell.id == 0 || check_cell(m, &m->goal_cell)) &&
+        (!has_top || check_top(m, goal->name))) {
         mover_survey(m);
     }
 }
@@ -161,23 +162,23 @@ static void print_map(const struct group_map *map, struct writer *w)
 
 static bool apply_create(struct mover *m, struct group_map *map)
 {
-    if (map->cells_count > 0 && !bytes_equal(map->name, m->goal.name)) {
+    if (map->cells_count > 0 && !bytes_equal(map->name, m->goal.group_name)) {
         return REFUSE(m, "the cell %.*s belongs to the group %.*s already",
-                      SHOWN(m->given.name), SHOWN(map->name));
+                      SHOWN(m->goal_cell.name), SHOWN(map->name));
     }
-    if (bytes_equal(m->goal.name, m->given.name)) {
+    if (bytes_equal(m->goal.group_name, m->goal_cell.name)) {
         return REFUSE(m, "the group needs another name than its cell %.*s",
-                      SHOWN(m->given.name));
+                      SHOWN(m->goal_cell.name));
     }
-    if (m->peers[0].cell.id != m->given.id) {
-        return REFUSE(m, "another cell than %.*s answers at %.*s", SHOWN(m->given.name),
+    if (m->peers[0].cell.id != m->goal_cell.id) {
+        return REFUSE(m, "another cell than %.*s answers at %.*s", SHOWN(m->goal_cell.name),
                       SHOWN(m->goal.entry));
     }
     if (map->cells_count == 0) {
-        map->name = m->goal.name;
-        map->cells[map->cells_count++] = m->given;
+        map->name = m->goal.group_name;
+        map->cells[map->cells_count++] = m->goal_cell;
     }
-    return group_cell_by_id(map, m->given.id) != NULL ||
+    return group_cell_by_id(map, m->goal_cell.id) != NULL ||
            REFUSE(m, "the group %.*s exists; 'lockctl group add' brings the cell into it",
                   SHOWN(map->name));
 }
@@ -198,11 +199,11 @@ static bool readmit(struct mover *m, struct group_cell *cell, const struct group
 
 static bool join(struct mover *m, struct group_map *map, const struct peer *peer)
 {
-    const struct bytes name = m->given.name;
+    const struct bytes name = m->goal_cell.name;
     const enum group_membership membership = peer->cell.report.membership;
     const struct group_cell *member = group_cell_by_name(&m->in_force.map, name);
     if (group_cell_by_name(map, name) != NULL ||
-        (member != NULL && member->id != m->given.id)) {
+        (member != NULL && member->id != m->goal_cell.id)) {
         return REFUSE(
             m,
             "the group has another cell named %.*s; a new cell needs another name, and one "
@@ -221,29 +222,29 @@ static bool join(struct mover *m, struct group_map *map, const struct peer *peer
     if (map->cells_count == GROUP_CELLS_MAX) {
         return REFUSE(m, "a group has at most %d cells", GROUP_CELLS_MAX);
     }
-    map->cells[map->cells_count++] = m->given;
+    map->cells[map->cells_count++] = m->goal_cell;
     return true;
 }
 
 static bool apply_add(struct mover *m, struct group_map *map)
 {
-    struct peer *peer = mover_peer(m, m->given.id);
+    struct peer *peer = mover_peer(m, m->goal_cell.id);
     if (peer->cell.presence != MOVER_PRESENT) {
-        mover_miss(m, peer);
+        mover_handle_absent(m, peer);
         return false;
     }
-    const struct group_cell *same = group_cell_by_id(map, m->given.id);
-    struct group_cell *cell = cell_named(map, m->given.name);
+    const struct group_cell *same = group_cell_by_id(map, m->goal_cell.id);
+    struct group_cell *cell = cell_named(map, m->goal_cell.name);
     if (same != NULL && same != cell) {
         return REFUSE(m, "the group knows this cell as %.*s; its name can't change to %.*s",
-                      SHOWN(same->name), SHOWN(m->given.name));
+                      SHOWN(same->name), SHOWN(m->goal_cell.name));
     }
     const enum group_membership membership = peer->cell.report.membership;
     const bool restored =
         membership == GROUP_RESTORED || (membership == GROUP_ALONE && m->goal.restored);
     /* The cell was lost while an unfinished change was to remove it. */
-    const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->given.name);
-    if (cell == NULL && restored && leaver != NULL && leaver->id != m->given.id &&
+    const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->goal_cell.name);
+    if (cell == NULL && restored && leaver != NULL && leaver->id != m->goal_cell.id &&
         map->cells_count < GROUP_CELLS_MAX) {
         cell = &map->cells[map->cells_count++];
         *cell = *leaver;
@@ -251,16 +252,16 @@ static bool apply_add(struct mover *m, struct group_map *map)
     if (same == NULL && (cell == NULL || !restored)) {
         return join(m, map, peer);
     }
-    if (same == NULL && !readmit(m, cell, &m->given)) {
+    if (same == NULL && !readmit(m, cell, &m->goal_cell)) {
         return false;
     }
-    cell->endpoints = m->given.endpoints;
+    cell->endpoints = m->goal_cell.endpoints;
     cell->weight = m->goal.has_weight ? m->goal.weight : cell->weight;
     return true;
 }
 
 /* A cell that the change of an earlier mover was to remove is only in the map in force. */
-static bool lose(struct mover *m, struct group_map *map, struct bytes name)
+static bool declare_lost(struct mover *m, struct group_map *map, struct bytes name)
 {
     const struct group_map *maps[] = {&m->in_force.map, map};
     for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++) {
@@ -272,7 +273,7 @@ static bool lose(struct mover *m, struct group_map *map, struct bytes name)
                           SHOWN(name));
         }
         if (peer != NULL) {
-            peer->lost = m->memory.cell_lost = true;
+            peer->lost = m->remembered.cell_lost = true;
         }
     }
     const struct group_cell *cell = group_cell_by_name(map, name);
@@ -284,8 +285,8 @@ static bool lose(struct mover *m, struct group_map *map, struct bytes name)
 
 static bool is_kept(const struct mover *m, uint64_t id)
 {
-    for (uint32_t i = 0; i < m->memory.kept_count; i++) {
-        if (m->memory.kept[i] == id) {
+    for (uint32_t i = 0; i < m->remembered.kept_count; i++) {
+        if (m->remembered.kept[i] == id) {
             return true;
         }
     }
@@ -309,7 +310,7 @@ static bool apply_remove(struct mover *m, struct group_map *map)
     if (cell == NULL) {
         return true;
     }
-    m->memory.cell_seen = true;
+    m->remembered.cell_seen = true;
     if (map->cells_count == 1) {
         return REFUSE(m, "%.*s is the group's last cell", SHOWN(cell->name));
     }
@@ -355,7 +356,7 @@ static bool apply_goal(struct mover *m, struct group_map *map)
         remove_pins(map, /* cell= */ NULL, m->goal.name);
     }
     if (kind == MOVER_REMOVE) {
-        return m->goal.lost ? lose(m, map, m->goal.cell) : apply_remove(m, map);
+        return m->goal.lost ? declare_lost(m, map, m->goal.cell) : apply_remove(m, map);
     }
     if (kind == MOVER_CREATE) {
         return apply_create(m, map);
@@ -388,9 +389,9 @@ static bool find_restored(struct mover *m, const struct group_map *map)
 
 static bool is_readmitted_too(const struct mover *m, const struct group_cell *cell)
 {
-    for (uint32_t i = 0; i < m->goal.others_count; i++) {
-        const struct group_cell *other = &m->goal.others[i];
-        if (other->id != 0 && other->id != cell->id && bytes_equal(other->name, cell->name)) {
+    for (uint32_t i = 0; i < m->goal.restored_count; i++) {
+        const struct group_cell *other = &m->goal.restored_cells[i];
+        if (other->id != cell->id && bytes_equal(other->name, cell->name)) {
             return true;
         }
     }
@@ -413,8 +414,8 @@ static void keep_restored_leavers(struct mover *m, struct group_map *map)
 /* No change is possible while a cell is missing, so all that have failed go into one. */
 static bool apply_failures(struct mover *m, struct group_map *map)
 {
-    for (uint32_t i = 0; i < m->goal.others_count; i++) {
-        if (m->goal.others[i].id == 0 && !lose(m, map, m->goal.others[i].name)) {
+    for (uint32_t i = 0; i < m->goal.lost_count; i++) {
+        if (!declare_lost(m, map, m->goal.lost_cells[i])) {
             return false;
         }
     }
@@ -425,23 +426,24 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     for (struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
         for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
             /* The entry has no name unless a map or the goal has its id. */
-            const bool in_its_place = is_restored(mover_cell(m, c->id), MOVER_REPLACED) &&
+            const bool at_same_endpoints = is_restored(mover_cell(m, c->id), MOVER_REPLACED) &&
                                       mover_cell(m, c->id)->report.cell == p->cell.id &&
                                       p->cell.name.size == 0;
-            const struct group_cell restored = {
-                .id = p->cell.id, .endpoints = in_its_place ? c->endpoints : p->cell.endpoints};
+            const struct group_cell restored = {.id = p->cell.id,
+                                                .endpoints = at_same_endpoints ? c->endpoints
+                                                                               : p->cell.endpoints};
             if (is_restored(&p->cell, MOVER_PRESENT) &&
                 group_cell_by_id(map, p->cell.id) == NULL &&
                 !is_restored(mover_cell(m, c->id), MOVER_PRESENT) &&
-                (in_its_place || bytes_equal(p->cell.name, c->name)) &&
+                (at_same_endpoints || bytes_equal(p->cell.name, c->name)) &&
                 !readmit(m, c, &restored)) {
                 return false;
             }
         }
     }
-    for (uint32_t i = 0; i < m->goal.others_count; i++) {
-        const struct group_cell *c = &m->goal.others[i];
-        if (c->id != 0 && c->id != m->peers[0].cell.id &&
+    for (uint32_t i = 0; i < m->goal.restored_count; i++) {
+        const struct group_cell *c = &m->goal.restored_cells[i];
+        if (c->id != m->peers[0].cell.id &&
             group_cell_by_id(map, c->id) == NULL) {
             return REFUSE(
                 m, "%.*s is no restored member of the group; add new cells one at a time",
@@ -463,7 +465,7 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
         }
         const struct group_cell *successor = group_cell_by_name(map, c->name);
         if (successor != NULL) {
-            peer->lost = mover_peer(m, successor->id)->succeeds = true;
+            peer->lost = mover_peer(m, successor->id)->is_successor = true;
         } else if (peer->cell.presence == MOVER_PRESENT &&
                    (peer->cell.report.names_count > 0 || is_kept(m, c->id))) {
             if (map->cells_count == GROUP_CELLS_MAX) {
@@ -506,12 +508,13 @@ bool mover_make_target(struct mover *m)
     for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
         mover_peer(m, m->in_force.map.cells[i].id)->member = true;
     }
-    const bool abandons_own = m->memory.abandoned != 0 && m->memory.abandoned == m->given.id;
+    const bool abandons_own =
+        m->remembered.abandoned != 0 && m->remembered.abandoned == m->goal_cell.id;
     if ((!abandons_own && !apply_goal(m, map)) ||
         ((m->goal.kind == MOVER_ADD || m->goal.lost) && !apply_failures(m, map))) {
         return false;
     }
-    const struct group_cell *abandoned = group_cell_by_id(map, m->memory.abandoned);
+    const struct group_cell *abandoned = group_cell_by_id(map, m->remembered.abandoned);
     if (abandoned != NULL && group_cell_by_id(&m->in_force.map, abandoned->id) == NULL) {
         drop_cell(map, abandoned);
     }
@@ -519,7 +522,7 @@ bool mover_make_target(struct mover *m)
         return false;
     }
     if (map->cells_count == 0) {
-        return REFUSE(m, "%s", abandons_own ? m->memory.refusal : "no cell would be left");
+        return REFUSE(m, "%s", abandons_own ? m->remembered.refusal : "no cell would be left");
     }
     if (!has_weight(map)) {
         return REFUSE(m, "no cell would have a weight above 0; give one a weight first: "

@@ -40,7 +40,7 @@ static int compare_routes(const void *first, const void *second)
     return bytes_compare(a->name, b->name);
 }
 
-void mover_move_all(struct mover *m)
+void mover_migrate_all(struct mover *m)
 {
     const struct copy *first = m->names.copies;
     qsort(m->names.copies, m->names.count, sizeof *first, compare_routes);
@@ -74,7 +74,7 @@ static void free_slot(struct mover *m)
 }
 
 /* Goes on with the next slot. */
-static void go_on(struct mover *m)
+static void next_slot(struct mover *m)
 {
     m->window.next++;
     (m->window.probing ? probe_next : announce_next)(m);
@@ -86,9 +86,9 @@ static void withdraw(struct mover *m)
     const bool announced = current(m)->announced;
     free_slot(m);
     if (announced) {
-        mover_send(m, m->window.from, order, go_on);
+        mover_send(m, m->window.from, order, next_slot);
     } else {
-        go_on(m);
+        next_slot(m);
     }
 }
 
@@ -102,7 +102,7 @@ MOVER_PRINTF(2) static void skip(struct mover *m, const char *format, ...)
     va_end(arguments);
     mover_note(m, "%.*s stays in %.*s: %s", SHOWN(copy->name), SHOWN(copy->at->cell.name),
                reason);
-    if (!copy_list_add(&m->memory.skipped, (struct copy){.name = copy->name})) {
+    if (!copy_list_add(&m->remembered.skipped, (struct copy){.name = copy->name})) {
         mover_out_of_memory(m);
         return;
     }
@@ -131,14 +131,14 @@ static void await_holder(struct mover *m, struct bytes label)
                    (m->goal.bind_ms - waited_ms + 999) / 1000, space, SHOWN(label),
                    SHOWN(slot->copy->name), SHOWN(to));
     }
-    go_on(m);
+    next_slot(m);
 }
 
-static void on_carried(struct mover *m);
+static void on_attempt_ended(struct mover *m);
 
-static void carry_again(struct mover *m)
+static void migrate_again(struct mover *m)
 {
-    mover_carry(m, current(m)->copy, on_carried);
+    mover_migrate(m, current(m)->copy, on_attempt_ended);
 }
 
 static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes label)
@@ -168,26 +168,26 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
                 m->window.slots[i].announced && verdict == GROUP_BUSY;
         }
         mover_wait(m, 1 + m->random % BUSY_MS, begin_turn);
-    } else if (!mover_await_twophase(m, verdict, carry_again)) {
+    } else if (!mover_await_twophase(m, verdict, migrate_again)) {
         mover_retry(m, "%.*s can't move from %.*s to %.*s: %s", SHOWN(current(m)->copy->name),
                     SHOWN(m->window.from->cell.name), SHOWN(m->window.to->cell.name),
                     group_verdict_text(verdict));
     }
 }
 
-static void on_carried(struct mover *m)
+static void on_attempt_ended(struct mover *m)
 {
-    if (m->carry.end == CARRY_MOVED) {
+    if (m->migration.result == MIGRATION_DONE) {
         m->totals.moved++;
         m->reserved_waits = 0;
         mover_progress(m);
         free_slot(m);
-        go_on(m);
-    } else if (m->carry.end == CARRY_REFUSED) {
-        on_refusal(m, m->carry.verdict, /* label= */ bytes_of(NULL, 0));
+        next_slot(m);
+    } else if (m->migration.result == MIGRATION_REFUSED) {
+        on_refusal(m, m->migration.verdict, /* label= */ bytes_of(NULL, 0));
     } else if (++current(m)->thaws < THAWS_MAX) {
-        go_on(m);
-    } else if (m->carry.took_ms >= m->goal.freeze_ms) {
+        next_slot(m);
+    } else if (m->migration.took_ms >= m->goal.freeze_ms) {
         skip(m, "its move takes longer than the %" PRIu32 " ms of --max-pause",
              m->goal.freeze_ms);
     } else {
@@ -213,9 +213,9 @@ static void on_probed(struct mover *m)
     if (m->report.epoch != m->in_force.map.epoch) {
         mover_retry(m, "the map keeps changing");
     } else if (m->report.verdict == GROUP_DONE) {
-        mover_carry(m, current(m)->copy, on_carried);
+        mover_migrate(m, current(m)->copy, on_attempt_ended);
     } else {
-        on_refusal(m, m->report.verdict, m->report.data);
+        on_refusal(m, m->report.verdict, m->report.unbound_label);
     }
 }
 
@@ -241,7 +241,7 @@ static void on_announced(struct mover *m)
     }
     current(m)->announced = true;
     m->window.announced_ms = m->now_ms;
-    go_on(m);
+    next_slot(m);
 }
 
 static void announce_next(struct mover *m)

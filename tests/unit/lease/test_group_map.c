@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_group_map.c -- where a map places names, and which texts are maps.
+ * test_group_map.c -- the default cells of names, and the parsing of maps.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -32,7 +32,7 @@ static struct group_map map_of(const char *string)
     return map;
 }
 
-static const struct group_cell *place(const struct group_map *map, unsigned number)
+static const struct group_cell *default_cell(const struct group_map *map, unsigned number)
 {
     char name[16];
     snprintf(name, sizeof name, "n%u", number);
@@ -46,7 +46,7 @@ static void assert_share(unsigned count, unsigned parts, unsigned of)
                     fair + fair * SPREAD_PERCENT / 100);
 }
 
-/* They are part of the stored format. */
+/* The hashes belong to the stored format, so these results must never change. */
 static void test_fixed_vectors(void **state)
 {
     (void)state;
@@ -64,7 +64,7 @@ static void test_fixed_vectors(void **state)
     static const char initials[] = "newnnwnwnewwnewewennwwnnwwwwnnwwnenwewww";
     const struct group_map map = map_of(HEAD EAST "cell west e2 2 w:1\n" NORTH);
     for (unsigned i = 0; initials[i] != 0; i++) {
-        assert_int_equal(place(&map, i)->name.data[0], initials[i]);
+        assert_int_equal(default_cell(&map, i)->name.data[0], initials[i]);
     }
 }
 
@@ -75,8 +75,8 @@ static void test_a_fourth_cell_takes_a_quarter(void **state)
                            four = map_of(HEAD EAST WEST NORTH SOUTH);
     unsigned before[3] = {0}, after[4] = {0};
     for (unsigned i = 0; i < NAMES; i++) {
-        const ptrdiff_t old = place(&three, i) - three.cells,
-                        now = place(&four, i) - four.cells;
+        const ptrdiff_t old = default_cell(&three, i) - three.cells,
+                        now = default_cell(&four, i) - four.cells;
         assert_true(now == old || now == 3);
         before[old]++;
         after[now]++;
@@ -100,9 +100,9 @@ static void test_a_cell_that_leaves_moves_only_its_own(void **state)
     const struct group_map three = map_of(HEAD SOUTH "cell east ff 1 x:1\n" NORTH);
     unsigned taken[3] = {0};
     for (unsigned i = 0; i < NAMES; i++) {
-        const struct group_cell *old = place(&four, i), *now = place(&three, i);
+        const struct group_cell *old = default_cell(&four, i), *now = default_cell(&three, i);
         assert_true(bytes_equal(old->name, now->name) || group_is_word(old->name, "west"));
-        assert_true(bytes_equal(place(&drained, i)->name, now->name));
+        assert_true(bytes_equal(default_cell(&drained, i)->name, now->name));
         taken[now - three.cells] += !bytes_equal(old->name, now->name);
     }
     print_message("# the others take %u %u %u\n", taken[0], taken[1], taken[2]);
@@ -116,9 +116,9 @@ static void test_weights(void **state)
     const struct group_map map = map_of(HEAD EAST "cell west e2 2 w:1\ncell north e3 3 n:1\n");
     unsigned counts[3] = {0};
     for (unsigned i = 0; i < NAMES; i++) {
-        const ptrdiff_t now = place(&heavier, i) - heavier.cells;
-        assert_true(now == place(&equal, i) - equal.cells || now == 2);
-        counts[place(&map, i) - map.cells]++;
+        const ptrdiff_t now = default_cell(&heavier, i) - heavier.cells;
+        assert_true(now == default_cell(&equal, i) - equal.cells || now == 2);
+        counts[default_cell(&map, i) - map.cells]++;
     }
     print_message("# weights 1, 2, 3: %u %u %u\n", counts[0], counts[1], counts[2]);
     for (unsigned i = 0; i < 3; i++) {
@@ -126,7 +126,7 @@ static void test_weights(void **state)
     }
 }
 
-static void test_pins_and_names_that_are_not_placed(void **state)
+static void test_pins_and_names_that_are_not_sharded(void **state)
 {
     (void)state;
     const struct group_map map = map_of(HEAD "cell east e1 0 e:1\n" WEST "cell north e3 0 n:1\n"
@@ -213,7 +213,7 @@ int main(void)
         cmocka_unit_test(test_a_fourth_cell_takes_a_quarter),
         cmocka_unit_test(test_a_cell_that_leaves_moves_only_its_own),
         cmocka_unit_test(test_weights),
-        cmocka_unit_test(test_pins_and_names_that_are_not_placed),
+        cmocka_unit_test(test_pins_and_names_that_are_not_sharded),
         cmocka_unit_test(test_malformed_maps),
         cmocka_unit_test(test_the_largest_map),
     };

@@ -9,7 +9,7 @@
 /* Sessions of the old cell, and of the new one. */
 enum { A = 11, B = 12, PARTNER_A = 21, PARTNER_B = 22 };
 
-/* Uses request 1. */
+/* Opens a session in each cell, and binds the first to the second.  Uses request number 1. */
 static void open_bound(struct cells *c, uint64_t session, uint64_t partner)
 {
     must(c->old.l, open_session(session));
@@ -23,7 +23,7 @@ static struct lease_command with_delay(struct lease_command command)
     return command;
 }
 
-/* Has all that a parcel can have.  Uses requests up to 4. */
+/* Gives web/ every feature that a migration's payload can carry.  Uses request numbers up to 4. */
 static void furnish(struct cells *c)
 {
     struct lease_state *l = c->old.l;
@@ -41,9 +41,9 @@ static void furnish(struct cells *c)
     must(l, with_delay(acquire(A, 2, "web/lock", LEASE_EXCLUSIVE)));
     must(l, open_ephemeral(A, 3, "web/alive", LEASE_FILE));
     for (uint64_t session = A; session <= B; session++) {
-        struct lease_command place_of_two = acquire(session, 4, "web/sub/places", LEASE_SHARED);
-        place_of_two.places = 2;
-        must(l, place_of_two);
+        struct lease_command semaphore_of_two = acquire(session, 4, "web/sub/places", LEASE_SHARED);
+        semaphore_of_two.places = 2;
+        must(l, semaphore_of_two);
     }
 }
 
@@ -76,7 +76,7 @@ static void test_all_arrives(void **state)
     assert_int_equal(left.held + left.opens + left.waiting, 0);
     assert_int_equal(lease_counts(c->new.l).held, 3);
 
-    /* The partner goes on with the same handles, tokens and instances. */
+    /* The session at the destination continues with the same handles, tokens and instances. */
     must(c->new.l,
          put_if("web/lock", "second", before[2].content_generation, before[2].instance));
     must(c->new.l, release(PARTNER_A, 1, "web/lock", before[2].lock_token));
@@ -96,7 +96,7 @@ static void test_numbers_never_fall(void **state)
     const uint64_t number = freeze(&c->old, &c->new, "web");
     const struct group_ticket ticket = fill(&c->old, &c->new);
     must(c->old.l, put("elsewhere", "while it is frozen"));
-    assert_done(&c->old, .step = GROUP_GIVE, .number = number, .peer = NEW, .ticket = ticket);
+    assert_done(&c->old, .step = GROUP_GIVE, .migration = number, .peer = NEW, .ticket = ticket);
     assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
 
     assert_true(lease_position(c->new.l).revision > lease_position(c->old.l).revision);
@@ -114,12 +114,12 @@ static void test_holders_bind_first(void **state)
     assert_int_equal(lease_group_bind_target(c->old.l, A), NEW);
     assert_int_equal(lease_group_bind_target(c->old.l, B), 0);
     assert_verdict(GROUP_UNBOUND, &c->old, .step = GROUP_PROBE, .name = text("web"));
-    assert_true(bytes_equal(c->old.report.data, text("label")));
+    assert_true(bytes_equal(c->old.report.unbound_label, text("label")));
     assert_verdict(GROUP_UNBOUND, &c->old, .step = GROUP_FREEZE, .name = text("web"));
 
     const struct lease_command second = acquire(B, 1, "web/lock", LEASE_SHARED);
     assert_rc(LEASE_PAUSED, &c->old, second);
-    assert_int_equal(lease_group_refusal(c->old.l, &second).cell, NEW);
+    assert_int_equal(lease_group_refusal(c->old.l, &second).bind_to, NEW);
     must(c->old.l, bind_to(B, 2, NEW, PARTNER_B));
     must(c->old.l, second);
     must(c->old.l, bind_to(A, 2, NEW, PARTNER_A));
@@ -145,7 +145,7 @@ static void test_partner_ends_on_the_way(void **state)
     assert_rc(LEASE_LOCK_DELAY, &c->new, try_acquire(PARTNER_B, 1, "web/lock", LEASE_SHARED));
 
     /* The lock-delay moves back, and the keeper learns that it has left. */
-    assert_done(&c->old, .step = GROUP_ACK, .number = c->old.report.outgoing.number);
+    assert_done(&c->old, .step = GROUP_ACK, .migration = c->old.report.outgoing.number);
     must(c->new.l, bind_to(PARTNER_B, 2, OLD, B));
     const struct group_ticket back = give(&c->new, &c->old, "web");
     assert_int_equal(lease_delays_begun(c->new.l, &count)->number, delay.number);
@@ -177,13 +177,13 @@ static void test_changes_thaw(void **state)
     for (uint64_t i = 0; i < 2; i++) {
         must(c->old.l, bind_to(B, 10 + i, NEW, PARTNER_B));
         const uint64_t number = freeze(&c->old, &c->new, "web");
-        assert_false(place(&c->old, "web/lock").cacheable);
+        assert_false(placement_of(&c->old, "web/lock").cacheable);
         must(c->old.l, put("elsewhere", "thaws nothing"));
         assert_int_equal(lease_group_pending(c->old.l).frozen, number);
         must(c->old.l, changes[i]);
-        assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number,
+        assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .migration = number,
                        .peer = NEW, .ticket = {1, 1});
-        assert_true(place(&c->old, "web/lock").cacheable);
+        assert_true(placement_of(&c->old, "web/lock").cacheable);
     }
 }
 
@@ -195,7 +195,7 @@ static void test_requests_once_and_in_order(void **state)
     const struct lease_command second = by(A, 3, put("web/lock", "2"));
     const uint64_t number = freeze(&c->old, &c->new, "web");
     assert_rc(LEASE_PAUSED, &c->old, first);
-    assert_done(&c->old, .step = GROUP_THAW, .number = number);
+    assert_done(&c->old, .step = GROUP_THAW, .migration = number);
     assert_rc(LEASE_PAUSED, &c->old, second);
     must(c->old.l, first);
     const struct lease_command third = by(A, 4, put("web/lock", "3"));
@@ -204,7 +204,7 @@ static void test_requests_once_and_in_order(void **state)
     must(c->old.l, third);
 
     const struct group_ticket ticket = give(&c->old, &c->new, "web");
-    must(c->old.l, second); /* Its stored outcome, so it doesn't go to the new cell. */
+    must(c->old.l, second); /* It gets its stored outcome, and isn't redirected. */
 
     const struct lease_command early = by(PARTNER_A, 1, put("web/lock", "3"));
     const struct lease_command next = by(PARTNER_A, 2, put("web/lock", "4"));
@@ -222,24 +222,24 @@ static void test_late_orders(void **state)
     const uint64_t number = freeze(&c->old, &c->new, "web");
     const struct group_ticket ticket = fill(&c->old, &c->new);
     const struct group_ticket guessed = {ticket.number, SECRET + 1};
-    assert_int_equal(place(&c->old, "web").ticket.number, 0);
+    assert_int_equal(placement_of(&c->old, "web").ticket.number, 0);
     assert_verdict(GROUP_OUTDATED, &c->new, .step = GROUP_TAKE, .ticket = guessed);
     assert_verdict(GROUP_OUTDATED, &c->new, .step = GROUP_DROP, .ticket = ticket);
-    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_ACK, .number = number);
-    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number, .peer = 3,
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_ACK, .migration = number);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .migration = number, .peer = 3,
                    .ticket = ticket);
     for (int twice = 0; twice < 2; twice++) {
-        assert_done(&c->old, .step = GROUP_GIVE, .number = number, .peer = NEW,
+        assert_done(&c->old, .step = GROUP_GIVE, .migration = number, .peer = NEW,
                     .ticket = ticket);
     }
-    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .number = number, .peer = NEW,
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_GIVE, .migration = number, .peer = NEW,
                    .ticket = guessed);
-    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_THAW, .number = number);
+    assert_verdict(GROUP_OUTDATED, &c->old, .step = GROUP_THAW, .migration = number);
     assert_verdict(GROUP_OTHER_CELL, &c->new, .step = GROUP_TAKE, .cell = 3, .ticket = ticket);
     assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
     assert_verdict(GROUP_OWNED, &c->new, .step = GROUP_EXPECT, .name = text("web"), .peer = OLD,
-                   .number = number, .amount = c->epoch);
-    assert_done(&c->old, .step = GROUP_ACK, .number = number);
+                   .migration = number, .expect.epoch = c->epoch);
+    assert_done(&c->old, .step = GROUP_ACK, .migration = number);
 
     move(&c->new, &c->old, "web");
     assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
@@ -323,28 +323,28 @@ static void test_one_directory_a_request(void **state)
 }
 
 /* Whatever FULL accepts, TAKE turns into a state that holds its invariants and loads again. */
-static void test_damaged_parcels(void **state)
+static void test_damaged_payloads(void **state)
 {
     struct cells *c = *state;
     furnish(c);
     const uint64_t number = freeze(&c->old, &c->new, "web");
-    assert_done(&c->old, .step = GROUP_READ, .number = number);
-    const struct bytes parcel = c->old.report.data;
+    assert_done(&c->old, .step = GROUP_READ, .migration = number);
+    const struct bytes payload = c->old.report.piece;
     struct lease_state *const before = c->new.l;
     struct rng rng = {.state = 29};
     unsigned accepted = 0;
-    for (size_t at = 0; at < 2 * parcel.size; at++) {
+    for (size_t at = 0; at < 2 * payload.size; at++) {
         uint8_t damaged[2048];
-        assert_true(parcel.size <= sizeof damaged);
-        memcpy(damaged, parcel.data, parcel.size);
+        assert_true(payload.size <= sizeof damaged);
+        memcpy(damaged, payload.data, payload.size);
         damaged[at / 2] ^= (uint8_t)(at % 2 == 0 ? rng_between(&rng, 1, 3) : rng_next(&rng));
         c->new.l = loaded(&c->new.heap, before);
         c->new.reloads = false;
         assert_done(&c->new, .step = GROUP_EXPECT, .name = text("web"), .peer = OLD,
-                    .number = number, .amount = c->epoch);
+                    .migration = number, .expect.epoch = c->epoch);
         const struct group_ticket ticket = c->new.report.incoming.ticket;
         assert_done(&c->new, .step = GROUP_PIECE, .ticket = ticket,
-                    .data = bytes_of(damaged, parcel.size));
+                    .piece.data = bytes_of(damaged, payload.size));
         if (tell(&c->new, ORDER(.step = GROUP_FULL, .ticket = ticket)) == GROUP_DONE) {
             c->new.reloads = true;
             assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
@@ -353,7 +353,7 @@ static void test_damaged_parcels(void **state)
         lease_free(c->new.l);
     }
     c->new.l = before;
-    assert_in_range(accepted, parcel.size / 4, 3 * parcel.size / 2);
+    assert_in_range(accepted, payload.size / 4, 3 * payload.size / 2);
 }
 
 int main(void)
@@ -371,7 +371,7 @@ int main(void)
         group_test(test_refused_before_give),
         group_test(test_size_limit),
         group_test(test_one_directory_a_request),
-        group_test(test_damaged_parcels),
+        group_test(test_damaged_payloads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
