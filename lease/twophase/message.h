@@ -39,6 +39,16 @@ struct twophase_rank {
     uint64_t key;      /* The same for all its attempts. */
 };
 
+/* The values of twophase_rank.since_ms that aren't times. */
+enum {
+    TWOPHASE_RANK_NONE = 0, /* The request has no rank. */
+    TWOPHASE_RANK_GROUP_ORDER =
+        1, /* FREEZE and SEAL of a group outrank all clients' requests. */
+    TWOPHASE_RANK_CLOCK_BASE =
+        2, /* Added to a wall clock, so that even a clock that reads 0 or 1
+                                    * can't produce one of the two values above. */
+};
+
 /* The comments name the members that a step uses, besides `from`, `to` and `id`. */
 enum twophase_step {
     TWOPHASE_PREPARE = 1, /* `data`: the share.  All about the client, and `rank`. */

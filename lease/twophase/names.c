@@ -73,7 +73,7 @@ uint32_t lease_names_of(const struct lease_command *command,
     return count;
 }
 
-bool lease_share_is_placed(const struct lease_command *share)
+bool lease_share_is_sharded(const struct lease_command *share)
 {
     struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(share, names);

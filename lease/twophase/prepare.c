@@ -176,17 +176,18 @@ static bool reserve(struct lease_state *l, const struct lease_at *at,
 /* May this cell execute or reserve the share now?  `ret_top` is the name that it doesn't serve.
  */
 static struct lease_placement check_placement(const struct lease_state *l,
-                                          const struct lease_command *c, struct bytes *ret_top)
+                                              const struct lease_command *c,
+                                              struct bytes *ret_top)
 {
     struct twophase_name names[TWOPHASE_NAMES_MAX];
     const uint32_t count = lease_names_of(c, names);
     for (uint32_t i = 0; i < count; i++) {
         *ret_top = group_top(names[i].path);
-        const struct lease_placement place = group_is_frozen(l->group, *ret_top)
-                                             ? group_paused(l->group, LEASE_PAUSE_MOVING)
-                                             : lease_group_placement(l, *ret_top);
-        if (place.rc != LEASE_OK) {
-            return place;
+        const struct lease_placement placement =
+            group_is_frozen(l->group, *ret_top) ? group_paused(l->group, LEASE_PAUSE_MOVING)
+                                                : lease_group_placement(l, *ret_top);
+        if (placement.rc != LEASE_OK) {
+            return placement;
         }
     }
     *ret_top = bytes_of(NULL, 0);
@@ -250,7 +251,7 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
     if (!lease_in_group(l) && c->twophase.number == 0) {
         return machine_txn(l, at, c, session, ret_result); /* The cell was about to join one. */
     }
-    if (!lease_in_group(l) || !lease_share_is_placed(c)) {
+    if (!lease_in_group(l) || !lease_share_is_sharded(c)) {
         return LEASE_SEVERAL_TOP_NAMES;
     }
     const struct reservation *open =
@@ -308,26 +309,26 @@ enum lease_rc machine_reserve(struct lease_state *l, const struct lease_at *at,
     const struct group *g = l->group;
     if (!lease_in_group(l) || !twophase_message_decode(c->message, &m) || m.to != g->cell ||
         m.id.coordinator == g->cell || c->txn_body.size > TWOPHASE_SHARE_MAX ||
-        !lease_share_is_placed(c) || reservation_find(l, m.id) != NULL ||
+        !lease_share_is_sharded(c) || reservation_find(l, m.id) != NULL ||
         lease_decision_find(l, m.id, &known)) {
         return LEASE_OK;
     }
     const struct group_cell *coordinator =
         g->membership == GROUP_ALONE ? NULL : group_cell_by_id(&g->map, m.id.coordinator);
     struct bytes top;
-    struct lease_placement place = check_placement(l, c, &top);
-    if (place.rc == LEASE_OK && (coordinator == NULL || g->membership != GROUP_MEMBER)) {
-        place = group_paused(g, LEASE_PAUSE_SEALED);
-    } else if (place.rc == LEASE_OK && !has_room(l, c)) {
-        place = group_paused(g, LEASE_PAUSE_UNDECIDED);
+    struct lease_placement placement = check_placement(l, c, &top);
+    if (placement.rc == LEASE_OK && (coordinator == NULL || g->membership != GROUP_MEMBER)) {
+        placement = group_paused(g, LEASE_PAUSE_SEALED);
+    } else if (placement.rc == LEASE_OK && !has_room(l, c)) {
+        placement = group_paused(g, LEASE_PAUSE_UNDECIDED);
     }
-    l->group->refusal = place;
-    if (place.rc != LEASE_OK) {
-        const struct twophase_vote vote = {.rc = place.rc,
-                                           .pause = (uint8_t)place.pause,
+    l->group->refusal = placement;
+    if (placement.rc != LEASE_OK) {
+        const struct twophase_vote vote = {.rc = placement.rc,
+                                           .pause = (uint8_t)placement.pause,
                                            .top = top,
-                                           .cell = place.cell,
-                                           .ticket = place.ticket};
+                                           .cell = placement.cell,
+                                           .ticket = placement.ticket};
         put_vote(l, &vote, ret_result);
     } else if (coordinator != NULL && check_share_rights(l, c, ret_result)) {
         const struct session *client = session_of_client(l, &m);

@@ -292,7 +292,7 @@ static struct record *load_reservation(struct lease_state *l, uint64_t number, s
         group_name_valid(view.coordinator) && view.principal.size <= LEASE_PRINCIPAL_MAX &&
         view.label.size <= LEASE_LABEL_MAX && view.share.size <= TWOPHASE_SHARE_MAX &&
         checksum == content_checksum(view.share) && lease_txn_body_valid(&share) &&
-        lease_share_is_placed(&share) && reservation_find(l, view.id) == NULL &&
+        lease_share_is_sharded(&share) && reservation_find(l, view.id) == NULL &&
         !(has_request(&view) && reservation_of_request(l, view.session, view.request) != NULL);
     return valid ? &reservation_add(l, &view, terms, holder_lost != 0)->record : NULL;
 }
@@ -337,7 +337,8 @@ bool twophase_consistent(const struct lease_state *l)
          r = reservation_after(l, r->view.number)) {
         for (uint32_t i = 0; i < r->view.names; i++) {
             const struct bytes top = group_top(r->names[i].path);
-            if (lease_group_placement(l, top).rc != LEASE_OK || group_is_frozen(l->group, top)) {
+            if (lease_group_placement(l, top).rc != LEASE_OK ||
+                group_is_frozen(l->group, top)) {
                 return false;
             }
         }

@@ -198,7 +198,7 @@ static const struct twophase_branch *branch_of(const struct twophase_vote *vote,
 }
 
 /* Can a client read it?  It becomes part of an outcome, which each retry returns again. */
-static bool is_plausible(const struct lease_stat *stat)
+static bool fits_protocol(const struct lease_stat *stat)
 {
     const uint64_t numbers = stat->instance | stat->content_generation | stat->lock_generation |
                              stat->acl_generation | stat->revision | stat->modified_wall_ms |
@@ -224,7 +224,7 @@ static struct refusal merge(const struct twophase_layout *layout,
         struct lease_op_result result;
         lease_next_result(&results[layout->voter[i]], &result);
         read_bytes += result.content.size;
-        if (results[layout->voter[i]].reader.failed || !is_plausible(&result.stat)) {
+        if (results[layout->voter[i]].reader.failed || !fits_protocol(&result.stat)) {
             return (struct refusal){.rc = LEASE_PAUSED};
         }
         if (read_bytes > LEASE_TXN_READS_MAX) {

@@ -94,7 +94,7 @@ uint32_t lease_names_of(const struct lease_command *command,
                         struct twophase_name ret_names[TWOPHASE_NAMES_MAX]);
 
 /* Are they all valid paths with placed top-level names?  Only those can be reserved. */
-bool lease_share_is_placed(const struct lease_command *share);
+bool lease_share_is_sharded(const struct lease_command *share);
 
 /* The number of a reservation that forbids this use of the path, or one of the command's names;
  * 0: none does. */

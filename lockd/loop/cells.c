@@ -30,16 +30,16 @@ static const struct group_map *map_of_master(void *context)
     return status.role == PAXOS_MASTER ? lease_group_map(service_state(l->service)) : NULL;
 }
 
-/* Does a list of endpoints have one that ends with `end`?  `whole`: that is all of it. */
-static bool lists(struct bytes endpoints, const char *end, bool whole)
+/* Does a list of endpoints have one that ends with `suffix`?  `exact`: that is all of it. */
+static bool has_endpoint(struct bytes endpoints, const char *suffix, bool exact)
 {
-    const size_t size = strlen(end);
+    const size_t size = strlen(suffix);
     for (size_t from = 0, at = 0; at <= endpoints.size; at++) {
         if (at < endpoints.size && endpoints.data[at] != ',') {
             continue;
         }
-        if ((whole ? at - from == size : at - from >= size) &&
-            memcmp(endpoints.data + at - size, end, size) == 0) {
+        if ((exact ? at - from == size : at - from >= size) &&
+            memcmp(endpoints.data + at - size, suffix, size) == 0) {
             return true;
         }
         from = at + 1;
@@ -59,10 +59,11 @@ static uint32_t port_in_map(const struct loop *l)
     for (uint32_t i = l->addresses_count; own != NULL && i-- > 0;) {
         const char *address = l->addresses[i].address;
         const char *number = strrchr(address, ':');
-        if (lists(own->endpoints, address, /* whole= */ true)) {
+        if (has_endpoint(own->endpoints, address, /* exact= */ true)) {
             return i;
         }
-        port = number != NULL && lists(own->endpoints, number, /* whole= */ false) ? i : port;
+        port =
+            number != NULL && has_endpoint(own->endpoints, number, /* exact= */ false) ? i : port;
     }
     return port;
 }

@@ -12,8 +12,9 @@
 #include "paxos/base/pure.h"
 
 enum {
-    PING_MS = 50,       /* The shortest interval of PINGs to a cell. */
-    FIRST_RETRY_MS = 5, /* For a client whose span has caused the first one. */
+    PING_MS = 50,          /* The shortest interval of PINGs to a cell. */
+    FIRST_RETRY_MS = 5,    /* For a client whose span has caused the first one. */
+    DETAIL_TEXT_MAX = 128, /* Upper bound for the fixed words in the text of cells_explain(). */
 };
 
 /* ----------------------------------------------------------------- messages */
@@ -113,7 +114,7 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
     }
     /* An older refusal may have been repaired, which the PING under way will show. */
     const bool refuses = other->refuses && s->now_ms - other->failed_ms < TWOPHASE_VOTE_MS;
-    const size_t size = TWOPHASE_WHY_MAX + GROUP_NAME_MAX + 128;
+    const size_t size = TWOPHASE_WHY_MAX + GROUP_NAME_MAX + DETAIL_TEXT_MAX;
     struct writer w = writer_over(keep_bytes(s, size), size);
     const struct bytes name = cell_in_map(s, cell)->name;
     write_text(&w, "the transaction needs the cell ");
@@ -150,30 +151,30 @@ static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ti
  * names at once, so two of them must not displace each other. */
 static struct name_hint *hint_for(struct service *s, uint64_t hash)
 {
-    struct name_hint *set =
+    struct name_hint *bucket =
         &s->twophase->hints[hash % (TWOPHASE_HINTS / TWOPHASE_HINT_WAYS) * TWOPHASE_HINT_WAYS];
-    struct name_hint *oldest = set;
+    struct name_hint *oldest = bucket;
     for (uint32_t i = 0; i < TWOPHASE_HINT_WAYS; i++) {
-        if (set[i].name_hash == hash) {
-            return &set[i];
+        if (bucket[i].name_hash == hash) {
+            return &bucket[i];
         }
-        oldest = set[i].set_ms < oldest->set_ms ? &set[i] : oldest;
+        oldest = bucket[i].set_ms < oldest->set_ms ? &bucket[i] : oldest;
     }
     return oldest;
 }
 
 uint64_t cells_locate(struct service *s, struct bytes top)
 {
-    const struct lease_placement place = lease_group_placement(s->state, top);
-    if (place.rc != LEASE_MOVED) {
+    const struct lease_placement placement = lease_group_placement(s->state, top);
+    if (placement.rc != LEASE_MOVED) {
         return s->cell_id;
     }
-    pass_ticket(s, place.cell, place.ticket);
+    pass_ticket(s, placement.cell, placement.ticket);
     const uint64_t hash = group_hash(top);
     const struct name_hint *hint = hint_for(s, hash);
     return hint->name_hash == hash && hint->cell != s->cell_id && cells_has(s, hint->cell)
                ? hint->cell
-               : place.cell;
+               : placement.cell;
 }
 
 void cells_follow(struct service *s, const struct twophase_vote *vote)

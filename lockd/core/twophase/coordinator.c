@@ -153,9 +153,8 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
         join_votes(s, txn, &decision);
     }
     /* Entries are smaller than the limits of a transaction only in tests. */
-    if (twophase_decision_size(&decision) +
-            2 * twophase_message_size(&(struct twophase_message){0}) >
-        s->batch_bytes) {
+    const size_t envelopes_size = 2 * twophase_message_size(&(struct twophase_message){0});
+    if (twophase_decision_size(&decision) + envelopes_size > s->batch_bytes) {
         decision = (struct twophase_decision){.rc = LEASE_TOO_LARGE};
     }
     const size_t size = twophase_decision_size(&decision);
@@ -260,14 +259,15 @@ static void count_vote(struct service *s, struct coordinated_txn *txn, struct vo
         cells_follow(s, &vote);
         abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_MOVING});
     } else if (vote.rc == LEASE_PAUSED) {
-        const bool is_short =
+        const bool lacks_space =
             vote.outcome == SERVICE_LOW_SPACE || vote.outcome == SERVICE_LOW_MEMORY;
         const bool is_known = vote.pause != LEASE_PAUSE_NONE && vote.pause <= LEASE_PAUSE_LAST;
-        abort_txn(s, txn,
-                  (struct abort_reason){
-                      .pause = is_known ? (enum lease_pause)vote.pause : LEASE_PAUSE_UNDECIDED,
-                      .outcome = is_short ? (enum service_outcome)vote.outcome : SERVICE_DONE,
-                      .cell = m->from});
+        abort_txn(
+            s, txn,
+            (struct abort_reason){
+                .pause = is_known ? (enum lease_pause)vote.pause : LEASE_PAUSE_UNDECIDED,
+                .outcome = lacks_space ? (enum service_outcome)vote.outcome : SERVICE_DONE,
+                .cell = m->from});
     } else {
         owned_copy(s, &voter->vote, m->vote);
         try_to_decide(s, txn);

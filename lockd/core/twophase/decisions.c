@@ -36,19 +36,19 @@ void decisions_send_abort(struct service *s, const struct coordinated_txn *txn,
 
 void decisions_answer(struct service *s, const struct twophase_message *m)
 {
-    struct twophase_message order = {
+    struct twophase_message answer = {
         .step = TWOPHASE_ABORT, .to = m->from, .id = m->id, .reservation = m->reservation};
     struct lease_decision decision = {.count = 0};
     lease_decision_find(s->state, m->id, &decision);
     for (uint32_t i = 0; i < decision.count; i++) {
         if (decision.participants[i].cell == m->from &&
             decision.participants[i].reservation == m->reservation) {
-            order.step = TWOPHASE_COMMIT;
-            order.succeeded = decision.succeeded;
+            answer.step = TWOPHASE_COMMIT;
+            answer.succeeded = decision.succeeded;
         }
     }
     if (m->reservation != 0) {
-        cells_send(s, order);
+        cells_send(s, answer);
     }
 }
 

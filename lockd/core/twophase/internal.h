@@ -159,7 +159,8 @@ enum service_outcome twophase_shortage(const struct service *s,
                                        const struct lease_command *share);
 
 /* LEASE_PAUSE_UNDECIDED if the reservation in the way is overdue; else the place's own. */
-enum lease_pause twophase_pause_of(const struct service *s, const struct lease_placement *place);
+enum lease_pause twophase_pause_of(const struct service *s,
+                                   const struct lease_placement *placement);
 
 /* ------------------------------------------------------------------- coordinator.c */
 
@@ -227,6 +228,9 @@ void cells_follow(struct service *s, const struct twophase_vote *vote);
 uint64_t precedence_key(const struct service *s, uint64_t client,
                         const struct lease_command *command);
 struct twophase_rank precedence_rank(const struct service *s, uint64_t key);
+
+/* Returns the rank of a request that has begun to wait just now. */
+struct twophase_rank precedence_rank_from_now(const struct service *s, uint64_t key);
 
 /* False: a request of a better rank has one of the names.  Otherwise this one gets precedence,
  * if its rank allows that. */

@@ -15,7 +15,7 @@
 #include "paxos/base/pure.h"
 
 enum {
-    RANKED_MS = 10, /* A read that has waited so long gets a rank. */
+    RANK_AFTER_MS = 10, /* A read that has waited so long gets a rank. */
 };
 
 struct parked_read {
@@ -40,8 +40,8 @@ static void unpark(struct service *s, struct parked_read *p)
 }
 
 /* The reservation for which the read must wait; 0: none. */
-static uint64_t awaited(const struct service *s, const struct pending_read *read,
-                        const uint8_t *names)
+static uint64_t blocking_reservation(const struct service *s, const struct pending_read *read,
+                                     const uint8_t *names)
 {
     const struct bytes path = bytes_of(names, read->path_size);
     const bool names_node = read->denied_session == 0 && read->op != OP_GROUP_QUERY &&
@@ -61,24 +61,23 @@ static void refuse_read(struct service *s, const struct pending_read *read)
 bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names)
 {
     struct twophase *all = s->twophase;
-    if (awaited(s, read, names) == 0) {
+    if (blocking_reservation(s, read, names) == 0) {
         return false;
     }
     /* Reads that wait in vain would keep their connection's other requests from being read. */
-    if (awaited(s, read, names) <= all->old_number ||
+    if (blocking_reservation(s, read, names) <= all->old_number ||
         all->parked_count == s->config.reads_max) {
         refuse_read(s, read);
         return true;
     }
+    const uint64_t key = table_hash_pair(s, read->client, read->tag);
     struct parked_read *p = table_new(s, parked_size(read), 1);
-    *p = (struct parked_read){.rank = {.since_ms = s->wall_ms + 2,
-                                       .key = table_hash_pair(s, read->client, read->tag)},
-                              .since_ms = s->now_ms,
-                              .read = *read};
+    *p = (struct parked_read){
+        .rank = precedence_rank_from_now(s, key), .since_ms = s->now_ms, .read = *read};
     memcpy(p->names, names, (size_t)read->path_size + read->after_size);
     list_push_back(&all->parked, &p->link);
     if (all->parked_count++ == 0) {
-        all->parked_wake_ms = s->now_ms + RANKED_MS;
+        all->parked_wake_ms = s->now_ms + RANK_AFTER_MS;
     }
     return true;
 }
@@ -90,7 +89,7 @@ static void keep_waiting(struct service *s, struct parked_read *p, uint64_t rese
     if (waited_ms >= TWOPHASE_READ_MS) {
         refuse_read(s, &p->read);
         unpark(s, p);
-    } else if (waited_ms >= RANKED_MS && reservation > s->twophase->old_number) {
+    } else if (waited_ms >= RANK_AFTER_MS && reservation > s->twophase->old_number) {
         const struct twophase_name name = {.path = bytes_of(p->names, p->read.path_size),
                                            .use = TWOPHASE_READS};
         precedence_admits(s, p->rank, &name, 1);
@@ -103,11 +102,11 @@ bool parked_answer(struct service *s)
     if (all->parked_count == 0 || !(all->parked_due || s->now_ms >= all->parked_wake_ms)) {
         return true;
     }
-    all->parked_wake_ms = s->now_ms + RANKED_MS;
+    all->parked_wake_ms = s->now_ms + RANK_AFTER_MS;
     for (struct list *at = all->parked.next, *next; at != &all->parked; at = next) {
         next = at->next;
         struct parked_read *p = LIST_ELEMENT(at, struct parked_read, link);
-        const uint64_t reservation = awaited(s, &p->read, p->names);
+        const uint64_t reservation = blocking_reservation(s, &p->read, p->names);
         if (reservation != 0) {
             keep_waiting(s, p, reservation);
         } else if (read_fits(s, &p->read)) {

@@ -13,6 +13,8 @@
 
 #include "paxos/base/pure.h"
 
+enum { TAKE_ORDER_MAX = 128 }; /* Upper bound for the size of an encoded GROUP_TAKE. */
+
 static void send_vote(struct service *s, const struct twophase_message *prepare,
                       const struct twophase_vote *vote, uint64_t reservation)
 {
@@ -37,7 +39,7 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
                                           .if_generation = LEASE_ANY,
                                           .if_instance = LEASE_ANY};
     if (m->share.size > TWOPHASE_SHARE_MAX || !lease_txn_body_valid(&reserve) ||
-        !lease_share_is_placed(&reserve) || m->from != m->id.coordinator) {
+        !lease_share_is_sharded(&reserve) || m->from != m->id.coordinator) {
         return;
     }
     struct twophase_vote refusal = {.rc = LEASE_PAUSED,
@@ -45,11 +47,11 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
                                     .pause = LEASE_PAUSE_UNDECIDED};
     if (refusal.outcome == SERVICE_DONE && !s->closing) {
         /* Each span is a queue of its own, so that none waits for the caches of another. */
-        const uint64_t order =
+        const uint64_t queue_key =
             table_hash_pair(s, m->id.coordinator ^ m->id.epoch, m->id.number) | 1;
         if (!precedence_admits_command(s, m->rank, &reserve)) {
             refusal.pause = LEASE_PAUSE_OUTRANKED;
-        } else if (commands_queue_own(s, &reserve, order)) {
+        } else if (commands_queue_own(s, &reserve, queue_key)) {
             return;
         }
     }
@@ -66,15 +68,15 @@ void participant_vote(struct service *s, const struct lease_command *command,
         return; /* The PREPARE was repeated. */
     }
     if (vote.rc == LEASE_PAUSED) {
-        const struct lease_placement place = lease_group_refusal(s->state, command);
-        vote.pause = (uint8_t)twophase_pause_of(s, &place);
+        const struct lease_placement placement = lease_group_refusal(s->state, command);
+        vote.pause = (uint8_t)twophase_pause_of(s, &placement);
     }
     send_vote(s, &prepare, &vote, result->reservation);
 }
 
 void participant_take(struct service *s, struct group_ticket ticket)
 {
-    uint8_t room[128];
+    uint8_t room[TAKE_ORDER_MAX];
     struct writer w = writer_over(room, sizeof room);
     group_order_encode(
         &(struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = ticket}, &w);

@@ -15,7 +15,7 @@
 #include "paxos/base/pure.h"
 
 enum {
-    RANKED_REFUSALS = 4,      /* In a row, after which a request has a rank. */
+    RANK_AFTER_REFUSALS = 4,  /* In a row, after which a request has a rank. */
     COUNTER_EXPIRY_MS = 1000, /* After this time without a refusal, counting begins anew. */
     COUNTER_PROBES = 8,       /* In the table, of which a streak may take one. */
     PRIORITY_MS = 100,        /* How long names are kept free after the last attempt. */
@@ -64,10 +64,16 @@ static struct refusal_counter *counter_for(const struct service *s, uint64_t key
     return slot;
 }
 
+struct twophase_rank precedence_rank_from_now(const struct service *s, uint64_t key)
+{
+    return (struct twophase_rank){.since_ms = s->wall_ms + TWOPHASE_RANK_CLOCK_BASE,
+                                  .key = key};
+}
+
 struct twophase_rank precedence_rank(const struct service *s, uint64_t key)
 {
     const struct refusal_counter *counter = counter_for(s, key);
-    return is_counter_of(s, counter, key) && counter->count >= RANKED_REFUSALS
+    return is_counter_of(s, counter, key) && counter->count >= RANK_AFTER_REFUSALS
                ? counter->rank
                : (struct twophase_rank){.key = key};
 }
@@ -95,13 +101,13 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
     }
     struct refusal_counter *counter = counter_for(s, key);
     if (!is_counter_of(s, counter, key)) {
-        *counter = (struct refusal_counter){.rank = {.since_ms = s->wall_ms + 2, .key = key}};
+        *counter = (struct refusal_counter){.rank = precedence_rank_from_now(s, key)};
     }
-    counter->count += counter->count < RANKED_REFUSALS;
+    counter->count += counter->count < RANK_AFTER_REFUSALS;
     counter->last_ms = s->now_ms;
     s->twophase->refusal_counters_until_ms = s->now_ms + COUNTER_EXPIRY_MS;
     reply->retry_ms = pause == LEASE_PAUSE_OUTRANKED ? RETRY_OUTRANKED_MS
-                      : counter->count == RANKED_REFUSALS
+                      : counter->count == RANK_AFTER_REFUSALS
                           ? RETRY_CONFLICT_MS
                           : (uint64_t)RETRY_CONFLICT_MS << (counter->count - 1);
 }
@@ -110,7 +116,7 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
 
 static bool outranks(struct twophase_rank a, struct twophase_rank b)
 {
-    return a.since_ms != 0 &&
+    return a.since_ms != TWOPHASE_RANK_NONE &&
            (a.since_ms != b.since_ms ? a.since_ms < b.since_ms : a.key < b.key);
 }
 
@@ -160,7 +166,7 @@ bool precedence_admits(struct service *s, struct twophase_rank rank,
         }
         return i == count;
     }
-    if (rank.since_ms != 0 && count > 0) {
+    if (rank.since_ms != TWOPHASE_RANK_NONE && count > 0) {
         give_priority(s, rank, names, count);
     }
     return true;
@@ -170,6 +176,7 @@ bool precedence_admits_command(struct service *s, struct twophase_rank rank,
                                const struct lease_command *command)
 {
     struct twophase_name names[TWOPHASE_NAMES_MAX];
-    return (rank.since_ms == 0 && s->now_ms >= s->twophase->priority.until_ms) ||
+    return (rank.since_ms == TWOPHASE_RANK_NONE &&
+            s->now_ms >= s->twophase->priority.until_ms) ||
            precedence_admits(s, rank, names, lease_names_of(command, names));
 }

@@ -105,11 +105,13 @@ enum service_outcome twophase_shortage(const struct service *s,
     return SERVICE_DONE;
 }
 
-enum lease_pause twophase_pause_of(const struct service *s, const struct lease_placement *place)
+enum lease_pause twophase_pause_of(const struct service *s,
+                                   const struct lease_placement *placement)
 {
-    return place->pause == LEASE_PAUSE_RESERVED && place->reservation <= s->twophase->old_number
+    return placement->pause == LEASE_PAUSE_RESERVED &&
+                   placement->reservation <= s->twophase->old_number
                ? LEASE_PAUSE_UNDECIDED
-               : place->pause;
+               : placement->pause;
 }
 
 /* A stream of spans must not keep a directory from moving, or the map from changing. */
@@ -122,7 +124,8 @@ static void group_order_applied(struct service *s, struct bytes encoded,
         return;
     }
     const struct twophase_name name = {.path = order.name, .use = TWOPHASE_WRITES};
-    const struct twophase_rank first = {.since_ms = 1, .key = table_hash_path(s, order.name)};
+    const struct twophase_rank first = {.since_ms = TWOPHASE_RANK_GROUP_ORDER,
+                                        .key = table_hash_path(s, order.name)};
     const uint64_t number = lease_reserved(s->state, name.path, name.use);
     if (verdict != GROUP_RESERVED) {
         precedence_served(s, first.key);
@@ -174,13 +177,13 @@ void twophase_answered(struct service *s, const struct lease_command *command,
         }
         return;
     }
-    const struct lease_placement place = lease_group_refusal(s->state, command);
-    if (place.pause < LEASE_PAUSE_RESERVED) {
+    const struct lease_placement placement = lease_group_refusal(s->state, command);
+    if (placement.pause < LEASE_PAUSE_RESERVED) {
         return;
     }
     const uint64_t key = precedence_key(s, reply->client, command);
-    precedence_refuse(s, key, twophase_pause_of(s, &place), reply);
-    if (place.pause == LEASE_PAUSE_SILENT) {
+    precedence_refuse(s, key, twophase_pause_of(s, &placement), reply);
+    if (placement.pause == LEASE_PAUSE_SILENT) {
         cells_explain(s, command->twophase.silent_cell, reply);
     } else if (s->epoch != 0) {
         precedence_admits_command(s, precedence_rank(s, key), command);
@@ -208,10 +211,10 @@ static void receive(struct service *s, const struct twophase_message *m)
     if (m->step == TWOPHASE_PREPARE) {
         participant_prepare(s, m);
     } else if (m->step == TWOPHASE_COMMIT || m->step == TWOPHASE_ABORT) {
-        struct twophase_message order = *m;
-        order.data = bytes_of(NULL, 0);
+        struct twophase_message step = *m;
+        step.data = bytes_of(NULL, 0);
         twophase_queue_step(s,
-                            &order); /* If the queue is full, TWOPHASE_ASK fetches it again. */
+                            &step); /* If the queue is full, TWOPHASE_ASK fetches it again. */
     } else if (m->step == TWOPHASE_VOTE || m->step == TWOPHASE_ASK ||
                m->step == TWOPHASE_DONE) {
         coordinator_receive(s, m);
