@@ -205,7 +205,7 @@ static void keep_overrides_of(struct lease_state *l, uint64_t seal)
 /* The file belongs to no principal, and names no ACL. */
 static void write_map(struct lease_state *l, const struct lease_at *at, struct bytes text)
 {
-    struct node_place place = {.parent = l->root, .name = group_file_name()};
+    struct node_lookup place = {.parent = l->root, .name = group_file_name()};
     struct node *file = node_child(l->root, place.name);
     if (file == NULL) {
         struct acls *open =

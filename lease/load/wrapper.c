@@ -138,12 +138,12 @@ static void carry(struct wrapping *wrapping, const uint8_t *data, size_t size)
 {
     while (size > 0) {
         const size_t room = WRAPPER_CARRIER_BYTES - wrapping->size;
-        const size_t part = size < room ? size : room;
-        memcpy(wrapping->carried + wrapping->size, data, part);
-        wrapping->size += part;
-        data += part;
-        size -= part;
-        if (part == room) {
+        const size_t copied = size < room ? size : room;
+        memcpy(wrapping->carried + wrapping->size, data, copied);
+        wrapping->size += copied;
+        data += copied;
+        size -= copied;
+        if (copied == room) {
             put_carrier(wrapping);
         }
     }
@@ -284,13 +284,13 @@ static bool take_carrier(struct unwrapper *u, struct bytes value)
         return false;
     }
     for (size_t left = (size_t)size; left > 0 && !r.failed;) {
-        const size_t part = left < WORD_BYTES ? left : (size_t)WORD_BYTES;
+        const size_t copied = left < WORD_BYTES ? left : (size_t)WORD_BYTES;
         (void)read_u16(&r);
         const uint8_t *word = read_raw(&r, WORD_BYTES);
         if (word != NULL) {
-            memcpy(u->carried + u->size, word, part);
-            u->size += part;
-            left -= part;
+            memcpy(u->carried + u->size, word, copied);
+            u->size += copied;
+            left -= copied;
         }
     }
     return !r.failed;

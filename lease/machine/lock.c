@@ -29,7 +29,7 @@ static bool waiter_allowed(const struct lease_state *l, const struct lock *lock,
 }
 
 static enum lease_rc acquire_new(struct lease_state *l, const struct lease_at *at,
-                                 const struct lease_command *c, const struct node_place *place,
+                                 const struct lease_command *c, const struct node_lookup *place,
                                  struct session *session, struct lease_result *ret_result)
 {
     if (!c->create) {
@@ -62,7 +62,7 @@ enum lease_rc machine_acquire(struct lease_state *l, const struct lease_at *at,
     if (c->places > LEASE_PLACES_MAX) {
         return LEASE_TOO_LARGE;
     }
-    struct node_place place;
+    struct node_lookup place;
     const enum lease_rc rc = node_walk(l, c->path, &place);
     if (rc == LEASE_BAD_PATH) {
         return rc;
@@ -105,7 +105,7 @@ enum lease_rc machine_release(struct lease_state *l, const struct lease_at *at,
                               struct lease_result *ret_result)
 {
     (void)ret_result;
-    struct node_place place;
+    struct node_lookup place;
     const enum lease_rc rc = node_walk(l, c->path, &place);
     if (rc == LEASE_BAD_PATH) {
         return rc;

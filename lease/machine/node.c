@@ -132,7 +132,7 @@ static enum lease_rc check_new(const struct lease_state *l, const struct lease_c
 }
 
 enum lease_rc check_put(const struct lease_state *l, const struct lease_command *c,
-                        const struct node_place *place)
+                        const struct node_lookup *place)
 {
     const struct node *node = place->node;
     if (node == NULL) {
@@ -155,7 +155,7 @@ enum lease_rc check_put(const struct lease_state *l, const struct lease_command 
 }
 
 enum lease_rc check_create(const struct lease_state *l, const struct lease_command *c,
-                           const struct node_place *place)
+                           const struct node_lookup *place)
 {
     if (place->node != NULL) {
         return place->node->parent == NULL ? LEASE_IS_ROOT : LEASE_EXISTS;
@@ -204,7 +204,7 @@ enum lease_rc check_delete(const struct lease_command *c, const struct session *
 
 /* The root exists, so a PUT can't create it. */
 static const struct node *create(struct lease_state *l, const struct lease_at *at,
-                                 const struct lease_command *c, const struct node_place *place,
+                                 const struct lease_command *c, const struct node_lookup *place,
                                  enum lease_kind kind)
 {
     struct node *node = node_create(l, at, place, kind, /* ephemeral= */ false, c->content);
@@ -222,7 +222,7 @@ enum lease_rc machine_put(struct lease_state *l, const struct lease_at *at,
     if (c->content.size > LEASE_CONTENT_MAX) {
         return LEASE_TOO_LARGE;
     }
-    struct node_place place;
+    struct node_lookup place;
     enum lease_rc rc = node_walk(l, c->path, &place);
     if (rc != LEASE_OK) {
         return rc;
@@ -258,8 +258,8 @@ struct bytes numbered_path(struct bytes path, uint64_t instance,
 /* The name of a numbered node ends with its instance, so the cell gives no name twice. A client
  * may have chosen such a name itself. Then a higher number is taken. */
 static enum lease_rc find_number(const struct lease_state *l, struct bytes prefix,
-                                 uint8_t buffer[NUMBERED_PATH_MAX],
-                                 struct node_place *ret_place, uint64_t *ret_instance)
+                                 uint8_t buffer[NUMBERED_PATH_MAX], struct node_lookup *ret_place,
+                                 uint64_t *ret_instance)
 {
     *ret_instance = l->counters.instances;
     enum lease_rc rc =
@@ -282,7 +282,7 @@ enum lease_rc machine_create(struct lease_state *l, const struct lease_at *at,
         return LEASE_TOO_LARGE;
     }
     uint8_t buffer[NUMBERED_PATH_MAX];
-    struct node_place place;
+    struct node_lookup place;
     uint64_t instance = 0;
     enum lease_rc rc = c->sequential ? find_number(l, c->path, buffer, &place, &instance)
                                      : node_walk(l, c->path, &place);

@@ -29,7 +29,7 @@ static bool opener_allowed(const struct lease_state *l)
 }
 
 static enum lease_rc open_new(struct lease_state *l, const struct lease_at *at,
-                              const struct lease_command *c, const struct node_place *place,
+                              const struct lease_command *c, const struct node_lookup *place,
                               struct session *session, struct lease_result *ret_result)
 {
     if (c->kind == 0) {
@@ -76,7 +76,7 @@ enum lease_rc machine_open(struct lease_state *l, const struct lease_at *at,
     if (c->kind == LEASE_FILE && c->content.size > LEASE_CONTENT_MAX) {
         return LEASE_TOO_LARGE;
     }
-    struct node_place place;
+    struct node_lookup place;
     const enum lease_rc rc = node_walk(l, c->path, &place);
     if (rc == LEASE_BAD_PATH) {
         return rc;

@@ -38,28 +38,28 @@ static struct node *find_child(const struct plan *plan, const struct node *direc
 
 /* Like node_walk(), in the tree as the operations so far will leave it. */
 static enum lease_rc walk(const struct plan *plan, struct bytes path,
-                          struct node_place *ret_place)
+                          struct node_lookup *ret_lookup)
 {
     const enum lease_rc rc = lease_path_check(path);
     if (rc != LEASE_OK) {
         return rc;
     }
     const struct planned_node *root = find_changed(plan, bytes_of(path.data, 0));
-    struct node_place place = {.node = root == NULL ? plan->l->root : root->node};
+    struct node_lookup lookup = {.node = root == NULL ? plan->l->root : root->node};
     struct bytes rest = path;
     while (rest.size > 0) {
-        if (place.node == NULL) {
+        if (lookup.node == NULL) {
             return LEASE_NO_PARENT;
         }
-        if (place.node->kind != LEASE_DIRECTORY) {
+        if (lookup.node->kind != LEASE_DIRECTORY) {
             return LEASE_NOT_A_DIRECTORY;
         }
-        place.parent = place.node;
-        place.name = path_next(&rest);
-        const size_t size = (size_t)(place.name.data - path.data) + place.name.size;
-        place.node = find_child(plan, place.parent, bytes_of(path.data, size), place.name);
+        lookup.parent = lookup.node;
+        lookup.name = path_next(&rest);
+        const size_t size = (size_t)(lookup.name.data - path.data) + lookup.name.size;
+        lookup.node = find_child(plan, lookup.parent, bytes_of(path.data, size), lookup.name);
     }
-    *ret_place = place;
+    *ret_lookup = lookup;
     return LEASE_OK;
 }
 
@@ -101,9 +101,9 @@ static void forget_acls(const struct plan *plan, struct planned_node *changed)
 
 /* The new node has what the checks read. */
 static struct planned_node *create(struct plan *plan, const struct lease_command *c,
-                                   const struct node_place *place, enum lease_kind kind)
+                                   const struct node_lookup *lookup, enum lease_kind kind)
 {
-    struct planned_node *directory = change(plan, lease_directory_of(c->path), place->parent);
+    struct planned_node *directory = change(plan, lease_directory_of(c->path), lookup->parent);
     directory->node->children_count++;
     charge(plan, directory->node, c->principal, 1, (int64_t)c->content.size);
 
@@ -126,17 +126,17 @@ static struct planned_node *create(struct plan *plan, const struct lease_command
 }
 
 static enum lease_rc plan_put(struct plan *plan, const struct lease_command *c,
-                              const struct node_place *place)
+                              const struct node_lookup *lookup)
 {
-    const enum lease_rc rc = check_put(plan->l, c, place);
+    const enum lease_rc rc = check_put(plan->l, c, lookup);
     if (rc != LEASE_OK) {
         return rc;
     }
-    if (place->node == NULL) {
-        create(plan, c, place, c->kind == LEASE_DIRECTORY ? LEASE_DIRECTORY : LEASE_FILE);
+    if (lookup->node == NULL) {
+        create(plan, c, lookup, c->kind == LEASE_DIRECTORY ? LEASE_DIRECTORY : LEASE_FILE);
         return LEASE_OK;
     }
-    struct node *node = change(plan, c->path, place->node)->node;
+    struct node *node = change(plan, c->path, lookup->node)->node;
     charge(plan, node->parent, owner_of(node), 0,
            (int64_t)c->content.size - (int64_t)node->content_size);
     next_number(&node->content_generation);
@@ -151,46 +151,46 @@ static enum lease_rc plan_numbered(struct plan *plan, const struct lease_command
 {
     uint8_t *number = memory_allocate(plan->l, NUMBERED_PATH_MAX);
     struct lease_command numbered = *c;
-    struct node_place place;
+    struct node_lookup lookup;
     uint64_t instance = plan->instances;
     numbered.path = numbered_path(c->path, next_number(&instance), number);
-    enum lease_rc rc = walk(plan, numbered.path, &place);
-    for (uint32_t tries = 1; rc == LEASE_OK && place.node != NULL; tries++) {
-        plan->skipped_transient_name |= place.node->ephemeral || place.node->timed;
+    enum lease_rc rc = walk(plan, numbered.path, &lookup);
+    for (uint32_t tries = 1; rc == LEASE_OK && lookup.node != NULL; tries++) {
+        plan->skipped_transient_name |= lookup.node->ephemeral || lookup.node->timed;
         instance = number_after(instance, tries);
         numbered_path(c->path, instance, number);
-        place.node = find_child(plan, place.parent, numbered.path, place.name);
+        lookup.node = find_child(plan, lookup.parent, numbered.path, lookup.name);
         rc = tries < LEASE_NUMBER_TRIES_MAX ? LEASE_OK : LEASE_EXISTS;
     }
-    rc = rc == LEASE_OK ? check_create(plan->l, &numbered, &place) : rc;
+    rc = rc == LEASE_OK ? check_create(plan->l, &numbered, &lookup) : rc;
     if (rc != LEASE_OK) {
         memory_release(plan->l, number, NUMBERED_PATH_MAX);
         return rc;
     }
     plan->instances = instance - 1;
-    create(plan, &numbered, &place, c->kind)->number = number;
+    create(plan, &numbered, &lookup, c->kind)->number = number;
     return LEASE_OK;
 }
 
 static enum lease_rc plan_create(struct plan *plan, const struct lease_command *c,
-                                 const struct node_place *place)
+                                 const struct node_lookup *lookup)
 {
-    const enum lease_rc rc = check_create(plan->l, c, place);
+    const enum lease_rc rc = check_create(plan->l, c, lookup);
     if (rc == LEASE_OK) {
-        create(plan, c, place, c->kind);
+        create(plan, c, lookup, c->kind);
     }
     return rc;
 }
 
 static enum lease_rc plan_delete(struct plan *plan, const struct lease_command *c,
-                                 const struct node_place *place)
+                                 const struct node_lookup *lookup)
 {
-    const enum lease_rc rc = check_delete(c, plan->session, place->node);
+    const enum lease_rc rc = check_delete(c, plan->session, lookup->node);
     if (rc != LEASE_OK) {
         return rc;
     }
-    struct planned_node *directory = change(plan, lease_directory_of(c->path), place->parent);
-    struct planned_node *deleted = change(plan, c->path, place->node);
+    struct planned_node *directory = change(plan, lease_directory_of(c->path), lookup->parent);
+    struct planned_node *deleted = change(plan, c->path, lookup->node);
     directory->node->children_count--;
     charge(plan, directory->node, owner_of(deleted->node), -1,
            -(int64_t)deleted->node->content_size);
@@ -203,22 +203,22 @@ static bool has_acl_file(const struct plan *plan, struct bytes name)
 {
     uint8_t path[sizeof "acl/" + LEASE_ACL_NAME_MAX];
     struct writer w = writer_over(path, sizeof path);
-    struct node_place place;
+    struct node_lookup lookup;
     write_raw(&w, "acl/", sizeof "acl/" - 1);
     write_raw(&w, name.data, name.size);
-    return walk(plan, bytes_of(path, w.size), &place) == LEASE_OK && place.node != NULL &&
-           place.node->kind == LEASE_FILE;
+    return walk(plan, bytes_of(path, w.size), &lookup) == LEASE_OK && lookup.node != NULL &&
+           lookup.node->kind == LEASE_FILE;
 }
 
 static enum lease_rc plan_set_acl(struct plan *plan, const struct lease_command *c,
-                                  const struct node_place *place)
+                                  const struct node_lookup *lookup)
 {
-    const enum lease_rc rc = check_set_acl(c, place->node);
+    const enum lease_rc rc = check_set_acl(c, lookup->node);
     if (rc != LEASE_OK) {
         return rc;
     }
     struct bytes names[LEASE_RIGHTS];
-    if (!new_acl_names(c, place->node->acls, names)) {
+    if (!new_acl_names(c, lookup->node->acls, names)) {
         return LEASE_NO_ACL;
     }
     for (int right = 0; right < LEASE_RIGHTS; right++) {
@@ -226,7 +226,7 @@ static enum lease_rc plan_set_acl(struct plan *plan, const struct lease_command 
             return LEASE_NO_ACL;
         }
     }
-    struct planned_node *changed = change(plan, c->path, place->node);
+    struct planned_node *changed = change(plan, c->path, lookup->node);
     struct acls *acls = acls_intern(plan->l, names, owner_of(changed->node));
     plan->subject = changed->node;
     plan->changed_subject = acls != changed->node->acls;
@@ -263,27 +263,27 @@ enum lease_rc plan_operation(struct plan *plan, const struct lease_command *c)
     if (c->sequential) {
         return plan_numbered(plan, c);
     }
-    struct node_place place = {.node = NULL};
-    const enum lease_rc rc = walk(plan, c->path, &place);
+    struct node_lookup lookup = {.node = NULL};
+    const enum lease_rc rc = walk(plan, c->path, &lookup);
     if (c->type == LEASE_CMD_GET) {
         return rc == LEASE_BAD_PATH ? rc
-                                    : plan_get(plan, c, rc == LEASE_OK ? place.node : NULL);
+                                    : plan_get(plan, c, rc == LEASE_OK ? lookup.node : NULL);
     }
     if (c->type == LEASE_CMD_PUT || c->type == LEASE_CMD_CREATE) {
         if (rc != LEASE_OK) {
             return rc;
         }
-        return c->type == LEASE_CMD_PUT ? plan_put(plan, c, &place)
-                                        : plan_create(plan, c, &place);
+        return c->type == LEASE_CMD_PUT ? plan_put(plan, c, &lookup)
+                                        : plan_create(plan, c, &lookup);
     }
-    if (rc == LEASE_NO_PARENT || (rc == LEASE_OK && place.node == NULL)) {
+    if (rc == LEASE_NO_PARENT || (rc == LEASE_OK && lookup.node == NULL)) {
         return LEASE_NO_NODE;
     }
     if (rc != LEASE_OK) {
         return rc;
     }
-    return c->type == LEASE_CMD_DELETE ? plan_delete(plan, c, &place)
-                                       : plan_set_acl(plan, c, &place);
+    return c->type == LEASE_CMD_DELETE ? plan_delete(plan, c, &lookup)
+                                       : plan_set_acl(plan, c, &lookup);
 }
 
 /* -------------------------------------------------------------------- life */

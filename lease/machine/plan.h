@@ -31,9 +31,9 @@ static inline uint64_t number_after(uint64_t taken, uint32_t tries)
 
 /* The checks that these commands make after the path was found. */
 enum lease_rc check_put(const struct lease_state *l, const struct lease_command *c,
-                        const struct node_place *place);
+                        const struct node_lookup *lookup);
 enum lease_rc check_create(const struct lease_state *l, const struct lease_command *c,
-                           const struct node_place *place);
+                           const struct node_lookup *lookup);
 enum lease_rc check_delete(const struct lease_command *c, const struct session *session,
                            const struct node *node);
 enum lease_rc check_set_acl(const struct lease_command *c, const struct node *node);

@@ -52,13 +52,13 @@ struct node *node_next(const struct node *node)
 }
 
 enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
-                        struct node_place *ret_place)
+                        struct node_lookup *ret_place)
 {
     const enum lease_rc rc = lease_path_check(path);
     if (rc != LEASE_OK) {
         return rc;
     }
-    struct node_place place = {.node = l->root};
+    struct node_lookup place = {.node = l->root};
     while (path.size > 0) {
         if (place.node == NULL) {
             return LEASE_NO_PARENT;
@@ -76,7 +76,7 @@ enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
 
 enum lease_rc node_find(const struct lease_state *l, struct bytes path, struct node **ret_node)
 {
-    struct node_place place;
+    struct node_lookup place;
     const enum lease_rc rc = node_walk(l, path, &place);
     if (rc == LEASE_NO_PARENT || (rc == LEASE_OK && place.node == NULL)) {
         return LEASE_NO_NODE;
@@ -158,7 +158,7 @@ struct acls *acls_for_new(struct lease_state *l, struct acls *directory)
 }
 
 struct node *node_create(struct lease_state *l, const struct lease_at *at,
-                         const struct node_place *place, enum lease_kind kind, bool ephemeral,
+                         const struct node_lookup *place, enum lease_kind kind, bool ephemeral,
                          struct bytes content)
 {
     return node_create_with(l, at, place, kind, ephemeral, content,
@@ -166,7 +166,7 @@ struct node *node_create(struct lease_state *l, const struct lease_at *at,
 }
 
 struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
-                              const struct node_place *place, enum lease_kind kind,
+                              const struct node_lookup *place, enum lease_kind kind,
                               bool ephemeral, struct bytes content, struct acls *acls)
 {
     assert(place->node == NULL);

@@ -52,7 +52,7 @@ struct node {
 
 /* Where a path leads. `node` is NULL if only the last component is missing. `parent` is NULL
  * for the root. */
-struct node_place {
+struct node_lookup {
     struct node *parent;
     struct node *node;
     struct bytes name;
@@ -60,7 +60,7 @@ struct node_place {
 
 /* Returns LEASE_OK, LEASE_BAD_PATH, LEASE_NO_PARENT or LEASE_NOT_A_DIRECTORY. */
 enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
-                        struct node_place *ret_place);
+                        struct node_lookup *ret_lookup);
 
 /* Finds an existing node. Returns LEASE_OK, LEASE_BAD_PATH, LEASE_NO_NODE or
  * LEASE_NOT_A_DIRECTORY. */
@@ -82,15 +82,15 @@ enum lease_rc node_create_allowed(const struct lease_state *l, const struct node
 enum lease_rc node_size_allowed(const struct lease_state *l, const struct node *node,
                                 uint64_t new_size);
 
-/* Creates the missing node at `place`, with a new instance, at a new revision. The current
+/* Creates the missing node at `lookup`, with a new instance, at a new revision. The current
  * command's principal owns it. */
 struct node *node_create(struct lease_state *l, const struct lease_at *at,
-                         const struct node_place *place, enum lease_kind kind, bool ephemeral,
+                         const struct node_lookup *lookup, enum lease_kind kind, bool ephemeral,
                          struct bytes content);
 
 /* The same with these ACLs and this owner. Takes over the reference. */
 struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
-                              const struct node_place *place, enum lease_kind kind,
+                              const struct node_lookup *lookup, enum lease_kind kind,
                               bool ephemeral, struct bytes content, struct acls *acls);
 
 /* Executes a PUT that was checked, for a node that exists. */

@@ -69,7 +69,7 @@ static bool is_principal(const struct hash_link *link, const void *key)
 
 void access_init(struct service *s)
 {
-    s->access = part_new(s, sizeof *s->access);
+    s->access = module_new(s, sizeof *s->access);
     s->access->sweep_at = ACCESS_SWEEP_MIN;
 }
 
@@ -82,7 +82,7 @@ static void release(struct service *s, struct principal *p)
     table_free(s, p, 1, sizeof *p);
 }
 
-void access_mark(struct service *s, uint32_t principal)
+void access_keep(struct service *s, uint32_t principal)
 {
     if (principal < s->access->count && s->access->principals[principal] != NULL) {
         s->access->principals[principal]->used = true;
@@ -94,10 +94,10 @@ void access_mark(struct service *s, uint32_t principal)
 static void sweep(struct service *s)
 {
     struct access *all = s->access;
-    reads_mark_principals(s);
-    levels_mark_principals(s);
-    parked_mark_principals(s);
-    watches_mark_principals(s);
+    reads_keep_principals(s);
+    levels_keep_principals(s);
+    parked_keep_principals(s);
+    watches_keep_principals(s);
     for (uint32_t i = 0; i < all->count; i++) {
         struct principal *p = all->principals[i];
         if (p != NULL && !p->used) {
@@ -164,7 +164,7 @@ void access_free(struct service *s)
     }
     table_end(s, &all->by_name);
     table_free(s, all->principals, all->capacity, sizeof(struct principal *));
-    part_free(s, all, sizeof *all);
+    module_free(s, all, sizeof *all);
 }
 
 /* -------------------------------------------------------------------- reading */

@@ -20,9 +20,9 @@ enum access_answer access_try(struct service *s, uint32_t principal, struct byte
                               int64_t *work_left);
 
 /* Returns the number of a principal.  It is valid as long as a read or a watch has it: these
- * parts call access_mark() for each number that they have. */
+ * parts call access_keep() for each number that they have. */
 uint32_t access_principal(struct service *s, struct bytes principal);
-void access_mark(struct service *s, uint32_t principal);
+void access_keep(struct service *s, uint32_t principal);
 struct bytes access_name(const struct service *s, uint32_t principal);
 
 /* May the principal read the node at the path, or learn that there is none?  LEASE_OK or

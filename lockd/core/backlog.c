@@ -106,7 +106,7 @@ static struct flow *flow_join(struct service *s, uint64_t id, bool is_session)
 {
     struct flow *flow = flow_find(s, id, is_session);
     if (flow == NULL) {
-        flow = part_new(s, sizeof *flow);
+        flow = module_new(s, sizeof *flow);
         flow->key = (struct flow_key){.id = id, .is_session = is_session};
         list_init(&flow->refusable);
         table_insert(s, &s->backlog->flows, &flow->by_key, hash_flow);
@@ -120,7 +120,7 @@ static void flow_leave(struct service *s, struct flow *flow)
 {
     if (flow != NULL && --flow->count == 0) {
         table_remove(s, &s->backlog->flows, &flow->by_key, hash_flow);
-        part_free(s, flow, sizeof *flow);
+        module_free(s, flow, sizeof *flow);
     }
 }
 
@@ -436,7 +436,7 @@ void backlog_check(const struct service *s)
 
 void backlog_init(struct service *s)
 {
-    s->backlog = part_new(s, sizeof *s->backlog);
+    s->backlog = module_new(s, sizeof *s->backlog);
     s->backlog->virtual_time = CREDIT;
     list_init(&s->backlog->by_age);
 }
@@ -449,5 +449,5 @@ void backlog_free(struct service *s)
     }
     table_end(s, &b->flows);
     table_free(s, b->heap.links, b->heap_capacity, sizeof *b->heap.links);
-    part_free(s, b, sizeof *b);
+    module_free(s, b, sizeof *b);
 }

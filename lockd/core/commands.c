@@ -710,7 +710,7 @@ void commands_check(const struct service *s)
 
 void commands_init(struct service *s)
 {
-    s->commands = part_new(s, sizeof *s->commands);
+    s->commands = module_new(s, sizeof *s->commands);
     struct pending_queue *q = &s->commands->queue;
     q->capacity = s->config.queue_commands_max;
     q->commands = table_new(s, q->capacity, sizeof *q->commands);
@@ -724,5 +724,5 @@ void commands_free(struct service *s)
     const struct pending_queue *q = &s->commands->queue;
     table_free(s, q->commands, q->capacity, sizeof *q->commands);
     table_free(s, q->bytes.data, q->bytes.capacity, 1);
-    part_free(s, s->commands, sizeof *s->commands);
+    module_free(s, s->commands, sizeof *s->commands);
 }

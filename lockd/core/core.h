@@ -189,8 +189,8 @@ void *table_grow(struct service *s, void *table, size_t used, size_t *capacity, 
                  size_t size);
 
 /* Allocates the state of a part, zero-initialised. */
-void *part_new(struct service *s, size_t size);
-void part_free(struct service *s, void *part, size_t size);
+void *module_new(struct service *s, size_t size);
+void module_free(struct service *s, void *module, size_t size);
 
 /* A hash table that grows to as many buckets as it has elements.  `hash` is called with the
  * service as its context.  The table must be empty when it ends. */

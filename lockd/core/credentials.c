@@ -149,9 +149,9 @@ static void note_events(struct service *s, uint64_t revision)
         s->credentials->revoked_count = SERVICE_REVOKED_MAX + 1;
         return;
     }
-    struct lease_history_place place = lease_history_seek(s->state, revision - 1);
+    struct lease_history_place cursor = lease_history_seek(s->state, revision - 1);
     struct lease_event event;
-    while (lease_history_next(s->state, &place, &event) && event.revision == revision) {
+    while (lease_history_next(s->state, &cursor, &event) && event.revision == revision) {
         if (event.change == LEASE_WRITTEN || event.change == LEASE_DELETED ||
             event.change == LEASE_ACL_CHANGED) {
             note_changed(s, event.path);
@@ -186,10 +186,10 @@ void credentials_recycle(struct service *s)
 
 void credentials_init(struct service *s)
 {
-    s->credentials = part_new(s, sizeof *s->credentials);
+    s->credentials = module_new(s, sizeof *s->credentials);
 }
 
 void credentials_free(struct service *s)
 {
-    part_free(s, s->credentials, sizeof *s->credentials);
+    module_free(s, s->credentials, sizeof *s->credentials);
 }

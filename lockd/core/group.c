@@ -199,10 +199,10 @@ enum lease_rc group_direct_root_list(struct service *s, struct service_reply *re
 
 void group_init(struct service *s)
 {
-    s->group = part_new(s, sizeof *s->group);
+    s->group = module_new(s, sizeof *s->group);
 }
 
 void group_destroy(struct service *s)
 {
-    part_free(s, s->group, sizeof *s->group);
+    module_free(s, s->group, sizeof *s->group);
 }

@@ -234,11 +234,11 @@ bool orders_due(struct service *s, struct lease_command *ret_command)
 
 void orders_init(struct service *s)
 {
-    s->orders = part_new(s, sizeof *s->orders);
+    s->orders = module_new(s, sizeof *s->orders);
     orders_begin(s);
 }
 
 void orders_free(struct service *s)
 {
-    part_free(s, s->orders, sizeof *s->orders);
+    module_free(s, s->orders, sizeof *s->orders);
 }

@@ -18,8 +18,8 @@
 
 enum {
     CHAINS = 4096,
-    PLACES_BESIDE = 8, /* A client can have one of so many places in the table. */
-    MEAN_PART = 16,    /* A request changes the mean by this part of the difference. */
+    SLOTS_PER_BUCKET = 8, /* A client can have one of so many places in the table. */
+    MEAN_DIVISOR = 16,    /* A request changes the mean by this part of the difference. */
 };
 
 #define MS_NS UINT64_C(1000000)
@@ -40,7 +40,7 @@ struct account {
 };
 
 /* The place of a refused client in the queue of its principal. */
-struct place {
+struct retry_slot {
     uint64_t client;
     uint64_t due_ns;  /* 0: it has none. */
     uint64_t told_ns; /* When its last refused request may come back. */
@@ -71,7 +71,7 @@ struct limits {
     uint64_t default_per_second[LIMITS_KINDS];
     uint32_t active_count;
     struct period now, before;
-    struct place places[LIMITS_PLACES];
+    struct retry_slot slots[LIMITS_RETRY_SLOTS];
     struct account active[LIMITS_ACTIVE_MAX];
 };
 
@@ -172,7 +172,7 @@ static uint64_t cost_ns(const struct account *a, enum limits_kind kind, uint64_t
 static void use(struct account *a, enum limits_kind kind, uint64_t amount, uint64_t now_ns)
 {
     a->full_ns[kind] = max_of(a->full_ns[kind], now_ns) + cost_ns(a, kind, amount);
-    a->mean_ns[kind] += cost_ns(a, kind, amount) / MEAN_PART;
+    a->mean_ns[kind] += cost_ns(a, kind, amount) / MEAN_DIVISOR;
 }
 
 /* Upkeep counts only as far as it uses at most half of the limit.  So it at most doubles the
@@ -200,8 +200,8 @@ static uint64_t enough_at_ns(const struct account *a, enum limits_kind kind, uin
 
 static void accept(struct account *a, uint64_t bytes, uint64_t now_ns)
 {
-    a->mean_ns[LIMITS_REQUESTS] -= a->mean_ns[LIMITS_REQUESTS] / MEAN_PART;
-    a->mean_ns[LIMITS_BYTES] -= a->mean_ns[LIMITS_BYTES] / MEAN_PART;
+    a->mean_ns[LIMITS_REQUESTS] -= a->mean_ns[LIMITS_REQUESTS] / MEAN_DIVISOR;
+    a->mean_ns[LIMITS_BYTES] -= a->mean_ns[LIMITS_BYTES] / MEAN_DIVISOR;
     use(a, LIMITS_REQUESTS, 1, now_ns);
     use(a, LIMITS_BYTES, bytes, now_ns);
 }
@@ -210,18 +210,19 @@ static void accept(struct account *a, uint64_t bytes, uint64_t now_ns)
 
 /* A client that finds no room takes that of one that is due, or will be first.  Such a client
  * has probably gone. */
-static struct place *place_of(struct limits *l, uint64_t client)
+static struct retry_slot *slot_of(struct limits *l, uint64_t client)
 {
-    const uint64_t set = hash64(&client, sizeof client) % (LIMITS_PLACES / PLACES_BESIDE);
-    struct place *places = &l->places[set * PLACES_BESIDE];
-    struct place *first = places;
-    for (uint32_t i = 0; i < PLACES_BESIDE; i++) {
-        if (places[i].client == client) {
-            return &places[i];
+    const uint64_t table_bucket =
+        hash64(&client, sizeof client) % (LIMITS_RETRY_SLOTS / SLOTS_PER_BUCKET);
+    struct retry_slot *slots = &l->slots[table_bucket * SLOTS_PER_BUCKET];
+    struct retry_slot *first = slots;
+    for (uint32_t i = 0; i < SLOTS_PER_BUCKET; i++) {
+        if (slots[i].client == client) {
+            return &slots[i];
         }
-        first = places[i].due_ns < first->due_ns ? &places[i] : first;
+        first = slots[i].due_ns < first->due_ns ? &slots[i] : first;
     }
-    *first = (struct place){.client = client};
+    *first = (struct retry_slot){.client = client};
     return first;
 }
 
@@ -235,23 +236,23 @@ static uint64_t reserved_ns(const struct account *a, uint64_t now_ns)
 /* Returns when a refused client should come back.  It gets a place at the end of the queue, or
  * keeps the one that it has while that isn't due.  Its further requests are spread behind that,
  * within LIMITS_RETRY_MS. */
-static uint64_t retry_after_ms(struct account *a, struct place *place, uint64_t enough_ns,
+static uint64_t retry_after_ms(struct account *a, struct retry_slot *slot, uint64_t enough_ns,
                                uint64_t now_ns)
 {
     const uint64_t mean_ns = max_of(a->mean_ns[LIMITS_REQUESTS], a->mean_ns[LIMITS_BYTES]);
     const uint64_t step_ns = max_of(mean_ns, cost_ns(a, LIMITS_REQUESTS, 1));
     const uint64_t from_ns = max_of(enough_ns, now_ns);
-    if (place->due_ns <= now_ns) {
+    if (slot->due_ns <= now_ns) {
         a->queue_ns =
-            min_of(max_of(a->queue_ns + step_ns, from_ns), from_ns + LIMITS_PLACE_MS * MS_NS);
-        place->due_ns = place->told_ns = a->queue_ns;
+            min_of(max_of(a->queue_ns + step_ns, from_ns), from_ns + LIMITS_RETRY_QUEUE_MS * MS_NS);
+        slot->due_ns = slot->told_ns = a->queue_ns;
     } else {
-        const uint64_t first_ns = max_of(place->due_ns, from_ns);
-        const uint64_t next_ns = max_of(place->told_ns + step_ns, first_ns);
-        place->told_ns = next_ns > first_ns + LIMITS_RETRY_MS * MS_NS ? first_ns : next_ns;
+        const uint64_t first_ns = max_of(slot->due_ns, from_ns);
+        const uint64_t next_ns = max_of(slot->told_ns + step_ns, first_ns);
+        slot->told_ns = next_ns > first_ns + LIMITS_RETRY_MS * MS_NS ? first_ns : next_ns;
     }
     const uint64_t longest_ns = max_of(from_ns - now_ns, LIMITS_RETRY_MS * MS_NS);
-    const uint64_t wait_ns = min_of(place->told_ns - now_ns, longest_ns);
+    const uint64_t wait_ns = min_of(slot->told_ns - now_ns, longest_ns);
     return max_of((wait_ns + MS_NS - 1) / MS_NS, 1);
 }
 
@@ -312,12 +313,12 @@ static bool may_accept(struct limits *l, const struct account *a, uint64_t clien
     if (enough_ns > now_ns || a->queue_ns <= now_ns) {
         return enough_ns <= now_ns;
     }
-    struct place *place = place_of(l, client);
-    const bool is_due = place->due_ns != 0 && place->due_ns <= now_ns;
+    struct retry_slot *slot = slot_of(l, client);
+    const bool is_due = slot->due_ns != 0 && slot->due_ns <= now_ns;
     if (!is_due && enough_ns + reserved_ns(a, now_ns) > now_ns) {
         return false;
     }
-    place->due_ns = 0;
+    slot->due_ns = 0;
     return true;
 }
 
@@ -347,7 +348,7 @@ bool limits_admit(struct limits *l, uint64_t now_ms, const struct limits_request
     *ret_refusal = (struct limits_refusal){
         .kind = kind,
         .per_second = a->per_second[kind],
-        .retry_ms = retry_after_ms(a, place_of(l, request->client), enough_ns, now_ns),
+        .retry_ms = retry_after_ms(a, slot_of(l, request->client), enough_ns, now_ns),
         .report = report,
         .before = report ? refused_before(l, a) : 0,
     };

@@ -27,9 +27,9 @@ enum {
     /* Principals without a rule of their own that can be limited at the same time.  Beyond
      * this, the one that was silent longest gets a full bucket. */
     LIMITS_ACTIVE_MAX = 16384,
-    LIMITS_PLACES = 65536,    /* Size of the table of refused clients. */
+    LIMITS_RETRY_SLOTS = 65536,    /* Size of the table of refused clients. */
     LIMITS_RETRY_MS = 1000,   /* A refused client is told to wait longer only if it must. */
-    LIMITS_PLACE_MS = 60000,  /* The longest queue of refused clients. */
+    LIMITS_RETRY_QUEUE_MS = 60000,  /* The longest queue of refused clients. */
     LIMITS_PERIOD_MS = 10000, /* Refusals are counted for so long. */
     LIMITS_REPORTED_MAX = 8,  /* Principals that are reported in a period. */
 };

@@ -331,7 +331,7 @@ void locks_recycle(struct service *s)
 
 void locks_init(struct service *s)
 {
-    struct locks *all = part_new(s, sizeof *all);
+    struct locks *all = module_new(s, sizeof *all);
     s->locks = all;
     all->locks = table_new(s, CLAIMS_TURN, sizeof *all->locks);
     all->claims = table_new(s, CLAIMS_TURN, sizeof *all->claims);
@@ -348,5 +348,5 @@ void locks_free(struct service *s)
     table_free(s, all->left_ms, CLAIMS_TURN, sizeof *all->left_ms);
     table_free(s, all->paths, CLAIMS_TURN + 1, sizeof *all->paths);
     table_free(s, all->failed, HOLDERS_TURN, sizeof *all->failed);
-    part_free(s, all, sizeof *all);
+    module_free(s, all, sizeof *all);
 }

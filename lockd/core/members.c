@@ -209,10 +209,10 @@ uint32_t members_survives(const struct service *s, uint64_t now_ms,
 
 void members_init(struct service *s)
 {
-    s->members = part_new(s, sizeof *s->members);
+    s->members = module_new(s, sizeof *s->members);
 }
 
 void members_free(struct service *s)
 {
-    part_free(s, s->members, sizeof *s->members);
+    module_free(s, s->members, sizeof *s->members);
 }

@@ -46,16 +46,16 @@ void *table_grow(struct service *s, void *table, size_t used, size_t *capacity, 
     return grown;
 }
 
-void *part_new(struct service *s, size_t size)
+void *module_new(struct service *s, size_t size)
 {
-    void *part = table_new(s, 1, size);
-    memset(part, 0, size);
-    return part;
+    void *module = table_new(s, 1, size);
+    memset(module, 0, size);
+    return module;
 }
 
-void part_free(struct service *s, void *part, size_t size)
+void module_free(struct service *s, void *module, size_t size)
 {
-    table_free(s, part, 1, size);
+    table_free(s, module, 1, size);
 }
 
 /* --------------------------------------------------------------- hash tables */
@@ -63,7 +63,7 @@ void part_free(struct service *s, void *part, size_t size)
 void table_resize(struct service *s, struct hash_table *t, size_t buckets, hash_function *hash)
 {
     const size_t before = t->buckets;
-    struct hash_link **first = part_new(s, buckets * sizeof *first);
+    struct hash_link **first = module_new(s, buckets * sizeof *first);
     table_free(s, hash_table_rehash(t, first, buckets, hash, s), before, sizeof *first);
 }
 

@@ -315,7 +315,7 @@ bool overviews_answer(struct service *s)
 
 void overview_init(struct service *s)
 {
-    s->overview = part_new(s, sizeof *s->overview);
+    s->overview = module_new(s, sizeof *s->overview);
     s->overview->held = table_new(s, SERVICE_OVERVIEW_MAX, sizeof *s->overview->held);
     s->overview->awaited = table_new(s, SERVICE_OVERVIEW_MAX, sizeof *s->overview->awaited);
     s->overview->quotas = table_new(s, SERVICE_OVERVIEW_MAX, sizeof *s->overview->quotas);
@@ -326,5 +326,5 @@ void overview_free(struct service *s)
     table_free(s, s->overview->held, SERVICE_OVERVIEW_MAX, sizeof *s->overview->held);
     table_free(s, s->overview->awaited, SERVICE_OVERVIEW_MAX, sizeof *s->overview->awaited);
     table_free(s, s->overview->quotas, SERVICE_OVERVIEW_MAX, sizeof *s->overview->quotas);
-    part_free(s, s->overview, sizeof *s->overview);
+    module_free(s, s->overview, sizeof *s->overview);
 }

@@ -111,9 +111,9 @@ static void add_session(struct service *s, const struct lease_command *command, 
 /* Adds the locks that the command has granted or taken away. */
 static void add_locks(struct service *s, const struct lease_command *command)
 {
-    struct lease_history_place place = lease_history_seek(s->state, s->ownership->revision);
+    struct lease_history_place cursor = lease_history_seek(s->state, s->ownership->revision);
     struct lease_event event;
-    while (lease_history_next(s->state, &place, &event)) {
+    while (lease_history_next(s->state, &cursor, &event)) {
         if (event.change != LEASE_GRANTED && event.change != LEASE_RELEASED) {
             continue;
         }
@@ -177,10 +177,10 @@ void ownership_recycle(struct service *s)
 
 void ownership_init(struct service *s)
 {
-    s->ownership = part_new(s, sizeof *s->ownership);
+    s->ownership = module_new(s, sizeof *s->ownership);
 }
 
 void ownership_free(struct service *s)
 {
-    part_free(s, s->ownership, sizeof *s->ownership);
+    module_free(s, s->ownership, sizeof *s->ownership);
 }

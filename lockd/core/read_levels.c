@@ -294,10 +294,10 @@ void levels_forget(struct service *s)
     }
 }
 
-void levels_mark_principals(struct service *s)
+void levels_keep_principals(struct service *s)
 {
     for (const struct level_read *r = s->levels->first; r != NULL; r = r->next) {
-        access_mark(s, r->read.principal);
+        access_keep(s, r->read.principal);
     }
 }
 
@@ -308,7 +308,7 @@ uint64_t levels_wake_ms(const struct service *s)
 
 void levels_init(struct service *s)
 {
-    s->levels = part_new(s, sizeof *s->levels);
+    s->levels = module_new(s, sizeof *s->levels);
     s->levels->end = &s->levels->first;
     s->levels->until_ms = UINT64_MAX;
 }
@@ -318,7 +318,7 @@ void levels_free(struct service *s)
     while (s->levels->first != NULL) {
         drop(s, &s->levels->first);
     }
-    part_free(s, s->levels, sizeof *s->levels);
+    module_free(s, s->levels, sizeof *s->levels);
 }
 
 void levels_check(const struct service *s)

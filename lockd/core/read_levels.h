@@ -24,7 +24,7 @@ void levels_paused(struct service *s);
 /* Has there been a pause at or after this time?  Then the clock can't measure how long ago it is. */
 bool levels_paused_since(const struct service *s, uint64_t since_ms);
 bool levels_have_lease(const struct service *s, uint64_t now_ms);
-void levels_mark_principals(struct service *s); /* See access_principal(). */
+void levels_keep_principals(struct service *s); /* See access_principal(). */
 uint64_t levels_wake_ms(const struct service *s);
 
 /* The state of this replica contains everything that was acknowledged `*ret_age_ms` ago.

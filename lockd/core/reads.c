@@ -460,10 +460,10 @@ void reads_forget(struct service *s)
     }
 }
 
-void reads_mark_principals(struct service *s)
+void reads_keep_principals(struct service *s)
 {
     for (uint32_t i = 0; i < s->reads->count; i++) {
-        access_mark(s, read_at(s->reads, i)->principal);
+        access_keep(s, read_at(s->reads, i)->principal);
     }
 }
 
@@ -479,7 +479,7 @@ static size_t names_size(const struct service *s)
 
 void reads_init(struct service *s)
 {
-    struct reads *q = part_new(s, sizeof *q);
+    struct reads *q = module_new(s, sizeof *q);
     s->reads = q;
     q->capacity = s->config.reads_max;
     q->reads = table_new(s, q->capacity, sizeof *q->reads);
@@ -494,7 +494,7 @@ void reads_free(struct service *s)
     table_free(s, q->reads, q->capacity, sizeof *q->reads);
     table_free(s, q->names.data, q->names.capacity, 1);
     table_free(s, q->children, READ_TURN_CHILDREN, sizeof *q->children);
-    part_free(s, q, sizeof *q);
+    module_free(s, q, sizeof *q);
 }
 
 void reads_check(const struct service *s)

@@ -54,7 +54,7 @@ void read_denied(struct service *s, uint64_t now_ms, const struct service_reques
 bool reads_answer(struct service *s, uint64_t confirmed);
 void reads_lost(struct service *s);
 void reads_forget(struct service *s);
-void reads_mark_principals(struct service *s); /* See access_principal(). */
+void reads_keep_principals(struct service *s); /* See access_principal(). */
 bool reads_wait(const struct service *s); /* Does any read wait for its round? */
 void reads_recycle(struct service *s);    /* No reply borrows anything any longer. */
 void reads_init(struct service *s);

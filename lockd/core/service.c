@@ -535,7 +535,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     const struct paxos_ready *ready = paxos_ready(s->paxos);
     s->paxos_wake_ms = ready->wake_at_ms;
     apply_chosen(s, ready);
-    parts_for_peers(s, ready);
+    pieces_for_peers(s, ready);
     const struct paxos_members *members = new_members(s, ready->end);
     commands_give_up(s);
     keepalives_answer(s, ready->confirmed);

@@ -610,7 +610,7 @@ void sessions_check(const struct service *s)
 
 void sessions_init(struct service *s)
 {
-    struct sessions *all = part_new(s, sizeof *all);
+    struct sessions *all = module_new(s, sizeof *all);
     s->sessions = all;
     all->due.commands = table_new(s, DUE_MAX, sizeof *all->due.commands);
     all->due.bytes = table_new(s, KEEPER_BYTES, 1);
@@ -623,5 +623,5 @@ void sessions_free(struct service *s)
     table_free(s, q->waiting, q->capacity, sizeof *q->waiting);
     table_free(s, all->due.commands, DUE_MAX, sizeof *all->due.commands);
     table_free(s, all->due.bytes, KEEPER_BYTES, 1);
-    part_free(s, all, sizeof *all);
+    module_free(s, all, sizeof *all);
 }

@@ -111,7 +111,7 @@ static void request_part(struct service *s, const struct paxos_part_wanted *want
         (struct service_part){.wanted = *wanted, .tag = tag};
 }
 
-void parts_for_peers(struct service *s, const struct paxos_ready *ready)
+void pieces_for_peers(struct service *s, const struct paxos_ready *ready)
 {
     for (uint32_t i = 0; i < ready->parts_count; i++) {
         if (ready->parts[i].at.size == 0) {
@@ -164,8 +164,8 @@ void backup_request(struct service *s, const struct service_request *request)
     struct writer principal = writer_over(backup->principal, sizeof backup->principal);
     write_raw(&principal, request->principal.data, request->principal.size);
     backup->principal_size = (uint8_t)principal.size;
-    struct wrapped_place place = {.source = request->part_at};
-    (void)wrapped_place_decode(&request->part_at, &place);
+    struct wrapped_cursor place = {.source = request->part_at};
+    (void)wrapped_cursor_decode(&request->part_at, &place);
     /* A snapshot that is still open for an earlier reader may lack acknowledged writes. */
     const struct paxos_part_wanted wanted = {.slot = request->part_slot,
                                              .at_least = tables_slot(s),
@@ -199,12 +199,12 @@ static bool needs_wrapper(const struct service *s, const struct backup *backup, 
 static bool make_piece(struct service *s, struct backup *backup, const struct paxos_part *part,
                        bool *ret_wrapped)
 {
-    struct wrapped_place place = {.number = 0};
+    struct wrapped_cursor place = {.number = 0};
     backup->part = *part;
     backup->part.members.level = level_of(part);
     backup->part.at = backup->at;
     *ret_wrapped = backup->at.size == 0 ? needs_wrapper(s, backup, level_of(part))
-                                        : wrapped_place_decode(&backup->at, &place);
+                                        : wrapped_cursor_decode(&backup->at, &place);
     const size_t size = *ret_wrapped ? wrapper_bound(part->data.size) : part->data.size + 1;
     backup->bytes = table_grow(s, backup->bytes, 0, &backup->capacity, size, 1);
     struct writer room = writer_over(backup->bytes, size);
@@ -270,7 +270,7 @@ const struct service_part *snapshots_wanted(const struct service *s, uint32_t *r
 
 void snapshots_init(struct service *s)
 {
-    s->snapshots = part_new(s, sizeof *s->snapshots);
+    s->snapshots = module_new(s, sizeof *s->snapshots);
 }
 
 void snapshots_free(struct service *s)
@@ -278,7 +278,7 @@ void snapshots_free(struct service *s)
     for (uint32_t i = 0; i < BACKUPS_MAX; i++) {
         table_free(s, s->snapshots->backups[i].bytes, s->snapshots->backups[i].capacity, 1);
     }
-    part_free(s, s->snapshots, sizeof *s->snapshots);
+    module_free(s, s->snapshots, sizeof *s->snapshots);
 }
 
 /* ------------------------------------------------------------------- both */

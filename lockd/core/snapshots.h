@@ -15,7 +15,7 @@ void tail_grew(struct service *s, paxos_slot slot, size_t bytes);
 paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere);
 
 /* Requests the pieces that paxos needs for peers. */
-void parts_for_peers(struct service *s, const struct paxos_ready *ready);
+void pieces_for_peers(struct service *s, const struct paxos_ready *ready);
 void backup_request(struct service *s, const struct service_request *request);
 void backups_forget(struct service *s);
 

@@ -188,10 +188,10 @@ uint64_t stretch_wake_ms(const struct service *s)
 
 void stretch_init(struct service *s)
 {
-    s->stretch = part_new(s, sizeof *s->stretch);
+    s->stretch = module_new(s, sizeof *s->stretch);
 }
 
 void stretch_free(struct service *s)
 {
-    part_free(s, s->stretch, sizeof *s->stretch);
+    module_free(s, s->stretch, sizeof *s->stretch);
 }

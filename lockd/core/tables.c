@@ -186,7 +186,7 @@ bool service_row_damaged(struct service *s, struct bytes key)
 
 void tables_init(struct service *s)
 {
-    s->tables = part_new(s, sizeof *s->tables);
+    s->tables = module_new(s, sizeof *s->tables);
 }
 
 void tables_free(struct service *s)
@@ -194,5 +194,5 @@ void tables_free(struct service *s)
     const struct set_copy *copy = &s->tables->copy;
     table_free(s, copy->rows, copy->rows_capacity, sizeof *copy->rows);
     table_free(s, copy->bytes, copy->bytes_capacity, 1);
-    part_free(s, s->tables, sizeof *s->tables);
+    module_free(s, s->tables, sizeof *s->tables);
 }

@@ -172,7 +172,7 @@ void waiting_lost(struct service *s)
 
 void waiting_init(struct service *s)
 {
-    s->waiting = part_new(s, sizeof *s->waiting);
+    s->waiting = module_new(s, sizeof *s->waiting);
 }
 
 void waiting_free(struct service *s)
@@ -185,7 +185,7 @@ void waiting_free(struct service *s)
     waiting_recycle(s);
     table_end(s, &all->by_key);
     client_index_free(s, &all->clients);
-    part_free(s, all, sizeof *all);
+    module_free(s, all, sizeof *all);
 }
 
 /* Asserts that each wait is replicated. */

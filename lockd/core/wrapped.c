@@ -2,7 +2,7 @@
  *
  * wrapped.c -- see wrapped.h.
  *
- * A position in a snapshot is empty or a key.  One in a wrapper is longer by PLACE_BYTES.
+ * A position in a snapshot is empty or a key.  One in a wrapper is longer by CURSOR_EXTRA_BYTES.
  */
 #include "lockd/core/wrapped.h"
 
@@ -11,32 +11,32 @@
 
 #include "paxos/base/pure.h"
 
-enum { PLACE_BYTES = 4 + 1 + 8 };
+enum { CURSOR_EXTRA_BYTES = 4 + 1 + 8 };
 
-static_assert(RECORD_KEY_SIZE + PLACE_BYTES <= PAXOS_CURSOR_MAX, "a position fits");
+static_assert(RECORD_KEY_SIZE + CURSOR_EXTRA_BYTES <= PAXOS_CURSOR_MAX, "a position fits");
 
-bool wrapped_place_decode(const struct paxos_cursor *at, struct wrapped_place *ret_place)
+bool wrapped_cursor_decode(const struct paxos_cursor *at, struct wrapped_cursor *ret_cursor)
 {
-    if (at->size != PLACE_BYTES && at->size != PLACE_BYTES + RECORD_KEY_SIZE) {
+    if (at->size != CURSOR_EXTRA_BYTES && at->size != CURSOR_EXTRA_BYTES + RECORD_KEY_SIZE) {
         return false;
     }
-    struct reader r = reader_over(bytes_of(at->bytes, PLACE_BYTES));
-    *ret_place = (struct wrapped_place){.source.size = (uint8_t)(at->size - PLACE_BYTES)};
-    ret_place->number = read_u32(&r);
-    ret_place->slice = read_u8(&r);
-    ret_place->total = read_u64(&r);
-    memcpy(ret_place->source.bytes, at->bytes + PLACE_BYTES, ret_place->source.size);
+    struct reader r = reader_over(bytes_of(at->bytes, CURSOR_EXTRA_BYTES));
+    *ret_cursor = (struct wrapped_cursor){.source.size = (uint8_t)(at->size - CURSOR_EXTRA_BYTES)};
+    ret_cursor->number = read_u32(&r);
+    ret_cursor->slice = read_u8(&r);
+    ret_cursor->total = read_u64(&r);
+    memcpy(ret_cursor->source.bytes, at->bytes + CURSOR_EXTRA_BYTES, ret_cursor->source.size);
     return true;
 }
 
-static struct paxos_cursor encode(const struct wrapped_place *place)
+static struct paxos_cursor encode(const struct wrapped_cursor *cursor)
 {
     struct paxos_cursor at = {.size = 0};
     struct writer w = writer_over(at.bytes, sizeof at.bytes);
-    write_u32(&w, place->number);
-    write_u8(&w, place->slice);
-    write_u64(&w, place->total);
-    write_raw(&w, place->source.bytes, place->source.size);
+    write_u32(&w, cursor->number);
+    write_u8(&w, cursor->slice);
+    write_u64(&w, cursor->total);
+    write_raw(&w, cursor->source.bytes, cursor->source.size);
     assert(!w.failed);
     at.size = (uint8_t)w.size;
     return at;
@@ -60,32 +60,32 @@ static struct bytes cut_slice(struct bytes *rows)
     return slice;
 }
 
-bool wrapped_slice(const struct wrapped_place *place, struct paxos_part *part,
+bool wrapped_slice(const struct wrapped_cursor *cursor, struct paxos_part *piece,
                    struct writer room)
 {
-    const struct wrapper_source source = {.rows = part->data,
-                                          .number = place->number,
-                                          .digest = part->digest,
-                                          .level = part->members.level};
+    const struct wrapper_source source = {.rows = piece->data,
+                                          .number = cursor->number,
+                                          .digest = piece->digest,
+                                          .level = piece->members.level};
     if (!wrapper_wrap(&source, &room)) {
         return false;
     }
     struct bytes rows = bytes_of(room.data, room.size);
-    for (unsigned slice = 0; slice <= place->slice; slice++) {
-        part->data = cut_slice(&rows);
+    for (unsigned slice = 0; slice <= cursor->slice; slice++) {
+        piece->data = cut_slice(&rows);
     }
-    part->checksum = hash64(part->data.data, part->data.size);
-    part->total = place->total + part->checksum;
-    struct wrapped_place next = *place;
-    next.total = part->total;
+    piece->checksum = hash64(piece->data.data, piece->data.size);
+    piece->total = cursor->total + piece->checksum;
+    struct wrapped_cursor next = *cursor;
+    next.total = piece->total;
     if (rows.size > 0) {
         next.slice++;
-        part->next = encode(&next);
-    } else if (part->next.size > 0) {
-        next.source = part->next;
+        piece->next = encode(&next);
+    } else if (piece->next.size > 0) {
+        next.source = piece->next;
         next.number++;
         next.slice = 0;
-        part->next = encode(&next);
+        piece->next = encode(&next);
     }
-    return part->data.size > 0;
+    return piece->data.size > 0;
 }

@@ -12,7 +12,7 @@
 #include "paxos/types.h"
 
 /* A position in a wrapper.  All zero: its beginning. */
-struct wrapped_place {
+struct wrapped_cursor {
     struct paxos_cursor source; /* Where the piece of the snapshot begins. */
     uint32_t number;            /* Of that piece, from 0. */
     uint8_t slice;              /* Of that piece, from 0. */
@@ -20,11 +20,11 @@ struct wrapped_place {
 };
 
 /* False: `at` isn't a position in a wrapper. */
-bool wrapped_place_decode(const struct paxos_cursor *at, struct wrapped_place *ret_place);
+bool wrapped_cursor_decode(const struct paxos_cursor *at, struct wrapped_cursor *ret_cursor);
 
-/* Replaces `part`, which was read at `place->source`, by the slice at `place`.  Its data is in
+/* Replaces `piece`, which was read at `place->source`, by the slice at `cursor`.  Its data is in
  * `room`, which needs wrapper_bound() bytes.  False: there is no such slice. */
 __attribute__((warn_unused_result)) bool
-wrapped_slice(const struct wrapped_place *place, struct paxos_part *part, struct writer room);
+wrapped_slice(const struct wrapped_cursor *cursor, struct paxos_part *piece, struct writer room);
 
 #endif

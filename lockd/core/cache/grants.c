@@ -303,7 +303,7 @@ bool caches_ready(const struct service *s)
 
 void caches_init(struct service *s)
 {
-    struct caches *all = part_new(s, sizeof *all);
+    struct caches *all = module_new(s, sizeof *all);
     s->caches = all;
     all->over_ms = UINT64_MAX;
     all->to_notify_end = &all->to_notify;
@@ -327,7 +327,7 @@ void caches_free(struct service *s)
     }
     commands_each(s, settle_pending);
     cache_index_free(s);
-    part_free(s, s->caches, sizeof *s->caches);
+    module_free(s, s->caches, sizeof *s->caches);
 }
 
 uint32_t caches_held(const struct service *s)

@@ -48,7 +48,7 @@ static size_t txn_size(uint32_t voters)
 struct coordinated_txn *coordinator_add(struct service *s, struct twophase_id id,
                                         uint32_t voters)
 {
-    struct coordinated_txn *txn = part_new(s, txn_size(voters));
+    struct coordinated_txn *txn = module_new(s, txn_size(voters));
     txn->id = id;
     txn->phase = TWOPHASE_STARTING;
     txn->since_ms = s->now_ms;
@@ -72,7 +72,7 @@ void coordinator_remove(struct service *s, struct coordinated_txn *txn)
     free_messages(s, txn);
     table_remove(s, &s->twophase->by_id, &txn->by_id, hash_txn);
     list_remove(&txn->link);
-    part_free(s, txn, txn_size(txn->count));
+    module_free(s, txn, txn_size(txn->count));
 }
 
 static bool is_aborting(const struct coordinated_txn *txn)

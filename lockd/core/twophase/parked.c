@@ -121,11 +121,11 @@ bool parked_answer(struct service *s)
     return true;
 }
 
-void parked_mark_principals(struct service *s)
+void parked_keep_principals(struct service *s)
 {
     const struct list *parked = &s->twophase->parked;
     for (const struct list *at = parked->next; at != parked; at = at->next) {
-        access_mark(s, LIST_ELEMENT(at, const struct parked_read, link)->read.principal);
+        access_keep(s, LIST_ELEMENT(at, const struct parked_read, link)->read.principal);
     }
 }
 

@@ -351,7 +351,7 @@ void twophase_lost(struct service *s)
 
 void twophase_init(struct service *s)
 {
-    s->twophase = part_new(s, sizeof *s->twophase);
+    s->twophase = module_new(s, sizeof *s->twophase);
     list_init(&s->twophase->all);
     list_init(&s->twophase->parked);
 }
@@ -364,5 +364,5 @@ void twophase_free(struct service *s)
     if (all->relays != NULL) {
         table_free(s, all->relays, all->relays_capacity, sizeof *all->relays);
     }
-    part_free(s, all, sizeof *all);
+    module_free(s, all, sizeof *all);
 }

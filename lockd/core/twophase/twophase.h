@@ -41,7 +41,7 @@ void twophase_applied(struct service *s, const struct lease_at *at,
  * may change what it reads, so it is copied and answered after the decision, or refused. */
 bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names);
 bool parked_answer(struct service *s); /* False: some are left for the next turn. */
-void parked_mark_principals(struct service *s);
+void parked_keep_principals(struct service *s);
 
 /* Repeats messages and gives up on late votes.  Call before commands_propose(). */
 void twophase_tick(struct service *s);

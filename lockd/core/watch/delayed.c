@@ -10,7 +10,7 @@
  * The wait and the memory are limited:
  *
  *     the reply has waited too long    the remaining events become a gap
- *     DELAYED_PATIENT_BYTES            further requests count as outstanding, so the connection
+ *     DELAYED_UNCOUNTED_BYTES          further requests count as outstanding, so the connection
  *                                      is read more slowly
  *     DELAYED_CLIENT_BYTES, or         the client's watches end, and the replies are sent
  *     DELAYED_BYTES_MAX in all
@@ -28,7 +28,7 @@ enum {
     DELAYED_STEPS = 256 * 1024,
     DELAYED_MS = 1000,
 
-    DELAYED_PATIENT_BYTES = 1024 * 1024,
+    DELAYED_UNCOUNTED_BYTES = 1024 * 1024,
     DELAYED_CLIENT_BYTES = 24 * 1024 * 1024,
     DELAYED_BYTES_MAX = 64 * 1024 * 1024,
     RELEASED_TURN_BYTES = 4 * 1024 * 1024,
@@ -194,7 +194,7 @@ static void delay(struct service *s, struct watcher *c, const struct service_rep
         all->delaying_count++;
         await_first(s, c);
     }
-    if (c->delayed_bytes <= DELAYED_PATIENT_BYTES) {
+    if (c->delayed_bytes <= DELAYED_UNCOUNTED_BYTES) {
         caches_note_held(s, &(struct pending){.client = reply->client, .tag = reply->tag});
     }
 }

@@ -170,14 +170,14 @@ void watch_request(struct service *s, uint64_t now_ms, const struct service_requ
 static void mark_watches(struct service *s, struct watcher *c)
 {
     for (const struct watch *w = c->watches; w != NULL; w = c->mixed ? w->client_next : NULL) {
-        access_mark(s, w->principal);
+        access_keep(s, w->principal);
     }
 }
 
-void watches_mark_principals(struct service *s)
+void watches_keep_principals(struct service *s)
 {
     for (const struct watch_page *page = s->watches->pages; page != NULL; page = page->next) {
-        access_mark(s, page->principal);
+        access_keep(s, page->principal);
     }
     watchers_each(s, mark_watches);
 }
@@ -415,7 +415,7 @@ void watchers_lost(struct service *s)
 
 void watchers_init(struct service *s)
 {
-    struct watches *all = part_new(s, sizeof *all);
+    struct watches *all = module_new(s, sizeof *all);
     s->watches = all;
     all->pages_end = &all->pages;
     for (int kind = 0; kind < WALKS; kind++) {
@@ -446,7 +446,7 @@ void watchers_free(struct service *s)
     table_free(s, all->events, all->events_capacity, sizeof *all->events);
     table_free(s, all->ranges, all->ranges_capacity, sizeof *all->ranges);
     table_free(s, all->changes, all->changes_capacity, sizeof *all->changes);
-    part_free(s, all, sizeof *all);
+    module_free(s, all, sizeof *all);
 }
 
 bool watches_wait(const struct service *s)

@@ -36,7 +36,7 @@ void events_forget(struct service *s);
 void watches_begin(struct service *s);
 void watchers_lost(struct service *s);
 void watches_forget(struct service *s, uint64_t client);
-void watches_mark_principals(struct service *s); /* See access_principal(). */
+void watches_keep_principals(struct service *s); /* See access_principal(). */
 void watchers_init(struct service *s);
 void watchers_free(struct service *s);
 void watchers_check(const struct service *s);

@@ -91,7 +91,7 @@ static int compare_rows(const void *a, const void *b)
 static void fetch_wrapper(size_t piece_bytes)
 {
     static uint8_t room[ROOM];
-    struct wrapped_place place = {.number = 0};
+    struct wrapped_cursor place = {.number = 0};
     struct paxos_part part;
     uint64_t total = 0;
     do {
@@ -106,7 +106,7 @@ static void fetch_wrapper(size_t piece_bytes)
         write_raw(&t.wrapper, part.data.data, part.data.size);
         t.pieces = place.number + 1;
         t.slices++;
-    } while (wrapped_place_decode(&part.next, &place));
+    } while (wrapped_cursor_decode(&part.next, &place));
     assert_int_equal(part.next.size, 0);
     assert_int_equal(part.total, total);
 
@@ -225,14 +225,14 @@ static void a_wrong_position_or_piece_gives_no_slice(void **state)
     (void)state;
     static uint8_t room[ROOM];
     take_snapshot(2, 10);
-    struct wrapped_place place = {.slice = 1};
+    struct wrapped_cursor place = {.slice = 1};
     struct paxos_part part = read_piece(&place.source, PAXOS_PART_BYTES);
     struct paxos_part cut = part;
     assert_false(wrapped_slice(&place, &part, writer_over(room, ROOM)));
     place.slice = 0;
     cut.data.size--;
     assert_false(wrapped_slice(&place, &cut, writer_over(room, ROOM)));
-    assert_false(wrapped_place_decode(&(struct paxos_cursor){.size = RECORD_KEY_SIZE}, &place));
+    assert_false(wrapped_cursor_decode(&(struct paxos_cursor){.size = RECORD_KEY_SIZE}, &place));
 }
 
 int main(void)
