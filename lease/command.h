@@ -26,7 +26,7 @@
  *     3  a PUT repeats the old content of the file in history
  *     4  it refers to that content by revision, if history has it
  *     5  events have principals, and an ACL can include others
- *     6  transactions, conditions on locks, locks with places, files that expire, quotas,
+ *     6  transactions, conditions on locks, semaphores (`places`), files that expire, quotas,
  *        numbered names, directories with content */
 enum {
     LEASE_VERSION_MIN = 3,
@@ -57,22 +57,25 @@ enum lease_command_type {
     LEASE_CMD_STRETCH = 14,    /* From the master: set the ceiling for stretched leases. */
     LEASE_CMD_SET_ACL = 15,    /* Change the names of a node's ACLs. */
     LEASE_CMD_CONFIGURE = 16,  /* Change a setting of the cell. */
-    LEASE_CMD_TXN = 17,        /* Execute one of two lists of operations, as a whole. */
+    LEASE_CMD_TXN = 17,        /* Execute one of two branches of operations atomically. */
     LEASE_CMD_GET = 18,        /* Read a node; only an operation of TXN. */
     LEASE_CMD_SET_QUOTA = 19,  /* From an operator: limit a directory or a principal. */
-    LEASE_CMD_NODE_OLD = 20,   /* From the keeper: a file was not written for its time. */
-    LEASE_CMD_CLOCK = 21,      /* From the master: so much time has passed. */
+    LEASE_CMD_NODE_OLD = 20,   /* From the keeper: a file's time to live has expired. */
+    LEASE_CMD_CLOCK = 21,      /* From the master: advance the cell's clock. */
     /* From PAXOS_LEVEL_GROUPS on; see lease/group/group.h. */
-    LEASE_CMD_GROUP = 22, /* Execute the order in `order`. */
-    LEASE_CMD_BIND = 23,  /* If the session's locks move to another cell, they belong to
-                           * a given session there. */
+    LEASE_CMD_GROUP = 22, /* Execute `order`, a step of a migration or of a map change. */
+    LEASE_CMD_BIND = 23,  /* Name the session in another cell that inherits this session's locks
+                           * if they migrate there. */
     /* From PAXOS_LEVEL_TWOPHASE on; see lease/twophase/twophase.h. */
-    LEASE_CMD_TWOPHASE_START =
-        24,                       /* A transaction with several top-level names, at its home. */
-    LEASE_CMD_RESERVE = 25,       /* Reserve `body` for the TWOPHASE_PREPARE in `message`. */
-    LEASE_CMD_TWOPHASE_STEP = 26, /* Execute the message in `message`. */
+    /* Starts a transaction with several top-level names at its coordinator, which must serve
+     * `path`. `txn_body` is the coordinator's own share of the transaction. */
+    LEASE_CMD_TWOPHASE_START = 24,
+    /* A participant prepares its share, `txn_body`, for the PREPARE in `message`. */
+    LEASE_CMD_RESERVE = 25,
+    /* Applies the DECIDE, COMMIT, ABORT or FORGET in `message`. */
+    LEASE_CMD_TWOPHASE_STEP = 26,
     /* From PAXOS_LEVEL_ENDING on. */
-    LEASE_CMD_SESSION_END = 27, /* From an operator: mark a session as ending. */
+    LEASE_CMD_SESSION_END = 27, /* From an operator: begin to end a client's session. */
 };
 
 /* In if_generation or if_instance: no condition. */
@@ -84,11 +87,13 @@ enum lease_command_type {
 /* In quota_nodes and quota_bytes: no limit. */
 #define LEASE_QUOTA_NONE UINT64_MAX
 
-/* A holding of a lock on which a write depends. */
+/* A *guard* makes a write depend on a lock: the write is refused unless the lock is held. */
 struct lease_guard {
-    struct bytes path;    /* If `data` is NULL, there is no such condition. */
-    uint64_t token;       /* Of the holding; 0: whichever the command's own session has. */
-    enum lease_mode mode; /* With a token: of the holding; otherwise 0. */
+    struct bytes path; /* The lock's node. If `data` is NULL, the write has no guard. */
+    /* The fencing token under which the lock must be held; 0: the command's own session must
+     * hold the lock. */
+    uint64_t token;
+    enum lease_mode mode; /* The mode in which the lock must be held; 0 if `token` is 0. */
 };
 
 /* Request ids from `first` to `last`, both included. */
@@ -119,12 +124,13 @@ struct lease_command {
     bool sequential;      /* CREATE: the number of the new instance is added to the path. */
     bool cache;           /* SESSION_OPEN: the client may cache what it reads. */
     union {
-        struct bytes content; /* PUT, CREATE; OPEN of a file. Directories have content only from
-                               * LEASE_VERSION_TRANSACTIONS on. */
-        struct bytes order;   /* GROUP: an encoded struct group_order. */
-        struct bytes
-            outline; /* TWOPHASE_START with a number: the body of the whole transaction,
-                               * without file contents. */
+        /* PUT, CREATE, and OPEN of a file: the node's new content. Directories have content
+         * only from LEASE_VERSION_TRANSACTIONS on. */
+        struct bytes content;
+        struct bytes order; /* GROUP: an encoded struct group_order. */
+        /* TWOPHASE_START, unless `twophase.number` is 0: the body of the whole transaction
+         * without file contents, by which the reply interprets the results. */
+        struct bytes outline;
         struct bytes message; /* RESERVE, TWOPHASE_STEP: an encoded struct twophase_message. */
     };
     uint64_t if_generation; /* PUT, DELETE: the expected content generation; for PUT, 0 means
@@ -137,18 +143,21 @@ struct lease_command {
     /* The arguments that identify what the command concerns. `type` selects the member. */
     union {
         struct {
-            uint64_t number;      /* See struct twophase_id. 0: this cell has all names, and
-                                    * executes the transaction at once. */
-            uint64_t silent_cell; /* With the refusal LEASE_PAUSED: the participant that doesn't
-                                    * answer; 0: another request has precedence. */
-            enum lease_rc refusal; /* LEASE_OK, or the master's LEASE_PAUSED or LEASE_TOO_LARGE.
-                                    * A refused request is logged all the same, because it may be
-                                    * a retry whose outcome is stored. */
-        } twophase;                /* TWOPHASE_START. */
+            /* The `number` of the transaction's struct twophase_id. 0 if this cell serves all
+             * the names, and so executes the transaction at once. */
+            uint64_t number;
+            /* If `refusal` is LEASE_PAUSED: the id of the participant that doesn't answer, or 0
+             * if the cause is that a different request has precedence. */
+            uint64_t silent_cell;
+            /* LEASE_OK, or the LEASE_PAUSED or LEASE_TOO_LARGE with which the master refuses
+             * the request. A refused request is still logged, because it may be a retry whose
+             * outcome is already stored. */
+            enum lease_rc refusal;
+        } twophase; /* For LEASE_CMD_TWOPHASE_START. */
         struct {
-            uint64_t
-                session; /* SESSION_OPEN, SESSION_EXPIRE, SESSION_END, TIMEOUT. The proposer
-                               * chooses the id of a new session at random. */
+            /* The session that a SESSION_OPEN, SESSION_EXPIRE, SESSION_END or TIMEOUT concerns.
+             * The proposer chooses a new session's id at random. */
+            uint64_t session;
             uint64_t request; /* CANCEL, TIMEOUT: the request id of the acquire to end. */
         } target;
         struct {
@@ -157,13 +166,14 @@ struct lease_command {
         } delay_over;
         struct {
             uint64_t instance;   /* The file that has expired. */
-            uint64_t generation; /* The file is deleted only if it still has this content. */
+            uint64_t generation; /* The file is deleted only at this content generation. */
         } node_old;
         struct {
-            uint64_t cell; /* This cell's id, which the replicated state may not have yet. */
+            /* This cell's id, which the replicated state lacks until the cell joins a group. */
+            uint64_t cell;
         } group;
         struct {
-            uint64_t cell; /* The cell to which the session's locks may migrate; 0: unbind. */
+            uint64_t cell;    /* The cell to which the locks may migrate; 0: end the binding. */
             uint64_t partner; /* The session in that cell that then owns the locks. */
         } bind;
     };
@@ -176,17 +186,19 @@ struct lease_command {
     struct bytes label;      /* SESSION_OPEN: program, host and pid, for display only. */
 
     struct lease_guard guard; /* PUT, CREATE, DELETE, SET_ACL: this lock must be held. */
-    uint64_t ttl_ms; /* PUT, CREATE of a file: delete it when it was not written for so long;
-                      * 0: as it is; or LEASE_TTL_NONE. */
+    /* PUT or CREATE of a file: its time to live, after which it is deleted unless it was
+     * written again. 0 keeps the file's setting, and LEASE_TTL_NONE removes it. */
+    uint64_t ttl_ms;
 
-    struct bytes
-        txn_body; /* TXN: its conditions and operations; see struct lease_txn_reader. */
+    /* TXN, TWOPHASE_START, RESERVE: the encoded conditions and operations; see struct
+     * lease_txn_reader. */
+    struct bytes txn_body;
 
     uint64_t history_bytes; /* CONFIGURE: the new size of history; 0: the default. */
 
     struct bytes owner;   /* SET_QUOTA: the principal to limit. If `data` is NULL, it limits the
                            * directory at `path`. */
-    uint64_t quota_nodes; /* SET_QUOTA: or LEASE_QUOTA_NONE. */
+    uint64_t quota_nodes; /* SET_QUOTA: the limits, or LEASE_QUOTA_NONE. */
     uint64_t quota_bytes;
     uint64_t clock_ms; /* CLOCK: the new time of the cell. */
 
@@ -199,9 +211,10 @@ struct lease_command {
     bool create;          /* ACQUIRE: create the file if it is missing. */
     uint32_t wait_ms;     /* ACQUIRE with `wait`: the wait limit; 0: none. */
     uint32_t delay_ms;    /* ACQUIRE: the lock-delay if this holder's session expires. */
-    uint64_t token;       /* RELEASE: of the holding. */
-    uint32_t places;      /* ACQUIRE in mode SHARED: how many may hold the lock; 0: any number,
-                           * but none beside an exclusive holder. */
+    uint64_t token;       /* RELEASE: the fencing token of the holding to end. */
+    /* ACQUIRE in mode SHARED: the capacity of a semaphore, that is, how many may hold the lock
+     * at once. 0: any number may, but not together with an exclusive holder. */
+    uint32_t places;
 };
 
 /* What the command does can depend on its version. */
@@ -210,14 +223,16 @@ static inline unsigned lease_command_version(const struct lease_command *command
     return LEASE_COMMAND_VERSION - command->versions_back;
 }
 
-/* Is it a transaction, or a share of one? */
+/* Returns whether the command has a `txn_body`: it is a transaction, or one cell's share of a
+ * cross-cell transaction. */
 static inline bool lease_command_is_txn(const struct lease_command *command)
 {
     return command->type == LEASE_CMD_TXN || command->type == LEASE_CMD_TWOPHASE_START ||
            command->type == LEASE_CMD_RESERVE;
 }
 
-/* For such a command: the parts to which its results refer. */
+/* Returns the body of the transaction that the command's results refer to. For a cross-cell
+ * transaction that is the outline of the whole, and not this cell's share. */
 static inline struct bytes lease_full_txn_body(const struct lease_command *command)
 {
     return command->type == LEASE_CMD_TWOPHASE_START && command->twophase.number != 0
@@ -225,7 +240,7 @@ static inline struct bytes lease_full_txn_body(const struct lease_command *comma
                : command->txn_body;
 }
 
-/* The parts of a transaction that does nothing. */
+/* Returns the body of a transaction without conditions or operations: three counts of 0. */
 static inline struct bytes lease_empty_txn_body(void)
 {
     return bytes_of("\0\0", 3);
@@ -244,20 +259,20 @@ lease_command_decode(struct reader *r, struct lease_command *ret_command);
 enum lease_test {
     LEASE_IF_EXISTS = 1,
     LEASE_IF_MISSING = 2,
-    LEASE_IF_GENERATION = 3, /* Of the content; 0: the node is missing. */
+    LEASE_IF_GENERATION = 3, /* The content has this generation; 0: the node is missing. */
     LEASE_IF_INSTANCE = 4,
     LEASE_IF_CONTENT = 5,
     LEASE_IF_LOCKED = 6, /* The lock is held, or closed after a holder failed. */
-    LEASE_IF_FREE = 7,   /* The opposite, also if the node is missing. */
-    LEASE_IF_HELD = 8,   /* As struct lease_guard requires it. */
+    LEASE_IF_FREE = 7,   /* The opposite of LEASE_IF_LOCKED; true for a missing node. */
+    LEASE_IF_HELD = 8,   /* The lock is held as the condition's `guard` specifies. */
 };
 
 struct lease_condition {
     enum lease_test test;
     struct bytes path;
-    uint64_t number;          /* GENERATION, INSTANCE. */
-    struct bytes content;     /* CONTENT. */
-    struct lease_guard guard; /* HELD; `path` is not used. */
+    uint64_t number;          /* The value for LEASE_IF_GENERATION and LEASE_IF_INSTANCE. */
+    struct bytes content;     /* The value for LEASE_IF_CONTENT. */
+    struct lease_guard guard; /* The lock for LEASE_IF_HELD, which doesn't use `path`. */
 };
 
 static inline struct bytes lease_condition_path(const struct lease_condition *condition)
@@ -265,11 +280,13 @@ static inline struct bytes lease_condition_path(const struct lease_condition *co
     return condition->test == LEASE_IF_HELD ? condition->guard.path : condition->path;
 }
 
-/* The parts of a transaction, in `body` of its command:
+/* Reads a transaction's *body*: the conditions and operations in its command's `txn_body`. If
+ * all conditions hold, the branch `then` is executed, and otherwise the branch `else`.
  *
- *     u8 conditions | u8 operations if all hold | u8 operations otherwise | all of them
+ *     u8 conditions | u8 operations of then | u8 operations of else | each of these in turn
  *
- * An operation is a command without a head: PUT, CREATE, DELETE, SET_ACL or GET. */
+ * An operation is encoded like a command without a head, and is a PUT, CREATE, DELETE, SET_ACL
+ * or GET. */
 struct lease_txn_reader {
     struct reader reader;
     const struct lease_command *txn;
@@ -278,17 +295,18 @@ struct lease_txn_reader {
     uint32_t otherwise;
 };
 
-/* Write `body`: first the counts, then each condition, then each operation. */
+/* Write a transaction's body: first the counts, then each condition, then each operation. */
 void lease_txn_body_begin(struct writer *w, uint32_t conditions, uint32_t then,
                           uint32_t otherwise);
 void lease_condition_encode(const struct lease_condition *condition, struct writer *w);
 void lease_operation_encode(const struct lease_command *operation, struct writer *w);
 
-/* Would lease_command_decode() accept these parts? */
+/* Returns whether the command's `txn_body` is well-formed, as lease_command_decode() requires. */
 bool lease_txn_body_valid(const struct lease_command *txn);
 
-/* Read the parts of a command that lease_command_decode() has accepted, in the same order. An
- * operation has the session, principal and version of its transaction. */
+/* Read the body of a transaction that lease_command_decode() has accepted: first each
+ * condition, then each operation. An operation inherits the session, principal and version of
+ * its transaction. */
 struct lease_txn_reader lease_txn_reader_of(const struct lease_command *txn);
 void lease_next_condition(struct lease_txn_reader *body, struct lease_condition *ret_condition);
 void lease_next_operation(struct lease_txn_reader *body, struct lease_command *ret_operation);

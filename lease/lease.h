@@ -77,6 +77,7 @@ struct lease_op_result {
     struct bytes content;   /* GET. */
 };
 
+/* The three lists of a transaction: its conditions, and its two branches of operations. */
 enum lease_section {
     LEASE_SECTION_NONE = 0,
     LEASE_SECTION_IF = 1,
@@ -85,10 +86,12 @@ enum lease_section {
 };
 
 struct lease_txn_result {
-    bool succeeded;          /* All conditions held. */
-    enum lease_section refused; /* What refused the transaction; NONE: it was executed. */
-    uint32_t index;          /* Which one of that part, from 0. */
-    uint32_t count;          /* Results that follow: one for each operation. */
+    bool succeeded; /* All conditions held. */
+    /* The section of the condition or operation that refused the transaction, and its index
+     * there, from 0. LEASE_SECTION_NONE: the transaction was executed. */
+    enum lease_section refused;
+    uint32_t index;
+    uint32_t count; /* Results that follow: one for each operation. */
     struct reader reader;
 };
 

@@ -32,20 +32,20 @@ enum {
     LEASE_SESSION_MS_DEFAULT = 12000,
     LEASE_DELAY_MS_MAX = 60000,       /* The longest lock-delay. */
     LEASE_EVENT_CONTENT_MAX = 4096,   /* Bytes of content that an event may include. */
-    LEASE_PLACES_MAX = 10000,         /* Holders that a lock with places may admit. */
+    LEASE_PLACES_MAX = 10000,         /* The largest capacity of a semaphore. */
     LEASE_TXN_MAX = 128,              /* Conditions and operations of a transaction together. */
     LEASE_TXN_READS_MAX = 256 * 1024, /* Bytes of content that a transaction may return. */
-    /* What all transactions of a log entry may return. The master proposes less, unless files
-     * grow before the entry is applied. */
+    /* Bytes of content that all transactions of a log entry may return. The master proposes
+     * less, so the limit is reached only if files grow before the entry is applied. */
     LEASE_ENTRY_READS_MAX = 8 * 1024 * 1024,
-    /* Bytes of unacknowledged results of transactions at which a session gets no more. */
+    /* A session with this many bytes of unacknowledged transaction results is refused more. */
     LEASE_RESULTS_BYTES_MAX = 1024 * 1024,
     LEASE_SEQUENCE_DIGITS = 16,  /* Digits at the end of a numbered name. */
-    LEASE_NUMBER_TRIES_MAX = 20, /* How many are tried if clients have taken such names. */
+    LEASE_NUMBER_TRIES_MAX = 20, /* Numbers tried for a numbered name, if they are in use. */
     LEASE_CLOCK_STEP_MS = 10000, /* How far one LEASE_CMD_CLOCK may advance the cell's clock. */
 };
 
-/* How long a file may live without a write. */
+/* The range of a file's time to live: how long it exists without being written. */
 #define LEASE_TTL_MS_MIN UINT64_C(1000)
 #define LEASE_TTL_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
 
@@ -125,9 +125,10 @@ enum lease_change {
     LEASE_GRANTED = 5,   /* A claim began to hold the lock. */
     LEASE_RELEASED = 6,  /* The lock lost a holder: by release, deletion or session end. */
     LEASE_CONTENDED = 7, /* A claim began to wait for the lock. */
-    /* In a group: this top-level name has arrived or left, with all below it. With an empty
-     * path: a new map is in force, so any missing name may have. Its instance is the
-     * highest so far. Only this event may be more than one revision above the one before. */
+    /* In a group: this top-level name has migrated into or out of the cell, with everything
+     * below it. An empty path means that a new map is in force, so any missing name may now
+     * belong to a different cell. The event's instance is the highest so far. Only this event
+     * may be more than one revision above the previous one. */
     LEASE_RELOCATED = 8,
 };
 

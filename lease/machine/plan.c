@@ -24,8 +24,8 @@ static struct planned_node *find_changed(const struct plan *plan, struct bytes p
     return link == NULL ? NULL : HASH_ELEMENT(link, struct planned_node, by_path);
 }
 
-/* The node of this name in the directory; NULL: there will be none. `path` ends with the
- * name. */
+/* Returns the directory's child with this name as it will be after the operations planned so
+ * far, or NULL if it won't exist.  `path` is the child's full path. */
 static struct node *find_child(const struct plan *plan, const struct node *directory,
                                struct bytes path, struct bytes name)
 {
@@ -36,7 +36,8 @@ static struct node *find_child(const struct plan *plan, const struct node *direc
     return node_child(directory, name);
 }
 
-/* Like node_walk(), in the tree as the operations so far will leave it. */
+/* Looks up a path like node_walk(), but in the tree as it will be after the operations planned
+ * so far. */
 static enum lease_rc walk(const struct plan *plan, struct bytes path,
                           struct node_lookup *ret_lookup)
 {
@@ -63,7 +64,8 @@ static enum lease_rc walk(const struct plan *plan, struct bytes path,
     return LEASE_OK;
 }
 
-/* A copy of the node that the plan may change. `path` must live as long as the plan. */
+/* Returns the plan's modifiable copy of a node, and creates that copy on first use.  `path`
+ * must stay valid as long as the plan. */
 static struct planned_node *change(struct plan *plan, struct bytes path,
                                    const struct node *node)
 {
@@ -80,7 +82,8 @@ static struct planned_node *change(struct plan *plan, struct bytes path,
     return changed;
 }
 
-/* The nodes and bytes that the next operations count with. */
+/* Records a planned change in the number of nodes and bytes, so that later operations of the
+ * transaction are checked against quotas and limits with that change included. */
 static void charge(struct plan *plan, const struct node *directory, struct bytes owner,
                    int64_t nodes, int64_t bytes)
 {
@@ -99,7 +102,7 @@ static void forget_acls(const struct plan *plan, struct planned_node *changed)
 
 /* --------------------------------------------------------------- operations */
 
-/* The new node has what the checks read. */
+/* Adds a new node to the plan.  Only the fields that later checks read are filled in. */
 static struct planned_node *create(struct plan *plan, const struct lease_command *c,
                                    const struct node_lookup *lookup, enum lease_kind kind)
 {
@@ -146,7 +149,8 @@ static enum lease_rc plan_put(struct plan *plan, const struct lease_command *c,
     return LEASE_OK;
 }
 
-/* Like find_number() in node.c, which finds the same number later. */
+/* Plans the CREATE of a numbered node.  This search must choose the same number as
+ * find_number() in node.c will when the operation is executed. */
 static enum lease_rc plan_numbered(struct plan *plan, const struct lease_command *c)
 {
     uint8_t *number = memory_allocate(plan->l, NUMBERED_PATH_MAX);
@@ -198,7 +202,8 @@ static enum lease_rc plan_delete(struct plan *plan, const struct lease_command *
     return LEASE_OK;
 }
 
-/* An ACL that an operation before this one creates counts, too. */
+/* Returns whether the file acl/NAME will exist, including one that an earlier operation of the
+ * transaction creates. */
 static bool has_acl_file(const struct plan *plan, struct bytes name)
 {
     uint8_t path[sizeof "acl/" + LEASE_ACL_NAME_MAX];

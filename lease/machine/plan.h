@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * plan.h -- checks the operations of a transaction before any of them is executed.
+ * plan.h -- a dry run of a transaction: checks all its operations before any is executed.
  *
- * Each operation must find what those before it have left. The plan has copies of the nodes
- * that they change, and makes the changes there. The copies have no content, because no check
- * reads any. An operation that the plan accepts can't be refused afterwards, so nothing ever
- * needs to be undone.
+ * Each operation must see the effects of those before it. So the *plan* keeps copies of the
+ * nodes that the operations change, and applies the changes to these copies. The copies have no
+ * content, because no check reads any. An operation that the plan accepts can't be refused when
+ * it is executed, so nothing ever has to be rolled back.
  */
 #ifndef LEASE_MACHINE_PLAN_H
 #define LEASE_MACHINE_PLAN_H
@@ -16,12 +16,14 @@
 
 enum { NUMBERED_PATH_MAX = LEASE_PATH_MAX + LEASE_SEQUENCE_DIGITS };
 
-/* The path of a numbered node. Two numbers after the same path give paths of the same size. */
+/* Builds the path of a numbered node in `buffer`: `path`, followed by the number `instance`.
+ * The number has a fixed width, so the result's size doesn't depend on it. */
 struct bytes numbered_path(struct bytes path, uint64_t instance,
                            uint8_t buffer[NUMBERED_PATH_MAX]);
 
-/* The number to try after one whose name is taken, which was the `tries`th. Each step is twice
- * as long as the one before, so a long row of taken names is soon passed. */
+/* Returns the next number to try for a numbered node, after attempt `tries` has found the name
+ * with the number `taken` in use. The step doubles with each attempt, so a long run of used
+ * names is skipped quickly. */
 static inline uint64_t number_after(uint64_t taken, uint32_t tries)
 {
     assert(tries >= 1 && tries <= LEASE_NUMBER_TRIES_MAX);
@@ -29,7 +31,8 @@ static inline uint64_t number_after(uint64_t taken, uint32_t tries)
     return next_number(&taken);
 }
 
-/* The checks that these commands make after the path was found. */
+/* The checks that PUT, CREATE, DELETE and SET_ACL make once their path has been looked up.
+ * Planning and execution share them. */
 enum lease_rc check_put(const struct lease_state *l, const struct lease_command *c,
                         const struct node_lookup *lookup);
 enum lease_rc check_create(const struct lease_state *l, const struct lease_command *c,
@@ -38,50 +41,56 @@ enum lease_rc check_delete(const struct lease_command *c, const struct session *
                            const struct node *node);
 enum lease_rc check_set_acl(const struct lease_command *c, const struct node *node);
 
-/* The ACL names that a SET_ACL gives to a node which has those of `acls`. False: one can't be a
- * name. */
+/* Computes the ACL names that a node will have after a SET_ACL, given its current `acls`.
+ * Returns false if one of the new names is invalid. */
 bool new_acl_names(const struct lease_command *c, const struct acls *acls,
                    struct bytes ret_names[LEASE_RIGHTS]);
 
-/* A node that the operations so far have created, changed or deleted. */
+/* A node that the operations planned so far have created, changed or deleted. */
 struct planned_node {
     struct hash_link by_path;
     struct bytes path;
     struct node *node;
     bool exists;
     bool owns_acls;
-    uint8_t *number; /* NUMBERED_PATH_MAX bytes, in which `path` is; NULL: it is elsewhere. */
+    /* For a numbered node, the owned buffer of NUMBERED_PATH_MAX bytes that `path` points into.
+     * NULL for other nodes. */
+    uint8_t *number;
 };
 
-/* An operation changes a node and its directory. */
+/* The most nodes in a plan: each operation can change one node and that node's directory. */
 enum { PLANNED_NODES_MAX = 2 * LEASE_TXN_MAX };
 
 struct plan {
     struct lease_state *l;
-    const struct session *session; /* NULL: the transaction has none. */
+    const struct session *session; /* The transaction's session; NULL if it has none. */
     struct planned_node *changed;
-    struct node *nodes; /* Their copies. */
+    struct node *nodes; /* The node copies that the entries of `changed` point to. */
     uint32_t count;
     uint32_t capacity;
-    struct hash_table by_path; /* `changed`, in `buckets`. */
+    struct hash_table by_path; /* Indexes `changed` by path, using `buckets`. */
     struct hash_link *buckets[PLANNED_NODES_MAX];
-    uint64_t instances;  /* The last instance that was given. */
-    uint64_t read_bytes; /* Content that the transaction returns. */
-    /* A new node's number is higher because of a node that may end without a write. */
+    uint64_t instances;  /* The highest instance number in use, planned nodes included. */
+    uint64_t read_bytes; /* Bytes of content that the planned GETs return. */
+    /* Set if the search for a numbered node's number skipped a name whose node is ephemeral or
+     * may expire. That node can vanish without any write, so a later execution might choose a
+     * different number. */
     bool skipped_transient_name;
 
-    /* Of the last operation that was accepted. */
-    struct node *subject; /* Its node afterwards; NULL: there is none. */
-    bool changed_subject; /* Then `subject` is a copy. */
+    /* The following members describe the operation that was planned last. */
+    struct node *subject; /* The operation's node afterwards; NULL if there is none. */
+    bool changed_subject; /* The operation changes its node, so `subject` is the plan's copy. */
     bool created;
 };
 
-/* Begins a plan for at most so many operations. It must not be moved. */
+/* Begins a plan for at most this many operations. The struct must not be moved until
+ * plan_end(). */
 void plan_begin(struct plan *plan, struct lease_state *l, const struct session *session,
                 uint32_t operations);
 void plan_end(struct plan *plan);
 
-/* Checks the next operation. LEASE_OK: the plan has made its changes. */
+/* Checks the transaction's next operation. If the result is LEASE_OK, the plan now includes the
+ * operation's changes. */
 enum lease_rc plan_operation(struct plan *plan, const struct lease_command *c);
 
 #endif

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * txn.c -- transactions, and writes that depend on a lock.
+ * txn.c -- executes transactions within one cell, and checks guards: the locks that a write
+ * requires to be held.
  *
- * A transaction is executed in these steps. Only the last one changes the state:
+ * A transaction is executed in four steps, of which only the last changes the state:
  *
- *     rights        for all conditions and all operations, whichever will be executed
- *     conditions    they choose one of the two lists of operations
- *     plan          each operation of that list, as those before it will leave the state
- *     execution     none can be refused any more
+ *     rights        are checked for all conditions and operations, in both branches
+ *     conditions    choose one of the two branches, `then` or `else`
+ *     plan          checks each operation of that branch, given the effects of those before it
+ *     execution     applies the operations, none of which can be refused any more
  *
- * All of its changes have one revision. The rights are those from before the transaction.
+ * All changes of a transaction have the same revision. Rights are those from before the
+ * transaction.
  */
 #include "lease/state/lock.h"
 #include "lease/machine/machine.h"
@@ -40,7 +42,8 @@ enum lease_rc guard_check(const struct lease_state *l, const struct lease_guard 
                : LEASE_NOT_HELD;
 }
 
-/* A token shows whether another session holds a lock, and so needs the right to read it. */
+/* A guard with a fencing token reveals whether another session holds the lock, so it needs the
+ * right to read the lock's node. A guard on the session's own lock needs no right. */
 enum lease_rc guard_check_right(const struct lease_state *l, const struct lease_guard *guard,
                                 struct bytes principal, unsigned version,
                                 struct granted *granted)
@@ -91,8 +94,10 @@ bool txn_is_met(const struct lease_state *l, const struct lease_condition *c,
 
 /* ----------------------------------------------------------------- results */
 
-/* u8 flags | u8 part that was refused | u8 its place in that part | u8 results, then for each:
- * u8 flags, [stat], [u32 size, content]. */
+/* The encoding of a transaction's results:
+ *
+ *     u8 flags | u8 refused section | u8 index in that section | u8 number of results |
+ *     for each result: u8 flags, [stat], [u32 size, content] */
 enum { RESULT_SUCCEEDED = 1, RESULT_CREATED = 1, RESULT_STAT = 2, RESULT_CONTENT = 4 };
 
 struct writer txn_begin_results(struct lease_state *l, size_t size)
@@ -180,15 +185,16 @@ void lease_next_result(struct lease_txn_result *results, struct lease_op_result 
 
 /* ------------------------------------------------------------------ rights */
 
-/* What the operations of one list delete. */
+/* The paths that the operations of one branch have deleted so far. */
 struct deleted {
     struct bytes paths[LEASE_TXN_MAX];
     uint32_t count;
 };
 
-/* A node that was deleted and is created again gets the ACLs of its directory, and so do all
- * nodes that are created below it. The old ACLs give no right to that, so the principal needs
- * the right in the directory, too. */
+/* Checks an operation on or below a path that the transaction has deleted before. A node that
+ * is created again inherits its directory's ACLs, and so do the nodes created below it. The
+ * deleted node's ACLs grant nothing there, so the principal needs the right in the directory,
+ * too. */
 static enum lease_rc check_recreation(const struct lease_state *l,
                                       const struct lease_command *operation,
                                       const struct deleted *deleted, struct granted *granted)
@@ -206,8 +212,9 @@ static enum lease_rc check_recreation(const struct lease_state *l,
     return rc;
 }
 
-/* The transaction's principal needs all of them, also those for the operations that will not be
- * executed. So a missing right shows at the first use, and not only when a condition fails. */
+/* Rights are checked for both branches, including the one that won't be executed. So a missing
+ * right shows up the first time that a transaction is used, and not only when a condition
+ * fails. */
 enum lease_rc txn_find_denied(const struct lease_state *l, const struct lease_command *c,
                               enum lease_section *ret_section, uint32_t *ret_index)
 {
@@ -252,7 +259,8 @@ enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_c
 
 /* --------------------------------------------------------------- execution */
 
-/* Also sets `results` to the content. */
+/* Executes a GET within a transaction: returns the node's metadata and content, or zeroes if
+ * the node is missing. */
 enum lease_rc machine_get(struct lease_state *l, const struct lease_at *at,
                           const struct lease_command *c, struct session *session,
                           struct lease_result *ret_result)
@@ -272,13 +280,14 @@ static void execute(struct lease_state *l, const struct lease_at *at,
 {
     struct lease_result result = {.created = c->type == LEASE_CMD_CREATE};
     const enum lease_rc rc = machine_execute_op(l, at, c, session, &result);
-    assert(rc == LEASE_OK); /* The plan has accepted it. */
+    assert(rc == LEASE_OK); /* The plan has already checked this operation. */
     (void)rc;
     const struct lease_op_result op_result = txn_result_of(c, &result);
     txn_write_result(w, &op_result);
 }
 
-/* `body` is at the first operation. */
+/* Returns the `then` branch if `succeeded`, and otherwise the `else` branch. The reader `body`
+ * must be positioned at the transaction's first operation. */
 static struct txn_list choose_list(struct lease_txn_reader body, bool succeeded)
 {
     struct lease_command skipped;
@@ -299,7 +308,7 @@ struct txn_list txn_list_of(const struct lease_command *c, bool succeeded)
     return choose_list(body, succeeded);
 }
 
-/* The directories of deleted nodes may be abandoned now. */
+/* Deletes the ephemeral directories that the transaction's DELETEs have left empty and unused. */
 static void delete_abandoned(struct lease_state *l, const struct lease_at *at,
                              struct lease_txn_reader operations, uint32_t count)
 {
@@ -386,7 +395,8 @@ bool txn_deletes(const struct lease_command *c)
 
 bool effects_txn(const struct effects_context *f, const struct lease_command *c)
 {
-    const bool may_recreate = txn_deletes(c); /* What an operation before has deleted. */
+    /* If the transaction deletes anything, a PUT may create a node again that exists now. */
+    const bool may_recreate = txn_deletes(c);
     struct lease_txn_reader body = txn_list_of(c, /* succeeded= */ true).next;
     struct lease_command operation;
     for (uint32_t i = 0; i < body.then + body.otherwise; i++) {

@@ -45,15 +45,16 @@ struct lock_order {
     uint32_t capacity;
 };
 
-/* Derived from reservations and decisions; see twophase/internal.h. */
+/* Indices and totals for the records of two-phase commit; see twophase/internal.h. */
 struct twophase_index {
     uint64_t reservations, decisions;
     uint64_t shares_bytes;
-    int64_t nodes, bytes; /* What the reservations may add. */
+    int64_t nodes, bytes; /* The space that reserved shares may need. */
     struct tree reservation_ids, decision_ids;
-    struct tree requests;      /* Reservations at home, by session and request. */
+    struct tree requests;      /* The coordinator's reservations, by session and request. */
     struct tree written, read; /* Reserved names. */
-    bool executing; /* A share is executed, so no limit or lock-delay may refuse it. */
+    /* A committed share is being executed, so no limit or lock-delay may refuse it. */
+    bool executing;
 };
 
 struct node;  /* In node.h. */

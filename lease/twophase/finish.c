@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * finish.c -- LEASE_CMD_TWOPHASE_STEP: a reservation ends, and its share is executed or not.
+ * finish.c -- the second phase of two-phase commit, as a cell's log applies it.
  *
- * An order must quote the number of the reservation, which ends with it.  So a late or repeated
- * order finds nothing.
+ * LEASE_CMD_TWOPHASE_STEP carries the coordinator's DECIDE or FORGET, or a participant's COMMIT
+ * or ABORT.  DECIDE, COMMIT and ABORT end a reservation (the record that this cell has prepared
+ * its share of the transaction), and a commit also executes that share.
+ *
+ * These messages must quote the reservation's number, and no number is used twice.  A late or
+ * repeated message therefore finds no reservation, and does nothing.
  */
 #include "lease/state/history.h"
 #include "lease/state/outcome.h"
@@ -11,13 +15,16 @@
 #include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
-/* No correct home commits a list that a vote has refused.  It couldn't be executed. */
+/* Returns whether this cell's vote accepted the chosen branch (`then` if `succeeded`, otherwise
+ * `else`).  A correct coordinator never commits a refused branch, and executing one would fail. */
 static bool accepts(const struct reservation *r, bool succeeded)
 {
     return (r->terms.accepted & (succeeded ? ACCEPTS_THEN : ACCEPTS_ELSE)) != 0;
 }
 
-/* Executes a list with the principal, instances and time that its vote has reported. */
+/* Executes one branch of the reserved share.  The changes get the principal, instance numbers
+ * and wall-clock time that the vote reported, so they match the results that the client
+ * receives. */
 static void execute_share(struct lease_state *l, const struct lease_at *at,
                           const struct reservation *r, bool succeeded,
                           struct lease_result *ret_result)
@@ -36,7 +43,8 @@ static void execute_share(struct lease_state *l, const struct lease_at *at,
     l->counters.instances = instances;
 }
 
-/* Grants the locks and deletes the abandoned nodes that the reservation has held back. */
+/* Performs the work that was deferred while the reservation held its names: grants their locks
+ * to waiters, and deletes nodes that were abandoned meanwhile. */
 static void run_deferred(struct lease_state *l, const struct lease_at *at,
                          const struct reservation *r)
 {
@@ -50,6 +58,8 @@ static void run_deferred(struct lease_state *l, const struct lease_at *at,
     }
 }
 
+/* Releases a reservation's names and deletes its record.  If `commits`, first executes the
+ * branch of its share that `succeeded` selects. */
 static void end_reservation(struct lease_state *l, const struct lease_at *at,
                             struct reservation *r, bool commits, bool succeeded,
                             struct lease_result *ret_result)
@@ -63,7 +73,9 @@ static void end_reservation(struct lease_state *l, const struct lease_at *at,
     record_removed(l, &r->record);
 }
 
-/* The reservation that the message quotes; NULL: it has ended. */
+/* Returns the reservation that a DECIDE, COMMIT or ABORT refers to.  Returns NULL if that
+ * reservation has ended, or if the message is for the other role: only DECIDE may end the
+ * coordinator's own reservation, and only COMMIT or ABORT a participant's. */
 static struct reservation *reservation_for(const struct lease_state *l,
                                            const struct twophase_message *m)
 {
@@ -76,7 +88,8 @@ static struct reservation *reservation_for(const struct lease_state *l,
 
 /* --------------------------------------------------------------------- home */
 
-/* May the request still get an outcome?  Otherwise returns what its client receives. */
+/* Returns LEASE_OK if the client request behind the coordinator's reservation can still be
+ * given an outcome.  Otherwise returns the error that the client receives instead. */
 static enum lease_rc check_request(const struct lease_state *l, const struct reservation *r)
 {
     if (r->view.session == 0) {
@@ -89,7 +102,8 @@ static enum lease_rc check_request(const struct lease_state *l, const struct res
     if (session_acknowledged(session, r->view.request)) {
         return LEASE_ACKNOWLEDGED;
     }
-    /* A retry then finds that outcome, or is refused as it would have been. */
+    /* If the request id is in use or the session can store no more outcomes, the client is told
+     * to retry.  The retry then finds the existing outcome, or is refused for the full session. */
     const bool is_taken = outcome_find(l, session, r->view.request) != NULL ||
                           claim_waiting(session, r->view.request) != NULL;
     return is_taken || session->outcomes_count >= LEASE_OUTCOMES_MAX ||
@@ -98,6 +112,8 @@ static enum lease_rc check_request(const struct lease_state *l, const struct res
                : LEASE_OK;
 }
 
+/* Checks the master's proposed decision against the current state.  Returns the decision's own
+ * result if it may take effect, and otherwise the error with which the transaction is aborted. */
 static enum lease_rc check_decision(const struct lease_state *l, const struct lease_at *at,
                                     const struct reservation *r,
                                     const struct twophase_decision *decision)
@@ -106,20 +122,24 @@ static enum lease_rc check_decision(const struct lease_state *l, const struct le
     if (rc != LEASE_OK) {
         return rc;
     }
-    /* A cell that the map lacks would count as one that has applied its share. */
+    /* Never commit with a participant that the group's map lacks: the coordinator treats such a
+     * cell as having applied its share already. */
     for (uint32_t i = 0; i < decision->count; i++) {
         if (group_cell_by_id(&l->group->map, decision->participants[i].cell) == NULL) {
             return LEASE_PAUSED;
         }
     }
-    /* Participants of an earlier master's span may have been told to abort. */
+    /* Only the master that started the transaction may decide it.  After a change of master,
+     * participants may already have been told to abort. */
     return at->epoch == r->view.id.epoch && outcome_is_storable((uint8_t)decision->rc) &&
                    decision->rc != LEASE_MOVED && decision->results.size <= RESULTS_MAX
                ? decision->rc
                : LEASE_PAUSED;
 }
 
-/* The result is that for the client. */
+/* Applies DECIDE, the commit point of two-phase commit: ends the coordinator's reservation, and
+ * on commit executes its share and stores the decision for the participants.  The return value
+ * and `ret_result` are the outcome for the client. */
 static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
                             const struct twophase_message *m, struct lease_result *ret_result)
 {
@@ -152,6 +172,7 @@ static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
     return rc;
 }
 
+/* Applies FORGET: deletes the commit decisions with these numbers. */
 static void forget(struct lease_state *l, struct bytes numbers)
 {
     struct reader r = reader_over(numbers);
@@ -184,8 +205,9 @@ enum lease_rc machine_twophase_step(struct lease_state *l, const struct lease_at
     return LEASE_OK;
 }
 
-/* ------------------------------------------------------------ lost cells */
+/* --------------------------------------------------------------- lost cells */
 
+/* Returns whether the reservation has a path whose top-level name doesn't exist in this cell. */
 static bool has_missing_top(const struct lease_state *l, const struct reservation *r)
 {
     for (uint32_t i = 0; i < r->view.names; i++) {
@@ -212,8 +234,9 @@ bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at
     return all_free;
 }
 
-/* The conversion changes what the shares were checked against, and their names may have moved
- * since.  Decisions stay, because other cells may still wait for them. */
+/* A restore aborts all reservations: it changes the state against which they were checked, and
+ * their names may have migrated to other cells since the backup.  Commit decisions are kept,
+ * because participants may still be waiting for them. */
 void twophase_restored(struct lease_state *l)
 {
     const struct lease_at at = {.slot = l->slot};

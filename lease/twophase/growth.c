@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * growth.c -- counts what reserved shares may add against quotas and the cell's limits.
+ * growth.c -- counts the space that prepared cross-cell transactions may need.
  *
- * The growth isn't stored.  It follows from the share and its nodes, which can't change while
- * they are reserved.  It covers both lists, and nothing that they free.
+ * A cell that has voted to commit must be able to commit.  So the nodes and bytes that a
+ * reserved share may add (its *growth*) count against quotas and the cell's limits until the
+ * decision.
+ *
+ * The growth isn't stored.  It is computed from the share and the share's nodes, which can't
+ * change while they are reserved.  It is an upper bound: it adds up both branches, and
+ * subtracts nothing for deletions.
  */
 #include "lease/state/quota.h"
 #include "lease/twophase/internal.h"
 #include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
-/* The nearest node above the path that exists. */
+/* Returns the nearest existing ancestor of the node at `path`. */
 static const struct node *existing_above(const struct lease_state *l, struct bytes path)
 {
     struct node *node = NULL;
@@ -28,6 +33,8 @@ static void charge_growth(struct lease_state *l, struct bytes path, struct bytes
     quota_reserve(l, existing_above(l, path), owner, nodes, bytes);
 }
 
+/* Counts the growth of one PUT or CREATE.  `may_recreate` means that the transaction also
+ * deletes nodes, so an existing node may be created again, with a different owner. */
 static void count_write(struct lease_state *l, const struct lease_command *c, bool may_recreate,
                         int64_t sign)
 {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * message.c -- messages, votes and decisions as bytes.  They are also stored in the log.
+ * message.c -- encodes and decodes the messages, votes and decisions of two-phase commit.
+ *
+ * The same bytes travel between cells and are stored in the log, so the format must stay
+ * readable.
  */
 #include "lease/twophase/message.h"
 
@@ -9,7 +12,8 @@
 
 enum {
     TWOPHASE_FORMAT = 1,
-    FIXED_MAX = 160, /* Bytes of an encoding besides its strings and lists. */
+    /* Upper bound for the bytes of any encoding here, without its strings and lists. */
+    FIXED_MAX = 160,
 };
 
 static void ticket_encode(struct group_ticket ticket, struct writer *w)
@@ -25,7 +29,7 @@ static struct group_ticket ticket_decode(struct reader *r)
     return ticket;
 }
 
-/* ---------------------------------------------------------------- messages */
+/* ----------------------------------------------------------------- messages */
 
 size_t twophase_message_size(const struct twophase_message *message)
 {
@@ -84,7 +88,7 @@ const char *twophase_step_text(enum twophase_step step)
     return texts[step];
 }
 
-/* ------------------------------------------------------------------- votes */
+/* -------------------------------------------------------------------- votes */
 
 static void branch_encode(const struct twophase_branch *branch, struct writer *w)
 {
@@ -135,7 +139,7 @@ bool twophase_vote_decode(struct bytes bytes, struct twophase_vote *ret_vote)
            read_done(&r) && rc <= LEASE_RC_LAST;
 }
 
-/* --------------------------------------------------------------- decisions */
+/* ---------------------------------------------------------------- decisions */
 
 size_t twophase_decision_size(const struct twophase_decision *decision)
 {

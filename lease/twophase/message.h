@@ -1,129 +1,175 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * message.h -- what the masters of a group exchange for a *span*: a transaction between cells.
+ * message.h -- the messages of two-phase commit, by which the cells of a group (the shards of
+ * one namespace) execute a cross-cell transaction atomically.
  *
- *     home          SPAN (reserves) ------------------> DECIDE ----------------> FORGET
+ *     coordinator   START (reserves) -----------------> DECIDE ----------------> FORGET
  *                     | PREPARE           ^ VOTE y        | COMMIT y      ^ DONE
  *     participant     '-----> reserves ---'               '---> applies --'
  *
- * Messages may be lost, late or repeated.  PREPARE enters the participant's log as
- * LEASE_CMD_RESERVE, COMMIT and ABORT as LEASE_CMD_TWOPHASE_STEP.  DECIDE and FORGET exist only as
- * that command, in the home's log.
- * docs/transactions-protocol.md explains the protocol.
+ * y is the number of the participant's reservation.  Messages may be lost, late or repeated.  A
+ * participant logs PREPARE as LEASE_CMD_RESERVE, and COMMIT or ABORT as
+ * LEASE_CMD_TWOPHASE_STEP.  DECIDE and FORGET are never sent: the coordinator only logs them,
+ * also as LEASE_CMD_TWOPHASE_STEP. docs/transactions-protocol.md explains the protocol.
  */
 #ifndef LEASE_TWOPHASE_MESSAGE_H
 #define LEASE_TWOPHASE_MESSAGE_H
 
-#include "lease/lease.h"
 #include "lease/api/group_order.h"
+#include "lease/lease.h"
 
 enum {
-    /* Bytes of a cell's *share*: the conditions and operations that concern its names. */
+    /* The largest *share*, in bytes.  A cell's share of a transaction consists of the
+     * conditions and operations on the names that the cell serves. */
     TWOPHASE_SHARE_MAX = LEASE_CONTENT_MAX + 16 * 1024,
-    TWOPHASE_RESULTS_MAX =
-        LEASE_TXN_READS_MAX + 12 * 1024, /* Bytes of the results of one list. */
-    TWOPHASE_MESSAGE_MAX = 2 * TWOPHASE_RESULTS_MAX + 2048, /* Bytes of an encoded message. */
+    /* The largest encoded results of one branch (`then` or `else`), in bytes. */
+    TWOPHASE_RESULTS_MAX = LEASE_TXN_READS_MAX + 12 * 1024,
+    /* The largest encoded message, in bytes: a vote with the results of both branches. */
+    TWOPHASE_MESSAGE_MAX = 2 * TWOPHASE_RESULTS_MAX + 2048,
 };
 
-/* Unique in the history of a group. */
+/* Identifies one attempt at a cross-cell transaction.  Unique in the history of a group. */
 struct twophase_id {
-    uint64_t coordinator; /* The id of the home cell. */
-    uint64_t epoch;       /* Of the home's master, which alone can commit the span. */
-    uint64_t number;      /* Within that mastership, from 1. */
+    uint64_t coordinator; /* The id of the coordinator cell. */
+    /* The epoch of the coordinator's master that started the transaction.  Only that master can
+     * commit it. */
+    uint64_t epoch;
+    uint64_t number; /* Counts the transactions that this master has started, from 1. */
 };
 
-/* Of a request that was refused several times.  The one that has been refused for longest has
- * *precedence*: masters keep its names free for it.  Wall clocks only influence fairness. */
+/* The priority of a request that was refused several times because of conflicts.  The request
+ * that has been refused for longest has *precedence*: masters keep its names free for it.
+ * Ranks come from wall clocks, which therefore affect fairness, but never safety. */
 struct twophase_rank {
-    uint64_t since_ms; /* Of its first refusal; 0: it has no rank. */
-    uint64_t key;      /* The same for all its attempts. */
+    /* When the request was first refused, or one of the TWOPHASE_RANK_* values.  Lower wins. */
+    uint64_t since_ms;
+    uint64_t key; /* A hash that identifies the request across its retries. */
 };
 
-/* The values of twophase_rank.since_ms that aren't times. */
+/* Values of twophase_rank.since_ms that aren't times, and the offset that keeps times clear of
+ * them. */
 enum {
-    TWOPHASE_RANK_NONE = 0, /* The request has no rank. */
-    TWOPHASE_RANK_GROUP_ORDER =
-        1, /* FREEZE and SEAL of a group outrank all clients' requests. */
-    TWOPHASE_RANK_CLOCK_BASE =
-        2, /* Added to a wall clock, so that even a clock that reads 0 or 1
-                                    * can't produce one of the two values above. */
+    TWOPHASE_RANK_NONE = 0, /* The request has no rank, and never gets precedence. */
+    /* The best rank.  The orders that freeze a directory for a migration, or seal a cell for a
+     * new map, get precedence over all clients' requests. */
+    TWOPHASE_RANK_GROUP_ORDER = 1,
+    /* Added to the wall clock to form a rank, so that even a clock that reads 0 or 1 can't
+     * produce one of the two values above. */
+    TWOPHASE_RANK_CLOCK_BASE = 2,
 };
 
-/* The comments name the members that a step uses, besides `from`, `to` and `id`. */
+/* The types of two-phase commit messages.  A message between cells has `from` and `to`, and
+ * one about a single transaction has its `id`. */
 enum twophase_step {
-    TWOPHASE_PREPARE = 1, /* `data`: the share.  All about the client, and `rank`. */
-    TWOPHASE_VOTE, /* `data`: a struct twophase_vote.  `reservation`, unless it is a refusal. */
-    TWOPHASE_COMMIT, /* `reservation`, `succeeded`: execute that list of the share. */
-    TWOPHASE_ABORT,  /* `reservation`.  `succeeded`: the client won't try again. */
-    TWOPHASE_DONE,   /* The participant doesn't have `reservation` any more. */
-    TWOPHASE_ASK,    /* The participant still has `reservation`, and requests the decision. */
-    TWOPHASE_PING,   /* No `id`.  The home uses a cell only after it has answered. */
+    /* Asks a participant to check and reserve `share`.  Also carries `rank`, and the client's
+     * `principal`, `label`, `session` and `secret_hash`. */
+    TWOPHASE_PREPARE = 1,
+    /* The participant's answer to PREPARE, in `vote`.  `reservation` is 0 if it has refused. */
+    TWOPHASE_VOTE,
+    /* Tells a participant to execute the branch that `succeeded` selects, for its
+     * `reservation`. */
+    TWOPHASE_COMMIT,
+    /* Tells a participant to release `reservation` without executing anything. */
+    TWOPHASE_ABORT,
+    /* The participant acknowledges COMMIT: its `reservation` no longer exists. */
+    TWOPHASE_DONE,
+    /* A participant that still has `reservation` requests the coordinator's decision. */
+    TWOPHASE_ASK,
+    /* Tests whether another cell's master answers, which it does with PONG.  A coordinator
+     * starts transactions only with cells that have answered. */
+    TWOPHASE_PING,
     TWOPHASE_PONG,
-    TWOPHASE_TAKE, /* No `id`.  `ticket`: a directory was given to the receiver. */
-    TWOPHASE_DECIDE, /* `reservation`: the home's own.  `succeeded`.  `data`: a twophase_decision. */
-    TWOPHASE_FORGET, /* No `id`.  `data`: u64 numbers of decisions that all cells have applied. */
+    /* Tells the receiver to take over a migrating directory that its old cell has handed over
+     * with `ticket`, in case the program that drove the migration has died. */
+    TWOPHASE_TAKE,
+    /* Logged by the coordinator to commit or abort, as `decision` and `succeeded` specify.
+     * `reservation` is the coordinator's own. */
+    TWOPHASE_DECIDE,
+    /* Logged by the coordinator to delete the commit decisions in `forgotten`, which all
+     * participants have applied. */
+    TWOPHASE_FORGET,
     TWOPHASE_STEP_LAST = TWOPHASE_FORGET,
 };
 
 struct twophase_message {
     enum twophase_step step;
-    uint64_t from, to; /* Ids of cells. */
+    uint64_t from, to; /* The ids of the sending and the receiving cell. */
     struct twophase_id id;
-    uint64_t reservation; /* The number that the participant gave in its own log. */
+    /* The number that a cell's log assigned to its reservation when the cell voted. */
+    uint64_t reservation;
     union {
-        bool succeeded; /* COMMIT, DECIDE: all conditions hold, so `then` is executed. */
-        bool is_final;  /* ABORT: the client has an outcome, and won't retry. */
+        /* COMMIT, DECIDE: all conditions of the transaction hold, so the `then` branch is
+         * executed instead of `else`. */
+        bool succeeded;
+        /* ABORT: the client has its outcome and won't retry, so the participant can stop
+         * keeping names free for the request. */
+        bool is_final;
     };
     struct bytes principal;
-    struct bytes label; /* Of the client's session at home, for display only. */
-    uint64_t session;   /* The client's session at the participant; 0: it has none. */
+    struct bytes label; /* The label of the client's session, for display only. */
+    uint64_t session;   /* The client's session in the participant cell; 0: it has none. */
     uint64_t secret_hash[2];
     struct twophase_rank rank;
     struct group_ticket ticket;
     union {
-        struct bytes data;      /* For the codec: the bytes of any step. */
-        struct bytes share;     /* PREPARE: the participant's share, as a transaction's body. */
+        struct bytes data;      /* The payload of any step, as the codec sees it. */
+        struct bytes share;     /* PREPARE: the participant's conditions and operations. */
         struct bytes vote;      /* VOTE: an encoded struct twophase_vote. */
         struct bytes decision;  /* DECIDE: an encoded struct twophase_decision. */
         struct bytes forgotten; /* FORGET: the u64 numbers of the decisions to delete. */
     };
 };
 
-/* What a share would do with one of its two lists. */
+/* The predicted outcome of one branch (`then` or `else`) of a cell's share of a transaction. */
 struct twophase_branch {
     enum lease_rc rc;
-    struct bytes results; /* See lease_txn_result().  Changed nodes have revision 0. */
+    /* The results of the branch's operations, for lease_txn_result().  Changed nodes have
+     * revision 0, because their revision is assigned only at commit. */
+    struct bytes results;
 };
 
-/* A cell can't know which list will be executed, so it prepares both. */
+/* A cell's answer to PREPARE.  The cell can't know whether the conditions in other cells hold,
+ * so it reports the outcome of both branches. */
 struct twophase_vote {
-    /* LEASE_OK: the share is reserved.  LEASE_MOVED, LEASE_PAUSED: the span may be tried again.
-     * Otherwise it is refused whatever its conditions are, and `then.results` names the part.
-     */
+    /* LEASE_OK means that the cell has reserved its share.  With LEASE_MOVED or LEASE_PAUSED,
+     * the client may retry the transaction.  Any other value refuses the transaction for good,
+     * whichever branch its conditions would choose. */
     enum lease_rc rc;
-    uint8_t outcome;  /* Not 0: the master has refused it, with this enum service_outcome. */
-    uint8_t pause;    /* LEASE_PAUSED: an enum lease_pause. */
-    struct bytes top; /* LEASE_MOVED: this name is in `cell`, perhaps after `ticket`. */
+    /* An enum service_outcome.  Not 0 if the participant's master refused the share before
+     * logging it, for lack of disk space or memory. */
+    uint8_t outcome;
+    uint8_t pause; /* With LEASE_PAUSED: the reason, an enum lease_pause. */
+    /* With LEASE_MOVED: a top-level name of the share that is served by `cell` instead.  That
+     * cell may first need `ticket` to complete the name's migration. */
+    struct bytes top;
     uint64_t cell;
     struct group_ticket ticket;
-    uint8_t unmet[LEASE_TXN_MAX / 8]; /* A bit for each condition that doesn't hold. */
+    /* A bitmap of the share's conditions, in which a set bit means that the condition is false. */
+    uint8_t unmet[LEASE_TXN_MAX / 8];
     union {
-        struct twophase_branch then;    /* With LEASE_OK. */
-        struct twophase_branch refusal; /* Otherwise: `results` names the refused element. */
+        struct twophase_branch then; /* The outcome of the `then` branch, if `rc` is
+                                         * LEASE_OK. */
+        /* If the transaction is refused for good: `results` identifies the condition or
+         * operation that caused the refusal. */
+        struct twophase_branch refusal;
     };
     struct twophase_branch otherwise;
 };
 
+/* A participant cell, and the number of the reservation for which it voted. */
 struct twophase_participant {
     uint64_t cell, reservation;
 };
 
+/* The decision that the coordinator's master proposes in DECIDE. */
 struct twophase_decision {
-    /* LEASE_OK: commit.  LEASE_PAUSED: abort, without an outcome.  Otherwise abort, with this
-     * refusal as the outcome. */
+    /* LEASE_OK commits the transaction.  LEASE_PAUSED aborts it without storing an outcome, so
+     * the client may retry.  Any other value aborts it, and is stored as the request's outcome. */
     enum lease_rc rc;
-    struct bytes results; /* Of the whole transaction. */
-    uint32_t count;       /* With LEASE_OK: the participants that write. */
+    struct bytes results; /* The results of the whole transaction, for the client. */
+    /* The number of `participants`.  A commit lists only those that write in the chosen branch;
+     * an abort lists none. */
+    uint32_t count;
     struct twophase_participant participants[GROUP_CELLS_MAX];
 };
 
@@ -132,8 +178,8 @@ static inline bool twophase_id_equal(struct twophase_id a, struct twophase_id b)
     return a.coordinator == b.coordinator && a.epoch == b.epoch && a.number == b.number;
 }
 
-/* The sizes are upper bounds.  Decoded byte strings are borrowed from the input.  False: it is
- * malformed. */
+/* The codecs.  Each *_size() returns an upper bound for the encoding.  Each *_decode() returns
+ * false for malformed input, and borrows the byte strings of its result from the input. */
 size_t twophase_message_size(const struct twophase_message *message);
 void twophase_message_encode(const struct twophase_message *message, struct writer *w);
 bool twophase_message_decode(struct bytes bytes, struct twophase_message *ret_message);

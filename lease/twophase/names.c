@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * names.c -- the names that reservations have, and what these forbid.
+ * names.c -- indexes the names that prepared cross-cell transactions have reserved, and finds
+ * the commands that conflict with them.
  *
- * Written and read names are in two trees, ordered by path.  The names below a directory are
- * neighbours there, so a search costs one descent for each component of the path.
+ * One tree has the names that are reserved for writing, another those reserved for reading.
+ * Both are ordered by path, so the names below a directory are neighbours.  A search for a
+ * conflict costs one descent for each component of the path.
  */
 #include "lease/state/lock.h"
 #include "lease/machine/plan.h"
@@ -20,7 +22,7 @@ static uint32_t add_name(struct twophase_name *names, uint32_t count, struct byt
     return count + 1;
 }
 
-/* 0: the command names no node. */
+/* Returns how a command of this type uses the node at its path, or 0 if it names no node. */
 static enum twophase_use use_of(enum lease_command_type type)
 {
     if (type == LEASE_CMD_PUT || type == LEASE_CMD_CREATE || type == LEASE_CMD_DELETE ||
@@ -38,11 +40,12 @@ static uint32_t add_names_of(struct twophase_name *names, uint32_t count,
                              const struct lease_command *c)
 {
     if (use_of(c->type) != 0) {
-        /* The number of a new node depends on all names in its directory. */
+        /* A CREATE of a numbered node counts as writing the whole directory, because the number
+         * that it gets depends on all names in that directory. */
         count = add_name(names, count, c->sequential ? lease_directory_of(c->path) : c->path,
                          use_of(c->type));
     }
-    if (c->type == LEASE_CMD_OPEN) { /* It returns the metadata. */
+    if (c->type == LEASE_CMD_OPEN) { /* An OPEN also reads the node's metadata. */
         count = add_name(names, count, c->path, TWOPHASE_READS);
     }
     return c->guard.path.data == NULL ? count
@@ -60,7 +63,9 @@ uint32_t lease_names_of(const struct lease_command *command,
     for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition c;
         lease_next_condition(&body, &c);
-        /* A lock whose holder has failed is not free for others until the decision. */
+        /* The conditions "locked" and "free" conflict even with a reservation that only reads
+         * the name.  That transaction may depend on a holder that has failed since, so the lock
+         * must not appear free before its decision. */
         const bool asks_if_free = c.test == LEASE_IF_LOCKED || c.test == LEASE_IF_FREE;
         count = add_name(ret_names, count, lease_condition_path(&c),
                          asks_if_free ? TWOPHASE_LOCKS : TWOPHASE_READS);
@@ -105,6 +110,7 @@ static int compare_key(const void *key, const struct tree_link *link)
     return order != 0 ? order : tree_compare_numbers(k->number, name_of(link)->number);
 }
 
+/* Returns the tree in which a reservation's name belongs. */
 static struct tree *tree_of(struct lease_state *l, const struct reservation *r, bool written)
 {
     return written || r->holder_lost ? &l->twophase.written : &l->twophase.read;
@@ -147,7 +153,8 @@ void reserved_names_remove(struct lease_state *l, struct reservation *r)
 
 /* ----------------------------------------------------------------- searches */
 
-/* Each returns the number of a reservation; 0: there is none. */
+/* Each find_*() function below returns the number of a reservation that holds a matching name,
+ * or 0 if there is none. */
 
 static const struct reserved_name *first_from(const struct tree *tree, struct bytes path)
 {
@@ -209,8 +216,10 @@ bool lease_reserved_near(const struct lease_state *l, struct bytes path)
     return lease_reserved(l, path, TWOPHASE_WRITES) != 0;
 }
 
-/* A reservation that puts off a grant of the path's lock, or the deletion of its node or of the
- * nearest directory.  Spans that only read the name would otherwise take turns for ever. */
+/* Returns a reservation for which deferred work on this path is waiting: a grant of the lock,
+ * or the deletion of the abandoned node or of its nearest existing ancestor.  Returns 0 if
+ * there is none.  New reservations of the path are refused meanwhile, or overlapping read-only
+ * transactions could defer that work forever. */
 static uint64_t find_deferring(const struct lease_state *l, struct bytes path)
 {
     struct node *node = NULL;
@@ -242,7 +251,9 @@ uint64_t lease_reserved_against(const struct lease_state *l,
         names[0].use = TWOPHASE_WRITES;
     }
     uint8_t buffer[NUMBERED_PATH_MAX];
-    if (command->sequential) { /* So a queue can be filled while spans take its items. */
+    /* A plain CREATE of a numbered node conflicts only on the name that it will get, if that
+     * name is free.  So producers can append to a queue while transactions remove other items. */
+    if (command->sequential) {
         const struct bytes path =
             numbered_path(command->path, l->counters.instances + 1, buffer);
         names[0].path = node_find(l, path, &node) == LEASE_OK ? names[0].path : path;
@@ -254,12 +265,14 @@ uint64_t lease_reserved_against(const struct lease_state *l,
     for (uint32_t i = 0; i < count; i++) {
         uint64_t other = lease_reserved(l, names[i].path, names[i].use);
         other = other == 0 && reserves ? find_deferring(l, names[i].path) : other;
-        /* The oldest one shows whether the command can hope for a turn soon. */
+        /* Report the oldest conflicting reservation, because its age tells the master whether a
+         * retry is likely to succeed soon. */
         number = other != 0 && (number == 0 || other < number) ? other : number;
     }
     return number;
 }
 
+/* Returns whether any reservation holds the node's name or, with `or_below`, a name below it. */
 static bool has_node(const struct lease_state *l, const struct node *node, bool or_below)
 {
     if (l->twophase.reservations == 0) {

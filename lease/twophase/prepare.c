@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * prepare.c -- checks a share, reserves it, and writes its vote.
+ * prepare.c -- the first phase of two-phase commit, as a cell's log applies it: the cell checks
+ * its share of a cross-cell transaction, reserves the share's names, and produces its vote.
  *
- * All that can refuse a transaction is checked here, for both lists.  The vote also has the
- * results, so that the home can answer the client as soon as it has decided.  Therefore the
- * instances of new nodes and the time of the change are fixed here, too.
+ * Everything that could refuse the share is checked here, for both branches, so the commit
+ * can't fail.  The vote also contains the results of the operations, which lets the coordinator
+ * answer the client as soon as it has decided.  The instance numbers of new nodes and the time
+ * of the change must therefore be fixed here, too.
  */
 #include "lease/state/outcome.h"
 #include "lease/twophase/internal.h"
@@ -13,7 +15,8 @@
 
 /* ------------------------------------------------------------------ results */
 
-/* Updates what no check reads in the plan's copy of the node, and returns the result. */
+/* Returns the result that the operation just planned will have at commit.  To compute it, fills
+ * in the fields that the plan leaves out of its copy of the node: content, checksum and time. */
 static struct lease_op_result predict(struct plan *plan, const struct lease_at *at,
                                       const struct lease_command *c)
 {
@@ -34,7 +37,7 @@ static struct lease_op_result predict(struct plan *plan, const struct lease_at *
     return txn_result_of(c, &result);
 }
 
-/* An upper bound for the results of the list. */
+/* Returns an upper bound for the size of the encoded results of a branch. */
 static size_t results_size(const struct lease_state *l, struct txn_list list)
 {
     size_t reads = 0;
@@ -51,14 +54,15 @@ static size_t results_size(const struct lease_state *l, struct txn_list list)
            (reads < LEASE_TXN_READS_MAX ? reads : LEASE_TXN_READS_MAX);
 }
 
-/* What the plans of a share's lists have found. */
+/* What planning both branches of a share has found, as far as the reservation needs it. */
 struct plan_summary {
-    uint64_t last_instance; /* That one of them needs. */
+    uint64_t last_instance; /* The highest instance number that either branch uses. */
     uint8_t accepted;
-    bool skipped_transient_name; /* See struct plan. */
+    bool skipped_transient_name; /* Set if either branch's struct plan has this flag. */
 };
 
-/* Plans the list, and writes its results. */
+/* Checks one branch of a share without executing it.  Returns the branch's predicted outcome,
+ * whose results are written to `w`, and updates `found`. */
 static struct twophase_branch plan_branch(struct lease_state *l, const struct lease_at *at,
                                           struct txn_list list, const struct session *session,
                                           struct writer w, struct plan_summary *found)
@@ -97,6 +101,7 @@ static struct twophase_branch plan_branch(struct lease_state *l, const struct le
 
 /* -------------------------------------------------------------------- votes */
 
+/* Encodes the vote as the result of the command that is being applied. */
 static void put_vote(struct lease_state *l, const struct twophase_vote *vote,
                      struct lease_result *ret_result)
 {
@@ -105,7 +110,8 @@ static void put_vote(struct lease_state *l, const struct twophase_vote *vote,
     txn_end_results(l, &w, ret_result);
 }
 
-/* False: the principal lacks a right, and the vote names the part. */
+/* Returns whether the client's principal has all rights that the share needs.  If not, writes a
+ * vote that refuses the transaction and identifies the denied condition or operation. */
 static bool check_share_rights(struct lease_state *l, const struct lease_command *c,
                                struct lease_result *ret_result)
 {
@@ -123,6 +129,7 @@ static bool check_share_rights(struct lease_state *l, const struct lease_command
     return rc == LEASE_OK;
 }
 
+/* Evaluates the share's conditions, plans both branches, and writes the vote to `ret_result`. */
 static struct plan_summary vote_on(struct lease_state *l, const struct lease_at *at,
                                    const struct lease_command *c, const struct session *session,
                                    struct lease_result *ret_result)
@@ -145,12 +152,14 @@ static struct plan_summary vote_on(struct lease_state *l, const struct lease_at 
         plan_branch(l, at, otherwise, session, writer_over(room + half, size - half), &found);
     put_vote(l, &vote, ret_result);
     memory_release(l, room, size);
-    l->refused_by = NULL; /* The command isn't refused. */
+    l->refused_by = NULL; /* A quota that refuses a branch doesn't refuse the command. */
     return found;
 }
 
-/* `reservation` of the result is the number of the reservation.  False: a numbered name might get
- * another number than the vote has.  The next attempt begins behind the names in the way. */
+/* Creates the reservation for a share that has been voted on, and sets
+ * `ret_result->reservation`.  Returns false, and reserves nothing, if a numbered node might get
+ * a different number at commit than the vote predicts.  The instance counter advances even
+ * then, so the client's next attempt begins beyond the names that were in the way. */
 static bool reserve(struct lease_state *l, const struct lease_at *at,
                     struct lease_reservation view, struct plan_summary found,
                     struct lease_result *ret_result)
@@ -173,8 +182,9 @@ static bool reserve(struct lease_state *l, const struct lease_at *at,
 
 /* ---------------------------------------------------------------- admission */
 
-/* May this cell execute or reserve the share now?  `ret_top` is the name that it doesn't serve.
- */
+/* Checks that this cell can execute or reserve the share now: it serves all the share's names,
+ * and none of them is frozen for a migration or reserved.  If the cell doesn't serve a name or
+ * has frozen it, `ret_top` is set to that top-level name. */
 static struct lease_placement check_placement(const struct lease_state *l,
                                               const struct lease_command *c,
                                               struct bytes *ret_top)
@@ -208,6 +218,8 @@ static enum lease_rc pause_txn(struct lease_state *l, enum lease_pause why)
 
 /* --------------------------------------------------------------------- home */
 
+/* The coordinator's own first phase: votes on its share and reserves it.  Returns LEASE_WAITING
+ * if the transaction now awaits its decision. */
 static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
                                const struct lease_command *c, const struct session *session,
                                struct lease_result *ret_result)
@@ -216,7 +228,8 @@ static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
     const struct twophase_id id = {
         .coordinator = g->cell, .epoch = at->epoch, .number = c->twophase.number};
     struct lease_decision known;
-    /* The other cells can't ask one that has left the map. */
+    /* A cell that is leaving the group must not become a coordinator: once it has left the map,
+     * participants can no longer ask it for the decision. */
     if (g->membership != GROUP_MEMBER || group_is_leaving(l)) {
         return pause_txn(l, LEASE_PAUSE_SEALED);
     }
@@ -225,7 +238,8 @@ static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
         reservation_find(l, id) != NULL || lease_decision_find(l, id, &known)) {
         return pause_txn(l, LEASE_PAUSE_UNDECIDED);
     }
-    /* Without the rights nothing is reserved.  The decision stores that refusal like others. */
+    /* If the principal lacks a right, the reservation is empty and holds no names.  The denial
+     * still goes through DECIDE, which stores it as the outcome like any other refusal. */
     const bool allowed = check_share_rights(l, c, ret_result);
     const struct lease_reservation view = {
         .id = id,
@@ -249,7 +263,9 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
                                      struct lease_result *ret_result)
 {
     if (!lease_in_group(l) && c->twophase.number == 0) {
-        return machine_txn(l, at, c, session, ret_result); /* The cell was about to join one. */
+        /* The master expected the cell to have joined a group by now, but it hasn't.  So this
+         * is an ordinary transaction. */
+        return machine_txn(l, at, c, session, ret_result);
     }
     if (!lease_in_group(l) || !lease_share_is_sharded(c)) {
         return LEASE_SEVERAL_TOP_NAMES;
@@ -257,7 +273,8 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
     const struct reservation *open =
         session == NULL ? NULL : reservation_of_request(l, c->session, c->request);
     if (open != NULL) {
-        ret_result->reservation = open->view.number; /* A retry joins it. */
+        /* The request is a retry, and waits for the decision on its earlier attempt. */
+        ret_result->reservation = open->view.number;
         return LEASE_WAITING;
     }
     const enum lease_rc rc = group_admit_twophase(l, c, session);
@@ -274,7 +291,8 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
     }
     struct bytes top;
     l->group->refusal = check_placement(l, c, &top);
-    if (l->group->refusal.rc == LEASE_MOVED) { /* After the master has divided it. */
+    /* If a name has migrated since the master divided the transaction, the client must retry. */
+    if (l->group->refusal.rc == LEASE_MOVED) {
         return pause_txn(l, LEASE_PAUSE_MOVING);
     }
     if (l->group->refusal.rc != LEASE_OK) {
@@ -286,7 +304,8 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
 
 /* -------------------------------------------------------------- participant */
 
-/* The client's session here, if the message proves that it is the client's; else NULL. */
+/* Returns the client's session in this cell, if the PREPARE proves by its secret and principal
+ * that the session belongs to the client.  Otherwise returns NULL. */
 static const struct session *session_of_client(const struct lease_state *l,
                                                const struct twophase_message *m)
 {
@@ -298,7 +317,8 @@ static const struct session *session_of_client(const struct lease_state *l,
     return proven ? session : NULL;
 }
 
-/* The result has a vote, unless the message is malformed or repeated. */
+/* Applies a participant's PREPARE: reserves the share if possible, and sets `ret_result->vote`.
+ * A malformed or repeated PREPARE produces no vote. */
 enum lease_rc machine_reserve(struct lease_state *l, const struct lease_at *at,
                               const struct lease_command *c, struct session *session,
                               struct lease_result *ret_result)

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * records.c -- reservations and decisions: their indices, rows and invariants.
+ * records.c -- the two stored records of two-phase commit, with their indices and invariants:
+ * the reservation (a prepared share of a transaction) and the coordinator's commit decision.
  *
- *     id            u64 home | u64 epoch | u64 number
+ *     id            u64 coordinator | u64 epoch | u64 number
  *     reservation   id | u8 is_coordinator, holder_lost, accepted |
  *                   u64 session, request, wall_ms, instances |
- *                   u8 length, name of the home, the principal and the label |
+ *                   u8 length and text of the coordinator's name, the principal and the label |
  *                   u64 checksum | u32 size | the share
- *     decision      id | u8 succeeded | u8 count | for each party u64 cell, u64 reservation
+ *     decision      id | u8 succeeded | u8 count | for each participant u64 cell, reservation
  *
- * Each begins with RECORD_VERSION.
+ * Each row begins with RECORD_VERSION.
  */
 #include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
@@ -50,6 +51,7 @@ static bool has_request(const struct lease_reservation *view)
 
 /* ------------------------------------------------------------- reservations */
 
+/* Appends the bytes to `w`, and points `bytes` at the copy. */
 static void copy_to(struct writer *w, struct bytes *bytes)
 {
     const uint8_t *copy = w->data + w->size;
@@ -326,8 +328,9 @@ bool twophase_record_load(struct lease_state *l, struct record_key key, struct r
 
 /* --------------------------------------------------------------- invariants */
 
-/* L26  Only a member has reservations.  It serves all their names, and none is frozen.  Without
- *      a reservation, no growth is counted. */
+/* Invariant L26: only a member of a group has reservations.  The cell serves every reserved
+ * name, and none of them is frozen for a migration.  Without reservations, no space is counted
+ * for them. */
 bool twophase_consistent(const struct lease_state *l)
 {
     const struct twophase_index *twophase = &l->twophase;

@@ -25,12 +25,15 @@ static uint32_t first_of(const struct twophase_layout *layout, enum lease_sectio
            (section > LEASE_SECTION_THEN ? layout->then : 0u);
 }
 
+/* Returns whether element `index` is an operation that depends on a lock in a different cell. */
 static bool has_foreign_guard(const struct twophase_layout *layout, uint32_t index)
 {
     return layout->guard_voter[index] != layout->voter[index];
 }
 
-/* Has this part an element in that part of the voter's share? */
+/* Returns whether element `index` of the whole transaction appears in the given section of the
+ * voter's share.  An operation whose guard names a lock in another cell appears twice: as an
+ * operation in its own cell, and as a condition in the lock's cell. */
 static bool is_in_share(const struct twophase_layout *layout, uint32_t index, uint32_t voter,
                         enum lease_section section)
 {
@@ -39,7 +42,7 @@ static bool is_in_share(const struct twophase_layout *layout, uint32_t index, ui
                : layout->guard_voter[index] == voter && section == LEASE_SECTION_IF;
 }
 
-/* ---------------------------------------------------------------- dividing */
+/* ----------------------------------------------------------------- dividing */
 
 void twophase_layout_make(const struct lease_command *txn,
                           uint32_t (*voter_of)(void *context, struct bytes top), void *context,
@@ -134,11 +137,11 @@ void twophase_outline_encode(const struct lease_command *txn, struct writer *w)
     }
 }
 
-/* ----------------------------------------------------------------- joining */
+/* ------------------------------------------------------------------ joining */
 
-/* The first refusal so far. */
+/* The earliest condition or operation found so far that refuses the transaction. */
 struct refusal {
-    enum lease_rc rc; /* LEASE_OK: there is none. */
+    enum lease_rc rc; /* The refusal's result code; LEASE_OK if nothing has refused yet. */
     uint32_t index;
 };
 
@@ -149,7 +152,9 @@ static void note_refusal(struct refusal *first, enum lease_rc rc, uint32_t index
     }
 }
 
-/* Notes the part that the voter's results name. */
+/* Records a refusal from a vote, after translating the refused element's position in the
+ * voter's share to its position in the whole transaction.  If the vote is inconsistent with the
+ * share, records LEASE_PAUSED instead. */
 static void note_refusal_of(struct refusal *first, const struct twophase_layout *layout,
                             uint32_t voter, enum lease_rc rc, struct bytes results)
 {
@@ -174,8 +179,8 @@ static uint32_t voters_count(const struct twophase_layout *layout)
     return last + 1;
 }
 
-/* Sets `ret_unmet` for each condition and each foreign guard that doesn't hold.  True: all
- * conditions hold. */
+/* Reads the votes' bitmaps, and sets `ret_unmet` for each false condition, and for each
+ * operation whose guard in another cell doesn't hold.  Returns true if all conditions hold. */
 static bool find_unmet(const struct twophase_layout *layout, const struct twophase_vote *votes,
                        bool ret_unmet[LEASE_TXN_MAX])
 {
@@ -197,7 +202,9 @@ static const struct twophase_branch *branch_of(const struct twophase_vote *vote,
     return succeeded ? &vote->then : &vote->otherwise;
 }
 
-/* Can a client read it?  It becomes part of an outcome, which each retry returns again. */
+/* Returns whether metadata from another cell's vote is valid for the client protocol.  The
+ * metadata becomes part of a stored outcome, so an invalid value would reach the client on
+ * every retry. */
 static bool fits_protocol(const struct lease_stat *stat)
 {
     const uint64_t numbers = stat->instance | stat->content_generation | stat->lock_generation |
@@ -207,7 +214,8 @@ static bool fits_protocol(const struct lease_stat *stat)
                                    (stat->kind == LEASE_FILE || stat->kind == LEASE_DIRECTORY));
 }
 
-/* Writes the results in the order of the operations. */
+/* Merges the cells' results for the chosen branch into `w`, in the order of the transaction's
+ * operations.  Returns a refusal if the results are malformed or too large. */
 static struct refusal merge(const struct twophase_layout *layout,
                             const struct twophase_vote *votes, bool succeeded, struct writer *w)
 {
@@ -235,7 +243,9 @@ static struct refusal merge(const struct twophase_layout *layout,
     return (struct refusal){.rc = LEASE_OK};
 }
 
-/* As in one cell, an operation's guard is checked before the operation. */
+/* Returns the first refusal among the operations of the chosen branch.  As in a transaction
+ * within one cell, a failed guard takes priority over a refusal by the operation that it
+ * guards. */
 static struct refusal check_list(const struct twophase_layout *layout,
                                  const struct twophase_vote *votes, bool succeeded,
                                  const bool unmet[LEASE_TXN_MAX])
@@ -266,7 +276,8 @@ enum lease_rc twophase_join(const struct twophase_layout *layout,
                             votes[voter].refusal.results);
         }
     }
-    /* Without all rights, the client must not learn whether the conditions hold. */
+    /* If a cell has denied access, the conditions aren't evaluated: a client that lacks a right
+     * must not learn whether they hold. */
     bool unmet[LEASE_TXN_MAX] = {false};
     const bool succeeded = first.rc == LEASE_OK && find_unmet(layout, votes, unmet);
     first = first.rc == LEASE_OK ? check_list(layout, votes, succeeded, unmet) : first;

@@ -1,39 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * share.h -- divides a transaction into the shares of its cells, and joins their votes.
+ * share.h -- divides a cross-cell transaction among its cells, and joins the cells' votes into
+ * one outcome.
  *
- * A share is a transaction itself, with those conditions and operations that concern one cell.
- * If the lock of an operation's guard is in another cell, the guard becomes a further condition
- * of that cell.  These functions use no state.
+ * A cell's *share* is itself a transaction, with the conditions and operations on the names
+ * that the cell serves.  An operation's guard (a lock that must be held) may be in a different
+ * cell from the operation; the guard then becomes an additional condition in the lock's cell.
+ * These functions use no state.
  */
 #ifndef LEASE_TWOPHASE_SHARE_H
 #define LEASE_TWOPHASE_SHARE_H
 
 #include "lease/twophase/message.h"
 
-/* Which *voter*, numbered from 0, has each part.  Conditions come first, then both lists. */
+/* Maps each element of a transaction to the cell that is responsible for it.  The elements are
+ * numbered through: first the conditions, then the operations of `then`, then those of `else`.
+ * The cells are called *voters*, and numbered from 0. */
 struct twophase_layout {
     uint8_t conditions, then, otherwise;
     uint8_t voter[LEASE_TXN_MAX];
-    uint8_t guard_voter[LEASE_TXN_MAX]; /* The same as `voter` if there is no guard. */
-    uint32_t writers[2];                /* Sets of voters that write: [0] else, [1] then. */
+    /* The voter that serves the lock of the element's guard; equal to `voter` if there is no
+     * guard. */
+    uint8_t guard_voter[LEASE_TXN_MAX];
+    /* Bitmaps of the voters that write in each branch: [0] for `else`, [1] for `then`. */
+    uint32_t writers[2];
 };
 
-/* `voter_of` returns a number below GROUP_CELLS_MAX for a top-level name. */
+/* Computes a transaction's layout.  The callback `voter_of` returns the voter that serves a
+ * top-level name, as a number below GROUP_CELLS_MAX. */
 void twophase_layout_make(const struct lease_command *txn,
                           uint32_t (*voter_of)(void *context, struct bytes top), void *context,
                           struct twophase_layout *ret_layout);
 
-/* Both need room for `txn->txn_body.size + LEASE_TXN_MAX` bytes.  The outline is the whole
- * transaction without its contents, which is enough to explain its results. */
+/* Write one voter's share of a transaction, and the transaction's *outline*.  The outline is
+ * the whole transaction without file contents, which is enough to interpret its results.  `w`
+ * needs room for `txn->txn_body.size + LEASE_TXN_MAX` bytes. */
 void twophase_share_encode(const struct lease_command *txn,
                            const struct twophase_layout *layout, uint32_t voter,
                            struct writer *w);
 void twophase_outline_encode(const struct lease_command *txn, struct writer *w);
 
-/* Writes the results of the whole transaction, and returns its outcome.  `votes` has one for
- * each voter, and none of them is LEASE_MOVED or LEASE_PAUSED.  LEASE_PAUSED: a vote doesn't
- * fit its share.  `w` needs room for the results of all votes. */
+/* Joins the votes, one for each voter, into the outcome of the whole transaction.  Returns its
+ * result code, and writes its results to `w`, which needs room for the results of all votes.
+ * No vote may be LEASE_MOVED or LEASE_PAUSED.  Returns LEASE_PAUSED if a vote is inconsistent
+ * with its share. */
 enum lease_rc twophase_join(const struct twophase_layout *layout,
                             const struct twophase_vote *votes, struct writer *w);
 

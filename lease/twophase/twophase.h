@@ -1,22 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase.h -- what the replicated state knows about transactions between cells.
+ * twophase.h -- the replicated state of two-phase commit, by which the cells of a group (the
+ * shards of one namespace) execute a cross-cell transaction atomically.
  *
- * A *reservation* holds one cell's share of a span from its vote to the decision.  It keeps the
- * share's names as they were checked, so the share can't be refused any more.  Two names are
- * *related* if they are equal, or one lies below the other.  While a name is reserved:
+ * A cell's *share* of a transaction is the conditions and operations on the names that it
+ * serves.  A *reservation* is the record that a cell has prepared its share.  From the vote
+ * until the decision it keeps the share's names as they were checked, so the commit can't fail.
+ * Two names are *related* if they are equal, or one is below the other.  While a name is
+ * reserved:
  *
- *     a write of a related name               gets LEASE_PAUSED
- *     a command on its lock                   the same; nor is the lock granted to a waiter
- *     a read of a related name in the log     the same, if the share may write the name
- *     the node and its directories            stay, even if they are abandoned or have expired
- *     another reservation of the name         gets LEASE_PAUSED while a grant or deletion waits
+ *     a write of a related name           gets LEASE_PAUSED, so the client retries
+ *     a command on the name's lock        gets LEASE_PAUSED, and no waiter is granted the lock
+ *     a logged read of a related name     gets LEASE_PAUSED if the share may write the name
+ *     the node and its directories        remain, even if they are abandoned or have expired
+ *     another reservation of the name     gets LEASE_PAUSED while a grant or deletion is deferred
  *
- * A holder's session may end nevertheless.  Then reads wait as if the share wrote all its
- * names.  The growth that a share may cause counts against quotas and limits meanwhile.
+ * The session of a lock's holder may still end.  From then on, reads wait as if the share wrote
+ * all its names.  The space that a share may need counts against quotas and limits while it is
+ * reserved.
  *
- * A *decision* is a committed span that participants may not have applied yet.  Only the home
- * has it.  A span that has neither a decision nor a master that drives it is aborted.
+ * A *decision* is the coordinator's record of a committed transaction that participants may not
+ * have applied yet.  Abort is presumed: a transaction that has no decision, and that no master
+ * is driving, is aborted.
  */
 #ifndef LEASE_TWOPHASE_TWOPHASE_H
 #define LEASE_TWOPHASE_TWOPHASE_H
@@ -24,37 +29,45 @@
 #include "lease/twophase/message.h"
 
 enum {
-    TWOPHASE_RESERVATIONS_MAX = 4096,               /* Of a cell, at a time. */
-    TWOPHASE_RESERVED_BYTES_MAX = 64 * 1024 * 1024, /* Their shares together. */
+    /* The most reservations that a cell holds at once. */
+    TWOPHASE_RESERVATIONS_MAX = 4096,
+    /* The largest total size of the shares that a cell has reserved. */
+    TWOPHASE_RESERVED_BYTES_MAX = 64 * 1024 * 1024,
     TWOPHASE_DECISIONS_MAX = 65536,
 };
 
-/* Byte strings are borrowed until the next change. */
+/* A read-only view of a reservation: a cell's prepared share of a cross-cell transaction.  The
+ * byte strings are borrowed until the next change of the state. */
 struct lease_reservation {
     uint64_t number;
     struct twophase_id id;
-    bool is_coordinator;      /* This cell is the span's home. */
-    struct bytes coordinator; /* The name of the home cell. */
+    bool is_coordinator;      /* This cell is the transaction's coordinator. */
+    struct bytes coordinator; /* The name of the coordinator cell. */
     struct bytes principal;
     struct bytes label;
-    uint64_t session;   /* The client's at this cell; 0: none. */
-    uint64_t request;   /* At home: the request id in that session. */
-    uint64_t wall_ms;   /* When it was made; for display only. */
-    struct bytes share; /* See struct lease_txn_reader. */
-    uint32_t names;     /* How many lease_reserved_name() has. */
+    uint64_t session; /* The client's session in this cell; 0: none. */
+    uint64_t request; /* At the coordinator only: the id of the client's request. */
+    uint64_t wall_ms; /* The wall-clock time of the vote, for display only. */
+    /* This cell's conditions and operations, encoded as for struct lease_txn_reader. */
+    struct bytes share;
+    /* The number of reserved names; lease_reserved_name() returns each. */
+    uint32_t names;
 };
 
 struct lease_reserved_name {
     struct bytes path;
-    bool written; /* The share may change the node; otherwise it only reads it. */
+    bool written; /* The share may change the node; if false, it only reads the node. */
 };
 
+/* A read-only view of the coordinator's record that a cross-cell transaction has committed. */
 struct lease_decision {
-    uint64_t number; /* That of the home's reservation. */
+    uint64_t number; /* The number that the coordinator's own reservation had. */
     struct twophase_id id;
     bool succeeded;
     uint32_t count;
-    const struct twophase_participant *participants; /* Borrowed until the next change. */
+    /* The participants that must apply the commit.  Borrowed until the next change of the
+     * state. */
+    const struct twophase_participant *participants;
 };
 
 struct lease_twophase_counts {
@@ -63,7 +76,9 @@ struct lease_twophase_counts {
 
 struct lease_twophase_counts lease_twophase_counts(const struct lease_state *l);
 
-/* The one with the lowest number above `after`, so the oldest comes first.  False: none. */
+/* Iterate over the reservations, or the commit decisions, from the oldest to the newest: each
+ * function finds the record with the lowest number above `after`, and returns false if there is
+ * none. */
 bool lease_reservation_next(const struct lease_state *l, uint64_t after,
                             struct lease_reservation *ret_reservation);
 bool lease_decision_next(const struct lease_state *l, uint64_t after,
@@ -71,14 +86,16 @@ bool lease_decision_next(const struct lease_state *l, uint64_t after,
 bool lease_decision_find(const struct lease_state *l, struct twophase_id id,
                          struct lease_decision *ret_decision);
 
-/* The name `index`, from 0, of the reservation with this number.  Each name occurs once. */
+/* Returns one of the names that reservation `number` holds.  `index` counts from 0, and no name
+ * occurs twice. */
 struct lease_reserved_name lease_reserved_name(const struct lease_state *l, uint64_t number,
                                                uint32_t index);
 
-/* How a request uses a name. */
+/* How a request uses a name, which determines the reservations that it conflicts with. */
 enum twophase_use {
     TWOPHASE_READS = 1,
-    TWOPHASE_LOCKS, /* It takes, frees or tests the lock, or opens or closes the node. */
+    /* The request acquires, releases or tests the node's lock, or opens or closes the node. */
+    TWOPHASE_LOCKS,
     TWOPHASE_WRITES,
 };
 
@@ -87,23 +104,28 @@ struct twophase_name {
     enum twophase_use use;
 };
 
-enum { TWOPHASE_NAMES_MAX = 2 * LEASE_TXN_MAX }; /* Each operation may have a guard. */
+/* The most names that one command can use: each operation has a path, and perhaps the path of a
+ * lock that guards it. */
+enum { TWOPHASE_NAMES_MAX = 2 * LEASE_TXN_MAX };
 
-/* Returns how many names the command uses; some may occur twice. */
+/* Lists the names that a command uses, and how it uses them.  Returns their number.  A name may
+ * occur more than once. */
 uint32_t lease_names_of(const struct lease_command *command,
                         struct twophase_name ret_names[TWOPHASE_NAMES_MAX]);
 
-/* Are they all valid paths with placed top-level names?  Only those can be reserved. */
+/* Returns whether all names in a transaction are valid paths that belong to one cell each,
+ * unlike the root, acl/ and .group, which every cell has.  Only such names can be reserved. */
 bool lease_share_is_sharded(const struct lease_command *share);
 
-/* The number of a reservation that forbids this use of the path, or one of the command's names;
- * 0: none does. */
+/* Return the number of a reservation that conflicts with this use of a path, or with any name
+ * that a command uses.  Both return 0 if there is no conflict. */
 uint64_t lease_reserved(const struct lease_state *l, struct bytes path, enum twophase_use use);
 uint64_t lease_reserved_against(const struct lease_state *l,
                                 const struct lease_command *command);
 
-/* Is a related name reserved?  Then the node may change without a forecast, when the
- * reservation ends. */
+/* Returns whether a cross-cell transaction has reserved the path, an ancestor or a descendant.
+ * If so, the node may change when that reservation ends, without a prior invalidation of
+ * clients' caches. */
 bool lease_reserved_near(const struct lease_state *l, struct bytes path);
 
 #endif

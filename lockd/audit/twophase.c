@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase.c -- see twophase.h.
+ * twophase.c -- writes a participant's audit lines for a cross-cell transaction.
  *
- * The lines are written when the decision arrives, because it is final, and no reply follows
- * when the cell applies it.  So they have no revision, and a repeated message may repeat them.
+ * The lines are written when COMMIT arrives, because the decision is final then, and no reply
+ * to a client follows when the cell applies it.  So the lines have no revision, and a repeated
+ * COMMIT may produce them twice.
  */
 #include "lockd/audit/twophase.h"
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * route.c -- see route.h.
+ * route.c -- a master's connection to the master of one other cell; route.h has the contract.
  *
- * A route that is locked out has no client.  The next attempt makes a new one, which reads the
- * certificates and the credential again.
+ * When the other cell rejects this replica's identity (ROUTE_LOCKED_OUT), the route closes its
+ * client.  The next attempt creates a new client, which reads the certificates and the
+ * credential again, in case an operator has repaired them.
  */
 #include "lockd/cells/route.h"
 
@@ -18,8 +19,11 @@
 #include <string.h>
 
 enum {
-    CONNECT_MS = 500,  /* For the first attempt at an endpoint; the engine doubles it. */
-    CALL_BYTES = 2048, /* What the engine needs for a message, besides its content. */
+    /* The timeout of the first attempt to connect to an endpoint.  The client engine doubles it
+     * for later attempts. */
+    CONNECT_MS = 500,
+    /* The client engine's memory overhead for each queued message. */
+    CALL_BYTES = 2048,
 };
 
 struct route {
@@ -27,20 +31,26 @@ struct route {
     const char *self;
     char name[GROUP_NAME_MAX + 1];
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
-    struct tls_context *context; /* Of the certificates when it was made; NULL: none. */
-    struct connection_tls tls;   /* Lent to the driver. */
+    /* The TLS context that the certificates had when the route was created, to detect a reload;
+     * NULL without TLS. */
+    struct tls_context *context;
+    struct connection_tls tls;   /* The TLS settings, which `driver` borrows. */
     const char *obstacle;
 
-    struct engine *engine; /* NULL: there is no client, and `driver` and `ready` are unused. */
+    /* The client engine for the other cell.  NULL while the route has no client; `driver` and
+     * `ready` are then unused. */
+    struct engine *engine;
     struct driver driver;
     ev_io ready;
 
     size_t queued_bytes;
     bool unflushed;
-    uint64_t waits_since_ms; /* No receipt has come since, although messages are queued. */
-    uint64_t retry_ms;       /* ROUTE_LOCKED_OUT: no attempt before this time. */
+    /* Since when queued messages have been waiting without any receipt from the other cell. */
+    uint64_t waits_since_ms;
+    /* With ROUTE_LOCKED_OUT: the earliest time for the next attempt to connect. */
+    uint64_t retry_ms;
     enum route_state state;
-    bool failed; /* For route_check(). */
+    bool failed; /* A message has failed since the last route_check(). */
     char why[ROUTE_WHY_MAX];
 };
 
@@ -75,7 +85,8 @@ static void close_client(struct route *r)
     r->unflushed = false;
 }
 
-/* False: the replica is locked out. */
+/* Updates the route's state from the other cell's receipt for one message.  Returns false if
+ * that cell doesn't let this replica in, so the connection must be closed. */
 static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_answer *answer)
 {
     if (answer->rc == LOCKD_OK) {
@@ -92,7 +103,8 @@ static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_an
              "that cell is too old for cross-cell transactions; upgrade its replicas");
         return false;
     } else {
-        return true; /* The message has expired. */
+        /* The message timed out, which proves nothing about the other cell. */
+        return true;
     }
     r->waits_since_ms = now_ms;
     return true;
@@ -161,7 +173,8 @@ static void open_client(struct route *r, uint64_t now_ms)
 
 /* ------------------------------------------------------------------ lifetime */
 
-/* "" becomes NULL.  False: out of memory. */
+/* Duplicates `text` into `ret_copy`, or sets that to NULL if the text is empty.  Returns false
+ * if memory runs out. */
 static bool copy_text(const char *text, char **ret_copy)
 {
     *ret_copy = text[0] != '\0' ? strdup(text) : NULL;
@@ -181,7 +194,8 @@ struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
     memcpy(r->name, cell->name.data, cell->name.size);
     memcpy(r->endpoints, cell->endpoints.data, cell->endpoints.size);
     if (access->certificates != NULL) {
-        /* Only the port loads changed files.  Then route_fits() replaces this route. */
+        /* The route's copy of the certificates is never reloaded.  When the daemon loads
+         * changed files, route_fits() returns false, and the route is replaced. */
         r->tls.certificates = tls_source_copy(access->certificates);
         r->context = tls_context_share(tls_source_context(access->certificates));
     }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * route.h -- the way to the master of one other cell.
+ * route.h -- a *route* carries this master's two-phase commit messages to the master of one
+ * other cell.
  *
- * A route is a client of that cell.  liblockd's engine finds the master, pipelines the messages
- * in their order, and repeats unanswered ones after a fail-over.  liblockd's driver has the
- * sockets, TLS and name resolution.  The route adds a bound on the queue, and judges failures.
+ * A route is an ordinary client of that cell. liblockd's engine finds the master, pipelines the
+ * messages in order, and repeats unanswered ones after a fail-over. liblockd's driver provides
+ * the sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies
+ * failures.
  */
 #ifndef LOCKD_CELLS_ROUTE_H
 #define LOCKD_CELLS_ROUTE_H
@@ -15,52 +17,69 @@
 #include "lease/api/group_map.h"
 
 enum {
-    ROUTE_MESSAGE_MS = 2000,              /* An older message is dropped. */
-    ROUTE_QUEUE_BYTES = 32 * 1024 * 1024, /* Of the messages without a receipt. */
-    ROUTE_SILENT_MS = 1000,               /* Longer than a usual fail-over. */
-    ROUTE_LOCKOUT_MS = 500,               /* Between attempts at a cell that locks it out. */
+    /* A message that the other cell hasn't acknowledged within this time is dropped. */
+    ROUTE_MESSAGE_MS = 2000,
+    /* The largest total size of a route's unacknowledged messages. */
+    ROUTE_QUEUE_BYTES = 32 * 1024 * 1024,
+    /* A cell that acknowledges no message for this long is reported as silent.  A usual
+     * fail-over takes less time. */
+    ROUTE_SILENT_MS = 1000,
+    /* The interval between attempts to connect to a cell that doesn't let this replica in. */
+    ROUTE_LOCKOUT_MS = 500,
     ROUTE_WHY_MAX = 512,
 };
 
-/* How this replica connects.  `self` and `obstacle` must outlive the route. */
+/* The identity and TLS settings with which this replica connects to other cells.  The strings
+ * `self` and `obstacle` must outlive the route. */
 struct route_access {
-    const char *self;                      /* The name of its own cell. */
-    const struct tls_source *certificates; /* NULL: connections are plain. */
-    const char *tls_name;   /* "": certificates must name the endpoints' hosts. */
-    const char *credential; /* The path of its file; "": none. */
-    const char *obstacle;   /* Why it can't connect at all; NULL: it can. */
+    const char *self;                      /* The name of this replica's own cell. */
+    const struct tls_source *certificates; /* NULL: connect without TLS. */
+    /* The name that the other cells' certificates must have.  If empty, each certificate must
+     * name the host of its endpoint. */
+    const char *tls_name;
+    const char *credential; /* The path of the credential file; "": none. */
+    /* A configuration error that prevents all connections, as text for the operator; NULL if
+     * there is none. */
+    const char *obstacle;
 };
 
 enum route_state {
     ROUTE_WORKS = 0,
-    ROUTE_SILENT,     /* No master of the cell answers. */
-    ROUTE_REFUSED,    /* Its master can't use the messages until an operator acts. */
-    ROUTE_LOCKED_OUT, /* The same, and the messages don't even reach its service. */
+    ROUTE_SILENT,     /* No master of the other cell answers. */
+    /* The other cell's master receives the messages, but refuses them until an operator acts. */
+    ROUTE_REFUSED,
+    /* The messages don't reach the other cell's service until an operator acts: for example,
+     * TLS fails or this replica is denied access. */
+    ROUTE_LOCKED_OUT,
 };
 
 struct route;
 
-/* NULL: out of memory. */
+/* Creates a route to the cell, without connecting yet.  Returns NULL if memory runs out. */
 struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
                         const struct route_access *access);
 void route_free(struct route *r);
 
-/* Was it made for these endpoints and certificates? */
+/* Returns whether the route still matches the cell's endpoints and this replica's certificates.
+ * If not, the route must be replaced. */
 bool route_fits(const struct route *r, const struct group_cell *cell,
                 const struct route_access *access);
 
 void route_send(struct route *r, uint64_t now_ms, struct bytes message);
 void route_flush(struct route *r, uint64_t now_ms);
 
-/* A message from that cell has arrived, so an older ROUTE_REFUSED is over. */
+/* Call when a message from the route's cell arrives.  That proves that the cell takes part in
+ * transactions again, so it clears ROUTE_REFUSED. */
 void route_heard(struct route *r);
 
-/* Call it at short intervals.  True: messages have failed since the last call. */
+/* Checks whether the other cell has been silent for too long; call it at short intervals.
+ * Returns true if any message has failed since the last call. */
 bool route_check(struct route *r, uint64_t now_ms);
 
 enum route_state route_state(const struct route *r);
 
-/* The cause of that state and the next step, for people. */
+/* Returns a text for the operator that explains the route's last failure, and what to do about
+ * it. */
 const char *route_why(const struct route *r);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * routes.c -- see routes.h.
+ * routes.c -- keeps one route (a client connection) for each other cell that this master sends
+ * messages to, and reports the routes' failures.  routes.h has the contract.
  */
 #include "lockd/cells/routes.h"
 
@@ -36,7 +37,7 @@ static void remove_target(struct routes *all, struct target *t)
     }
 }
 
-/* `all->count`: there is none. */
+/* Returns the index of the cell's entry in `all->targets`, or `all->count` if it has none. */
 static uint32_t index_of(const struct routes *all, uint64_t cell)
 {
     uint32_t i = 0;
@@ -48,7 +49,8 @@ static uint32_t index_of(const struct routes *all, uint64_t cell)
 
 /* -------------------------------------------------------------------- checks */
 
-/* Logs each change, and lasting trouble again from time to time. */
+/* Logs each change of a route's state.  While messages keep failing, repeats the warning every
+ * RECENT_MS. */
 static void log_state(struct target *t, uint64_t now_ms, bool failed)
 {
     const enum route_state state = route_state(t->route);
@@ -121,7 +123,8 @@ void routes_free(struct routes *all)
 
 /* ------------------------------------------------------------------ messages */
 
-/* NULL: out of memory, or all places have cells of an old map until the next check. */
+/* Creates the route to a cell.  Returns NULL if memory runs out, or if the table is still full
+ * of cells from an old map, which the next check removes. */
 static struct target *add_target(struct routes *all, const struct group_cell *cell)
 {
     const struct route_access access = all->handler.access(all->handler.context);

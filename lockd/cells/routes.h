@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * routes.h -- carries a master's messages to the masters of the other cells of its group.
+ * routes.h -- carries a master's two-phase commit messages to the masters of the other cells of
+ * its group.
  *
  *     routes_send() ... routes_flush() --> a route for each cell --> group.relay at its master
  *
- * A route begins with the first message for its cell.  It ends when it is unused, when the
- * endpoints or the certificates change, and with the mastership.  Its messages are dropped
- * then, and so is a message that is too old or finds the queue full.  The service repeats what
- * still matters.
+ * A *route* is a client connection to one cell, created for the first message to that cell.  It
+ * is closed when it has been idle, when the endpoints or certificates change, or when this
+ * replica stops being master.  Closing a route drops its messages.  A message is also dropped
+ * if it times out or finds the queue full.  The service retransmits whatever still matters.
  *
- * Nothing here blocks.  All functions must be called on the loop's thread.
+ * Nothing here blocks.  All functions must be called on the event loop's thread.
  */
 #ifndef LOCKD_CELLS_ROUTES_H
 #define LOCKD_CELLS_ROUTES_H
@@ -17,37 +18,41 @@
 #include "lockd/cells/route.h"
 
 enum {
-    ROUTES_CHECK_MS = 50,     /* Interval at which routes are checked, while there are any. */
-    ROUTES_UNUSED_MS = 60000, /* A route ends after this time without a message. */
+    ROUTES_CHECK_MS = 50,     /* The interval at which open routes are checked. */
+    ROUTES_UNUSED_MS = 60000, /* A route is closed after this long without a message. */
 };
 
 struct routes_handler {
-    /* The map in force; NULL: there is none, or this replica isn't the master. */
+    /* Returns the group's current map, or NULL if the cell has none or this replica isn't the
+     * master. */
     const struct group_map *(*map)(void *context);
     struct route_access (*access)(void *context);
-    /* See service_relay_failed().  Repeated while messages fail.  Only the loop's watchers call
-     * it, never a function below. */
+    /* Reports that messages to a cell are failing; service_relay_failed() explains the
+     * arguments.  Called repeatedly while the failure lasts, and only from the event loop's
+     * watchers, never from within a routes_*() call. */
     void (*failed)(void *context, uint64_t cell, bool refused, const char *why);
     void *context;
 };
 
 struct routes;
 
-/* NULL: out of memory. */
+/* Creates an empty set of routes.  Returns NULL if memory runs out. */
 struct routes *routes_new(struct ev_loop *ev, const struct routes_handler *handler);
-void routes_free(struct routes *all); /* Takes NULL. */
+void routes_free(struct routes *all); /* `all` may be NULL. */
 
-/* Copies the message. */
+/* Queues a copy of the message for the cell `to`.  routes_flush() sends it. */
 void routes_send(struct routes *all, const struct group_cell *to, struct bytes message);
 
-/* Writes the messages to the sockets of the routes that have found their master. */
+/* Writes the queued messages to the sockets, for each route that has found its cell's master. */
 void routes_flush(struct routes *all);
 
-/* The trouble `at`, from 0; NULL: there are no more.  Takes NULL. */
+/* Returns the explanation for the failing route with index `at`, counting only failing routes,
+ * from 0.  Returns NULL if there are no more.  `all` may be NULL. */
 const char *routes_warning(const struct routes *all, uint32_t at);
 
-/* Call it for each message from another cell.  Returns why this replica is locked out of that
- * cell; NULL: it isn't, as far as is known.  Takes NULL. */
+/* Call for each message that arrives from another cell.  If that cell doesn't let this replica
+ * in, so that no answer can reach it, returns the reason.  Otherwise returns NULL.  `all` may
+ * be NULL. */
 const char *routes_heard(struct routes *all, uint64_t cell);
 
 #endif

@@ -23,7 +23,7 @@
  *     ownership.h      sessions and locks in the log
  *     overview.h       what an operator looks at first
  *     group.h          the cell as a part of a group
- *     twophase/twophase.h     transactions between cells
+ *     twophase/        two-phase commit for cross-cell transactions
  *     members.h        changes of the members and of the master
  *     snapshots.h      snapshot pieces, trimming of the log
  *     wrapped.h        snapshot pieces for clients of an older level

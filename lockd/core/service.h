@@ -258,10 +258,10 @@ struct service_txn {
     uint32_t then_count;
     uint32_t otherwise_count;
 
-    /* Only if the names have several first components, in a group. */
-    struct bytes
-        coordinating_name; /* The cell must serve this name, or the reply is LEASE_MOVED for it.
-                        * Empty: the name of the first operation. */
+    /* The members below matter only in a group, for a transaction with several top-level names.
+     * The cell that serves `coordinating_name` ("home" in JSON) coordinates the transaction; any
+     * other cell replies LEASE_MOVED.  If it is empty, the first operation's name is used. */
+    struct bytes coordinating_name;
     const struct service_partner *partners; /* At most GROUP_CELLS_MAX. */
     uint32_t partners_count;
 };
@@ -341,7 +341,7 @@ struct service_status {
     enum group_membership group_membership;
     struct lease_twophase_counts twophase;
     uint64_t reserved_ms;       /* The age of the oldest reservation, by the wall clock. */
-    struct bytes reserved_coordinator; /* The name of its home cell; borrowed from the state. */
+    struct bytes reserved_coordinator; /* That reservation's coordinator cell; borrowed. */
     uint64_t now_ms;
 };
 
@@ -425,7 +425,7 @@ enum service_limit {
     SERVICE_LIMIT_DEPTH,
     SERVICE_LIMIT_READS,       /* Content that a transaction returns. */
     SERVICE_LIMIT_ENTRY_READS, /* The same for all transactions of a log entry. */
-    SERVICE_LIMIT_SHARE,       /* One cell's part of a transaction between cells. */
+    SERVICE_LIMIT_SHARE,       /* One cell's share of a cross-cell transaction. */
     SERVICE_LIMIT_NODES,       /* Of the cell. */
     SERVICE_LIMIT_CONTENT,
     SERVICE_LIMIT_TWOPHASE_SPACE, /* Either of these, in any cell of a transaction. */

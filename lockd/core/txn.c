@@ -13,7 +13,7 @@
 struct kept_bytes {
     struct kept_bytes *next;
     size_t size;
-    uint64_t data[]; /* Aligned for any struct. */
+    uint64_t data[]; /* The element type aligns the data for any struct. */
 };
 
 void *keep_bytes(struct service *s, size_t size)
@@ -114,7 +114,7 @@ uint16_t txn_reads_kib(const struct service *s, const struct lease_command *comm
             size += content.size;
         }
     }
-    /* If it would return more, it is refused. */
+    /* Cap the estimate at the limit, because a transaction that would return more is refused. */
     return (uint16_t)((size < LEASE_TXN_READS_MAX ? size : LEASE_TXN_READS_MAX) / 1024);
 }
 
@@ -187,9 +187,9 @@ enum service_outcome txn_encode(struct service *s, const struct service_request 
 
 /* ------------------------------------------------------------------ replies */
 
-/* Do the results belong to a transaction with these counts?  A client may send another one
- * under the number of an old request.  It then receives the old outcome, whose results mean
- * nothing to the new operations. */
+/* Returns whether the results match the numbers of conditions and operations in the encoded
+ * transaction.  A client may reuse an old request id for a different transaction.  It then
+ * receives the old outcome, whose results don't apply to the new operations. */
 static bool results_fit(struct bytes encoded, struct bytes results)
 {
     const struct lease_command txn = {.txn_body = encoded};
@@ -209,7 +209,7 @@ static bool results_fit(struct bytes encoded, struct bytes results)
     return false;
 }
 
-/* The operation that refused the transaction. */
+/* Finds the operation that caused a transaction's refusal.  Returns false if no operation did. */
 static bool find_refused(const struct lease_command *txn, struct bytes results,
                          struct lease_command *ret_operation)
 {
@@ -237,8 +237,9 @@ bool txn_refused_get(const struct service_reply *reply)
            find_refused(&txn, reply->results, &refused) && refused.type == LEASE_CMD_GET;
 }
 
-/* The quota that has refused the command.  After a retry it is one that would refuse the same
- * operation now.  False: none does any more. */
+/* Finds the quota that refused the command.  For a retry, whose stored outcome doesn't name the
+ * quota, finds one that would refuse the same operation now.  Returns false if there is none
+ * any more. */
 static bool find_quota(const struct service *s, const struct lease_command *command,
                        struct bytes results, struct lease_quota *ret_quota)
 {
@@ -249,7 +250,8 @@ static bool find_quota(const struct service *s, const struct lease_command *comm
                                    refused.content.size, ret_quota));
 }
 
-/* Another command of the same turn may remove the quota, and its principal with it. */
+/* Adds the refusing quota to the reply.  The quota's principal is copied, because a later
+ * command in the same turn may remove the quota. */
 static void explain_quota(struct service *s, const struct lease_command *command,
                           struct service_reply *reply)
 {
@@ -276,7 +278,8 @@ void txn_explain(struct service *s, const struct lease_command *command,
     } else if (command->type == LEASE_CMD_ACQUIRE && result->rc == LEASE_OTHER_PLACES) {
         reply->places = lease_places(s->state, command->path);
     }
-    /* A span may have been refused by the quota of another cell. */
+    /* Don't look for the quota of a cross-cell transaction, because another cell's quota may
+     * have refused it. */
     if (result->rc == LEASE_QUOTA &&
         (command->type != LEASE_CMD_TWOPHASE_START || command->twophase.number == 0)) {
         explain_quota(s, command, reply);

@@ -1,40 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * txn.h -- transactions on their way to lease/, and what their replies show.
+ * txn.h -- encodes clients' transactions as commands for lease/, and completes the replies to
+ * them.  Also provides the memory that replies borrow.
  */
 #ifndef LOCKD_CORE_TXN_H
 #define LOCKD_CORE_TXN_H
 
 #include "lockd/core/core.h"
 
-/* The path of a lock on which a write depends.  False: its name is not valid. */
+/* Copies a guard (a lock that a write requires to be held), and converts the lock's full name
+ * to a path within the cell.  Returns false if the name is invalid. */
 bool guard_path(const struct service *s, const struct lease_guard *named,
                 struct lease_guard *ret_guard);
 
-/* Does the request need commands that not all members support yet? */
+/* Returns whether the request needs a command that some replicas of the cell don't support yet. */
 bool needs_newer_members(const struct service *s, const struct service_request *request);
 
-/* Encodes the parts of a transaction; borrowed until the next call.  SERVICE_DONE, or why it
- * can't be proposed.  `ret_name` is the name that is not valid. */
+/* Encodes a transaction's conditions and operations into `ret_body`, which is valid until the
+ * next call.  Returns SERVICE_DONE, or the reason why the transaction can't be proposed.  For
+ * an invalid name, `ret_name` is that name. */
 enum service_outcome txn_encode(struct service *s, const struct service_request *request,
                                 struct bytes *ret_body, struct bytes *ret_name);
 
-/* May the transaction need more space than it frees?  A session's results are stored. */
+/* Returns whether a transaction may need additional storage.  A GET within a session counts,
+ * because its result is stored until the client acknowledges it. */
 bool txn_grows(const struct service_request *request);
 
-/* How much content the command returns, or returns again, if the files don't change before it
- * is applied; 0 unless it is a transaction.  Each replica copies that, and the master sends it.
- */
+/* Estimates how many KiB of content a transaction returns, assuming that its files don't change
+ * before it is applied.  A retry's stored results count, too.  Returns 0 for other commands.
+ * This is a cost of the command: each replica copies that content, and the master sends it. */
 uint16_t txn_reads_kib(const struct service *s, const struct lease_command *command);
 
-/* Adds to the reply what depends on the command, or explains its refusal. */
+/* Completes the reply to an applied command with what depends on the command: a transaction's
+ * results, a numbered node's path, or the quota or limit that refused the command. */
 void txn_explain(struct service *s, const struct lease_command *command,
                  const struct lease_result *result, struct service_reply *reply);
 
-/* Was the transaction of this reply refused at an operation that reads? */
+/* Returns whether the transaction in this reply was refused because of one of its GETs. */
 bool txn_refused_get(const struct service_reply *reply);
 
-/* Memory that replies borrow until service_advance(). */
+/* Allocate, or copy bytes into, memory that stays valid until service_advance(), for use in
+ * replies. */
 void *keep_bytes(struct service *s, size_t size);
 struct bytes keep_copy(struct service *s, struct bytes bytes);
 void kept_recycle(struct service *s);

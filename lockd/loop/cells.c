@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cells.c -- messages to and from the other cells of a group.
+ * cells.c -- connects the event loop to the other cells of a group: sends the service's
+ * two-phase commit messages, and passes incoming ones to the service.
  *
- * Each direction has its own connection, to the receiver's port for clients.  The reply to a
- * message is only a receipt.  It also reports if the receiver is locked out of the sender's
- * cell, because the sender would otherwise wait for an answer without learning the cause.
+ * Each direction has its own connection, to the receiver's client port.  The reply to a message
+ * is only a receipt.  The receipt also reports if the sender's cell doesn't let the receiver
+ * in, because the sender would otherwise wait for an answer without ever learning the cause.
  */
 #include "lockd/loop/internal.h"
 
@@ -14,9 +15,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ENVELOPE_BYTES = 1024 }; /* JSON around a message. */
+enum { ENVELOPE_BYTES = 1024 }; /* Upper bound for the JSON around a message. */
 
-/* A message has bytes that are 0, so it is sent in base64. */
+/* Messages are binary, so they are sent in base64, which takes 4 bytes for every 3. */
 static_assert((TWOPHASE_MESSAGE_MAX + 2) / 3 * 4 + ENVELOPE_BYTES <= WIRE_LINE_MAX,
               "each message fits into a line");
 
@@ -30,7 +31,8 @@ static const struct group_map *map_of_master(void *context)
     return status.role == PAXOS_MASTER ? lease_group_map(service_state(l->service)) : NULL;
 }
 
-/* Does a list of endpoints have one that ends with `suffix`?  `exact`: that is all of it. */
+/* Returns whether an endpoint in the comma-separated list ends with `suffix` or, if `exact`, is
+ * equal to it. */
 static bool has_endpoint(struct bytes endpoints, const char *suffix, bool exact)
 {
     const size_t size = strlen(suffix);
@@ -47,9 +49,9 @@ static bool has_endpoint(struct bytes endpoints, const char *suffix, bool exact)
     return false;
 }
 
-/* The port that the map names for this replica.  The map may have another name for the host, or
- * be older than this replica, so the port's number may have to do.  Otherwise the first port.
- */
+/* Returns the index of this replica's client port that the group's map lists.  The map may
+ * spell the host differently, or predate this replica, so a matching port number is accepted if
+ * no address matches.  If nothing matches, returns the first port. */
 static uint32_t port_in_map(const struct loop *l)
 {
     const struct group_map *map = lease_group_map(service_state(l->service));
@@ -120,8 +122,9 @@ void loop_send_relays(struct loop *l, const struct service_output *out)
 
 /* ----------------------------------------------------------------- receiving */
 
-/* The name that a replica's certificate has, whatever principal `identities` makes of it. NULL:
- * the client has no such certificate, or has sent a credential. */
+/* Returns the replica name in the client's certificate, regardless of the principal that the
+ * setting `identities` maps it to.  Returns NULL if the client has no replica's certificate, or
+ * has identified itself with a credential. */
 static const char *replica_name(struct loop *l, uint64_t client)
 {
     const struct identity *identity = identities_find(clients_identities(l->clients), client);
@@ -130,7 +133,8 @@ static const char *replica_name(struct loop *l, uint64_t client)
                : NULL;
 }
 
-/* Completes a reply that isn't SERVICE_DONE.  It may borrow `text`. */
+/* Adds the reason to a reply that refuses another cell's message.  The reply may point into
+ * `text`. */
 static void explain(const struct loop *l, const char *principal, struct service_reply *reply,
                     char text[LOOP_WARNING_MAX])
 {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase_commit.pml -- the masters of a coordinator cell commit one request of a client in all cells.
+ * twophase_commit.pml -- the masters of a coordinator cell commit one request of a client in
+ * all cells.
  *
  * The client repeats its request at any master, which opens another transaction for it.  A deposed
- * master goes on with its memory and its old state, but its entries have no effect.  A message
+ * master continues with its memory and its old state, but its entries have no effect.  A message
  * that was sent can arrive at any later time, any number of times, or never.
  *
  * The properties:
@@ -16,7 +17,7 @@
 #ifndef PARTIES /* Participants: 1 or 2. */
 #define PARTIES 2
 #endif
-#ifndef WRITERS /* Those of them that write.  The decision doesn't name the others. */
+#ifndef WRITERS /* How many participants write.  The decision lists only those. */
 #define WRITERS PARTIES
 #endif
 #ifndef ATTEMPTS /* Attempts of the client: 1 to 3. */
@@ -25,7 +26,7 @@
 #ifndef NUMBERS /* Reservations that each participant makes: 1 to 3. */
 #define NUMBERS 2
 #endif
-#ifndef MASTERS /* Of the coordinator: 1 to 3. */
+#ifndef MASTERS /* Successive masters of the coordinator: 1 to 3. */
 #define MASTERS 2
 #endif
 
@@ -49,7 +50,7 @@
 #include "common.h"
 
 /* The coordinator's log.  All transactions have the same names, so one at most is reserved. */
-byte reserved;  /* The transaction; 0: none. */
+byte reserved;  /* The transaction that has the reservation; 0: none. */
 byte decided;   /* The transaction that has a decision; 0: none. */
 byte committed; /* The transaction that was executed; 0: none. */
 bool has_session = true;
@@ -60,14 +61,15 @@ byte epoch = 1;
 bool taking_over;
 byte known[MASTERS + 1]; /* `decided` in the state of this master. */
 
-/* What the master that drives a transaction has in its memory.  OVER: nothing any more. */
+/* A transaction's phase in the memory of the master that drives it.  OVER: the master has
+ * dropped it. */
 mtype = { OPEN, DECIDING, OVER };
 typedef Txn {
     mtype phase;
-    byte named_by, driver; /* Epochs.  They differ only in a broken variant. */
-    bool is_queued;        /* Its START entry. */
+    byte named_by, driver; /* Epochs of the masters that started and that drive it. */
+    bool is_queued;        /* Its START entry is not yet applied. */
     bool is_refused;       /* The client was told `paused` or `not_master`. */
-    byte vote[PARTIES]     /* The participant's number. */
+    byte vote[PARTIES]     /* The number of each participant's reservation. */
 };
 Txn txn[ATTEMPTS + 1];
 byte txns;
@@ -103,7 +105,8 @@ inline open(m)
     txn[txns].is_queued = IN_FORCE(txns)
 }
 
-/* After a refusal, a timeout, or an ASK without a vote.  It needs no entry. */
+/* The master aborts after a refusal, a timeout, or an ASK without a vote.  That needs no log
+ * entry. */
 inline give_up(x)
 {
     txn[x].is_refused = true;
@@ -260,7 +263,8 @@ inline apply_commit(p, y)
 #define ANSWER_STEP(m, p, y)                                                                   \
     :: d_step { SERVES(m) && y <= party[p].numbers -> answer(m, p, y) }
 
-/* In `done_without_log`, a deposed master answers whose state is from before the reservation. */
+/* In the variant `done_without_log`, DONE comes from a deposed master whose state predates the
+ * reservation. */
 #define NUMBER_STEPS(p, y)                                                                     \
     ANSWER_STEP(1, p, y) ANSWER_STEP(2, p, y) ANSWER_STEP(3, p, y)                             \
     :: d_step { IN(y, party[p].commit_sent) -> apply_commit(p, y) }                            \
@@ -286,8 +290,8 @@ end:
 
 /* ---------------------------------------------------- the undisturbed masters */
 
-/* Only what masters do by their own timers, and the answers to that.  Earlier messages may
- * all be lost. */
+/* Runs only what the masters do on their own timers, and the answers to that.  All earlier
+ * messages may have been lost. */
 inline settle_coordinator()
 {
     if

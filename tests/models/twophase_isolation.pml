@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase_isolation.pml -- two transactions with different coordinators compete with each other, with readers
- * and writers, with a cache, with the next holder of a lock, and with a move.
+ * twophase_isolation.pml -- two transactions with different coordinators compete with each
+ * other, with readers and writers, with a cache, with the next holder of a lock, and with a
+ * migration.
  *
- * Each of three cells has one name.  twophase_commit.pml shows that all cells follow the coordinator's
- * decision, so that is assumed here.  A transaction that was aborted is tried again, without a bound.
+ * Each of three cells has one name.  twophase_commit.pml shows that all cells follow the
+ * coordinator's decision, so that is assumed here.  A transaction that was aborted is tried
+ * again, without a bound.
  *
- *              name 0          name 1                  name 2
- *     transaction 0   coordinator, writes    reads, tests its lock   writes
- *     transaction 1   reads           writes                  coordinator, writes
+ *                     name 0                name 1                  name 2
+ *     transaction 0   coordinator, writes   reads, tests its lock   writes
+ *     transaction 1   reads                 writes                  coordinator, writes
  *
  * The properties:
  *
  *   - What a transaction has read in each cell is still true when it commits.
  *   - A linearizable read, cached or not, shows all transactions that have committed.  So no reader
  *     sees half of one.
- *   - Transaction 0 doesn't commit after a client has found the holding over, and then a name without
- *     the transaction's change.
+ *   - Transaction 0 doesn't commit after a client has found the holding over, and then a name
+ *     without the transaction's change.
  */
 #ifndef WRITTEN /* The set of names that plain writes change. */
 #define WRITTEN 7
@@ -37,18 +39,18 @@
 #include "common.h"
 
 #define WRITES(t, c) (c == t || c == 2)
-#define LOCK 1 /* The name with the lock, the cache and the move. */
+#define LOCK 1 /* The name that has the lock, is cached and migrates. */
 
 /* A value is the set of transactions that have written it, and a bit that plain writes flip. */
 #define PLAIN 4
 byte value[3];
-byte truth[3]; /* With all transactions that have committed. */
+byte truth[3]; /* The values after all transactions that have committed. */
 
 /* ABORTED: a reservation of an earlier attempt, or from a late PREPARE. */
 mtype = { PROPOSED, RESERVED, COMMITTED, ABORTED };
 typedef Txn {
     bool has_committed;
-    mtype share[3]; /* 0: the cell has nothing of it. */
+    mtype share[3]; /* The state of each cell's share; 0: the cell has none. */
     byte read[3]
 };
 Txn txn[2];
@@ -56,7 +58,7 @@ Txn txn[2];
 mtype = { HELD, FREE, GRANTED };
 mtype lock = HELD;
 bool end_is_known; /* A client has learnt that the holding is over. */
-bool is_too_late;  /* It has then read a name without the change of transaction 0. */
+bool is_too_late;  /* That client has then read a name without transaction 0's change. */
 
 bool is_cached, is_frozen;
 byte cached, parcel;
@@ -192,7 +194,7 @@ end:
     od
 }
 
-/* The new cell gets the parcel, but no reservations. */
+/* A migration carries the directory to its new cell, but no reservations. */
 active proctype mover()
 {
 end:

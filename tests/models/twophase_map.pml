@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase_map.pml -- a transaction between two cells that leave and join, or are lost and restored.
+ * twophase_map.pml -- a transaction between two cells that leave and join, or are lost and
+ * restored.
  *
- * The group has further cells, which take the names of these two.  The transaction deletes the coordinator's
- * last name, and writes a top-level name of the participant, which may be missing.  The map
- * changes any number of times.  A mover can stop before any order, and opens the cells in any
- * order.  One cell may be lost.  It can come back under its name with a new id: restored from
- * any earlier state, or empty.
+ * The group has further cells, which take the names of these two.  The transaction deletes the
+ * coordinator's last name, and writes a top-level name of the participant, which may be
+ * missing.  The map changes any number of times.  A mover can stop before any order, and opens
+ * the cells in any order.  One cell may be lost.  It can come back under its name with a new
+ * id: restored from any earlier state, or empty.
  *
  * The properties:
  *
@@ -42,7 +43,7 @@
 
 typedef Cell {
     byte map = OTHERS | BIT(COORD) | BIT(PARTY);
-    byte next; /* The map of its seal; 0: it isn't sealed. */
+    byte next; /* The map for which the cell is sealed; 0: it isn't sealed. */
     bool is_lost, is_renewed
 };
 Cell cell[2];
@@ -55,7 +56,7 @@ mtype = { UNBORN, OPEN, OVER };
 mtype phase = UNBORN;
 bool coordinator_has_name = true;
 bool has_decision, has_committed;
-bool is_young; /* It came back empty, so its epochs are lower than that of the transaction. */
+bool is_young; /* The coordinator came back empty, with lower epochs than the transaction's. */
 
 /* The participant.  Only its first reservation is the one that the coordinator has counted. */
 mtype = { MISSING, PRESENT, ELSEWHERE, COUNTED, LATE };
@@ -70,7 +71,10 @@ bool saved_decision; /* The coordinator's backup.  A restore drops all reservati
 /* The mover. */
 byte newest = OTHERS | BIT(COORD) | BIT(PARTY); /* The newest map in force. */
 byte target;                                   /* 0: no mover runs. */
-byte unsealed;                                 /* A set of cells. */
+
+/* The set of cells that the mover has yet to seal. */
+byte unsealed;
+
 byte unopened;
 bool has_listed, gives_up_coordinator;
 

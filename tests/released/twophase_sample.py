@@ -5,7 +5,7 @@
     python3 tests/released/twophase_sample.py "$build/lockd/lockd" "$build/tools/lockctl" RELEASE
 
 makes tests/released/spans/RELEASE.tar.xz.  It has the stores of three cells of one replica, and a
-backup of each.  They were killed with two transactions unfinished, both with east as their home:
+backup of each.  They were killed with two transactions unfinished, both coordinated by east:
 
     "committed"   east has the decision, north has applied it, west has the reservation
     "undecided"   east and north have reservations
@@ -44,7 +44,7 @@ def read_cell(cell: Cell) -> dict[str, Any]:
 
 
 def make(release: str) -> bool:
-    """False: the home has given up the second transaction too soon."""
+    """False: the coordinator has given up the second transaction too soon."""
     with Group(*CELLS, plain=True) as group:
         group.form()
         twophase.open_accounts(group)
@@ -68,7 +68,7 @@ def make(release: str) -> bool:
         with east.master().connect() as connection:
             connection.request("node.txn", then=[{"op": "put", "name": name, "content": "x"}
                                                  for name in UNDECIDED])
-            wait_for("the home's reservation", lambda: twophase.count(east, "reservations"))
+            wait_for("the coordinator's reservation", lambda: twophase.count(east, "reservations"))
             keep(east)
         north.replicas[0].resume()
         wait_for("north's reservation", lambda: twophase.count(north, "reservations"))
@@ -87,4 +87,4 @@ def make(release: str) -> bool:
 
 
 if __name__ == "__main__":
-    wait_for("a home that is killed in time", lambda: make(sys.argv[3]), 30)
+    wait_for("a coordinator that is killed in time", lambda: make(sys.argv[3]), 30)

@@ -491,7 +491,7 @@ tests:
           - labels: '{job="lockd-forgotten", severity="page", alertname="LockdGroupCellRestored"}'
             value: 1
 
-  - name: a reservation whose home is down, and one in a replica that is cut off
+  - name: a reservation whose coordinator is down, and one in a replica that is cut off
     interval: 1m
     input_series:
       - series: lockd_master{job="lockd-waiting", instance="1"}

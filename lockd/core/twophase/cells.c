@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cells.c -- what a master knows about the other cells of its group, and its messages to them.
+ * cells.c -- a master's view of the other cells of its group: which of them answer, and which
+ * one serves a name.  Also queues the two-phase commit messages for them.
  *
- * A span begins only with cells that have answered this master.  Otherwise each attempt with a
- * cell that is down would reserve names in all others until its timeout.
+ * A coordinator starts a transaction only with cells that have answered this master.  Otherwise
+ * every attempt that involves a cell that is down would reserve names in all the other cells
+ * until it timed out.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -12,9 +14,13 @@
 #include "paxos/base/pure.h"
 
 enum {
-    PING_MS = 50,          /* The shortest interval of PINGs to a cell. */
-    FIRST_RETRY_MS = 5,    /* For a client whose span has caused the first one. */
-    DETAIL_TEXT_MAX = 128, /* Upper bound for the fixed words in the text of cells_explain(). */
+    /* The shortest interval between two PINGs to the same cell. */
+    PING_MS = 50,
+    /* The delay before a client retries if its transaction was refused only because the first
+     * PING to a cell is still unanswered. */
+    FIRST_RETRY_MS = 5,
+    /* Upper bound for the fixed words in the error text that cells_explain() writes. */
+    DETAIL_TEXT_MAX = 128,
 };
 
 /* ----------------------------------------------------------------- messages */
@@ -49,7 +55,8 @@ void cells_send(struct service *s, struct twophase_message message)
 
 /* ------------------------------------------------------------------ answers */
 
-/* NULL: the map doesn't have the cell. */
+/* Returns what this master knows about whether another cell answers, or NULL if the group's map
+ * doesn't have that cell. */
 static struct other_cell *other_cell(struct service *s, uint64_t id)
 {
     const struct group_cell *known = cell_in_map(s, id);
@@ -94,7 +101,8 @@ void cells_failed(struct service *s, uint64_t cell, bool refuses, const char *wh
     other->failed_ms = s->now_ms;
     memcpy(other->why, why, size);
     other->why[size] = '\0';
-    /* The names may have moved on since. */
+    /* Drop the hints that point to the failed cell, because their names may have migrated
+     * elsewhere since. */
     for (uint32_t i = 0; i < TWOPHASE_HINTS; i++) {
         struct name_hint *hint = &s->twophase->hints[i];
         hint->cell = hint->cell == cell ? 0 : hint->cell;
@@ -112,7 +120,8 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
     if (other == NULL) {
         return;
     }
-    /* An older refusal may have been repaired, which the PING under way will show. */
+    /* Report a permanent error only if the cell refused recently.  The cause of an older
+     * refusal may have been repaired, which the pending PING will show. */
     const bool refuses = other->refuses && s->now_ms - other->failed_ms < TWOPHASE_VOTE_MS;
     const size_t size = TWOPHASE_WHY_MAX + GROUP_NAME_MAX + DETAIL_TEXT_MAX;
     struct writer w = writer_over(keep_bytes(s, size), size);
@@ -136,7 +145,9 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
 
 /* -------------------------------------------------------------------- names */
 
-/* The mover may have died after it has given the directory away. */
+/* Passes a migration's ticket to the destination cell, so that the cell takes over the
+ * directory.  The program that drove the migration may have died after the source cell handed
+ * the directory over. */
 static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ticket)
 {
     if (ticket.number != 0 && cell == s->cell_id) {
@@ -147,8 +158,9 @@ static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ti
     }
 }
 
-/* The name's hint, or else the oldest of its set.  A transaction needs the hints of all its
- * names at once, so two of them must not displace each other. */
+/* Returns the cache entry for the name with this hash or, if there is none, the oldest entry of
+ * its bucket.  The cache has several entries per bucket because a transaction needs the hints
+ * for all its names at once, so two names must not evict each other. */
 static struct name_hint *hint_for(struct service *s, uint64_t hash)
 {
     struct name_hint *bucket =

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * coordinator.c -- the home of a span: collects the votes, decides, and answers the client.
+ * coordinator.c -- the coordinator of two-phase commit: collects the participants' votes, logs
+ * the decision, and answers the client.
  *
- * A span commits only if this file queues its DECIDE, in the mastership that has numbered it.
- * The span is in memory from before its first PREPARE until that DECIDE is applied.  So a span
- * of this or an earlier mastership that is neither in memory nor has a decision will never
- * commit, whatever else is on its way into the log.  That is why an abort can be reported
- * before it is logged, and why even a deposed master answers correctly.
+ * A transaction commits only if this file queues its DECIDE command, in the same mastership
+ * that started it.  The transaction is in memory from before its first PREPARE until that
+ * DECIDE is applied.  So a transaction of this or an earlier mastership that is neither in
+ * memory nor has a stored decision will never commit, whatever else is on its way into the log.
+ * That is why an abort can be reported before it is logged, and why even a deposed master
+ * answers correctly.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -82,7 +84,8 @@ static bool is_aborting(const struct coordinated_txn *txn)
 
 /* ------------------------------------------------------------------- orders */
 
-/* Ends the reservations of the participants that are not in the set `participants`. */
+/* Sends ABORT to each participant that has a reservation, except those in the bitmap
+ * `participants`, which are to commit.  `is_final` tells them that the client won't retry. */
 static void release_voters(struct service *s, struct coordinated_txn *txn,
                            uint32_t participants, bool is_final)
 {
@@ -118,6 +121,8 @@ static bool has_all_votes(const struct coordinated_txn *txn)
     return i == txn->count;
 }
 
+/* Computes the decision from the votes of all cells.  A commit lists the participants that
+ * write in the chosen branch. */
 static void join_votes(struct service *s, struct coordinated_txn *txn,
                        struct twophase_decision *decision)
 {
@@ -125,7 +130,9 @@ static void join_votes(struct service *s, struct coordinated_txn *txn,
     size_t size = 0;
     for (uint32_t i = 0; i < txn->count; i++) {
         const bool decoded = twophase_vote_decode(owned_bytes(txn->voters[i].vote), &votes[i]);
-        assert(decoded); /* It was checked when it arrived. */
+        /* count_vote() checked each participant's vote on arrival, and this cell's log produced
+         * the coordinator's own. */
+        assert(decoded);
         (void)decoded;
         size += txn->voters[i].vote.size;
     }
@@ -142,7 +149,8 @@ static void join_votes(struct service *s, struct coordinated_txn *txn,
     }
 }
 
-/* Queues DECIDE if the span is ready for it.  If the queue is full, the next tick does. */
+/* Queues the DECIDE command once all cells have voted or the transaction must abort.  If the
+ * command queue is full, the next tick tries again. */
 static void try_to_decide(struct service *s, struct coordinated_txn *txn)
 {
     if (txn->phase != TWOPHASE_VOTING || !(is_aborting(txn) || has_all_votes(txn))) {
@@ -152,7 +160,9 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
     if (!is_aborting(txn)) {
         join_votes(s, txn, &decision);
     }
-    /* Entries are smaller than the limits of a transaction only in tests. */
+    /* Refuse the transaction if its decision wouldn't fit into a log entry together with the
+     * message and the command around it.  That happens only in tests, which configure small
+     * entries. */
     const size_t envelopes_size = 2 * twophase_message_size(&(struct twophase_message){0});
     if (twophase_decision_size(&decision) + envelopes_size > s->batch_bytes) {
         decision = (struct twophase_decision){.rc = LEASE_TOO_LARGE};
@@ -170,7 +180,8 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
     }
 }
 
-/* Aborts the span, unless its DECIDE is queued. */
+/* Aborts the transaction for this reason, and tells the participants at once.  Does nothing if
+ * the transaction is already aborting, or if its DECIDE is queued. */
 static void abort_txn(struct service *s, struct coordinated_txn *txn, struct abort_reason why)
 {
     if (txn->phase < TWOPHASE_DECIDING && !is_aborting(txn)) {
@@ -180,7 +191,8 @@ static void abort_txn(struct service *s, struct coordinated_txn *txn, struct abo
     }
 }
 
-/* A reservation that no span in memory drives can only be aborted. */
+/* Takes over a coordinator's reservation whose transaction isn't in memory, for example after a
+ * change of master, and aborts it.  Such a transaction must never commit. */
 static struct coordinated_txn *abort_orphan(struct service *s,
                                             const struct lease_reservation *r)
 {
@@ -191,7 +203,8 @@ static struct coordinated_txn *abort_orphan(struct service *s,
     return txn;
 }
 
-/* A retry takes the place of the request before it. */
+/* Records the client request that receives the transaction's outcome.  A retry replaces the
+ * earlier request, which is answered with SERVICE_UNKNOWN. */
 static void set_requester(struct service *s, struct coordinated_txn *txn,
                           const struct pending *requester)
 {
@@ -247,13 +260,17 @@ bool twophase_started(struct service *s, const struct pending *requester,
 
 /* -------------------------------------------------------------------- votes */
 
+/* Handles the first VOTE or ASK from a participant: stores the vote, or aborts the transaction
+ * if the participant can't take part now. */
 static void count_vote(struct service *s, struct coordinated_txn *txn, struct voter *voter,
                        const struct twophase_message *m)
 {
     struct twophase_vote vote;
     voter->reservation = m->reservation;
+    /* An ASK before any vote means that the VOTE was lost.  A lost or malformed vote aborts the
+     * transaction. */
     if (m->step == TWOPHASE_ASK || !twophase_vote_decode(m->vote, &vote) ||
-        (vote.rc == LEASE_OK && m->reservation == 0)) { /* The vote is lost. */
+        (vote.rc == LEASE_OK && m->reservation == 0)) {
         abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_RESERVED});
     } else if (vote.rc == LEASE_MOVED) {
         cells_follow(s, &vote);
@@ -279,7 +296,9 @@ static void count_vote(struct service *s, struct coordinated_txn *txn, struct vo
 void coordinator_receive(struct service *s, const struct twophase_message *m)
 {
     if (m->id.coordinator == s->cell_id && m->id.epoch > s->epoch) {
-        return; /* This replica is deposed, and can't know the span. */
+        /* A later master started this transaction, so this replica is deposed and must not
+         * answer. */
+        return;
     }
     struct coordinated_txn *txn = find_txn(s, m->id);
     struct voter *voter = NULL;
@@ -367,6 +386,8 @@ void coordinator_give_up_on(struct service *s, uint64_t cell)
     }
 }
 
+/* Aborts a transaction whose votes haven't all arrived in time.  The first cell that hasn't
+ * voted is regarded as down until it answers again. */
 static void time_out(struct service *s, struct coordinated_txn *txn)
 {
     for (uint32_t i = 1; i < txn->count && txn->prepared && !is_aborting(txn); i++) {
@@ -380,7 +401,9 @@ static void time_out(struct service *s, struct coordinated_txn *txn)
     }
     abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_UNDECIDED});
     if (txn->phase == TWOPHASE_STARTING) {
-        coordinator_remove(s, txn); /* If its command is still applied, adopt() aborts it. */
+        /* The START command hasn't been applied yet.  If it is applied later, abort_orphan()
+         * aborts the reservation that it creates. */
+        coordinator_remove(s, txn);
     }
 }
 
@@ -391,7 +414,10 @@ static void tick_txn(struct service *s, struct coordinated_txn *txn)
     if (txn->phase == TWOPHASE_DECIDING || age_ms < TWOPHASE_TICK_MS) {
         return;
     }
-    if (txn->requester.op != 0) { /* Another cell may be down, or wait for its caches. */
+    /* The client may have to wait long, because a participant is down or is invalidating its
+     * clients' caches.  Report the request as held, so that the client's connection is still
+     * read. */
+    if (txn->requester.op != 0) {
         caches_note_held(s, &txn->requester);
     }
     if (txn->phase == TWOPHASE_COMMITTED) {

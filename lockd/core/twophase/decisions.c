@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * decisions.c -- the home delivers a decision until all parties have applied it.
+ * decisions.c -- the coordinator repeats COMMIT until every participant has acknowledged it.
  *
- * Only then may it forget the decision, because it reports a span without one as aborted.
+ * Only then may the coordinator delete its stored commit decision.  Abort is presumed, so a
+ * participant that asked after the deletion would be told to abort.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -68,7 +69,9 @@ void decisions_flush(struct service *s)
     }
 }
 
-/* A cell whose id has left the map has no reservation: it was emptied, restored or lost. */
+/* Once every participant has acknowledged COMMIT, removes the transaction from memory and
+ * schedules its stored decision for deletion.  A cell whose id has left the group's map counts
+ * as done: it was emptied, restored or lost, so it has no reservation. */
 static void forget_if_done(struct service *s, struct coordinated_txn *txn)
 {
     struct twophase *all = s->twophase;

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * divide.c -- turns a client's transaction into a span of which this cell is the home.
+ * divide.c -- starts two-phase commit for a client's transaction, with this cell as the
+ * coordinator: divides the transaction into one share for each cell, and queues the START
+ * command.
  *
- * The master only guesses where the names are.  Each cell checks that in its own log.  Even a
- * refusal goes through the log, because the request may be a retry that has an outcome already.
+ * The master only guesses which cell serves each name; each cell verifies the guess in its own
+ * log.  Even a request that the master refuses goes through the log, because it may be a retry
+ * whose outcome is already stored.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -16,7 +19,9 @@
 
 /* -------------------------------------------------------------------- names */
 
-/* The log refuses names that every cell has beside others, so these need no span. */
+/* Returns whether the transaction has several top-level names, and so may involve several
+ * cells.  Returns false if it has a name that every cell has (the root, acl/, .group): the log
+ * refuses to combine those with other names, so no two-phase commit is needed. */
 static bool has_several_tops(const struct lease_command *txn)
 {
     struct twophase_name names[TWOPHASE_NAMES_MAX];
@@ -32,7 +37,9 @@ static bool has_several_tops(const struct lease_command *txn)
     return several;
 }
 
-/* The top-level name that this cell must serve.  False: the request's `home` is not valid. */
+/* Finds the top-level name whose cell is to coordinate the transaction: the one in the
+ * request's JSON member "home", or else that of the first operation.  Returns false if the name
+ * is invalid, or is one that every cell has. */
 static bool find_coordinating_name(const struct service *s, const struct service_txn *txn,
                                    struct bytes *ret_top)
 {
@@ -49,14 +56,20 @@ static bool find_coordinating_name(const struct service *s, const struct service
     return group_is_sharded(*ret_top);
 }
 
+/* The cells found so far while a transaction is divided; the context of voter_of(). */
 struct division {
     struct service *s;
-    uint64_t cells[GROUP_CELLS_MAX]; /* Of the voters. */
+    uint64_t
+        cells[GROUP_CELLS_MAX]; /* The id of each cell, by voter index; this cell is first. */
     uint32_t count;
-    struct bytes top; /* The last one, since most parts follow one of the same directory. */
+    /* The top-level name that was looked up last, and its voter.  Consecutive operations
+     * usually have the same top-level name. */
+    struct bytes top;
     uint32_t voter;
 };
 
+/* Returns the index of the cell that probably serves a top-level name, and adds that cell to
+ * the division if it is new. */
 static uint32_t voter_of(void *context, struct bytes top)
 {
     struct division *d = context;
@@ -72,13 +85,15 @@ static uint32_t voter_of(void *context, struct bytes top)
         d->cells[d->count++] = cell;
     }
     d->top = top;
-    d->voter = voter % GROUP_CELLS_MAX; /* If the guess is wrong, the log refuses it. */
+    /* If there are too many cells, the index wraps around.  The wrongly chosen cell then
+     * refuses the name in its log. */
+    d->voter = voter % GROUP_CELLS_MAX;
     return d->voter;
 }
 
 /* ------------------------------------------------------------------- shares */
 
-/* The share is written to `room`. */
+/* Encodes one cell's share of the transaction into the buffer `room`, and returns the bytes. */
 static struct bytes share_for(struct service *s, const struct lease_command *txn,
                               const struct twophase_layout *layout, uint32_t voter,
                               struct owned_buffer *room)
@@ -89,7 +104,8 @@ static struct bytes share_for(struct service *s, const struct lease_command *txn
     return bytes_of(w.data, w.size);
 }
 
-/* What a participant learns about the client. */
+/* Returns the PREPARE message for a participant, still without its share.  The message
+ * identifies the client: its principal, its label, and its session in that cell. */
 static struct twophase_message prepare_for(const struct service *s,
                                            const struct service_request *request,
                                            const struct coordinated_txn *coordinated,
@@ -100,7 +116,8 @@ static struct twophase_message prepare_for(const struct service *s,
                                  .to = cell,
                                  .id = coordinated->id,
                                  .rank = coordinated->rank};
-    /* The local socket gives root's rights only in its own cell. */
+    /* The root principal comes from this replica's local socket, and is valid only in this
+     * cell.  So participants receive no principal for root. */
     if (!group_is_word(request->principal, LEASE_ROOT)) {
         m.principal = request->principal;
     }
@@ -118,7 +135,8 @@ static struct twophase_message prepare_for(const struct service *s,
     return m;
 }
 
-/* False: a share is too large. */
+/* Encodes the PREPARE message for each participant, and keeps it for retransmission.  Returns
+ * false if a participant's share is too large. */
 static bool encode_prepares(struct service *s, const struct service_request *request,
                             const struct lease_command *txn,
                             struct coordinated_txn *coordinated)
@@ -140,7 +158,8 @@ static bool encode_prepares(struct service *s, const struct service_request *req
 
 /* ----------------------------------------------------------------- requests */
 
-/* Asks all cells that aren't known to answer, and returns the first; 0: there is none. */
+/* Returns the id of the first participant that isn't known to answer, or 0 if all answer.
+ * Sends a PING to each such cell. */
 static uint64_t find_silent(struct service *s, const struct coordinated_txn *coordinated)
 {
     uint64_t silent = 0;
@@ -151,6 +170,8 @@ static uint64_t find_silent(struct service *s, const struct coordinated_txn *coo
     return silent;
 }
 
+/* Queues the coordinator's START command.  The command carries a refusal if a share is too
+ * large, a participant doesn't answer, or another request has precedence. */
 static void queue_start(struct service *s, const struct service_request *request,
                         const struct lease_command *txn, struct lease_command *command,
                         struct coordinated_txn *coordinated)
@@ -171,7 +192,9 @@ static void queue_start(struct service *s, const struct service_request *request
     if (queued == QUEUE_REFUSED || command->twophase.refusal != LEASE_OK) {
         coordinator_remove(s, coordinated);
     } else if (queued == QUEUE_JOINED && lease_reserved_against(s->state, command) == 0) {
-        /* All cells prepare at the same time, unless the home's share waits or will fail. */
+        /* Send PREPARE now, so that all cells log their reservations in parallel.  If the
+         * coordinator's own START is held back or will meet a conflict, PREPARE is sent only
+         * once START has succeeded. */
         coordinator_prepare(s, coordinated);
     }
 }
@@ -224,7 +247,8 @@ bool twophase_request(struct service *s, const struct service_request *request,
         reply_to(s, request, SERVICE_BAD_NAME)->refused_path =
             keep_copy(s, request->txn->coordinating_name);
     } else if (!group_serves(s, command.path)) {
-        commands_queue(s, request, &command); /* The log sends the client on. */
+        /* Another cell serves the name.  Applying the command redirects the client there. */
+        commands_queue(s, request, &command);
     } else if (shortage != SERVICE_DONE) {
         reply_to(s, request, shortage);
     } else {

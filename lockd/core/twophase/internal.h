@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * internal.h -- what the files of this folder share.
+ * internal.h -- a master's in-memory state for two-phase commit, shared by the files of this
+ * folder. lease/twophase/twophase.h defines the terms.
  *
- *     twophase.c         passes messages, commands and ticks on
- *     divide.c        at home: from a request to a span
- *     coordinator.c          at home: from the votes to the decision
- *     decisions.c     at home: from the decision until all cells have applied it
- *     participant.c   orders from a home, votes, and requests for the decision
- *     cells.c         which other cells answer, where their names are, and messages to them
- *     precedence.c    backoff, and the request whose names are kept free
- *     parked.c        reads that wait for a decision
+ *     twophase.c      dispatches messages, applied commands and ticks to the files below
+ *     divide.c        coordinator: divides a client's transaction among the cells, and starts it
+ *     coordinator.c   coordinator: collects the votes, decides, and answers the client
+ *     decisions.c     coordinator: repeats COMMIT until all participants have applied it
+ *     participant.c   participant: logs PREPARE, sends the vote, and asks for overdue decisions
+ *     cells.c         which other cells answer and which names they serve; sends them messages
+ *     precedence.c    prevents starvation: backoff, and priority for the oldest refused request
+ *     parked.c        linearizable reads that wait for a transaction's decision
  */
 #ifndef LOCKD_CORE_TWOPHASE_INTERNAL_H
 #define LOCKD_CORE_TWOPHASE_INTERNAL_H
@@ -19,104 +20,135 @@
 #include "paxos/base/list.h"
 
 enum {
-    TWOPHASE_TICK_MS = 250,  /* Interval of repeated messages. */
-    TWOPHASE_VOTE_MS = 2000, /* The home aborts a span whose votes take longer. */
-    TWOPHASE_READ_MS =
-        1000, /* A read that has waited so long for a decision gets LEASE_PAUSED. */
-    TWOPHASE_FORGET_MAX = 512, /* Decisions in one TWOPHASE_FORGET. */
-    TWOPHASE_HINTS = 1024,     /* Of the cells of names that lie against the map. */
-    TWOPHASE_HINT_WAYS = 8, /* Places for the hints with the same remainder of their hashes. */
-    TWOPHASE_REFUSAL_COUNTERS = 1024, /* Requests whose refusals are counted at a time. */
-    TWOPHASE_WHY_MAX = 512, /* Bytes of the reason for which a cell can't be reached. */
+    /* The interval at which unanswered messages are sent again. */
+    TWOPHASE_TICK_MS = 250,
+    /* The coordinator aborts a transaction if the votes take longer than this. */
+    TWOPHASE_VOTE_MS = 2000,
+    /* A read that has waited this long for a transaction's decision gets LEASE_PAUSED. */
+    TWOPHASE_READ_MS = 1000,
+    /* The most commit decisions that one FORGET command deletes. */
+    TWOPHASE_FORGET_MAX = 512,
+    /* Entries in the cache of hints; see struct name_hint. */
+    TWOPHASE_HINTS = 1024,
+    /* Entries in each bucket of the cache of hints. */
+    TWOPHASE_HINT_WAYS = 8,
+    /* The most requests whose consecutive refusals a master counts at once. */
+    TWOPHASE_REFUSAL_COUNTERS = 1024,
+    /* Bytes of the text that explains why another cell can't be reached. */
+    TWOPHASE_WHY_MAX = 512,
 };
 
-/* Bytes that belong to the struct that has them. */
+/* A heap buffer that the containing struct owns, and must release with owned_free(). */
 struct owned_buffer {
     uint8_t *data;
     size_t size, capacity;
 };
 
-/* A cell of a span.  The home is the first. */
+/* The coordinator's record of one cell in a transaction.  Voter 0 is the coordinator itself,
+ * and the others are the participants. */
 struct voter {
     uint64_t cell;
-    uint64_t reservation;        /* 0: it has none, or needs no further order. */
-    struct owned_buffer prepare; /* The message. */
-    struct owned_buffer vote;    /* Empty: it hasn't voted. */
+    /* The number of the cell's reservation.  0 if the cell has none, or needs no further COMMIT
+     * or ABORT. */
+    uint64_t reservation;
+    struct owned_buffer prepare; /* The encoded PREPARE, kept for retransmission. */
+    struct owned_buffer vote;    /* The cell's encoded vote; empty until it arrives. */
 };
 
 enum twophase_phase {
-    TWOPHASE_STARTING = 1, /* Its LEASE_CMD_TWOPHASE_START isn't applied yet. */
+    /* The coordinator's START command is queued, but not yet applied. */
+    TWOPHASE_STARTING = 1,
+    /* The coordinator has reserved its own share, and waits for the participants' votes. */
     TWOPHASE_VOTING,
-    TWOPHASE_DECIDING,  /* Its DECIDE is queued. */
-    TWOPHASE_COMMITTED, /* It has a decision, which not all parties have applied. */
+    /* The coordinator's DECIDE command is queued, but not yet applied. */
+    TWOPHASE_DECIDING,
+    /* The commit is logged, but some participants haven't acknowledged it yet. */
+    TWOPHASE_COMMITTED,
 };
 
-/* Why a span is aborted without an outcome. */
+/* Why the coordinator aborts a transaction without storing an outcome, so that the client may
+ * retry it. */
 struct abort_reason {
-    enum lease_pause pause;       /* LEASE_PAUSE_NONE: it may still commit. */
-    enum service_outcome outcome; /* Not SERVICE_DONE: the client gets this instead. */
-    uint64_t cell;                /* LEASE_PAUSE_SILENT: which one. */
+    /* The reason given to the client.  LEASE_PAUSE_NONE while the transaction can still commit. */
+    enum lease_pause pause;
+    /* SERVICE_DONE, or a participant's lack of disk space or memory, which the client then
+     * receives instead of LEASE_PAUSED. */
+    enum service_outcome outcome;
+    uint64_t cell; /* With LEASE_PAUSE_SILENT: the cell that doesn't answer. */
 };
 
-/* A span of which this cell is the home. */
+/* A cross-cell transaction that this master coordinates. */
 struct coordinated_txn {
     struct hash_link by_id;
-    struct list link; /* In spans.all. */
+    struct list link; /* Links the transaction into the list twophase.all. */
     struct twophase_id id;
     enum twophase_phase phase;
     struct abort_reason abort_reason;
     struct twophase_rank rank;
-    struct pending requester; /* `op` 0: no client waits. */
-    bool prepared;            /* PREPARE was sent. */
-    bool succeeded;           /* From DECIDING on. */
-    uint64_t since_ms; /* Of its creation, of the first PREPARE, or of the first COMMIT. */
+    /* The client request that awaits the outcome.  Its `op` is 0 if no client is waiting. */
+    struct pending requester;
+    bool prepared; /* PREPARE has been sent to the participants. */
+    /* All conditions of the transaction hold.  Valid from the phase TWOPHASE_DECIDING on. */
+    bool succeeded;
+    /* When the current wait began: at the transaction's creation, its first PREPARE or its
+     * first COMMIT.  Retransmissions and the timeout count from this time. */
+    uint64_t since_ms;
     struct twophase_layout layout;
     struct owned_buffer outline;
     uint32_t count;
     struct voter voters[];
 };
 
+/* What this master knows about whether another cell of the group answers its messages. */
 struct other_cell {
-    uint64_t id; /* 0: the entry is free. */
+    uint64_t id; /* The cell's id; 0 if this entry is unused. */
     bool answers;
     bool refuses;
-    uint32_t pings;             /* Since it has last answered. */
-    uint64_t failed_ms;         /* When `why` was set. */
-    uint64_t ping_ms;           /* No PING is sent before this time. */
-    char why[TWOPHASE_WHY_MAX]; /* It doesn't answer; "": it wasn't asked before. */
+    uint32_t pings;             /* PINGs sent since the cell last answered. */
+    uint64_t failed_ms;         /* When the last failure was recorded. */
+    uint64_t ping_ms;           /* The earliest time for the next PING. */
+    char why[TWOPHASE_WHY_MAX]; /* Why the cell doesn't answer; "" if nothing has failed. */
 };
 
+/* A cached redirect: the cell to which a participant said that a top-level name has migrated.
+ * Hints find the names that aren't in the cell that the group's map assigns them to. */
 struct name_hint {
     uint64_t name_hash, cell;
     uint64_t set_ms;
 };
 
-/* Refusals of one request in a row. */
+/* Counts how often one request was refused in a row because of conflicts. */
 struct refusal_counter {
     struct twophase_rank rank;
     uint64_t last_ms;
     uint32_t count;
 };
 
-/* The request that has precedence in this cell. */
+/* The request that currently has precedence in this cell.  Until `until_ms`, the master refuses
+ * other cross-cell transactions that conflict with this request's names. */
 struct priority_request {
     struct twophase_rank rank;
     uint64_t until_ms;
-    struct owned_buffer names; /* `count` structs twophase_name, then their paths. */
+    /* The request's names: `count` structs twophase_name, followed by the bytes of their paths. */
+    struct owned_buffer names;
     uint32_t count;
 };
 
 struct twophase {
-    uint64_t numbers; /* The last number given to a span. */
+    uint64_t numbers; /* The number of the last transaction that was started here. */
     struct hash_table by_id;
     struct list all;
-    uint64_t forgotten
-        [TWOPHASE_FORGET_MAX]; /* Numbers of decisions that all parties have applied. */
+    /* The numbers of the commit decisions that all participants have applied.  The next FORGET
+     * command deletes them. */
+    uint64_t forgotten[TWOPHASE_FORGET_MAX];
     uint32_t forgotten_count;
 
     uint64_t tick_ms;
-    uint64_t seen_number; /* The highest number of a reservation at the last tick. */
-    uint64_t old_number;  /* The same for the tick before, so those up to it are overdue. */
+    /* The number of the newest reservation that existed at the last tick. */
+    uint64_t seen_number;
+    /* The number of the newest reservation that existed at the tick before the last.
+     * Reservations up to this number have lasted a whole tick, so their decisions are overdue. */
+    uint64_t old_number;
 
     struct other_cell cells[GROUP_CELLS_MAX];
     struct name_hint hints[TWOPHASE_HINTS];
@@ -125,12 +157,14 @@ struct twophase {
     size_t relays_capacity;
 
     struct refusal_counter refusal_counters[TWOPHASE_REFUSAL_COUNTERS];
-    uint64_t refusal_counters_until_ms; /* All streaks are over at this time. */
+    /* When the last of `refusal_counters` expires.  After that time no lookup is needed. */
+    uint64_t refusal_counters_until_ms;
     struct priority_request priority;
 
     struct list parked;
     uint32_t parked_count;
-    bool parked_due; /* A reservation has ended, so look at them again. */
+    /* A reservation may have ended, so the parked reads must be checked again. */
+    bool parked_due;
     uint64_t parked_wake_ms;
 };
 
@@ -139,39 +173,51 @@ static inline struct bytes owned_bytes(struct owned_buffer owned)
     return bytes_of(owned.data, owned.size);
 }
 
-/* ------------------------------------------------------------------ twophase.c */
+/* --------------------------------------------------------------- twophase.c */
 
-/* Replaces the bytes with room for so many.  Set `size` when they are written. */
+/* Discards the buffer's contents, allocates `capacity` bytes, and returns a writer for them.
+ * The caller sets `owned->size` after writing. */
 struct writer owned_begin(struct service *s, struct owned_buffer *owned, size_t capacity);
 void owned_copy(struct service *s, struct owned_buffer *owned, struct bytes bytes);
 void owned_free(struct service *s, struct owned_buffer *owned);
 
-/* The message as bytes, until service_advance(). */
+/* Encodes a message into memory that stays valid until service_advance(). */
 struct bytes twophase_encode_kept(struct service *s, const struct twophase_message *message);
 
-/* Queues a command for which no client waits, and which waits for no cache.  False: the queue
- * is full. */
+/* Queue a command, or a message as LEASE_CMD_TWOPHASE_STEP, on the master's own behalf: no
+ * client receives a reply, and the command waits for no cache invalidation.  Both return false
+ * if the command queue is full. */
 bool twophase_queue(struct service *s, struct lease_command command);
 bool twophase_queue_step(struct service *s, const struct twophase_message *message);
 
-/* Would the share need space that the cell lacks?  SERVICE_DONE if not. */
+/* Returns SERVICE_LOW_SPACE or SERVICE_LOW_MEMORY if this cell is short of that resource and
+ * the transaction writes a node here.  Otherwise returns SERVICE_DONE. */
 enum service_outcome twophase_shortage(const struct service *s,
                                        const struct lease_command *share);
 
-/* LEASE_PAUSE_UNDECIDED if the reservation in the way is overdue; else the place's own. */
+/* Returns the reason to give a client whose request was paused.  That is `placement->pause`,
+ * except that a conflict with an overdue reservation becomes LEASE_PAUSE_UNDECIDED. */
 enum lease_pause twophase_pause_of(const struct service *s,
                                    const struct lease_placement *placement);
 
-/* ------------------------------------------------------------------- coordinator.c */
+/* ------------------------------------------------------------ coordinator.c */
 
 struct coordinated_txn *coordinator_add(struct service *s, struct twophase_id id,
                                         uint32_t voters);
 void coordinator_remove(struct service *s, struct coordinated_txn *txn);
+
+/* Sends PREPARE to each participant that hasn't voted yet. */
 void coordinator_prepare(struct service *s, struct coordinated_txn *txn);
-void coordinator_receive(struct service *s,
-                         const struct twophase_message *m); /* VOTE, ASK, DONE. */
+
+/* Handles a participant's VOTE, ASK or DONE. */
+void coordinator_receive(struct service *s, const struct twophase_message *m);
+
+/* Call when a DECIDE is applied.  Answers the client, and sends COMMIT or ABORT to the
+ * participants. */
 void coordinator_decided(struct service *s, const struct lease_at *at,
                          const struct twophase_message *m, const struct lease_result *result);
+
+/* Aborts all transactions that are still waiting for this cell's vote. */
 void coordinator_give_up_on(struct service *s, uint64_t cell);
 void coordinator_tick(struct service *s);
 void coordinator_begin(struct service *s);
@@ -182,66 +228,90 @@ void coordinator_lost(struct service *s);
 void decisions_send_abort(struct service *s, const struct coordinated_txn *txn,
                           const struct voter *voter, bool is_final);
 
-/* Answers the VOTE or ASK for a span that is over, or decided. */
+/* Answers a participant's VOTE or ASK about a transaction that is decided or unknown: with
+ * COMMIT if the stored decision names the participant's reservation, and otherwise with ABORT. */
 void decisions_answer(struct service *s, const struct twophase_message *m);
 
-/* Send COMMIT to the parties that haven't applied it, and note that one has.  Both remove the
- * span if none is left. */
+/* decisions_deliver() sends COMMIT to the participants that haven't acknowledged it, and
+ * decisions_done() records one acknowledgement.  Both may free `txn` if no acknowledgement is
+ * outstanding. */
 void decisions_deliver(struct service *s, struct coordinated_txn *txn);
 void decisions_done(struct service *s, struct coordinated_txn *txn, struct voter *participant);
 
-void decisions_flush(struct service *s); /* Queues FORGET for the removed ones. */
+/* Queues a FORGET command for the commit decisions that all participants have acknowledged. */
+void decisions_flush(struct service *s);
+
+/* Resumes sending COMMIT for all stored decisions.  Call when this replica becomes master. */
 void decisions_begin(struct service *s);
 
 /* ------------------------------------------------------------ participant.c */
 
+/* Handles a PREPARE: queues its RESERVE command, or sends a refusing vote at once. */
 void participant_prepare(struct service *s, const struct twophase_message *m);
+
+/* Queues the command by which this cell takes over the migrating directory with this ticket. */
 void participant_take(struct service *s, struct group_ticket ticket);
+
+/* Call when a RESERVE command is applied.  Sends the resulting vote to the coordinator. */
 void participant_vote(struct service *s, const struct lease_command *command,
                       const struct lease_result *result);
+
+/* Asks the coordinators for the decisions on all overdue reservations. */
 void participant_tick(struct service *s);
 
 /* ------------------------------------------------------------------ cells.c */
 
-/* Sets `from`.  Sends nothing to a cell that the map doesn't have. */
+/* Queues a message for the cell `message.to`, with this cell as the sender.  The message is
+ * dropped if the group's map doesn't have the receiver. */
 void cells_send(struct service *s, struct twophase_message message);
 void cells_send_encoded(struct service *s, uint64_t cell, struct bytes message);
 bool cells_has(const struct service *s, uint64_t cell);
 
-/* May a span use the cell?  If not, it is asked whether it answers. */
+/* Returns whether the cell is known to answer, so that a transaction may include it.  If not,
+ * sends the cell a PING, unless one was sent just before. */
 bool cells_try(struct service *s, uint64_t cell);
 void cells_answered(struct service *s, uint64_t cell);
 void cells_failed(struct service *s, uint64_t cell, bool refuses, const char *why);
 
-/* Completes a reply that has LEASE_PAUSE_SILENT for this cell. */
+/* Adds an explanation to the reply for a transaction that was paused because `cell` doesn't
+ * answer.  If the cell actively refuses this one's messages, turns the reply into a permanent
+ * error. */
 void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply);
 
-/* The cell that probably serves the top-level name. */
+/* Returns the id of the cell that probably serves a top-level name. */
 uint64_t cells_locate(struct service *s, struct bytes top);
 
-/* A participant has answered LEASE_MOVED. */
+/* Remembers the cell to which a participant's LEASE_MOVED vote redirects a name, for the
+ * client's next attempt. */
 void cells_follow(struct service *s, const struct twophase_vote *vote);
 
 /* ------------------------------------------------------------- precedence.c */
 
-/* The same for each attempt of a request. */
+/* Returns a hash that identifies a client's request across its retries. */
 uint64_t precedence_key(const struct service *s, uint64_t client,
                         const struct lease_command *command);
+
+/* Returns the rank of the request with this key: TWOPHASE_RANK_NONE until it has been refused
+ * several times in a row. */
 struct twophase_rank precedence_rank(const struct service *s, uint64_t key);
 
 /* Returns the rank of a request that has begun to wait just now. */
 struct twophase_rank precedence_rank_from_now(const struct service *s, uint64_t key);
 
-/* False: a request of a better rank has one of the names.  Otherwise this one gets precedence,
- * if its rank allows that. */
+/* Return whether a request with this rank may use its names now.  The answer is false if they
+ * conflict with the names of a better-ranked request that has precedence.  If the request has
+ * the best rank itself, these calls give it precedence. */
 bool precedence_admits(struct service *s, struct twophase_rank rank,
                        const struct twophase_name *names, uint32_t count);
 bool precedence_admits_command(struct service *s, struct twophase_rank rank,
                                const struct lease_command *command);
 
-/* Counts a refusal, and sets the reply's directions and backoff. */
+/* Completes a LEASE_PAUSED reply with its reason.  If the reason is a conflict, also counts the
+ * refusal and sets the client's backoff. */
 void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
                        struct service_reply *reply);
+
+/* Call when a request will not be retried.  Resets its refusal count, and ends its precedence. */
 void precedence_served(struct service *s, uint64_t key);
 
 /* ----------------------------------------------------------------- parked.c */

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * parked.c -- reads that wait until a span is decided.
+ * parked.c -- holds back ("parks") linearizable reads of names that an undecided cross-cell
+ * transaction may write.
  *
- * The home may have committed the span, and answered its client, while this cell still has the
- * state before it.  So a linearizable read waits until no reservation may change what it reads.
- * Its round is confirmed already, and any later state of this mastership may answer it.
+ * The coordinator may already have committed the transaction and answered its client while this
+ * cell still has the old state.  So a linearizable read waits until no reservation can change
+ * what it reads.  The master has confirmed its leadership for the read before parking it, so
+ * any later state of the same mastership may answer the read.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -15,7 +17,9 @@
 #include "paxos/base/pure.h"
 
 enum {
-    RANK_AFTER_MS = 10, /* A read that has waited so long gets a rank. */
+    /* A read that has waited this long competes for precedence, so that new transactions can't
+     * starve it. */
+    RANK_AFTER_MS = 10,
 };
 
 struct parked_read {
@@ -39,7 +43,8 @@ static void unpark(struct service *s, struct parked_read *p)
     table_free(s, p, parked_size(&p->read), 1);
 }
 
-/* The reservation for which the read must wait; 0: none. */
+/* Returns the number of a reservation for whose decision the read must wait, or 0 if the read
+ * can be answered now. */
 static uint64_t blocking_reservation(const struct service *s, const struct pending_read *read,
                                      const uint8_t *names)
 {
@@ -47,7 +52,8 @@ static uint64_t blocking_reservation(const struct service *s, const struct pendi
     const bool names_node = read->denied_session == 0 && read->op != OP_GROUP_QUERY &&
                             read->op != OP_SESSION_LIST &&
                             (read->op != OP_LOCK_LIST || read->named);
-    /* A span can't change the root itself, only its children. */
+    /* A cross-cell transaction can change the root's children, but not the root itself.  So
+     * only a list or stat of the root has to wait. */
     const bool is_safe = path.size == 0 && read->op != OP_NODE_LIST && read->op != OP_NODE_STAT;
     return names_node && !is_safe ? lease_reserved(s->state, path, TWOPHASE_READS) : 0;
 }
@@ -64,7 +70,9 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
     if (blocking_reservation(s, read, names) == 0) {
         return false;
     }
-    /* Reads that wait in vain would keep their connection's other requests from being read. */
+    /* Refuse the read at once if the reservation is overdue or too many reads are parked.
+     * Reads that wait in vain would keep the other requests on their connection from being
+     * read. */
     if (blocking_reservation(s, read, names) <= all->old_number ||
         all->parked_count == s->config.reads_max) {
         refuse_read(s, read);
@@ -82,7 +90,9 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
     return true;
 }
 
-/* Ends the wait if it is too long.  Otherwise keeps new spans away, if that helps. */
+/* Handles a parked read that is still blocked.  Refuses the read if it has waited too long.
+ * Otherwise requests precedence for its name, unless the blocking reservation is overdue
+ * anyway. */
 static void keep_waiting(struct service *s, struct parked_read *p, uint64_t reservation)
 {
     const uint64_t waited_ms = s->now_ms - p->since_ms;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * participant.c -- a cell that has a share of another home's span.
+ * participant.c -- the participant of two-phase commit: a cell that executes its share of a
+ * transaction that another cell coordinates.
  *
- * The master keeps nothing in memory for it.  It logs each order, and sends the vote that the
- * log produces.  It never ends a reservation by itself, but requests the decision until it
- * comes.
+ * The participant's master keeps no state in memory.  It logs each PREPARE, COMMIT and ABORT,
+ * and sends the vote that applying the PREPARE produces.  It never ends a reservation on a
+ * timeout, but asks the coordinator for the decision until an answer arrives.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -46,7 +47,9 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
                                     .outcome = (uint8_t)twophase_shortage(s, &reserve),
                                     .pause = LEASE_PAUSE_UNDECIDED};
     if (refusal.outcome == SERVICE_DONE && !s->closing) {
-        /* Each span is a queue of its own, so that none waits for the caches of another. */
+        /* Give each transaction a queue key of its own, so that a RESERVE that waits for cache
+         * invalidations doesn't hold up other transactions.  The key is made odd because the
+         * master's other commands use the key 0. */
         const uint64_t queue_key =
             table_hash_pair(s, m->id.coordinator ^ m->id.epoch, m->id.number) | 1;
         if (!precedence_admits_command(s, m->rank, &reserve)) {
@@ -65,7 +68,8 @@ void participant_vote(struct service *s, const struct lease_command *command,
     struct twophase_vote vote;
     if (!twophase_message_decode(command->message, &prepare) ||
         !twophase_vote_decode(result->vote, &vote)) {
-        return; /* The PREPARE was repeated. */
+        /* The PREPARE was a duplicate, so applying it produced no vote. */
+        return;
     }
     if (vote.rc == LEASE_PAUSED) {
         const struct lease_placement placement = lease_group_refusal(s->state, command);
@@ -86,8 +90,10 @@ void participant_take(struct service *s, struct group_ticket ticket)
                                              .order = bytes_of(room, w.size)});
 }
 
-/* The home is found by its name, because a restored cell has another id.  A home leaves the map
- * only without decisions, or if an operator has given it up as lost. */
+/* Asks the coordinator for the decision on a reservation.  The coordinator is looked up by
+ * name, because a restored cell has a new id.  If the group's map no longer has that name, the
+ * reservation is aborted: a cell leaves the map only when it has no commit decisions left, or
+ * when an operator has declared it lost. */
 static void ask_coordinator(struct service *s, const struct lease_reservation *r)
 {
     const struct group_cell *coordinator =

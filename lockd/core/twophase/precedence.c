@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * precedence.c -- keeps spans from starving each other, or ordinary requests.
+ * precedence.c -- keeps cross-cell transactions from starving each other, or ordinary requests.
  *
  * A conflict is refused at once, so a request with many names might never find them all free.
- * Therefore a master counts the refusals of each request.  After a few, the request has a rank:
- * the time of its first refusal.  Each cell keeps the names of its best-ranked request free for
- * a moment, by refusing other spans there.  All cells compare the same ranks, so the oldest
- * request wins everywhere.  Nothing waits, and nothing here concerns safety.
+ * Therefore a master counts each request's consecutive refusals.  After a few, the request gets
+ * a *rank*: the time of its first refusal.  Each cell gives *precedence* to its best-ranked
+ * request: for a moment, it refuses other cross-cell transactions on that request's names.  All
+ * cells compare the same ranks, so the oldest request wins everywhere.  No request is queued
+ * here, and nothing in this file affects safety.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -15,12 +16,19 @@
 #include "paxos/base/pure.h"
 
 enum {
-    RANK_AFTER_REFUSALS = 4,  /* In a row, after which a request has a rank. */
-    COUNTER_EXPIRY_MS = 1000, /* After this time without a refusal, counting begins anew. */
-    COUNTER_PROBES = 8,       /* In the table, of which a streak may take one. */
-    PRIORITY_MS = 100,        /* How long names are kept free after the last attempt. */
-    RETRY_CONFLICT_MS = 2,    /* The first backoff, and that of a request with precedence. */
-    RETRY_OUTRANKED_MS = 16,  /* The backoff doubles up to this. */
+    /* A request gets a rank after this many consecutive refusals. */
+    RANK_AFTER_REFUSALS = 4,
+    /* A request's refusal count restarts after this long without a refusal. */
+    COUNTER_EXPIRY_MS = 1000,
+    /* The number of table slots in which a request's refusal counter may be stored. */
+    COUNTER_PROBES = 8,
+    /* How long a request's names are kept free after its last attempt. */
+    PRIORITY_MS = 100,
+    /* The client's backoff after its first conflict, and again once its request has a rank.  In
+     * between, the backoff doubles with each refusal. */
+    RETRY_CONFLICT_MS = 2,
+    /* The client's backoff while a different request has precedence. */
+    RETRY_OUTRANKED_MS = 16,
 };
 
 uint64_t precedence_key(const struct service *s, uint64_t client,
@@ -44,8 +52,9 @@ static bool is_counter_of(const struct service *s, const struct refusal_counter 
     return is_active(s, counter) && counter->rank.key == key;
 }
 
-/* The streak of this key, or else the place for it: a free one, or that of the youngest streak.
- * With only one place, two requests could displace each other for ever, and get no rank. */
+/* Returns the refusal counter for this key or, if it has none, the table slot to use for it: a
+ * free slot, or else that of the request that began to be refused last.  With only one slot per
+ * key, two requests could evict each other forever, and neither would get a rank. */
 static struct refusal_counter *counter_for(const struct service *s, uint64_t key)
 {
     struct refusal_counter *slot =
@@ -94,7 +103,8 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
                        struct service_reply *reply)
 {
     group_direct_pause(s, pause, reply);
-    /* Names that are kept free for a request that can't succeed would only block others. */
+    /* Only conflicts earn precedence.  A request that was paused for a different reason can't
+     * succeed soon, so keeping its names free would only block other requests. */
     if (pause != LEASE_PAUSE_RESERVED && pause != LEASE_PAUSE_OUTRANKED) {
         precedence_served(s, key);
         return;
@@ -120,6 +130,7 @@ static bool outranks(struct twophase_rank a, struct twophase_rank b)
            (a.since_ms != b.since_ms ? a.since_ms < b.since_ms : a.key < b.key);
 }
 
+/* Returns whether a use of a name conflicts with the request that has precedence. */
 static bool is_in_the_way(const struct priority_request *priority,
                           const struct twophase_name *name)
 {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase.c -- passes messages, applied commands and ticks on to the home and the participant.
+ * twophase.c -- the entry points of two-phase commit in the service: dispatches messages from
+ * other cells, applied commands and timer ticks to the coordinator's and the participant's
+ * code.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -66,9 +68,11 @@ bool twophase_queue_step(struct service *s, const struct twophase_message *messa
 bool twophase_may_delay(const struct service *s, const struct lease_command *command)
 {
     if (command->type == LEASE_CMD_TWOPHASE_START) {
-        return command->twophase.refusal != LEASE_OK; /* It is only refused. */
+        /* A START that the master has refused reserves nothing, so it isn't urgent. */
+        return command->twophase.refusal != LEASE_OK;
     }
-    /* The client has its answer before COMMIT, ABORT and FORGET. */
+    /* COMMIT, ABORT and FORGET aren't urgent, because the client already has its answer, unless
+     * a read may be waiting for the reservation to end.  DECIDE is always urgent. */
     struct twophase_message m;
     return command->type == LEASE_CMD_TWOPHASE_STEP && s->twophase->parked_count == 0 &&
            !reads_wait(s) && twophase_message_decode(command->message, &m) &&
@@ -114,7 +118,9 @@ enum lease_pause twophase_pause_of(const struct service *s,
                : placement->pause;
 }
 
-/* A stream of spans must not keep a directory from moving, or the map from changing. */
+/* Gives precedence to a FREEZE (of a directory that is to migrate) or a SEAL (of a cell whose
+ * map is to change) that a reservation has refused.  Otherwise a steady stream of cross-cell
+ * transactions could block the migration or the change forever. */
 static void group_order_applied(struct service *s, struct bytes encoded,
                                 enum group_verdict verdict)
 {
@@ -145,7 +151,9 @@ static void step_applied(struct service *s, const struct lease_at *at, struct by
     if (m.step == TWOPHASE_DECIDE) {
         coordinator_decided(s, at, &m, result);
     } else if (m.step == TWOPHASE_COMMIT) {
-        /* Only the log can tell: the state of a deposed master may lack the reservation. */
+        /* Acknowledge COMMIT only now that it has passed through the log.  A deposed master's
+         * state may lack the reservation, and its early DONE would let the coordinator forget
+         * the decision too soon. */
         cells_send(s, (struct twophase_message){.step = TWOPHASE_DONE,
                                                 .to = m.from,
                                                 .id = m.id,
@@ -192,7 +200,8 @@ void twophase_answered(struct service *s, const struct lease_command *command,
 
 /* ----------------------------------------------------------------- messages */
 
-/* Is it lockd://CELL/replica/ID, as in the certificate of a replica of this group? */
+/* Returns whether the principal has the form lockd://CELL/replica/ID, as in a replica's
+ * certificate, and CELL belongs to this group. */
 static bool is_replica(const struct service *s, struct bytes principal)
 {
     struct bytes rest = principal;
@@ -206,15 +215,17 @@ static bool is_replica(const struct service *s, struct bytes principal)
 static void receive(struct service *s, const struct twophase_message *m)
 {
     if (m->step == TWOPHASE_PONG || m->step == TWOPHASE_VOTE || m->step == TWOPHASE_DONE) {
-        cells_answered(s, m->from); /* So messages arrive in both directions. */
+        /* These messages are replies, so they prove that messages arrive in both directions. */
+        cells_answered(s, m->from);
     }
     if (m->step == TWOPHASE_PREPARE) {
         participant_prepare(s, m);
     } else if (m->step == TWOPHASE_COMMIT || m->step == TWOPHASE_ABORT) {
         struct twophase_message step = *m;
         step.data = bytes_of(NULL, 0);
-        twophase_queue_step(s,
-                            &step); /* If the queue is full, TWOPHASE_ASK fetches it again. */
+        /* If the command queue is full, the message is dropped, and this cell later asks the
+         * coordinator for the decision again. */
+        twophase_queue_step(s, &step);
     } else if (m->step == TWOPHASE_VOTE || m->step == TWOPHASE_ASK ||
                m->step == TWOPHASE_DONE) {
         coordinator_receive(s, m);
@@ -230,7 +241,9 @@ enum service_outcome service_relayed(struct service *s, uint64_t now_ms, struct 
 {
     service_set_time(s, now_ms);
     struct twophase_message m;
-    if (s->epoch == 0) { /* A follower's map may lack the sender. */
+    /* Redirect before checking the sender, because a follower's map may not have the sender's
+     * cell yet. */
+    if (s->epoch == 0) {
         return SERVICE_NOT_MASTER;
     }
     if (!is_replica(s, principal) && !is_unrestricted(s, principal) &&
@@ -319,7 +332,8 @@ void twophase_forget(struct service *s)
     parked_forget(s);
 }
 
-/* A master begins to serve when its first entry is applied, which has no commands. */
+/* A new master begins to serve when its first log entry is applied, and that entry has no
+ * commands.  So look for such an entry at the end of the chosen ones. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready)
 {
     const struct lease_twophase_counts counts = lease_twophase_counts(s->state);
@@ -334,7 +348,9 @@ void twophase_begin(struct service *s)
     struct lease_reservation r = {.number = 0};
     while (lease_reservation_next(s->state, r.number, &r)) {
     }
-    all->seen_number = r.number; /* The first tick requests their decisions. */
+    /* Make the inherited reservations overdue at the first tick, so that their coordinators are
+     * asked for the decisions at once. */
+    all->seen_number = r.number;
     all->tick_ms = s->now_ms;
     coordinator_begin(s);
 }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase.h -- transactions between cells, as the rest of the service uses them.
+ * twophase.h -- two-phase commit for cross-cell transactions, as the rest of the service uses
+ * it.
  *
- * Masters drive them, so a client's death blocks nothing.  All that is in this folder belongs
- * to one mastership; the next one continues from the records of lease/twophase/twophase.h.  Callers
- * test `s->in_group` first wherever a cell in no group would pay.
+ * The cells' masters drive the protocol, so a client that dies blocks nothing.  All state in
+ * this folder is in memory and belongs to one mastership; the next master continues from the
+ * stored records of lease/twophase/twophase.h.  On hot paths, callers test `s->in_group` first,
+ * so that a cell outside any group pays nothing.
  */
 #ifndef LOCKD_CORE_TWOPHASE_TWOPHASE_H
 #define LOCKD_CORE_TWOPHASE_TWOPHASE_H
@@ -14,50 +16,74 @@
 
 struct pending_read;
 
-/* Takes a transaction that has several top-level names.  False: it is an ordinary one. */
+/* Handles a client's transaction if it has several top-level names, and so may involve several
+ * cells.  Returns false for any other transaction, which the caller then queues as usual. */
 bool twophase_request(struct service *s, const struct service_request *request,
                       const struct lease_command *txn);
 
-/* May this command of a span wait for the entry of another one, as an acquire does that must
- * wait for its lock?  Its own entry would keep the disks from the next span. */
+/* Returns whether this two-phase commit command may wait briefly to share a log entry with a
+ * later command.  An entry of its own would keep the disks busy just when the client's next
+ * transaction arrives. */
 bool twophase_may_delay(const struct service *s, const struct lease_command *command);
 
-/* Call when a read of the newest state arrives: the order for which it waits may be delayed. */
+/* Call when a linearizable read arrives.  If the path is reserved, proposes the delayed
+ * commands at once, because the COMMIT or ABORT that the read must wait for may be among them. */
 void twophase_read_arrived(struct service *s, struct bytes path);
 
-/* Call when a LEASE_CMD_TWOPHASE_START of this replica is applied.  True: `requester` is answered later. */
+/* Call when a LEASE_CMD_TWOPHASE_START that this replica proposed is applied.  Returns true if
+ * the transaction awaits its decision; this module then answers `requester`, and the caller
+ * must not. */
 bool twophase_started(struct service *s, const struct pending *requester,
                       const struct lease_command *command, const struct lease_result *result);
 
-/* Call for each reply to a command, when it has its directions. */
+/* Call for each reply to a command in a group, after group_direct_command().  Counts refusals
+ * that cross-cell transactions have caused, and sets the client's backoff. */
 void twophase_answered(struct service *s, const struct lease_command *command,
                        struct service_reply *reply);
 
-/* Call at the master after each command. */
+/* Call at the master after each applied command.  Sends the votes, decisions and
+ * acknowledgements that follow from the command. */
 void twophase_applied(struct service *s, const struct lease_at *at,
                       const struct lease_command *command, const struct lease_result *result);
 
-/* Call for a read that must show the newest state, before it is answered.  True: a reservation
- * may change what it reads, so it is copied and answered after the decision, or refused. */
+/* Call before answering a linearizable read.  Returns true if an undecided cross-cell
+ * transaction may change what the read returns.  The read is then either refused, or copied and
+ * answered after the decision; the caller must not answer it. */
 bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names);
-bool parked_answer(struct service *s); /* False: some are left for the next turn. */
+
+/* Answers the parked reads that no reservation blocks any more.  Returns false if this turn had
+ * no room for all their replies. */
+bool parked_answer(struct service *s);
+
 void parked_keep_principals(struct service *s);
 
-/* Repeats messages and gives up on late votes.  Call before commands_propose(). */
+/* Retransmits unanswered messages, and aborts transactions whose votes are late.  Call before
+ * commands_propose(). */
 void twophase_tick(struct service *s);
 uint64_t twophase_wake_ms(const struct service *s);
 
-/* May service_advance() make this replica a master that inherits spans?  They need a turn then.
- */
+/* Returns whether the coming service_advance() may make this replica the master while the state
+ * has unfinished cross-cell transactions.  The service then needs another turn at once, to
+ * resume them. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready);
 
-/* The messages of this turn, until twophase_recycle(). */
+/* Returns the messages to send to other cells in this turn.  They are valid until
+ * twophase_recycle(). */
 const struct service_relay *twophase_relays(const struct service *s, uint32_t *ret_count);
 void twophase_recycle(struct service *s);
 
-bool twophase_has_waiters(const struct service *s); /* Does a client wait for a decision? */
+/* Returns whether any client's transaction or read is waiting for a decision. */
+bool twophase_has_waiters(const struct service *s);
+
+/* Drops the waiting requests of clients that have disconnected.  Their transactions continue. */
 void twophase_forget(struct service *s);
-void twophase_begin(struct service *s); /* Call when this replica begins to serve as master. */
+
+/* Call when this replica begins to serve as master.  Aborts the undecided transactions that the
+ * cell coordinates, and resumes the committed ones. */
+void twophase_begin(struct service *s);
+
+/* Call when this replica stops being master.  Answers all waiting clients, and drops the
+ * in-memory state. */
 void twophase_lost(struct service *s);
 void twophase_init(struct service *s);
 void twophase_free(struct service *s);

@@ -22,7 +22,7 @@ from harness.measuring import show
 from harness.tap import Threads, wait_for
 
 ACCOUNTS = 9
-DOWN_S = (0.3, 3.0)  # The range includes the 2 s after which a home gives up.
+DOWN_S = (0.3, 3.0)  # The range includes the 2 s after which a coordinator gives up.
 # These last until the masters have successors.  A paused one still holds what it was about to send.
 OF_MASTERS = ("kill_master", "kill_masters", "pause_master")
 USUAL = (*OF_MASTERS, "kill_cell", "kill_all", "pause_cell")

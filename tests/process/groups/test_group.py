@@ -143,7 +143,7 @@ def _() -> None:
         assert (group.owner("alice").name, group.owner("bob").name) == ("east", "west")
 
 
-@case("the home of a transaction finds misplaced names whose hints have the same hash")
+@case("the coordinator of a transaction finds misplaced names whose hints have the same hash")
 def _() -> None:
     names = ["account-82", "account-138"]  # Their hashes agree in the lowest ten bits.
     with Group("east", "west", "north") as group, group["east"].client() as client:

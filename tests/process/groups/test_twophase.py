@@ -143,7 +143,7 @@ def check_hidden(west: Cell) -> None:
     assert "1 reservation not shown" in text and "pay" not in text and "/ls/" not in text, text
 
 
-@case("while the home is stopped, only the reserved names wait, and the operator sees for whom")
+@case("while the coordinator is stopped, only reserved names wait, and the operator sees for whom")
 def _() -> None:
     with bank("east", "west", principals=("guest", "stranger")) as group:
         west = group["west"]

@@ -101,7 +101,7 @@ def _() -> None:
         assert all(line["op"] == "put" for cell in pair.cells for line in audited(cell))
 
         pair.must_write("2", principal="bob")
-        for name in pair.names:  # One of them is not in the home cell.
+        for name in pair.names:  # One of them is not in the coordinator cell.
             group.ctl("acl", "set", "--write", "admins", name, principal=ADMIN)
             fails(77, pair.write("3", principal="bob"), name)
             group.ctl("acl", "set", "--write", "users", name, principal=ADMIN)

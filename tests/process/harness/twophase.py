@@ -2,7 +2,7 @@
 """twophase.py -- transactions between cells over the bare protocol, and ways to halt one half-way.
 
 Each cell has one replica, and a directory of its own name with the file `balance`.  The root
-cell, east, is the home of all transactions.
+cell, east, is the coordinator of all transactions.
 """
 
 from __future__ import annotations
@@ -73,9 +73,9 @@ def wait_until_stored(cell: Cell) -> None:
 
 def send_while_stopped(group: Group, stopped: str, reserved: str, txn: Txn) -> Connection:
     """Stops a participant, and sends a transaction.  Returns when another cell has reserved its
-    share, or the home has given up."""
+    share, or the coordinator has given up."""
     call(group.root, "node.txn", then=[{"op": "get", "name": balance(name)}
-                                       for name in group.cells])  # Now the home uses all cells.
+                                       for name in group.cells])  # The coordinator now knows all.
     wait_until_idle(group)
     connection = group.root.master().connect()
     group[stopped].replicas[0].pause()
@@ -95,7 +95,7 @@ def halt_before_decision(group: Group, txn: Txn) -> None:
 
 def halt_after_decision(group: Group, txn: Txn) -> tuple[Txn, dict[str, Any]]:
     """Leaves a transaction of three cells committed, and west killed with its reservation.  That
-    takes another attempt if the machine was so slow that the home has given up.  Returns its
+    takes another attempt if the machine was so slow that the coordinator has given up.  Returns its
     session and request id, and its result."""
     session = Session(group.root.addresses, lease_ms=60000, label="halted")
     session.close_connection()

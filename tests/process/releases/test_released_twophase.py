@@ -58,7 +58,7 @@ def check_stores(archive: pathlib.Path) -> None:
     with unpacked(archive) as (group, answers):
         for cell in group.cells.values():
             ok(cell.replicas[0].lockd("adopt"))
-        for name in ("west", "north"):  # Without the home, they keep their reservations.
+        for name in ("west", "north"):  # Without the coordinator, they keep their reservations.
             group[name].restart_killed()
             found = twophase_sample.read_cell(group[name])
             assert is_part_of(answers["cells"][name], found), found

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a reservation keeps as it was, and what it leaves alone.
+ * Which commands a reservation (a cell's prepared share of a cross-cell transaction) blocks,
+ * and which it lets through.
  */
 #include "tests/unit/lease/twophase_scene.h"
 
@@ -23,7 +24,8 @@ static void a_reservation_forbids_related_names(void **state)
     const enum lease_rc ok = LEASE_OK, paused = LEASE_PAUSED;
     const struct {
         struct lease_command command;
-        enum lease_rc if_written, if_read; /* b/d is. */
+        enum lease_rc if_written, if_read; /* The result if the reservation writes b/d, or only
+                                            * reads it. */
     } rows[] = {
         {put_directory("b/d", "x"), paused, paused},
         {put("b/d/f", "x"), paused, paused},
@@ -61,7 +63,8 @@ static void a_reservation_forbids_related_names(void **state)
         lease_operation_encode(&operations[read], &w[read]);
     }
     for (size_t i = 0; i < 2 * sizeof rows / sizeof *rows; i++) {
-        /* Not scene_renew(), which would reuse the space of the rows' transactions. */
+        /* The cell is reused instead of calling scene_renew(), which would overwrite the
+         * buffers that the table's transactions point into. */
         struct cell *cell = participant_of(state);
         struct lease_state *before = loaded(&cell->heap, cell->l);
         reserve(cell, 1,
@@ -112,7 +115,8 @@ static void each_name_is_listed_once(void **state)
 
 /* -------------------------------------------------------------------- locks */
 
-/* Session 1 holds b/f, and session 2 waits.  A reservation reads it, and session 1 ends. */
+/* Sets up a lock that loses its holder while it is reserved: session 1 holds b/f, session 2
+ * waits, a reservation reads b/f, and then session 1 ends. */
 static struct voted lose_holder(struct cell *cell)
 {
     const uint64_t token = run(cell, locking(1, 1, "b/f")).token;
@@ -216,7 +220,8 @@ static void ephemeral_nodes_stay_until_the_last_reservation_ends(void **state)
     assert_content(cell, "b/e", NULL);
 }
 
-/* Readers share a name, so each could come before the last one has left. */
+/* Several reservations can read the same name.  If a new one always arrived before the last had
+ * ended, a deferred deletion or grant would never happen. */
 static void new_readers_do_not_put_off_a_deletion_or_a_grant(void **state)
 {
     struct cell *cell = participant_of(state);
@@ -231,7 +236,7 @@ static void new_readers_do_not_put_off_a_deletion_or_a_grant(void **state)
     assert_content(cell, "b/e", NULL);
     reserve(cell, 5, ASKS(exists("b/e"), exists("b/empty/y")));
 
-    /* A waiter that could share the lock has become the first. */
+    /* A waiter that could share the lock reaches the head of the queue. */
     assert_ok(cell, open_proven(3));
     assert_ok(cell, open_proven(4));
     assert_ok(cell, acquire(2, 1, "b/g", LEASE_SHARED));
@@ -314,7 +319,7 @@ static void growth_counts_until_the_decision(void **state)
         set_quota("", "p", 1, LEASE_QUOTA_NONE), set_quota("", "p", LEASE_QUOTA_NONE, 3)};
     for (size_t i = 0; i < 2 * sizeof quotas / sizeof *quotas; i++) {
         struct cell *cell = participant_of(state);
-        cell->reloads = false; /* A load would count the growth anew. */
+        cell->reloads = false; /* Reloading the state would recount the reserved space. */
         const bool is_set_later = i % 2 == 1;
         assert_ok(cell, is_set_later ? put("b/f", "old") : quotas[i / 2]);
         const struct voted voted =

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The limits of transactions, and damaged rows, messages and votes.
+ * The limits of cross-cell transactions, and the handling of damaged rows, messages and votes.
  *
- *     test_lease_twophase_bounds [NAMES]      how many each of the most reservations has
+ *     test_lease_twophase_bounds [NAMES]
+ *
+ * NAMES is the number of names in each reservation when the cell has as many as it may.
  */
 #include "tests/unit/lease/twophase_scene.h"
 
@@ -18,7 +20,8 @@ static struct lease_command filled(const char *path, size_t size)
     return command;
 }
 
-/* Without the checks, whose cost grows with the state. */
+/* Applies a RESERVE without checking the invariants afterwards, which takes long in a large
+ * state. */
 static struct voted offer_unchecked(struct cell *cell, uint64_t number,
                                     struct lease_command share)
 {
@@ -111,7 +114,7 @@ static void reservations_are_limited_in_bytes(void **state)
 
 struct damage {
     enum record_kind kind;
-    int offset; /* In the value; from its end if negative. */
+    int offset; /* The byte to damage in the row; from the end if negative. */
     uint8_t mask;
     int resize;
 };
@@ -158,7 +161,7 @@ static void damaged_rows_are_refused(void **state)
         {RECORD_RESERVATION, 0, 0, 1},
         {RECORD_DECISION, 0, 0x40, 0},
         {RECORD_DECISION, FLAG, 2, 0},
-        {RECORD_DECISION, FLAG + 1, 1, -16}, /* No party. */
+        {RECORD_DECISION, FLAG + 1, 1, -16}, /* The decision lists no participant. */
         {RECORD_DECISION, FLAG + 1, 0xfe, 0},
         {RECORD_DECISION, 0, 0, -1},
         {RECORD_DECISION, 0, 0, 1},
@@ -189,7 +192,8 @@ static void load_others(void *context, const struct lease_row *row)
     assert_true(row->key.data[0] == out->kind || lease_row_load(out->l, row));
 }
 
-/* Only the reservation explains the abandoned node, or the waiter of a free lock. */
+/* An abandoned node, or a waiter for a free lock, is valid only while a reservation holds its
+ * name.  So rows that lack that reservation must not load. */
 static void a_state_without_its_reservation_is_refused(void **state)
 {
     for (int has_waiter = 0; has_waiter < 2; has_waiter++) {
@@ -217,7 +221,7 @@ static void a_vote_that_does_not_fit_its_share_aborts(void **state)
     twophase_layout_make(&whole, voter_by_top, NULL, &layout);
     const struct twophase_vote own =
         start_txn(coordinator_of(state), 1, WRITES(put("a/f", "1"))).vote;
-    enum { INSTANCE = 6 }; /* Its offset in the results. */
+    enum { INSTANCE = 6 }; /* The offset of the instance in the encoded results. */
     uint8_t huge[128];
     memcpy(huge, own.then.results.data, own.then.results.size);
     memset(huge + INSTANCE, 0xff, sizeof(uint64_t));
@@ -225,7 +229,8 @@ static void a_vote_that_does_not_fit_its_share_aborts(void **state)
         {.then.results = bytes_of(huge, own.then.results.size)},
         {.rc = LEASE_OK},
         {.then.results = bytes_of("\1\0\0", 4)},
-        {.then = {LEASE_QUOTA, bytes_of("\1\2\1", 4)}}, /* It has no second operation. */
+        /* The vote refuses a second operation, which the share doesn't have. */
+        {.then = {LEASE_QUOTA, bytes_of("\1\2\1", 4)}},
         {.then = {LEASE_WAITING, bytes_of("\1\2\0", 4)}},
         {.rc = LEASE_DENIED},
     };

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random transactions between cells.  One after the other, they must do what they do in a
- * single cell.  With any other commands before their decision, they must do what their votes
- * predicted.
+ * Random cross-cell transactions.  Run one after the other, they must have the same effects as
+ * in a single cell.  With arbitrary other commands before their decision, they must have the
+ * effects that their votes predicted.
  *
  *     test_lease_twophase_model [STEPS [SEED]]
  */
@@ -10,17 +10,17 @@
 
 enum { VOTE_SPACE = 2048, OPEN_MAX = 3, STEPS_OF_SEED = 600 };
 
-/* Requests of transactions that stay open are above all others, so that the others don't
- * acknowledge them. */
+/* The first request id for transactions that stay undecided.  It is above all other ids, so
+ * other requests don't acknowledge these. */
 #define TWOPHASE_REQUESTS (UINT64_C(1) << 30)
 
 /* ------------------------------------------------------------------- a transaction */
 
 struct voter {
     struct cell *cell;
-    uint64_t reservation; /* 0: it has none. */
+    uint64_t reservation; /* The number of the cell's reservation; 0: none. */
     uint8_t space[VOTE_SPACE];
-    uint64_t nodes_hash; /* Of the reserved nodes, at the vote. */
+    uint64_t nodes_hash; /* A hash of the reserved nodes at the time of the vote. */
 };
 
 struct cross_txn {
@@ -30,11 +30,11 @@ struct cross_txn {
     struct voter voters[TOPS];
     struct twophase_vote votes[TOPS];
     uint32_t count;
-    uint32_t ended; /* Voters that have had their order. */
+    uint32_t ended; /* How many voters have received their decision. */
     struct twophase_decision decision;
     uint8_t results[VOTE_SPACE];
     bool succeeded;
-    uint64_t quotas_set; /* That of the workload, at the votes. */
+    uint64_t quotas_set; /* The workload's count of set quotas at the time of the votes. */
 };
 
 static uint32_t voter_of(void *context, struct bytes top)
@@ -50,7 +50,7 @@ static uint32_t voter_of(void *context, struct bytes top)
     return i;
 }
 
-/* All of its nodes that a reservation must keep. */
+/* Hashes those properties of a voter's nodes that its reservation must preserve. */
 static uint64_t hash_nodes(const struct voter *voter)
 {
     struct lease_reservation r;
@@ -138,7 +138,8 @@ static void assert_as_in_one_cell(const struct lease_stat *a, const struct lease
     assert_int_equal(a->lock_token != 0, b->lock_token != 0);
 }
 
-/* Sessions may have ended since the vote, and with them holders and ephemeral children. */
+/* Compares a node's predicted and actual metadata.  Sessions may have ended since the vote, and
+ * taken lock holders and ephemeral children with them. */
 static void assert_as_voted(const struct lease_stat *voted, const struct lease_stat *done)
 {
     assert_same_node(voted, done);
@@ -207,7 +208,7 @@ static void assert_same_tree(const struct cell *const cells[2], const char *cons
     }
 }
 
-/* By how much the cell is above its quotas. */
+/* Returns by how much the cell exceeds its quotas. */
 static uint64_t excess_of(const struct cell *cell)
 {
     struct lease_quota q = {.nodes = 0};
@@ -252,7 +253,7 @@ static void deliver(struct cross_txn *txn, uint32_t i)
     }
 }
 
-/* Ends the next reservation, that of the coordinator first. */
+/* Ends the transaction's next reservation, beginning with the coordinator's. */
 static void advance(struct cross_txn *txn)
 {
     const uint32_t i = txn->ended++;
@@ -296,7 +297,8 @@ static void compare_transaction(struct workload *single, struct workload *spread
     finish(&txn);
     const struct lease_result expected = run(&single->group->cell[0], any_txn(single));
     assert_string_equal(lease_rc_text(txn.decision.rc), lease_rc_text(expected.rc));
-    /* A cell checks the rights to foreign guards first, so it may name another denied part. */
+    /* A cell checks the rights to other cells' guards first, so it may report a different
+     * denied operation than a single cell would. */
     if (expected.rc != LEASE_DENIED || !has_foreign_guard(&txn.layout)) {
         assert_results(txn.decision.results, expected.results, assert_as_in_one_cell);
     }
@@ -346,7 +348,8 @@ static void a_txn_does_what_one_cell_does(void **state)
     print_message("# %u executed\n", (unsigned)outcomes[LEASE_OK]);
 }
 
-/* Most random transactions are refused, so only some of those stay open. */
+/* Prepares a random transaction, and leaves it undecided.  Most random transactions are
+ * refused, so it usually tries again until one can commit. */
 static void open_any(struct cross_txn *txn, struct workload *w)
 {
     do {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How reservations begin and end: late, repeated and wrong orders, the coordinator's decision, and
- * changes of the group.
+ * How reservations begin and end: late, repeated and wrong messages, the coordinator's
+ * decision, and changes of the group.
  */
 #include "tests/unit/lease/twophase_scene.h"
 
@@ -56,7 +56,8 @@ static void a_late_prepare_is_not_committed_again(void **state)
     assert_int_equal(stat_of(cell, "b/f").content_generation, 2);
 }
 
-/* No correct coordinator sends that, but it must not stop the replicas. */
+/* A correct coordinator never commits a branch that a vote refused, but such a COMMIT must not
+ * stop the replicas. */
 static void a_list_that_the_vote_has_refused_is_never_executed(void **state)
 {
     struct cell *cell = participant_of(state), *coordinator = coordinator_of(state);
@@ -133,8 +134,8 @@ static void a_retry_joins_the_txn_or_gets_its_outcome(void **state)
     const struct lease_result decided = run(coordinator, decision_of(voted, LEASE_OK));
     assert_run(LEASE_PAUSED, coordinator, decision_of(voted, LEASE_OK));
     struct lease_command refused = start_at("a", 3, request_five());
-    refused.twophase.refusal =
-        LEASE_PAUSED; /* Even if the master would refuse a new request. */
+    /* A retry gets the stored outcome even if the master would refuse a new request. */
+    refused.twophase.refusal = LEASE_PAUSED;
     const struct lease_result again = run(coordinator, refused);
     assert_same_result(&again, &decided);
     assert_int_equal(again.results.size, 4);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase_fixture.h -- the states of a group, and the steps of a transaction by hand.
+ * twophase_fixture.h -- the replicated states of a group's cells, and builders for the commands
+ * of two-phase commit, so that a test can play the masters.
  *
  * The cells have the ids 1, 2, ...  The top-level names a, b, c and d are pinned to them in
- * turn. All commands pass through their encoding, and the state is checked after each.
+ * turn.  All commands pass through their encoding, and the state is checked after each.
  */
 #ifndef TESTS_UNIT_LEASE_TWOPHASE_FIXTURE_H
 #define TESTS_UNIT_LEASE_TWOPHASE_FIXTURE_H
@@ -20,7 +21,7 @@ struct twophase_group {
     uint32_t count;
 };
 
-/* The result is borrowed until the next command of the cell. */
+/* Applies a command to the cell.  The result is borrowed until the cell's next command. */
 static inline struct lease_result run(struct cell *cell, struct lease_command command)
 {
     static uint8_t space[TWOPHASE_SPACE];
@@ -40,7 +41,8 @@ static inline struct lease_result run(struct cell *cell, struct lease_command co
     assert_string_equal(lease_rc_text(run(cell, command).rc), lease_rc_text(expected))
 #define assert_ok(cell, command) assert_run(LEASE_OK, cell, command)
 
-/* The hash of its secret is its id. */
+/* Returns the SESSION_OPEN for a session whose secret's hash equals its id, so that a PREPARE
+ * can prove the session. */
 static inline struct lease_command open_proven(uint64_t session)
 {
     struct lease_command command = open_session(session);
@@ -50,7 +52,7 @@ static inline struct lease_command open_proven(uint64_t session)
 
 /* ----------------------------------------------------------------- commands */
 
-/* Borrowed until the next call. */
+/* Encodes the message into a buffer that the next call overwrites. */
 static inline struct bytes encoded_message(struct twophase_message message)
 {
     static uint8_t space[TWOPHASE_SPACE];
@@ -60,7 +62,8 @@ static inline struct bytes encoded_message(struct twophase_message message)
     return bytes_of(space, w.size);
 }
 
-/* `share` is a transaction, perhaps of a session.  The cell must serve `top`. */
+/* Returns the coordinator's START command for `share`, a transaction that may belong to a
+ * session.  The coordinator must serve the name `top`. */
 static inline struct lease_command start_at(const char *top, uint64_t number,
                                             struct lease_command share)
 {
@@ -71,7 +74,8 @@ static inline struct lease_command start_at(const char *top, uint64_t number,
     return share;
 }
 
-/* The session of `share` is the client's at this cell. */
+/* Returns the participant's RESERVE command for `share`, whose session is the client's session
+ * in that cell. */
 static inline struct lease_command reserve_at(const struct cell *cell, struct twophase_id id,
                                               struct lease_command share)
 {
@@ -126,7 +130,8 @@ static inline struct lease_command forget_of(uint64_t decision)
         (struct twophase_message){.step = TWOPHASE_FORGET, .data = bytes_of(space, w.size)});
 }
 
-/* `owner` NULL: the quota is that of the directory. */
+/* Returns the SET_QUOTA for the principal `owner` or, if that is NULL, for the directory at
+ * `path`. */
 static inline struct lease_command set_quota(const char *path, const char *owner,
                                              uint64_t nodes, uint64_t bytes)
 {

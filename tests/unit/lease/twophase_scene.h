@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * twophase_scene.h -- a coordinator and a participant, for tests of single rules.
+ * twophase_scene.h -- a coordinator and a participant, for tests of single rules of two-phase
+ * commit.
  *
- *     coordinator         a/ with a/f
- *     participant  b/ with b/f, b/g, b/d/ and b/d/f
+ *     coordinator   a/ with a/f
+ *     participant   b/ with b/f, b/g, b/d/ and b/d/f
  *
- * The top-level names c (coordinator) and d (participant) are missing.  Both cells have
- * the sessions 1
- * and 2.  Each state is loaded from its rows before each command.
+ * The top-level names c (coordinator) and d (participant) are missing.  Both cells have the
+ * sessions 1 and 2.  Each state is reloaded from its rows before each command.
  */
 #ifndef TESTS_UNIT_LEASE_TWOPHASE_SCENE_H
 #define TESTS_UNIT_LEASE_TWOPHASE_SCENE_H
@@ -34,7 +34,7 @@ static inline struct twophase_id twophase_number(uint64_t number)
     return (struct twophase_id){.coordinator = COORDINATOR, .number = number};
 }
 
-/* A vote is borrowed until the next command of its cell. */
+/* A cell's vote and reservation number.  The vote is borrowed until that cell's next command. */
 struct voted {
     struct twophase_id id;
     uint64_t reservation;
@@ -54,7 +54,7 @@ static inline struct voted offer(struct cell *cell, uint64_t number, struct leas
     return voted_by(id, run(cell, reserve_at(cell, id, share)));
 }
 
-/* The share must be accepted. */
+/* Reserves a share at a participant, and asserts that the cell accepts it. */
 static inline struct voted reserve(struct cell *cell, uint64_t number,
                                    struct lease_command share)
 {
@@ -82,7 +82,8 @@ static inline struct lease_command abort_of(struct voted voted)
     return order_of(TWOPHASE_ABORT, voted.id, voted.reservation, /* succeeded= */ false);
 }
 
-/* With the participant as its party.  The results are those of an empty list. */
+/* Returns the DECIDE command for the coordinator's reservation.  It lists the scene's
+ * participant, and has the results of an empty branch. */
 static inline struct lease_command decision_of(struct voted voted, enum lease_rc rc)
 {
     const struct twophase_decision decision = {.rc = rc,
@@ -99,7 +100,7 @@ static inline void assert_counts(const struct cell *cell, uint64_t reservations,
     assert_int_equal(lease_twophase_counts(cell->l).decisions, decisions);
 }
 
-/* NULL: the node is missing. */
+/* Asserts the content of a node or, if `content` is NULL, that the node is missing. */
 static inline void assert_content(const struct cell *cell, const char *path,
                                   const char *expected)
 {
@@ -137,7 +138,7 @@ static inline int scene_end(void **state)
     return 0;
 }
 
-/* For the next row of a table. */
+/* Replaces the scene by a fresh one, for the next row of a test's table. */
 static inline void scene_renew(void **state)
 {
     scene_end(state);

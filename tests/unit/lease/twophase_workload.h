@@ -16,10 +16,10 @@ enum { SESSIONS = 3, LIST_MAX = 5, NAME_SPACE = 64, NAMES_KEPT = 64 };
 struct workload {
     struct twophase_group *group;
     struct rng rng;
-    uint64_t request; /* The last one, of any session. */
+    uint64_t request; /* The last request id that any session has used. */
     uint64_t quotas_set;
-    const char *hot; /* Not NULL: most commands concern this name, whose lock is contended. */
-    char only_top;   /* Not 0: all names are below this one. */
+    const char *hot; /* If not NULL, most commands use this name, and contend for its lock. */
+    char only_top;   /* If not 0, all names are below this one-letter top-level name. */
     char names[NAMES_KEPT][NAME_SPACE];
     uint32_t names_count;
 };
@@ -46,7 +46,7 @@ static inline const char *principal_of(uint64_t session)
     return session == SESSIONS ? "q" : "p";
 }
 
-/* Valid for the next NAMES_KEPT calls. */
+/* Returns a random path, in a buffer that stays valid for the next NAMES_KEPT calls. */
 static inline char *any_path(struct workload *w)
 {
     static const char *const rests[] = {"",   "/f", "/f",   "/f",   "/g",     "/g",
@@ -61,7 +61,8 @@ static inline char *any_path(struct workload *w)
     struct lease_child child;
     uint32_t count = 0;
     bool more;
-    if (strcmp(path + 1, "/n") == 0 && /* It stands for the oldest numbered node. */
+    /* A path that ends with "/n" stands for the oldest numbered node in its directory. */
+    if (strcmp(path + 1, "/n") == 0 &&
         lease_list(cell_of(w, path)->l, bytes_of(path, 1), text("n"), 1, text(LEASE_ROOT),
                    &child, &count, &more) == LEASE_OK &&
         count == 1) {
@@ -76,7 +77,8 @@ static inline struct lease_stat stat_at(const struct workload *w, const char *pa
     return stat_of(cell_of(w, path), path);
 }
 
-/* Most often one that exists or, with `is_locked`, is held. */
+/* Returns a random path, most often of a node that exists or, with `is_locked`, whose lock is
+ * held. */
 static inline char *likely_path(struct workload *w, bool is_locked)
 {
     char *path = any_path(w);
@@ -97,7 +99,7 @@ static inline const char *any_content(struct workload *w)
     return ANY_OF(w, contents);
 }
 
-/* The number itself, or one that no node has. */
+/* Usually returns `number`, and sometimes a number that no node has. */
 static inline uint64_t mostly(struct workload *w, uint64_t number)
 {
     return one_in(w, 5) || number == 0 ? 999999 : number;
@@ -130,7 +132,7 @@ static inline struct lease_condition any_condition(struct workload *w)
     return c;
 }
 
-/* `path` NULL: any. */
+/* Returns a random write to `path` or, if that is NULL, to a random path. */
 static inline struct lease_command any_write(struct workload *w, const char *path)
 {
     static const char *const acls[] = {NULL, NULL, "", "", "", "x", "y", "missing"};
@@ -163,7 +165,8 @@ static inline struct lease_command any_write(struct workload *w, const char *pat
 static inline void fill_list(struct workload *w, struct lease_command *list, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        /* Often an operation meets what the one before has left. */
+        /* Often reuse the previous operation's path, so that an operation sees that one's
+         * effects. */
         const bool again = i > 0 && !list[i - 1].sequential && one_in(w, 3);
         const char *path = again ? (const char *)list[i - 1].path.data : NULL;
         if (one_in(w, 4)) {
@@ -175,7 +178,7 @@ static inline void fill_list(struct workload *w, struct lease_command *list, uin
     }
 }
 
-/* Makes it a request that acknowledges all earlier ones. */
+/* Turns the command into a session's request that acknowledges all earlier ones. */
 static inline struct lease_command from_session(struct workload *w, uint64_t session,
                                                 struct lease_command c)
 {
@@ -231,7 +234,7 @@ static inline struct lease_command any_lock_command(struct workload *w)
     return one_in(w, 2) ? from_session(w, session, c) : end_of_claim(w, path);
 }
 
-/* A command for the cell of `only_top`. */
+/* Returns a random command for the cell that serves `only_top`. */
 static inline struct lease_command any_local_command(struct workload *w)
 {
     const uint32_t choice = below(w, 18);
@@ -255,7 +258,8 @@ static inline struct lease_command any_local_command(struct workload *w)
         const uint64_t nodes = one_in(w, 2) ? LEASE_QUOTA_NONE : below(w, 8);
         return set_quota(path, NULL, nodes, one_in(w, 2) ? LEASE_QUOTA_NONE : below(w, 24));
     }
-    if (choice == 5) { /* So that directories don't stay closed or missing for long. */
+    /* Repair a directory, so that none stays inaccessible or missing for long. */
+    if (choice == 5) {
         return as(LEASE_ROOT,
                   stat.instance != 0 ? set_acl(path, "", "", "") : put_directory(path, ""));
     }
@@ -266,7 +270,7 @@ static inline struct lease_command any_local_command(struct workload *w)
                       : any_lock_command(w);
 }
 
-/* A command for all cells. */
+/* Returns a random command that must be applied in all cells. */
 static inline struct lease_command any_common_command(struct workload *w)
 {
     static const char *const lists[] = {"p", "q", "p\nq", "*", "*"};
@@ -298,7 +302,7 @@ static inline void open_sessions(struct twophase_group *g)
     }
 }
 
-/* Runs a command that is no transaction, and returns its outcome. */
+/* Runs a random command other than a cross-cell transaction, and returns its outcome. */
 static inline enum lease_rc run_other(struct workload *w)
 {
     enum lease_rc rc = LEASE_OK;
@@ -321,7 +325,7 @@ static inline void workload_begin(struct workload *w, struct twophase_group *g, 
     *w = (struct workload){.group = g, .rng = {seed}};
     open_sessions(g);
     for (uint32_t i = 0; i < g->count; i++) {
-        /* A short history is checked sooner. */
+        /* Limit the history, because a short one is faster to check. */
         assert_ok(&g->cell[i],
                   ((struct lease_command){.type = LEASE_CMD_CONFIGURE, .history_bytes = 1024}));
         assert_ok(&g->cell[i], create("acl", LEASE_DIRECTORY, ""));

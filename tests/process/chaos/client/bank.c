@@ -125,7 +125,7 @@ static void transfer_under(struct worker *w, const struct lockd_lock *lock)
     }
     lockd_answer_free(answer);
     if (executed) {
-        /* Other cells than the home may apply the transfer only after the answer. */
+        /* Other cells than the coordinator may apply the transfer only after the answer. */
         lockd_answer_free(read_balance(w, &t.legs[draw(w, (int)t.count)]));
     }
 }

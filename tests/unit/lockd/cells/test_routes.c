@@ -28,14 +28,14 @@ static struct world {
     bool is_master;
     char endpoint[32];
 
-    int listener, socket; /* Of the other cell's master; -1: no connection. */
+    int listener, socket; /* The sockets of the other cell's master; -1: no connection. */
     struct wire_buffer in;
     struct wire_memory memory;
-    uint32_t refusals; /* So many relays get `error`. */
+    uint32_t refusals; /* This many messages are refused with `error`. */
     enum wire_error error;
     uint8_t taken[TAKEN_MAX]; /* The first byte of each accepted message. */
     uint32_t taken_count;
-    size_t taken_size; /* Of the last one. */
+    size_t taken_size; /* The size of the last accepted message. */
 
     uint32_t failures;
     bool refused;
@@ -94,7 +94,8 @@ static void answer(struct wire_text line)
         reply.error = w.error;
         reply.message = text("its reason");
     } else {
-        assert_int_equal(request.method, OP_GROUP_RELAY); /* It doesn't read the map. */
+        /* A route sends nothing else; in particular, it doesn't read the group's map. */
+        assert_int_equal(request.method, OP_GROUP_RELAY);
         assert_true(w.taken_count < TAKEN_MAX);
         w.taken[w.taken_count++] = (uint8_t)request.content.data[0];
         w.taken_size = request.content.size;
@@ -281,7 +282,8 @@ static void refusals_name_their_cause_until_they_end(void **state)
         assert_null(routes_warning(w.routes, 1));
         assert_int_equal(routes_heard(w.routes, WEST) != NULL, rows[i].locked_out);
     }
-    assert_null(routes_warning(w.routes, 0)); /* A message has disproved the last one. */
+    /* A message from that cell has cleared the warning. */
+    assert_null(routes_warning(w.routes, 0));
     w.error = WIRE_DENIED;
     RUN_UNTIL((send_small(1), routes_heard(w.routes, WEST) != NULL));
     w.refusals = 0;

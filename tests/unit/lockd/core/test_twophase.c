@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Masters drive a transaction between cells to its end, whatever is lost on the way.
+ * The masters drive a cross-cell transaction to its end, whichever messages or masters are
+ * lost.
  */
 #include "tests/unit/lockd/core/twophase.h"
 
@@ -23,7 +24,8 @@ static void a_txn_is_answered_after_two_rounds(void **state)
     }
     submit_both(s->east, request, EAST_FILE, WEST_FILE, "new");
     settle(s->east);
-    carry(s, TWOPHASE_PREPARE); /* It doesn't wait for the coordinator's own entry. */
+    /* PREPARE is sent without waiting for the coordinator's own log entry. */
+    carry(s, TWOPHASE_PREPARE);
     carry(s, TWOPHASE_VOTE);
     assert_int_equal(slot_of(s->east), east);
     pass(s->east, 10);
@@ -109,7 +111,9 @@ static void only_replicas_and_administrators_relay(void **state)
     relay.size--;
     assert_int_equal(relay_to(s->west, master, "p", &relay), SERVICE_BAD_ORDER);
     for (ping.step = TWOPHASE_DECIDE; ping.step <= TWOPHASE_STEP_LAST; ping.step++) {
-        relay = relay_of(ping); /* These exist only in the coordinator's own log. */
+        /* DECIDE and FORGET exist only in the coordinator's log, and must not be accepted as
+         * messages. */
+        relay = relay_of(ping);
         assert_int_equal(relay_to(s->west, master, "p", &relay), SERVICE_BAD_ORDER);
     }
     scene_free(s);
@@ -130,7 +134,8 @@ static void each_lost_message_is_made_up_for(void **state)
         }
         intercept(s, steps[lost]);
         run_both(s, SEVERAL_TICKS_MS);
-        const bool aborts = steps[lost] == TWOPHASE_VOTE; /* A vote isn't stored. */
+        /* A participant doesn't store its vote, so a lost VOTE aborts the transaction. */
+        const bool aborts = steps[lost] == TWOPHASE_VOTE;
         assert_int_equal(reply_to(s->east, tag)->rc, aborts ? LEASE_PAUSED : LEASE_OK);
         assert_ended(s, aborts ? "old" : "new");
         scene_free(s);
@@ -285,7 +290,8 @@ static void a_retry_gets_its_outcome_while_a_cell_is_silent(void **state)
     }
 }
 
-/* It is sent to the participant again before the coordinator's log shows that it is a retry. */
+/* A retry's PREPARE reaches the participant before the coordinator's log shows that the request
+ * is a retry. */
 static void a_retry_is_not_executed_again(void **state)
 {
     (void)state;
@@ -365,7 +371,7 @@ static void a_restarted_participant_asks_at_once(void **state)
     scene_free(s);
 }
 
-/* The next master finds the old one's DECIDE only if a follower has it. */
+/* The next master finds the old master's DECIDE only if a follower has stored it. */
 static void a_deposed_coordinator_reports_what_it_knows(void **state)
 {
     (void)state;

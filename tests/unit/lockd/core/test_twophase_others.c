@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What reads, caches, writes and moves notice of a transaction between cells.
+ * How a cross-cell transaction affects other requests: reads, caches, writes and migrations.
  */
 #include "tests/unit/lockd/core/twophase.h"
 
 enum { CACHE = 21, RANKED_REFUSALS = 4, READ_TIMEOUT_MS = 1100 };
 
-/* The coordinator has committed and answered, and west hasn't the order yet. */
+/* Runs a transaction until the coordinator has committed and answered.  Returns the COMMIT,
+ * which west hasn't received yet. */
 static struct relay commit_at_coordinator(struct scene *s)
 {
     const uint64_t tag = prepare_both(s, 0);
@@ -202,7 +203,8 @@ static void nothing_near_a_reservation_is_cached(void **state)
     assert_true(may_cache(s->west, 0, 4, CACHE, "/ls/g/w/other"));
     carry(s, TWOPHASE_VOTE);
     assert_int_equal(outcome_of(s->east, request.tag), SERVICE_DONE);
-    carry(s, TWOPHASE_ABORT); /* A cell that writes nothing is no party. */
+    /* A participant that writes nothing gets ABORT, even if the transaction commits. */
+    carry(s, TWOPHASE_ABORT);
     assert_int_equal(lease_twophase_counts(state_of(s->east)).decisions, 0);
     assert_true(may_cache(s->west, 0, 5, CACHE, WEST_FILE));
     scene_free(s);
@@ -231,7 +233,7 @@ static uint64_t write_west(struct scene *s)
     return request.tag;
 }
 
-/* Ends the open transaction, and returns the tag of the next one when it has ended, too. */
+/* Ends the undecided transaction, then runs another one to its end, and returns that one's tag. */
 static uint64_t next_twophase(struct scene *s)
 {
     carry_all(s);
@@ -258,7 +260,7 @@ static void a_write_that_keeps_losing_gets_its_turn(void **state)
     }
 }
 
-/* So many that some keys have the same place in the master's table. */
+/* Uses so many requests that some keys collide in the master's table of refusal counters. */
 static void the_refusals_of_each_request_are_counted(void **state)
 {
     (void)state;
@@ -288,12 +290,12 @@ static void a_freeze_gets_its_turn_for_a_moment(void **state)
         bytes_of(s->east->report, reply_to(s->east, tag)->content.size), &report));
     assert_int_equal(report.verdict, GROUP_RESERVED);
     assert_paused(s->east, next_twophase(s), LEASE_PAUSE_OUTRANKED);
-    run_both(s, 150); /* The mover doesn't come back. */
+    run_both(s, 150); /* The program that drove the migration doesn't retry. */
     assert_int_equal(outcome_of(s->east, next_twophase(s)), SERVICE_DONE);
     scene_free(s);
 }
 
-/* Each coordinator has reserved what the other one needs. */
+/* Two coordinators have each reserved a name that the other one needs. */
 static void crossing_txns_are_refused_at_once(void **state)
 {
     (void)state;

@@ -25,13 +25,13 @@ struct scene {
     struct pair pair;
     struct cell *east, *west;
     uint64_t east_id;
-    struct relay relays[RELAYS_MAX]; /* On their way, the oldest first. */
+    struct relay relays[RELAYS_MAX]; /* The messages in transit, the oldest first. */
     uint32_t count;
     struct received_invalidations received;
-    char detail[256];            /* Of the last reply that had one. */
-    uint8_t results[RELAY_SIZE]; /* The same. */
+    char detail[256];            /* The detail text of the last reply that had one. */
+    uint8_t results[RELAY_SIZE]; /* The transaction results of the last reply that had any. */
     size_t results_size;
-    uint64_t held_tag; /* Of the last request that was reported as held. */
+    uint64_t held_tag; /* The tag of the last request that was reported as held. */
 };
 
 static inline void record_output(void *context, uint32_t index,
@@ -81,7 +81,7 @@ static inline struct relay relay_of(struct twophase_message m)
     return relay;
 }
 
-/* The cell has not had a turn yet. */
+/* Passes a message to a replica of the cell, without giving the cell a turn. */
 static inline enum service_outcome relay_to(struct cell *cell, uint32_t index,
                                             const char *principal, const struct relay *relay)
 {
@@ -90,7 +90,7 @@ static inline enum service_outcome relay_to(struct cell *cell, uint32_t index,
                            bytes_of(relay->bytes, relay->size));
 }
 
-/* Also for commands that don't force a log entry of their own. */
+/* Lets the cell apply all queued commands, including those that wait to share a log entry. */
 static inline void settle_delayed(struct cell *cell)
 {
     settle(cell);
@@ -104,7 +104,7 @@ static inline void hand_over(struct scene *scene, struct relay relay)
     settle_delayed(cell);
 }
 
-/* Removes the oldest message, which must be this step. */
+/* Removes and returns the oldest message in transit, and asserts that it is of type `step`. */
 static inline struct relay intercept(struct scene *scene, enum twophase_step step)
 {
     assert_int_not_equal(scene->count, 0);
@@ -126,7 +126,7 @@ static inline void carry_all(struct scene *scene)
     }
 }
 
-/* Time passes in both cells, and all messages arrive. */
+/* Advances time in both cells, and delivers all messages. */
 static inline void run_both(struct scene *scene, uint64_t ms)
 {
     for (uint64_t passed = 0; passed < ms; passed += 50) {
@@ -138,8 +138,8 @@ static inline void run_both(struct scene *scene, uint64_t ms)
 
 /* ----------------------------------------------------------------- requests */
 
-/* Writes `content` to both names, at the cell of the first.  That cell has not had a turn yet.
- * `request` has the tag and the session. */
+/* Submits a transaction that writes `content` to both names, at the cell of the first name,
+ * without giving that cell a turn.  `request` supplies the tag and the session. */
 static inline void submit_both(struct cell *cell, struct service_request request,
                                const char *first, const char *second, const char *content)
 {
@@ -151,7 +151,8 @@ static inline void submit_both(struct cell *cell, struct service_request request
     submit(cell, await_master(cell), &request);
 }
 
-/* Request 5 of the session, or one without a session.  Returns the tag. */
+/* Starts a transaction that writes both files, as request 5 of the session or without a
+ * session.  Returns its tag. */
 static inline uint64_t write_both(struct scene *scene, uint64_t session, const char *content)
 {
     struct service_request request = request_of(OP_NODE_TXN, next_tag(), session);
@@ -161,7 +162,7 @@ static inline uint64_t write_both(struct scene *scene, uint64_t session, const c
     return request.tag;
 }
 
-/* Until both cells have reserved their files.  The vote is on its way. */
+/* Runs a transaction until both cells have reserved their files, and the VOTE is in transit. */
 static inline uint64_t prepare_both(struct scene *scene, uint64_t session)
 {
     const uint64_t tag = write_both(scene, session, "new");
@@ -187,7 +188,7 @@ static inline uint64_t reserved_in(struct cell *cell)
     return lease_twophase_counts(state_of(cell)).reservations;
 }
 
-/* Both files have this content, and soon nothing is left of any transaction. */
+/* Asserts that both files have this content, and that all reservations and decisions soon end. */
 static inline void assert_ended(struct scene *scene, const char *content)
 {
     run_both(scene, SEVERAL_TICKS_MS);
@@ -206,7 +207,8 @@ static inline void assert_paused(const struct cell *cell, uint64_t tag, enum lea
 
 /* --------------------------------------------------------------------- life */
 
-/* The first transaction of a master only finds out that the other cell answers. */
+/* Makes the masters known to each other: a master's first transaction is paused, and only finds
+ * out that the other cell answers. */
 static inline void greet(struct scene *scene)
 {
     assert_paused(scene->east, write_both(scene, 0, "never"), LEASE_PAUSE_SILENT);
