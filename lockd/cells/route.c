@@ -96,11 +96,11 @@ static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_an
         fail(r, now_ms, ROUTE_REFUSED, "%s", answer->detail);
     } else if (answer->rc == LOCKD_E_DENIED) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "it is denied, because %s; see \"other_cells\" in lockd.conf(5)", answer->detail);
+             "access is denied, because %s; see \"other_cells\" in lockd.conf(5)", answer->detail);
         return false;
     } else if (answer->rc == LOCKD_E_PROTOCOL) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "that cell is too old for cross-cell transactions; upgrade its replicas");
+             "its replicas are too old for cross-cell transactions; upgrade them");
         return false;
     } else {
         /* The message timed out, which proves nothing about the other cell. */
@@ -158,9 +158,9 @@ static void open_client(struct route *r, uint64_t now_ms)
     const enum lockd_rc rc = engine_new(&config, &r->engine);
     if (rc == LOCKD_E_INVALID) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "the map has malformed or local endpoints for it; run `lockctl group add`");
+             "its endpoints in the group's map are malformed or local; run `lockctl group add`");
     } else if (rc != LOCKD_OK || driver_init(&r->driver, r->engine) != LOCKD_OK) {
-        fail(r, now_ms, ROUTE_SILENT, "no connection can be opened: %s", strerror(errno));
+        fail(r, now_ms, ROUTE_SILENT, "can't open a connection: %s", strerror(errno));
         engine_free(r->engine);
         r->engine = NULL;
     } else {

@@ -89,8 +89,8 @@ static struct route_access access_of(void *context)
         const uint32_t port = port_in_map(l);
         access.certificates = l->ports[port].certificates;
         if (access.certificates != NULL && l->config->listeners[port].tls.ca[0] == '\0') {
-            access.obstacle = "its own port has \"tls\" without \"ca\", so it can't check "
-                              "certificates; set \"other_cells\" in lockd.conf(5)";
+            access.obstacle = "this replica's port has \"tls\" without \"ca\", so it can't "
+                              "verify certificates; set \"other_cells\" in lockd.conf(5)";
         }
     }
     return access;
@@ -150,11 +150,10 @@ static void explain(const struct loop *l, const char *principal, struct service_
         reply->detail = text;
     } else if (reply->outcome == SERVICE_NOT_POSSIBLE) {
         reply->detail =
-            "that one has replicas that are too old for transactions between cells; "
-            "upgrade them";
+            "some of its replicas are too old for cross-cell transactions; upgrade them";
     } else {
         reply->outcome = SERVICE_BAD_ORDER;
-        reply->detail = "the content is no message between the cells of a group";
+        reply->detail = "the content isn't a valid message from another cell of the group";
     }
 }
 

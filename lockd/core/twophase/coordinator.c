@@ -394,8 +394,8 @@ static void time_out(struct service *s, struct coordinated_txn *txn)
         const uint64_t cell = txn->voters[i].cell;
         if (txn->voters[i].vote.size == 0) {
             cells_failed(s, cell, /* refuses= */ false,
-                         "it hasn't answered in time, or waits for a client's cache; see "
-                         "`lockctl group show`");
+                         "it didn't vote in time; it may be down or waiting for a client's "
+                         "cache; see `lockctl group show`");
             abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_SILENT, .cell = cell});
         }
     }
