@@ -9,7 +9,8 @@ mover_lib = static_library('mover',
 # It contains the client library, because commands for operators use its raw clients.
 lockctl_libs = [mover_lib, health_lib, client_libs, wire_lib, store_lib, lease_lib, paxos_lib]
 lockctl_exe = executable('lockctl',
-  'lockctl/cli/commands.c', 'lockctl/cli/habits.c', 'lockctl/cli/if_lock.c', 'lockctl/cli/main.c',
+  'lockctl/cli/commands.c', 'lockctl/cli/global_options.c', 'lockctl/cli/habits.c',
+  'lockctl/cli/help.c', 'lockctl/cli/if_lock.c', 'lockctl/cli/main.c',
   'lockctl/cli/names.c', 'lockctl/cli/options.c', 'lockctl/cli/values.c',
   'lockctl/client/acl_list.c', 'lockctl/client/admin_request.c', 'lockctl/client/cell_calls.c',
   'lockctl/client/cell_rows.c', 'lockctl/client/cell_status.c', 'lockctl/client/follow.c',
@@ -69,8 +70,9 @@ lockdump_exe = executable('lockdump', 'lockdump.c', include_directories: root,
 lockd_install = import('fs').copyfile('lockd-install.sh', 'lockd-install', install: true,
   install_dir: get_option('bindir'), install_mode: 'rwxr-xr-x')
 
-install_data('completion/lockctl.bash', rename: 'lockctl',
-  install_dir: get_option('datadir') / 'bash-completion' / 'completions')
+# Fills a template from lockctl's option tables.  The manual page uses it, too.
+lockctl_generate = [find_program('lockctl/cli/generate.py'), '@INPUT@', '@OUTPUT@', '@DEPFILE@']
+subdir('completion')
 
 install_data('monitoring/lockd.dashboard.json', 'monitoring/lockd.rules.test.yml',
   'monitoring/lockd.backups.test.yml', 'monitoring/lockd.rules.yml',

@@ -14,41 +14,50 @@ static jmp_buf exited;
 
 #define exit(code) longjmp(exited, 1 + (int)(code))
 #define fprintf(file, ...) (void)snprintf(NULL, 0, __VA_ARGS__)
+#include "tools/lockctl/cli/global_options.c"
 #include "tools/lockctl/cli/options.c"
 
 enum { VARIABLES = 3, ARGUMENTS_MAX = 16 };
 
+struct line {
+    const char *level, *lease;
+    bool cache;
+};
+
 static bool take_subcommand(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"level", required_argument, NULL, 'l'},
-                                            {"lease", required_argument, NULL, 'e'},
-                                            {"if-lock", required_argument, NULL, 'i'},
-                                            OPTIONS_LATER,
-                                            {"cache", no_argument, NULL, 'c'},
-                                            OPTIONS_END};
+    static const struct option_row options[] = {
+        {"level", .letters = "l", .argument = "L", SETS_TEXT(struct line, level)},
+        {"lease", .argument = "D", SETS_TEXT(struct line, lease)},
+        {.shared = if_lock_options},
+        {"cache", .letters = "c", SETS_FLAG(struct line, cache), .rank = 1},
+        OPTIONS_END};
+    static struct command subcommand;
+    subcommand = (struct command){
+        .name = ctl->command->name, .options = options, .takes_value = ctl->command->takes_value};
+    ctl->command = &subcommand;
+    struct line line = {.level = "", .lease = ""};
     optind = 0;
-    for (int option; (option = next_option(ctl, argc, argv, "l:ch", options)) != -1;) {
-        assert(strchr("leic", option) != NULL && (option == 'c' || optarg != NULL));
-        if (option == 'i' && take_if_lock(ctl) == NULL) {
-            return false;
-        }
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return false;
     }
+    assert(line.level != NULL && line.lease != NULL);
     char *name = NULL, *value = NULL, **command = NULL;
     const bool taken = take_arguments(ctl, argc, argv, &name, &value, &command);
     free(name);
     assert(!taken || command == NULL || command[0] != NULL);
-    return taken && (value == NULL || check_value(ctl, options, value));
+    return taken && (value == NULL || check_value(ctl, value));
 }
 
 static bool take_all(struct lockctl *ctl, int argc, char **argv)
 {
     optind = 0;
-    if (!take_environment(ctl) || !take_global_options(ctl, argc, argv)) {
+    if (!parse_environment(ctl) || !parse_global_options(ctl, argc, argv)) {
         return false;
     }
     for (size_t i = 0; i < commands_count && optind < argc; i++) {
-        if (strcmp(commands[i].name, argv[optind]) == 0) {
-            ctl->command = &commands[i];
+        if (strcmp(commands[i]->name, argv[optind]) == 0) {
+            ctl->command = commands[i];
             return take_subcommand(ctl, argc - optind, argv + optind);
         }
     }

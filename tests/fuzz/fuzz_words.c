@@ -95,7 +95,8 @@ static void decimal_duration(struct lockctl *ctl, const char *text)
 static void since(struct lockctl *ctl, const char *text)
 {
     struct history h = {.ctl = ctl, .now_ms = UINT64_C(1) << 40};
-    const bool taken = take_since(&h, text);
+    const bool taken =
+        take_since(&(struct option_input){.ctl = h.ctl, .argument = text, .target = &h});
     assert(messages == !taken && h.since_ms < UINT64_C(1) << 53);
 }
 

@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/commands.h"
 
 static unsigned messages; /* Printed during this input. */
 
@@ -76,7 +76,7 @@ void print_command_help(const struct command *command)
 static inline struct lockctl lockctl_begin(void)
 {
     messages = 0;
-    return (struct lockctl){.command = &commands[0]};
+    return (struct lockctl){.command = commands[0]};
 }
 
 #endif

@@ -46,6 +46,7 @@ process_tests = slow_process_tests + [
   'setup', 'lockdump', 'log', 'loops', 'operators', 'overview', 'page', 'superuser',
 ]
 process_needs = [
+  lockctl_completion, lockctl_page,
   callers_exe, lockd_install,
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,

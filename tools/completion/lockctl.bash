@@ -3,8 +3,15 @@
 #
 # lockctl.bash -- completes lockctl's command line, for bash-completion.
 #
-# Commands and options come from `lockctl --help`, so they are always up to date.  Names come
-# from the cell that the command line or the environment selects, if it answers at once.
+# Names come from the cell that the command line or the environment selects, if it answers at once.
+#
+# The build fills in three variables from lockctl's option tables:
+#   _lockctl_commands   the commands
+#   _lockctl_verbs      the verbs of each command
+#   _lockctl_options    the options of each command, and the global ones under the key "lockctl".
+#                       Each line is SPELLINGS|VERBS|EXCLUDED|ARGUMENT|KIND|WORDS, as described
+#                       for `struct option_row` in tools/lockctl/cli/options.h.
+# @TABLES@
 
 # Offers the given words that begin with what the user has typed.
 _lockctl_offer() {
@@ -16,44 +23,29 @@ _lockctl_offer() {
     done
 }
 
-# Whether option $1 takes an argument, according to the help text $2.
-_lockctl_takes_argument() {
-    grep -qE -e "(^|[^a-z-])$1(, --[a-z-]+)? [A-Z]" <<<"$2"
+# Looks up the option $2 of command $1, and sets `argument`, `kind` and `choices` from its line.
+# Fails if the command has no such option.
+_lockctl_find_option() {
+    local spellings
+    while IFS='|' read -r spellings _ _ argument kind choices; do
+        [[ " $spellings " != *" $2 "* ]] || return 0
+    done <<<"${_lockctl_options[$1]}"
+    return 1
 }
 
-# Prints the long options that the command accepts beside those on the line, one a line.  $1 is
-# its help text.  $2 is the first operand, which may be a verb such as `get` of `lockctl acl get`.
-# The rest are the options on the line.
-_lockctl_options() {
-    local line form option forms='' fitting='' verbs
-    local -a usage=()
-    while IFS= read -r line; do
-        case $line in
-            Usage:* | '       lockctl '*) usage+=("$line ") ;;
-            '        '*) usage[-1]+="$line " ;;
-            *) break ;;
-        esac
-    done <<<"$1"
-    # With several verbs, each form of the usage has one in small letters behind the options.
-    [[ ${usage[*]} == *" $2 "* ]] && verbs=$2
-    for form in "${usage[@]}"; do
-        forms+=$form
-        [[ -z $verbs || $form == *" $verbs "* ]] || continue
-        for option in "${@:3}"; do
-            [[ $option != --* || $form == *"$option"[!a-z-]* || ${usage[*]} != *"$option"* ]] ||
-                continue 2
+# Offers the long options of command $1 that are still possible.  $2 is the first operand, which
+# may be a verb such as `get` of `lockctl acl get`.  The rest are the options on the line.
+_lockctl_offer_options() {
+    local spellings verbs excluded word verb=
+    [[ -z $2 || " ${_lockctl_verbs[$1]} " != *" $2 "* ]] || verb=$2
+    while IFS='|' read -r spellings verbs excluded _; do
+        [[ -z $verb || -z $verbs || " $verbs " == *" $verb "* ]] || continue
+        for word in $verb "${@:3}"; do
+            [[ " $excluded " != *" $word "* ]] || continue 2
         done
-        fitting+=$form
-    done
-    {
-        grep -oE -e '--[a-z-]+' <<<"$fitting"
-        # The usage has only the short form of some.
-        grep -oE -e '^ +(-[a-zA-Z], )?--[a-z-]+(, --[a-z-]+)?' <<<"$1" | grep -oE -e '--[a-z-]+' |
-            while read -r option; do
-                [[ $forms == *"$option"* ]] || echo "$option"
-            done
-        echo --help
-    } | sort -u
+        word=${spellings##* }
+        [[ $word != --* || " ${COMPREPLY[*]} " == *" $word "* ]] || _lockctl_offer "$word"
+    done <<<"${_lockctl_options[$1]}"
 }
 
 # Offers the nodes of the directory that the user has typed, or only the directories if $1 is
@@ -117,21 +109,15 @@ _lockctl_offer_tops() {
     done < <("$@" -o simple --timeout 500ms ls 2>/dev/null)
 }
 
-# Offers arguments for option $1.  The rest is lockctl with its options.
+# Offers arguments for the option that _lockctl_find_option found.  $@ is lockctl with its options.
 _lockctl_offer_argument() {
-    case $1 in
-        -o | --output) _lockctl_offer simple json table ;;
-        --ca | --cert | --key | --credential | --file | --config) _filedir ;;
-        --dir | --ca-from) _filedir -d ;;
-        --kinds) _lockctl_offer content child acl lock delete conflict ;;
-        --also | --if-lock | --lock) _lockctl_offer_names any "${@:2}" ;;
-        --remove) [[ $command != group ]] || _lockctl_offer_tops "${@:2}" ;;
-        --level) _lockctl_offer linearizable lease sequential stale ;;
-        --list) _lockctl_offer_acls "${@:2}" ;;
-        --read | --write | --change)
-            _lockctl_offer anyone
-            _lockctl_offer_acls "${@:2}"
-            ;;
+    # shellcheck disable=SC2086 # `choices` is a list of words.
+    _lockctl_offer $choices
+    case $kind in
+        file) _filedir ;;
+        folder) _filedir -d ;;
+        node) _lockctl_offer_names any "$@" ;;
+        acl) _lockctl_offer_acls "$@" ;;
     esac
 }
 
@@ -140,22 +126,16 @@ _lockctl_offer_argument() {
 _lockctl_offer_operand() {
     case $1 in
         fence | backup | import | export\ * | txn) _filedir ;;
-        member) _lockctl_offer list add remove replace ;;
         settings) _lockctl_offer history= ;;
-        sessions) _lockctl_offer end ;;
         sessions\ *) ;;
-        cert) _lockctl_offer ca replica client revoke new-ca drop-old-ca ;;
-        credential) _lockctl_offer create list revoke ;;
         'cert revoke'*) _filedir ;;
         'member remove' | 'member replace' | transfer) _lockctl_offer_members "${@:2}" ;;
-        group) _lockctl_offer create add remove move pin show ;;
-        'group move' | 'group show') _lockctl_offer_tops "${@:2}" ;;
-        'group pin') [[ ${options[*]} == *--remove* ]] || _lockctl_offer_tops "${@:2}" ;;
+        'group move' | 'group pin' | 'group show') _lockctl_offer_tops "${@:2}" ;;
         'group remove'*) _lockctl_offer_cells "${@:2}" ;;
         'group move '* | 'group pin '*)
-            [[ ${#operands[@]} -ne 2 ]] || _lockctl_offer_cells "${@:2}"
+            [[ ${#operands[@]} -ne 2 || ${options[*]} == *--remove* ]] ||
+                _lockctl_offer_cells "${@:2}"
             ;;
-        acl) _lockctl_offer grant revoke get set ls ;;
         'acl ls') _lockctl_offer_acls "${@:2}" ;;
         check | status | health | top | whoami | fence\ * | backup\ * | member\ * | transfer\ * | \
             settings\ * | txn\ * | quota\ * | cert\ * | credential\ *) ;;
@@ -191,55 +171,58 @@ _lockctl() {
     # shellcheck disable=SC2034 # _init_completion sets all four.
     local cur prev words cword
     _init_completion -n =: || return
-    local all command='' help='' text i word before_cmd=99
+    local command='' owner argument kind choices i word before_cmd=99
     local -a tool=("${words[0]}") operands=() options=() given
-    all=$("${tool[@]}" --help 2>/dev/null) || return
     for ((i = 1; i < cword; i++)); do
         word=${words[i]}
         if [[ $word == -- || ($word != -* && ${#operands[@]} -eq $before_cmd) ]]; then
             [[ $word != -- ]] || ((i++))
-            [[ $help != *' CMD '* ]] || _command_offset "$i"
+            case $command in lock | elect | open | watch) _command_offset "$i" ;; esac
             return
         elif [[ $word == -* ]]; then
-            # It is an option of the command or, if that has none of the name, of lockctl.
-            text=$all
-            if grep -qE -e "^(Usage|  )(.*[^a-z-])?${word%%=*}([^a-z-]|\$)" <<<"$help"; then
-                text=$help
-            fi
+            # An option of the command hides a global option of the same name.
+            for owner in $command lockctl; do
+                ! _lockctl_find_option "$owner" "${word%%=*}" || break
+            done
             options+=("${word%%=*}")
             given=("$word")
-            if [[ $word != *=* ]] && _lockctl_takes_argument "$word" "$text"; then
+            if [[ $word != *=* && $argument ]]; then
                 if ((++i == cword)); then
-                    _lockctl_offer_argument "$word" "${tool[@]}"
+                    _lockctl_offer_argument "${tool[@]}"
                     return
                 fi
                 given+=("${words[i]}")
             fi
-            [[ $text == "$help" ]] || tool+=("${given[@]}")
+            [[ $owner != lockctl ]] || tool+=("${given[@]}")
         elif [[ $command ]]; then
             operands+=("$word")
-        else
+        elif [[ " ${_lockctl_commands[*]} help " == *" $word "* ]]; then
             command=$word
-            help=$("${tool[0]}" "$command" --help 2>/dev/null)
             before_cmd=$(_lockctl_operands_before_cmd "$command")
+        else
+            return
         fi
     done
     if [[ $cur == --*=* ]]; then
         word=${cur%%=*}
         cur=${cur#*=}
-        _lockctl_offer_argument "$word" "${tool[@]}"
+        for owner in $command lockctl; do
+            ! _lockctl_find_option "$owner" "$word" || break
+        done
+        _lockctl_offer_argument "${tool[@]}"
     elif [[ $cur == -* ]]; then
-        mapfile -t words < <(_lockctl_options "${help:-$all}" "${operands[0]}" "${options[@]}"
-            _lockctl_options "$all" '')
-        _lockctl_offer "${words[@]}"
+        for owner in $command lockctl; do
+            _lockctl_offer_options "$owner" "${operands[0]}" "${options[@]}"
+        done
     elif [[ ${#operands[@]} -eq $before_cmd ]]; then
         _command_offset "$cword"
-    elif [[ $command && $command != help ]]; then
-        [[ $help == *"Usage: lockctl "*" $command"* ]] || return
-        _lockctl_offer_operand "$command${operands[*]:+ ${operands[*]}}" "${tool[@]}"
+    elif [[ -z $command || $command == help ]]; then
+        _lockctl_offer "${_lockctl_commands[@]}"
+    elif [[ ${#operands[@]} -eq 0 && ${_lockctl_verbs[$command]} ]]; then
+        # shellcheck disable=SC2086 # The verbs are a list of words.
+        _lockctl_offer ${_lockctl_verbs[$command]}
     else
-        mapfile -t words < <(sed -nE 's/^  ([a-z]+) .*/\1/p' <<<"$all")
-        _lockctl_offer "${words[@]}"
+        _lockctl_offer_operand "$command${operands[*]:+ ${operands[*]}}" "${tool[@]}"
     fi
     __ltrim_colon_completions "$cur"
 }

@@ -39,7 +39,7 @@ def public_headers(root):
 def is_program(root, span):
     """Whether the first word is a program that has a manual page."""
     name = span.split()[0]
-    return any((root / "docs" / f"{name}.{section}").exists() for section in (1, 8))
+    return any((root / "docs" / f"{name}.{end}").exists() for end in ("1", "1.in", "8"))
 
 
 # ------------------------------------------------------------------- guarantees

@@ -29,7 +29,7 @@
 
 #include <stdarg.h>
 
-/* Exit codes, the same for every subcommand; docs/lockctl.1 lists them. */
+/* Exit codes, the same for every subcommand; lockctl(1) lists them. */
 enum exit_code {
     EXIT_DONE = 0,
     EXIT_OTHER = 1,
@@ -74,27 +74,14 @@ struct lockctl {
     char *logged[LOGGED_MAX]; /* The last debug messages, to print each only once; malloc'ed. */
     size_t logged_next;
     const struct command *command; /* The subcommand that runs; NULL before it is known. */
+    const struct form *verb;       /* The form that run_verb() has chosen, or NULL. */
+    uint32_t given_options;        /* Bit i is set if the subcommand's option i was given. */
     bool has_new_options;          /* Given after the client was made. */
+    bool is_offline;               /* An option has made the client unnecessary. */
 };
 
-/* What drives the client: a thread of its own, or the subcommand by calling lockd_process().
- * NO_CLIENT: the subcommand doesn't use the cell, so ctl->client is NULL. */
-enum driver { BY_THREAD, BY_HAND, NO_CLIENT };
-
-struct command {
-    const char *name;
-    enum exit_code (*run)(struct lockctl *ctl, int argc, char **argv);
-    enum driver driver;
-    const char *usage; /* The arguments after "lockctl NAME". */
-    const char *text;  /* For --help; the first line is the summary. */
-};
-
-extern const struct command commands[];
-extern const size_t commands_count;
-
-void print_help(void);
-void print_version(void);
-void print_command_help(const struct command *command);
+/* The name of the subcommand that runs, or "" before that is known. */
+const char *command_name(const struct lockctl *ctl);
 
 /* How every client of lockctl connects.  The result borrows from `ctl`. */
 struct lockd_client_options client_options(const struct lockctl *ctl);
@@ -103,50 +90,7 @@ struct lockd_client_options client_options(const struct lockctl *ctl);
  * Exits with a message if that fails. */
 void connect_client(struct lockctl *ctl);
 
-struct option;
-
-/* ------------------------------------------------------------------ options */
-
-/* clang-format off */
-/* The end of a subcommand's option table, with --help. */
-#define OPTIONS_END {"help", no_argument, NULL, 'h'}, {NULL, 0, NULL, 0}
-/* Separates the options of a table from those of a later release.  These get only the
- * abbreviations that fit no older option, so a new option never breaks a script. */
-#define OPTIONS_LATER {"", no_argument, NULL, 0}
-/* clang-format on */
-
-/* Take lockctl's own options from the environment, and before the subcommand.  False: refused
- * with a message. */
-bool take_environment(struct lockctl *ctl);
-bool take_global_options(struct lockctl *ctl, int argc, char **argv);
-
-/* Refuses an option in the place of a VALUE, which may begin with a hyphen otherwise.  False:
- * refused with a message. */
-bool check_value(const struct lockctl *ctl, const struct option *longs, const char *value);
-
-/* getopt_long() for a subcommand.  Takes lockctl's own options out, and makes the client when
- * it returns -1 at the end.  At --help, an unknown option or a missing argument, and if the
- * client can't be made, prints a message and exits. */
-int next_option(struct lockctl *ctl, int argc, char **argv, const char *shorts,
-                const struct option *longs);
-
-/* Can the text be repeated in a message?  It has only small letters and hyphens, up to a =, as
- * commands and options have, and secrets hardly ever. */
-bool is_word(const char *text);
-
-/* Refuses a word that is no command, and proposes one or says what else helps. */
-enum exit_code refuse_command(const struct lockctl *ctl, const char *typed);
-
-/* An option of another tool. */
-struct option_habit {
-    const char *word;    /* Without its hyphens. */
-    const char *here;    /* The option that does the same, perhaps with an argument, or NULL. */
-    const char *advice;  /* For commands that have no such option; NULL: there is none. */
-    const char *command; /* It is typed only there; NULL: everywhere. */
-};
-/* NULL: no other tool is known to have it. */
-const struct option_habit *find_option_habit(const struct lockctl *ctl, const char *word,
-                                             size_t size);
+/* ---------------------------------------------------------------- arguments */
 
 /* Prints what is wrong with the command line, and returns EXIT_USAGE. */
 __attribute__((format(printf, 2, 3))) enum exit_code usage_error(const struct lockctl *ctl,
@@ -162,31 +106,6 @@ bool parse_number(const char *text, uint64_t *ret_number);
 bool parse_long_duration(const char *text, uint64_t *ret_ms);
 /* A number of bytes, or of units such as K, MiB or " gb", which are powers of 1024. */
 bool parse_size(const char *text, uint64_t *ret_size);
-
-/* Parses an option's argument, a number that is at least `min` (0 or 1).  `option` is the
- * option as it is typed, for the message.  False: refused with a message. */
-bool take_number(const struct lockctl *ctl, const char *option, uint64_t min,
-                 uint64_t *ret_number);
-/* The same for a duration in `text`. */
-bool take_duration(const struct lockctl *ctl, const char *option, const char *text,
-                   uint64_t min_ms, uint64_t *ret_ms);
-
-/* Takes the argument of --if-lock, a sequencer or the name of a lock that is held around this
- * command.  Returns the sequencer, which is also `if_held`.  NULL: refused with a message. */
-const char *take_if_lock(struct lockctl *ctl);
-
-/* A subcommand of a subcommand, such as `get` of `lockctl acl get`. */
-struct verb {
-    const char *name;
-    enum exit_code (*run)(struct lockctl *ctl, int argc, char **argv);
-};
-
-/* Runs the verb that the command line names.  `expected` says which there are. */
-enum exit_code run_verb(struct lockctl *ctl, int argc, char **argv, const struct verb *verbs,
-                        size_t count, const char *expected);
-
-/* For a subcommand whose only option is --help. */
-void take_no_options(struct lockctl *ctl, int argc, char **argv);
 
 /* -------------------------------------------------------------------- names */
 
@@ -351,42 +270,5 @@ void print_json_past_begin(uint64_t floor, uint64_t begins_ms);
 bool is_utf8(const char *bytes, size_t size);
 /* UTF-8 without control characters other than tab, CR and LF. */
 bool is_text(const char *bytes, size_t size);
-
-/* -------------------------------------------------------------- subcommands */
-
-enum exit_code cmd_get(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_put(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_mkdir(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_ls(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_stat(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_txn(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_acl(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_fence(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_check(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_open(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_elect(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_observe(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_watch(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_history(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_locks(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_group(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_setup(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_credential(struct lockctl *ctl, int argc, char **argv);
-enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv);
 
 #endif

@@ -261,6 +261,19 @@ def _():
     assert not errors, "\n".join(errors)
 
 
+@case("lockctl(1) lists each option with the text that --help prints")
+def _():
+    page = find(installed(), "lockctl.1").read_text()
+    page = " ".join(re.sub(r"\\f[BIR]", "", page).replace("\\-", "-").lower().split())
+    every = re.findall(r"^  ([a-z]+) ", ok(run(LOCKCTL, "--help")), re.MULTILINE)
+    helps = "".join(ok(run(LOCKCTL, "help", *command.split())) for command in ["", *every])
+    options = re.findall(r"^  (-.*(?:\n {24}.*)*)", helps, re.MULTILINE)
+    assert len(options) > 100, options
+    for option in options:
+        text = re.split(r" \((?:only with|not with|variable) ", " ".join(option.lower().split()))[0]
+        assert f".tp {text}." in page, text
+
+
 def example_compiles(name):
     """Compiles the example as a reader would paste it from the installed page."""
     page = find(installed(), f"{name}.3").read_text()
@@ -291,29 +304,10 @@ printf '%%s\n' "${COMPREPLY[@]}"
 """
 
 
-# Each completion reads two help texts, and a lockctl with sanitizers takes long to start.
-KEEP_HELP = """#!/bin/sh
-case $* in
-    *--help) [ -e "$0 $*" ] || %s "$@" >"$0 $*"; exec cat "$0 $*" ;;
-    *) exec %s "$@" ;;
-esac
-"""
-
-
-@functools.cache
-def quick_lockctl():
-    """The folder of a lockctl that runs only once for each help text."""
-    folder = installed() / "quick"
-    folder.mkdir()
-    (folder / "lockctl").write_text(KEEP_HELP % (LOCKCTL, LOCKCTL))
-    (folder / "lockctl").chmod(0o755)
-    return folder
-
-
 def completions(line):
     """Returns the words that bash offers to complete this line."""
     script = COMPLETE % (BASH_COMPLETION, find(installed(), "completions") / "lockctl")
-    done = run("env", f"PATH={quick_lockctl()}:{ENVIRONMENT['PATH']}", "bash", "-c", script, "bash",
+    done = run("env", f"PATH={LOCKCTL.parent}:{ENVIRONMENT['PATH']}", "bash", "-c", script, "bash",
                line)
     assert not done.stderr, done.stderr.decode()
     return done.stdout.decode().split()
@@ -334,8 +328,8 @@ def _():
     assert completions("lockctl -o ") == ["simple", "json", "table"]
     assert completions("lockctl --timeout 1s mk") == ["mkdir"]
     for command in every:
-        help_text = ok(run(quick_lockctl() / "lockctl", command, "--help"))
-        options = re.findall(r"^  (?:-., )?(--[a-z-]+)", help_text, re.MULTILINE)
+        help_text = ok(run(LOCKCTL, command, "--help"))
+        options = re.findall(r"^  (?:-., )*(--[a-z-]+)", help_text, re.MULTILINE)
         offered = completions(f"lockctl {command} --") if options else []
         assert set(options) <= set(offered), (command, options, offered)
     assert completions("lockctl watch --kinds con") == ["content", "conflict"]

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every abbreviation of a long option that a release accepted keeps its meaning.
 
-If a new option captures one, put it after OPTIONS_LATER in lockctl's table.  In the other
-programs, give the older option a hidden alias.
+If a new option captures one, give its row in lockctl's table a higher `rank`.  In the
+other programs, give the older option a hidden alias.
 """
 
 import pathlib

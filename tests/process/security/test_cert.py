@@ -160,7 +160,7 @@ def _():
                 (CONFLICT, "there is no old CA", "drop-old-ca"),
                 (USAGE, "has no argument", "new-ca", "x"),
                 (USAGE, "--days takes a number from 1", "--days", "0", "client", "x"),
-                (USAGE, "36500 days at most", "--days", "99999", "client", "x"),
+                (USAGE, "from 1 to 36500", "--days", "99999", "client", "x"),
                 (USAGE, "at least one HOST", "replica", "a", "1"),
                 (USAGE, "the name of a cell", "replica", "A", "1", "h"),
                 (USAGE, "the ID of a replica", "replica", "a", "65536", "h"),

@@ -4,7 +4,7 @@
  *
  * They are those of etcdctl, consul, zkCli, redis-cli, kubectl, flock, ls and rm.
  */
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/commands.h"
 
 #include "libclient/shared/nearest.h"
 
@@ -128,27 +128,27 @@ enum exit_code refuse_command(const struct lockctl *ctl, const char *typed)
     for (size_t i = 0; i < sizeof commands_elsewhere / sizeof *commands_elsewhere; i++) {
         const char *word = commands_elsewhere[i].word, *here = commands_elsewhere[i].here;
         if (strcasecmp(word, typed) == 0) {
-            return here != NULL ? usage_error(ctl, "there is no command %s; did you mean %s?",
+            return here != NULL ? usage_error(ctl, "unknown command %s; did you mean %s?",
                                               word, here)
-                                : usage_error(ctl, "there is no command %s; %s", word,
+                                : usage_error(ctl, "unknown command %s; %s", word,
                                               commands_elsewhere[i].advice);
         }
     }
     struct nearest nearest = {.typed = typed};
     for (size_t i = 0; i < commands_count; i++) {
-        nearest_consider(&nearest, commands[i].name);
+        nearest_consider(&nearest, commands[i]->name);
     }
     if (nearest.word != NULL) {
-        return usage_error(ctl, "there is no such command; did you mean %s?", nearest.word);
+        return usage_error(ctl, "unknown command; did you mean %s?", nearest.word);
     }
-    return is_word(typed) ? usage_error(ctl, "there is no command %s", typed)
-                          : usage_error(ctl, "there is no such command");
+    return is_word(typed) ? usage_error(ctl, "unknown command %s", typed)
+                          : usage_error(ctl, "unknown command");
 }
 
 const struct option_habit *find_option_habit(const struct lockctl *ctl, const char *word,
                                              size_t size)
 {
-    const char *command = ctl->command != NULL ? ctl->command->name : "";
+    const char *command = command_name(ctl);
     for (size_t i = 0; i < sizeof options_elsewhere / sizeof *options_elsewhere; i++) {
         const struct option_habit *h = &options_elsewhere[i];
         if (strlen(h->word) == size && memcmp(h->word, word, size) == 0 &&

@@ -7,9 +7,8 @@
  * LOCKD_SEQUENCER.  So a name stands for the sequencer that is found there.
  */
 #include "tools/lockctl/output/text.h"
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/options.h"
 
-#include <getopt.h>
 #include <stdlib.h>
 
 static bool is_sequencer(struct wire_text text, struct wire_text *ret_name)
@@ -34,16 +33,17 @@ static char *find_sequencer(const char *lines, const char *name)
     return NULL;
 }
 
-const char *take_if_lock(struct lockctl *ctl)
+static bool take_if_lock(const struct option_input *in)
 {
+    struct lockctl *ctl = in->ctl;
     struct wire_text found;
-    if (is_sequencer(text_of(optarg), &found)) {
-        ctl->if_held = optarg;
-        return optarg;
+    if (is_sequencer(text_of(in->argument), &found)) {
+        ctl->if_held = in->argument;
+        return true;
     }
-    char *name = full_name(ctl, optarg);
+    char *name = full_name(ctl, in->argument);
     if (name == NULL) {
-        return NULL;
+        return false;
     }
     free(ctl->found_held); /* The option may be repeated. */
     ctl->found_held = find_sequencer(getenv("LOCKD_SEQUENCERS"), name);
@@ -55,8 +55,14 @@ const char *take_if_lock(struct lockctl *ctl)
         usage_error(ctl,
                     "--if-lock: this doesn't run in the CMD of lockctl lock %s; elsewhere, "
                     "give the sequencer, which lockctl lock prints",
-                    optarg);
+                    in->argument);
     }
     free(name);
-    return ctl->if_held;
+    return ctl->if_held != NULL;
 }
+
+const struct option_row if_lock_options[] = {
+    {"if-lock", .argument = "L", .take = take_if_lock, .rank = 1, .completes = COMPLETE_NODE,
+     .help = "write only if this lock is still held, and otherwise exit 79; L is a sequencer "
+             "or, in the CMD of lockctl lock, the name of that lock"},
+    OPTIONS_END};

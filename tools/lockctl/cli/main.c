@@ -3,11 +3,11 @@
  * main.c -- main(), which finds the subcommand and makes its client.
  */
 #include "libclient/driver/raw.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/once.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -21,65 +21,11 @@ enum {
     SESSION_DIGITS = 16,
 };
 
-/* ------------------------------------------------------------------ help */
-
-void print_help(void)
-{
-    printf("Usage: lockctl [OPTION]... COMMAND [ARGUMENT]...\n"
-           "Files, locks and state of a lockd cell.\n\n");
-    for (size_t i = 0; i < commands_count; i++) {
-        printf("  %-10s %.*s\n", commands[i].name, (int)strcspn(commands[i].text, "\n"),
-               commands[i].text);
-    }
-    printf(
-        "\n"
-        "Options, before or after the command:\n"
-        "      --endpoints A,B,..  replicas as HOST[:PORT], one running is enough; or\n"
-        "                          unix:PATH, its local socket (LOCKD_ENDPOINTS, default\n"
-        "                          " DEFAULT_ENDPOINTS ")\n"
-        "      --ca FILE           use TLS, with replicas whose certificate is from this CA\n"
-        "                          and valid for their HOST (LOCKD_CA)\n"
-        "      --cert FILE, --key FILE\n"
-        "                          your own certificate and its key (LOCKD_CERT, LOCKD_KEY)\n"
-        "      --credential FILE   shows who you are, over TLS or to a local socket; see\n"
-        "                          lockctl credential (LOCKD_CREDENTIAL_FILE)\n"
-        "      --tls-name NAME     for which the replicas' certificates must be valid instead\n"
-        "                          of their HOST (LOCKD_TLS_NAME)\n"
-        "  -o, --output FORMAT     simple, json or table (LOCKD_OUTPUT, default simple)\n"
-        "      --timeout D         limit for each exchange with the cell: a number with\n"
-        "                          ms, s, m, h or d; without a unit seconds (LOCKD_TIMEOUT,\n"
-        "                          default 10s)\n"
-        "  -v, --verbose           print progress to standard error (LOCKD_VERBOSE=1)\n"
-        "  -h, --help              print this, or after COMMAND its own help\n"
-        "  -V, --version\n"
-        "\n"
-        "A bare NAME means /ls/local/NAME.\n"
-        "\n"
-        "Exit: 0 done; 64 usage, bad name, too large; 65 conflict, exists, not empty;\n"
-        "66 no such node or ACL; 69 no master reached, not executed; 73 outcome unknown;\n"
-        "74 the backup may lack the newest writes; 75 overloaded, lock not acquired, no\n"
-        "state so new; 77 denied; 79 session or lock lost, sequencer not valid; 80 a\n"
-        "transaction's conditions did not hold; 1 other.\n");
-}
-
-void print_command_help(const struct command *command)
-{
-    printf("Usage: lockctl [OPTION]... %s %s\n%s", command->name, command->usage,
-           command->text);
-}
-
-/* ------------------------------------------------------------------ main */
-
-void print_version(void)
-{
-    printf("lockctl " LOCKD_VERSION "\n");
-}
-
 static const struct command *find_command(const char *name)
 {
     for (size_t i = 0; i < commands_count; i++) {
-        if (strcmp(commands[i].name, name) == 0) {
-            return &commands[i];
+        if (strcmp(commands[i]->name, name) == 0) {
+            return commands[i];
         }
     }
     return NULL;
@@ -120,7 +66,8 @@ struct lockd_client_options client_options(const struct lockctl *ctl)
 
 void connect_client(struct lockctl *ctl)
 {
-    if (ctl->command->driver == NO_CLIENT || (ctl->client != NULL && !ctl->has_new_options)) {
+    if (ctl->command->driver == DRIVER_NONE || ctl->is_offline ||
+        (ctl->client != NULL && !ctl->has_new_options)) {
         return;
     }
     struct lockd_client_options options = client_options(ctl);
@@ -136,7 +83,7 @@ void connect_client(struct lockctl *ctl)
         ctl->command = NULL; /* It is an option of lockctl itself. */
         exit((int)usage_error(ctl, "%s", trouble));
     }
-    if (rc == LOCKD_OK && ctl->command->driver == BY_THREAD) {
+    if (rc == LOCKD_OK && ctl->command->driver == DRIVER_THREAD) {
         rc = lockd_client_start(ctl->client);
     }
     if (rc != LOCKD_OK) {
@@ -166,7 +113,7 @@ static enum exit_code run_word(const struct lockctl *ctl, const char *word,
 
 static enum exit_code run(struct lockctl *ctl, int argc, char **argv)
 {
-    if (!take_environment(ctl) || !take_global_options(ctl, argc, argv)) {
+    if (!parse_environment(ctl) || !parse_global_options(ctl, argc, argv)) {
         return EXIT_USAGE;
     }
     if (optind == argc) {

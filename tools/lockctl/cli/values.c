@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * values.c -- numbers and durations as arguments of options.
+ * values.c -- parses numbers, sizes and durations, and stores the arguments of options.
  */
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/options.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
-#include <getopt.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,16 +28,6 @@ bool parse_number(const char *text, uint64_t *ret_number)
     }
     *ret_number = number;
     return true;
-}
-
-bool take_number(const struct lockctl *ctl, const char *option, uint64_t min,
-                 uint64_t *ret_number)
-{
-    const bool ok = parse_number(optarg, ret_number) && *ret_number >= min;
-    if (!ok) {
-        usage_error(ctl, "%s takes a number%s", option, min > 0 ? " from 1" : "");
-    }
-    return ok;
 }
 
 bool parse_size(const char *text, uint64_t *ret_size)
@@ -90,16 +81,79 @@ bool parse_long_duration(const char *text, uint64_t *ret_ms)
     return parse_ms(text, 3650.0 * 24 * 3600000, ret_ms);
 }
 
-bool take_duration(const struct lockctl *ctl, const char *option, const char *text,
-                   uint64_t min_ms, uint64_t *ret_ms)
+/* ------------------------------------------------------- the arguments of options */
+
+static bool is_in_range(const struct option_row *row, uint64_t value)
 {
-    const bool ok = parse_duration(text, ret_ms) && *ret_ms >= min_ms;
-    if (!ok && min_ms > 0) {
-        usage_error(
-            ctl, "%s takes a duration of at least %llums and at most 24d, such as 500ms or 10s",
-            option, (unsigned long long)min_ms);
-    } else if (!ok) {
-        usage_error(ctl, "%s takes a duration such as 500ms or 10s, of at most 24d", option);
+    return value >= row->min && (row->max == 0 || value <= row->max);
+}
+
+bool take_number(const struct option_input *in, uint64_t *ret_number)
+{
+    const struct option_row *row = in->row;
+    if (parse_number(in->argument, ret_number) && is_in_range(row, *ret_number)) {
+        return true;
     }
-    return ok;
+    if (row->expects != NULL) {
+        usage_error(in->ctl, "%s takes %s", in->name, row->expects);
+    } else if (row->max > 0) {
+        usage_error(in->ctl, "%s takes a number from %" PRIu64 " to %" PRIu64, in->name, row->min,
+                    row->max);
+    } else if (row->min > 0) {
+        usage_error(in->ctl, "%s takes a number of at least %" PRIu64, in->name, row->min);
+    } else {
+        usage_error(in->ctl, "%s takes a number", in->name);
+    }
+    return false;
+}
+
+bool take_duration(const struct option_input *in, uint64_t *ret_ms)
+{
+    const struct option_row *row = in->row;
+    if (parse_duration(in->argument, ret_ms) && is_in_range(row, *ret_ms)) {
+        return true;
+    }
+    if (row->expects != NULL) {
+        usage_error(in->ctl, "%s takes %s", in->name, row->expects);
+    } else {
+        usage_error(in->ctl, "%s takes a duration from %" PRIu64 "ms to 24d, such as 500ms or 10s",
+                    in->name, row->min);
+    }
+    return false;
+}
+
+bool store_flag(const struct option_input *in)
+{
+    *(bool *)in->target = true;
+    return true;
+}
+
+bool store_text(const struct option_input *in)
+{
+    *(const char **)in->target = in->argument;
+    return true;
+}
+
+/* The member may be an int, a uint32_t or a uint64_t.  The row's range must fit into it. */
+static bool store_integer(const struct option_input *in, uint64_t value)
+{
+    if (in->row->size == sizeof(uint64_t)) {
+        *(uint64_t *)in->target = value;
+    } else {
+        assert(value <= INT_MAX);
+        *(uint32_t *)in->target = (uint32_t)value;
+    }
+    return true;
+}
+
+bool store_number(const struct option_input *in)
+{
+    uint64_t number = 0;
+    return take_number(in, &number) && store_integer(in, number);
+}
+
+bool store_duration(const struct option_input *in)
+{
+    uint64_t ms = 0;
+    return take_duration(in, &ms) && store_integer(in, ms);
 }

@@ -171,7 +171,7 @@ enum exit_code admin_request_refused(const struct admin_request *a,
                     "%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
                     master != NULL ? master->replica : a->first_master,
                     a->followed[0] != 0 ? " of the cell " : "", a->followed,
-                    ctl->command->name);
+                    command_name(ctl));
     } else {
         print_error(ctl, /* name= */ NULL, "%s%s", why,
                     reply->error == WIRE_NOT_POSSIBLE ? "; see: lockctl member list"

@@ -8,13 +8,13 @@
  */
 #include "libclient/shared/tls/credential.h"
 #include "paxos/base/hex.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/commands/read.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -139,13 +139,21 @@ static enum exit_code make(const struct lockctl *ctl, const char *principal, FIL
     return code;
 }
 
+struct create_line {
+    const char *path; /* NULL: standard output. */
+};
+
+static const struct option_row new_credential_options[] = {
+    {"file", .argument = "FILE", SETS_TEXT(struct create_line, path), .completes = COMPLETE_FILE,
+     .help = "write the credential to the new FILE, which only you may read, instead of "
+             "printing it"},
+    OPTIONS_END};
+
 static enum exit_code create_credential(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"file", required_argument, NULL, 'f'},
-                                            OPTIONS_END};
-    const char *path = NULL;
-    while (next_option(ctl, argc, argv, "h", options) != -1) {
-        path = optarg;
+    struct create_line line = {.path = NULL};
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
     if (argc - optind != 1 || !is_principal(argv[optind])) {
         return usage_error(ctl, "one PRINCIPAL is expected: 1 to %d printable characters without "
@@ -153,14 +161,14 @@ static enum exit_code create_credential(struct lockctl *ctl, int argc, char **ar
                            PRINCIPAL_MAX);
     }
     enum exit_code code = prepare(ctl);
-    FILE *out = code == EXIT_DONE ? open_output(ctl, path) : NULL;
+    FILE *out = code == EXIT_DONE ? open_output(ctl, line.path) : NULL;
     if (out == NULL) {
         return code == EXIT_DONE ? EXIT_USAGE : code;
     }
     code = make(ctl, argv[optind], out);
     fclose(out);
-    if (code != EXIT_DONE && path != NULL) {
-        unlink(path);
+    if (code != EXIT_DONE && line.path != NULL) {
+        unlink(line.path);
     }
     return code;
 }
@@ -235,7 +243,7 @@ static enum exit_code visit_all(struct walk *w)
 
 static enum exit_code list_credentials(struct lockctl *ctl, int argc, char **argv)
 {
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
         return usage_error(ctl, "at most one PRINCIPAL is expected");
     }
@@ -256,7 +264,7 @@ static bool take_id(const char *text, char ret_id[CREDENTIAL_ID + 1])
 
 static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **argv)
 {
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind != 1) {
         return usage_error(ctl, "one ID or PRINCIPAL is expected");
     }
@@ -281,12 +289,24 @@ static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **a
     return code;
 }
 
-enum exit_code cmd_credential(struct lockctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {{"create", create_credential}, {"list", list_credentials}, {"revoke", revoke_credentials}};
-    return run_verb(ctl, argc, argv, verbs, sizeof verbs / sizeof verbs[0],
-                    "create, list or revoke");
-}
+const struct command credential_command = {
+    .name = "credential",
+    .run = run_verb,
+    .driver = DRIVER_THREAD,
+    .stops_at_operand = true,
+    .forms = {{.verb = "create", .operands = "PRINCIPAL",
+               .run = create_credential, .options = new_credential_options,
+               .help = "print a new credential for PRINCIPAL; the cell stores only its hash"},
+              {.verb = "list", .operands = "[PRINCIPAL]", .run = list_credentials,
+               .help = "print the id, creation time and principal of each credential"},
+              {.verb = "revoke", .operands = "{ID | PRINCIPAL}", .run = revoke_credentials,
+               .help = "revoke the credential with this ID, or all of PRINCIPAL's, and close "
+                       "the connections that use them"}},
+    .summary = "Create, list and revoke the credentials that authenticate clients.",
+    .text = "A client sends its credential over TLS or to a local socket. Pass it to lockctl\n"
+            "with --credential FILE or LOCKD_CREDENTIAL_FILE.\n",
+    .notes = "You need the right to write acl/credentials, which inherits its ACLs from the\n"
+             "directory acl.\n"};
 
 /* ---------------------------------------------------------------------- whoami */
 
@@ -319,10 +339,10 @@ static enum exit_code ask(struct admin_request *a)
     return EXIT_DONE;
 }
 
-enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv)
 {
     struct admin_request a;
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc > optind) {
         return usage_error(ctl, "no argument is expected");
     }
@@ -333,3 +353,13 @@ enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv)
     admin_request_end(&a);
     return code;
 }
+
+const struct command whoami_command = {
+    .name = "whoami",
+    .run = cmd_whoami,
+    .driver = DRIVER_COMMAND,
+    .forms = {{.operands = ""}},
+    .summary = "Print your principal, the name under which ACLs list you.",
+    .text = "The principal comes from your credential, or else from your certificate, or\n"
+            "else from the port that you connect to. With --verbose, also prints which of\n"
+            "these applies, and whether you are an operator.\n"};

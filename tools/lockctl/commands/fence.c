@@ -9,10 +9,9 @@
  */
 #include "libclient/lockd_fence.h"
 #include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/commands.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <string.h>
 
 enum { RETRY_MS = 10 };
@@ -79,9 +78,9 @@ static enum exit_code check(const struct lockctl *ctl, const struct check *c)
     return code;
 }
 
-enum exit_code cmd_fence(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_fence(struct lockctl *ctl, int argc, char **argv)
 {
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     const int count = argc - optind;
     if (count < 2 || count > 3) {
         return usage_error(ctl, "give FILE, and NAME and TOKEN or a SEQUENCER");
@@ -92,3 +91,15 @@ enum exit_code cmd_fence(struct lockctl *ctl, int argc, char **argv)
     }
     return check(ctl, &c);
 }
+
+const struct command fence_command = {
+    .name = "fence",
+    .run = cmd_fence,
+    .driver = DRIVER_NONE,
+    .forms = {{.operands = "FILE NAME TOKEN"}, {.operands = "FILE SEQUENCER"}},
+    .summary = "Refuse a fencing token that is lower than one accepted before.",
+    .text = "For scripts that guard a resource: accepts a token that is at least the highest\n"
+            "one accepted for NAME, and stores it in FILE. Doesn't use the cell. The script\n"
+            "should hold a local lock during both this call and the access that it guards.\n"
+            "NAME is compared literally, so always spell it the same way.\n",
+    .notes = "Exit status: 0 accepted; 79 stale.\n"};

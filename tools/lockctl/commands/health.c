@@ -4,10 +4,10 @@
  *
  * It also prints the problems that it finds; libclient/shared/health/ has their words.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -63,10 +63,10 @@ static void print_json(const struct health *health, const struct wire_status *ma
     json_decref(object);
 }
 
-enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
 {
     struct admin_request a;
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc != optind) {
         return usage_error(ctl, "no argument is expected");
     }
@@ -90,3 +90,14 @@ enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
     admin_request_end(&a);
     return code;
 }
+
+const struct command health_command = {
+    .name = "health",
+    .run = cmd_health,
+    .driver = DRIVER_COMMAND,
+    .forms = {{.operands = ""}},
+    .summary = "Check whether the cell has its full fault tolerance.",
+    .text = "Also prints what is wrong.\n",
+    .notes = "Exit status: 0 healthy; 1 the cell works, but tolerates fewer failures than its\n"
+             "size allows, refuses writes, or grants no locks yet; 2 no master is serving\n"
+             "(down), or this client can't tell (unknown).\n"};

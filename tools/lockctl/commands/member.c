@@ -2,11 +2,11 @@
  *
  * member.c -- lockctl member and transfer: show and change a cell's members and master.
  */
-#include "tools/lockctl/client/admin_request.h"
 #include "libclient/shared/address/host_port.h"
+#include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -273,7 +273,7 @@ static enum exit_code refuse_arguments(const struct lockctl *ctl, const char *ve
             return usage_error(ctl, "%s expected after %s", verbs[i].arguments, verb);
         }
     }
-    return usage_error(ctl, "list, add, remove or replace is expected");
+    return expect_verb(ctl);
 }
 
 static enum exit_code run_member(const struct lockctl *ctl, struct admin_request *a, int count,
@@ -303,10 +303,10 @@ static enum exit_code run_member(const struct lockctl *ctl, struct admin_request
     return refuse_arguments(ctl, verb);
 }
 
-enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
 {
     struct admin_request a;
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;
     }
@@ -314,6 +314,24 @@ enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
     admin_request_end(&a);
     return code;
 }
+
+const struct command member_command = {
+    .name = "member",
+    .run = cmd_member,
+    .driver = DRIVER_COMMAND,
+    .forms = {{.verb = "list", .operands = ""},
+              {.verb = "add", .operands = "ID HOST:PORT"},
+              {.verb = "remove", .operands = "ID"},
+              {.verb = "replace", .operands = "OLD NEW HOST:PORT"}},
+    .summary = "Show, add, remove and replace the cell's replicas, one at a time.",
+    .text = "HOST:PORT is the address at which its peers reach the new replica. The replica\n"
+            "first catches up, and then becomes a voter automatically. Ids are never reused:\n"
+            "a replica that has lost its disk comes back under a higher id. If one of these\n"
+            "commands is interrupted, run it again to finish it.\n\n"
+            "In a cell with ACLs you must be an operator; see \"operators\" in lockd.conf(5).\n"
+            "Alternatively, act as root on the master's machine, as the user that runs\n"
+            "lockd:\n\n"
+            "  lockctl --endpoints unix:DATA_DIR/lockd.sock member ...\n"};
 
 /* -------------------------------------------------------------------- transfer */
 
@@ -350,11 +368,11 @@ static enum exit_code transfer(const struct lockctl *ctl, struct admin_request *
     return is_successor(a, to, master) ? EXIT_DONE : EXIT_AGAIN;
 }
 
-enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
 {
     struct admin_request a;
     uint64_t to = 0;
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
         return usage_error(ctl, "more than one ID is given");
     }
@@ -368,3 +386,12 @@ enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
     admin_request_end(&a);
     return code;
 }
+
+const struct command transfer_command = {
+    .name = "transfer",
+    .run = cmd_transfer,
+    .driver = DRIVER_COMMAND,
+    .forms = {{.operands = "[ID]"}},
+    .summary = "Make replica ID the master, or else the most up-to-date follower.",
+    .text = "Use it before maintenance on the master's machine. Needs the same rights as\n"
+            "member.\n"};

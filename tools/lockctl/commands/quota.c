@@ -4,10 +4,10 @@
  */
 #include "tools/lockctl/client/admin_request.h"
 
-#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/follow.h"
+#include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,7 @@ struct quota {
     struct admin_request request;
     char *name;            /* Of the directory, in full; malloc'ed; NULL: none. */
     const char *principal; /* NULL: none. */
-    bool sets_nodes, sets_bytes;
+    bool sets_nodes, sets_bytes, removes;
     uint64_t nodes, bytes;         /* LOCKD_ANY: no limit. */
     char cell[GROUP_NAME_MAX + 1]; /* In a group, the cell whose quotas are shown; else "". */
     bool omits_cells;              /* The other cells of the group aren't asked. */
@@ -248,46 +248,46 @@ static enum exit_code set(struct quota *q)
 
 /* ------------------------------------------------------------------- command */
 
-static bool take_limit(struct quota *q, int option)
+static bool take_limit(const struct option_input *in)
 {
-    uint64_t *limit = option == 'n' ? &q->nodes : &q->bytes;
-    *(option == 'n' ? &q->sets_nodes : &q->sets_bytes) = true;
-    if (strcmp(optarg, "none") == 0) {
+    struct quota *q = in->target;
+    const bool of_nodes = strcmp(in->row->name, "nodes") == 0;
+    uint64_t *limit = of_nodes ? &q->nodes : &q->bytes;
+    *(of_nodes ? &q->sets_nodes : &q->sets_bytes) = true;
+    if (strcmp(in->argument, "none") == 0) {
         *limit = LOCKD_ANY;
         return true;
     }
-    if (option == 'n' ? parse_number(optarg, limit) : parse_size(optarg, limit)) {
+    if ((of_nodes ? parse_number : parse_size)(in->argument, limit)) {
         return true;
     }
-    usage_error(q->ctl, option == 'n' ? "--nodes takes a number, or none"
-                                      : "--bytes takes a size such as 64MiB, or none");
+    usage_error(q->ctl, "%s takes %s, or none", in->name, in->row->expects);
     return false;
 }
 
+static const struct option_row quota_options[] = {
+    {"principal", .argument = "P", SETS_TEXT(struct quota, principal),
+     .help = "use the quota of the principal P instead of a directory's"},
+    {"nodes", .argument = "N", .take = take_limit, .expects = "a number",
+     .help = "allow at most N nodes; none removes the limit"},
+    {"bytes", .argument = "SIZE", .take = take_limit, .expects = "a size such as 64MiB",
+     .help = "allow at most SIZE of content, such as 64MiB; none removes the limit"},
+    {"remove", SETS_FLAG(struct quota, removes), .excludes = {"--nodes", "--bytes"},
+     .help = "remove the quota"},
+    OPTIONS_END};
+
 static bool take_line(struct quota *q, int argc, char **argv)
 {
-    static const struct option options[] = {{"principal", required_argument, NULL, 'p'},
-                                            {"nodes", required_argument, NULL, 'n'},
-                                            {"bytes", required_argument, NULL, 'b'},
-                                            {"remove", no_argument, NULL, 'r'},
-                                            OPTIONS_END};
     struct lockctl *ctl = (struct lockctl *)q->ctl;
-    bool removes = false;
-    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
-        if (option == 'p') {
-            q->principal = optarg;
-        } else if (option == 'r') {
-            removes = true;
-        } else if (!take_limit(q, option)) {
-            return false;
-        }
+    if (!parse_options(ctl, argc, argv, q)) {
+        return false;
     }
-    if (removes && (q->sets_nodes || q->sets_bytes)) {
+    if (q->removes && (q->sets_nodes || q->sets_bytes)) {
         usage_error(ctl, "--remove goes with neither --nodes nor --bytes");
         return false;
     }
-    q->sets_nodes |= removes;
-    q->sets_bytes |= removes;
+    q->sets_nodes |= q->removes;
+    q->sets_bytes |= q->removes;
     if (argc > optind && q->principal != NULL) {
         usage_error(ctl, "a quota is that of a NAME or a --principal, not of both");
         return false;
@@ -303,7 +303,7 @@ static bool take_line(struct quota *q, int argc, char **argv)
     return true;
 }
 
-enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
 {
     struct quota q = {.ctl = ctl, .nodes = LOCKD_ANY, .bytes = LOCKD_ANY};
     enum exit_code code = EXIT_USAGE;
@@ -322,3 +322,16 @@ enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
     free(q.name);
     return code;
 }
+
+const struct command quota_command = {
+    .name = "quota",
+    .run = cmd_quota,
+    .driver = DRIVER_COMMAND,
+    .options = quota_options,
+    .forms = {{.operands = "[NAME]"}},
+    .summary = "Show or set the quota of a directory or a principal.",
+    .text = "The quota of the directory NAME counts all nodes below it, and the quota of a\n"
+            "principal counts the nodes that it created. Without NAME or --principal, shows\n"
+            "all quotas.\n",
+    .notes = "A write that would exceed a quota fails with exit status 75. lockctl stat shows\n"
+             "the quotas of a directory and of its owner. Needs the same rights as member.\n"};

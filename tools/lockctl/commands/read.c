@@ -4,8 +4,9 @@
  */
 #include "tools/lockctl/commands/read.h"
 
+#include "tools/lockctl/cli/commands.h"
+
 #include <assert.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,10 +22,11 @@ void reading_init(struct reading *r, struct lockctl *ctl)
         .ctl = ctl, .options = {.size = sizeof r->options}, .instance = LOCKD_ANY};
 }
 
-static bool take_level(struct reading *r)
+static bool take_level(const struct option_input *in)
 {
+    struct reading *r = in->target;
     for (int level = LOCKD_LINEARIZABLE; level <= LOCKD_STALE; level++) {
-        if (strcmp(optarg, level_text((enum lockd_level)level)) == 0) {
+        if (strcmp(in->argument, level_text((enum lockd_level)level)) == 0) {
             r->options.level = (enum lockd_level)level;
             return true;
         }
@@ -33,32 +35,36 @@ static bool take_level(struct reading *r)
     return false;
 }
 
-bool reading_option(struct reading *r, int option)
-{
-    uint64_t ms = 0;
-    switch (option) {
-    case 'L':
-        return take_level(r);
-    case 'A':
-        if (!take_duration(r->ctl, "--max-age", optarg, /* min_ms= */ 1, &ms)) {
-            return false;
-        }
-        r->options.max_age_ms = (uint32_t)ms;
-        return true;
-    case 'i':
-        return take_number(r->ctl, "--instance", /* min= */ 1, &r->instance);
-    case 'C':
-        r->cache = true;
-        return true;
-    case 'E':
-        return take_duration(r->ctl, "--every", optarg, /* min_ms= */ 1, &r->every_ms);
-    case 'n':
-        return take_number(r->ctl, "--count", /* min= */ 1, &r->count);
-    default:
-        assert(false);
-        return false;
-    }
-}
+const struct option_row level_options[] = {
+    {"level", .argument = "L", .take = take_level,
+     .words = "linearizable lease sequential stale",
+     .help = "consistency of the read: linearizable (the default); lease, which is the same "
+             "but relies on the master's clock; or sequential or stale, which any replica "
+             "answers"},
+    {"max-age", .argument = "D", SETS_DURATION(struct reading, options.max_age_ms), .min = 1,
+     .help = "with --level sequential or stale, the maximum age of the replica's state; exit "
+             "75 if no replica that recent is found within the timeout"},
+    OPTIONS_END};
+
+static const struct option_row stat_options[] = {
+    {.shared = level_options},
+    {"instance", .argument = "I", SETS_NUMBER(struct reading, instance), .min = 1,
+     .help = "exit 65 if this instance of the node was deleted, even if the name was created "
+             "again"},
+    OPTIONS_END};
+
+static const struct option_row get_options[] = {
+    {.shared = stat_options},
+    {"every", .argument = "D", SETS_DURATION(struct reading, every_ms), .min = 1,
+     .excludes = {"--instance"},
+     .help = "repeat the read until a signal, pausing for D after each answer; each line shows "
+             "the time, the source of the answer, the latency, the revision and the content"},
+    {"cache", SETS_FLAG(struct reading, cache),
+     .excludes = {"--instance", "--level", "--max-age"},
+     .help = "repeat the read in a session with a cache, by default every second"},
+    {"count", .argument = "N", SETS_NUMBER(struct reading, count), .min = 1,
+     .excludes = {"--instance"}, .help = "repeat the read, and stop after N reads"},
+    OPTIONS_END};
 
 /* Refuses options that exclude each other, and sets the default pause. */
 static bool check_options(struct reading *r)
@@ -90,16 +96,10 @@ bool reading_name(struct reading *r, int argc, char **argv, bool optional)
     return r->name != NULL;
 }
 
-bool reading_take(struct reading *r, struct lockctl *ctl, int argc, char **argv,
-                  const struct option *options)
+bool reading_take(struct reading *r, struct lockctl *ctl, int argc, char **argv)
 {
     reading_init(r, ctl);
-    for (int option; (option = next_option(r->ctl, argc, argv, "h", options)) != -1;) {
-        if (!reading_option(r, option)) {
-            return false;
-        }
-    }
-    return reading_name(r, argc, argv, /* optional= */ false);
+    return parse_options(ctl, argc, argv, r) && reading_name(r, argc, argv, /* optional= */ false);
 }
 
 /* Reports a failed read, or one of another instance than that of --instance.  If there is no
@@ -143,13 +143,10 @@ static enum exit_code get_once(const struct reading *r)
     return code;
 }
 
-enum exit_code cmd_get(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_get(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {
-        READ_OPTION_LEVEL, READ_OPTION_AGE,   READ_OPTION_INSTANCE, READ_OPTION_CACHE,
-        READ_OPTION_EVERY, READ_OPTION_COUNT, OPTIONS_END};
     struct reading r;
-    if (!reading_take(&r, ctl, argc, argv, options)) {
+    if (!reading_take(&r, ctl, argc, argv)) {
         return EXIT_USAGE;
     }
     enum exit_code code;
@@ -163,6 +160,15 @@ enum exit_code cmd_get(struct lockctl *ctl, int argc, char **argv)
     free(r.name);
     return code;
 }
+
+const struct command get_command = {
+    .name = "get",
+    .run = cmd_get,
+    .driver = DRIVER_COMMAND,
+    .options = get_options,
+    .forms = {{.operands = "NAME"}},
+    .summary = "Write a file's content to standard output, unchanged.",
+    .text = "On a terminal, a newline is added if the content doesn't end with one.\n"};
 
 /* ---------------------------------------------------------------------- stat */
 
@@ -178,12 +184,10 @@ static void print_result(const struct lockctl *ctl, const struct lockd_answer *a
     }
 }
 
-enum exit_code cmd_stat(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_stat(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {READ_OPTION_LEVEL, READ_OPTION_AGE,
-                                            READ_OPTION_INSTANCE, OPTIONS_END};
     struct reading r;
-    if (!reading_take(&r, ctl, argc, argv, options)) {
+    if (!reading_take(&r, ctl, argc, argv)) {
         return EXIT_USAGE;
     }
     struct lockd_answer *answer = NULL;
@@ -197,6 +201,14 @@ enum exit_code cmd_stat(struct lockctl *ctl, int argc, char **argv)
     free(r.name);
     return code;
 }
+
+const struct command stat_command = {
+    .name = "stat",
+    .run = cmd_stat,
+    .driver = DRIVER_THREAD,
+    .options = stat_options,
+    .forms = {{.operands = "NAME"}},
+    .summary = "Show the metadata of a file or directory."};
 
 /* --------------------------------------------------------------- directories */
 

@@ -5,7 +5,7 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_READ_H
 #define TOOLS_LOCKCTL_COMMANDS_READ_H
 
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/options.h"
 
 struct reading {
     struct lockctl *ctl;
@@ -17,20 +17,10 @@ struct reading {
     uint64_t count;    /* How many reads; 0: no limit. */
 };
 
-/* For the option tables of these subcommands.  Each has those that it supports. */
-/* clang-format off */
-#define READ_OPTION_LEVEL {"level", required_argument, NULL, 'L'}
-#define READ_OPTION_AGE {"max-age", required_argument, NULL, 'A'}
-#define READ_OPTION_INSTANCE {"instance", required_argument, NULL, 'i'}
-#define READ_OPTION_CACHE {"cache", no_argument, NULL, 'C'}
-#define READ_OPTION_EVERY {"every", required_argument, NULL, 'E'}
-#define READ_OPTION_COUNT {"count", required_argument, NULL, 'n'}
-/* clang-format on */
+/* --level and --max-age, for a `struct reading`. */
+extern const struct option_row level_options[];
 
 void reading_init(struct reading *r, struct lockctl *ctl);
-
-/* Parses one of these options.  False: refused with a message. */
-bool reading_option(struct reading *r, int option);
 
 /* Checks whether the options exclude each other, and parses the only NAME after them.
  * `optional`: without a NAME it is /ls/local.  False: refused with a message. */
@@ -38,8 +28,7 @@ bool reading_name(struct reading *r, int argc, char **argv, bool optional);
 
 /* Does all of the above, for a subcommand without other options.  False: refused with a
  * message. */
-bool reading_take(struct reading *r, struct lockctl *ctl, int argc, char **argv,
-                  const struct option *options);
+bool reading_take(struct reading *r, struct lockctl *ctl, int argc, char **argv);
 
 /* Another result than EXIT_DONE ends the list. */
 typedef enum exit_code read_entry(void *context, const struct lockd_entry *entry);

@@ -4,11 +4,11 @@
  */
 #include "tools/lockctl/commands/sessions.h"
 
-#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/follow.h"
+#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_parts.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -303,24 +303,29 @@ static const char *check_line(const struct line *line, int operands)
                                 : NULL;
 }
 
+static bool take_lock(const struct option_input *in)
+{
+    struct line *line = in->target;
+    free(line->lock);
+    line->lock = full_name(in->ctl, in->argument);
+    return line->lock != NULL;
+}
+
+static const struct option_row sessions_options[] = {
+    {"principal", .argument = "P", SETS_TEXT(struct line, principal), .excludes = {"end"},
+     .help = "list only the sessions of this principal"},
+    {"label", .argument = "TEXT", SETS_TEXT(struct line, label), .excludes = {"end"},
+     .help = "list only the sessions whose label contains TEXT, such as a host name"},
+    {"lock", .argument = "NAME", .take = take_lock, .completes = COMPLETE_NODE,
+     .excludes = {"end"}, .help = "list only the sessions that hold or await this lock"},
+    {"wait", SETS_FLAG(struct line, waits), .verbs = {"end"},
+     .help = "return only when the sessions have expired and their lock-delays are over"},
+    OPTIONS_END};
+
 static bool take_line(struct lockctl *ctl, int argc, char **argv, struct line *line)
 {
-    static const struct option options[] = {{"principal", required_argument, NULL, 'p'},
-                                            {"label", required_argument, NULL, 'l'},
-                                            {"lock", required_argument, NULL, 'k'},
-                                            {"wait", no_argument, NULL, 'w'},
-                                            OPTIONS_END};
-    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
-        line->principal = option == 'p' ? optarg : line->principal;
-        line->label = option == 'l' ? optarg : line->label;
-        line->waits |= option == 'w';
-        if (option == 'k') {
-            free(line->lock);
-            line->lock = full_name(ctl, optarg);
-            if (line->lock == NULL) {
-                return false;
-            }
-        }
+    if (!parse_options(ctl, argc, argv, line)) {
+        return false;
     }
     line->ends = optind < argc && strcmp(argv[optind], "end") == 0;
     optind += line->ends;
@@ -337,7 +342,7 @@ static bool take_line(struct lockctl *ctl, int argc, char **argv, struct line *l
     return true;
 }
 
-enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv)
 {
     struct line line = {.principal = NULL};
     struct sessions s = {.ctl = ctl};
@@ -356,3 +361,17 @@ enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv)
     free(line.lock);
     return code;
 }
+
+const struct command sessions_command = {
+    .name = "sessions",
+    .run = cmd_sessions,
+    .driver = DRIVER_COMMAND,
+    .options = sessions_options,
+    .forms = {{.operands = "[ID]"},
+              {.verb = "end", .operands = "ID...",
+               .help = "stop renewing these sessions, permanently; only for operators. Their "
+                       "locks pass to the next waiters after the last lease and the lock-delay"}},
+    .summary = "List sessions and their locks, or end a hung holder's session.",
+    .text = "Operators see all sessions; other clients see those of their own principal. In\n"
+            "a group, all cells are queried. This command and lockctl locks show the IDs.\n",
+    .notes = "Exit status: 66 there is no session with this ID.\n"};

@@ -4,7 +4,8 @@
  */
 #include "tools/lockctl/client/admin_request.h"
 
-#include <getopt.h>
+#include "tools/lockctl/cli/commands.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,10 +53,10 @@ static enum exit_code show(const struct lockctl *ctl, struct admin_request *a)
     return EXIT_DONE;
 }
 
-enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv)
 {
     struct admin_request a;
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
         return usage_error(ctl, "more than one setting is given");
     }
@@ -67,3 +68,13 @@ enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv)
     admin_request_end(&a);
     return shown;
 }
+
+const struct command settings_command = {
+    .name = "settings",
+    .run = cmd_settings,
+    .driver = DRIVER_COMMAND,
+    .forms = {{.operands = "[history=SIZE]"}},
+    .summary = "Show or change the settings of the whole cell.",
+    .text = "  history=SIZE   memory for past changes, from which watchers resume: 1MiB to\n"
+            "                 1GiB, default 64MiB\n\n"
+            "Changing a setting needs the same rights as member.\n"};

@@ -2,12 +2,12 @@
  *
  * status.c -- lockctl status: shows the state of a cell and of each replica.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/client/cell_rows.h"
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/commands/reservations.h"
+#include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -261,35 +261,40 @@ static void wait_for_master(struct admin_request *a, uint64_t wait_ms)
     }
 }
 
-static bool take_wait(struct lockctl *ctl, int argc, char **argv, uint64_t *ret_ms)
+struct status_line {
+    uint64_t wait_ms;
+};
+
+static const struct option_row status_options[] = {
+    {"wait", .argument = "D", SETS_DURATION(struct status_line, wait_ms),
+     .help = "wait up to D for a master to serve"},
+    OPTIONS_END};
+
+static enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"wait", required_argument, NULL, 'w'},
-                                            OPTIONS_END};
-    *ret_ms = 0;
-    while (next_option(ctl, argc, argv, "h", options) == 'w') {
-        if (!take_duration(ctl, "--wait", optarg, /* min_ms= */ 0, ret_ms)) {
-            return false;
-        }
+    struct status_line line = {.wait_ms = 0};
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
     if (optind != argc) {
-        usage_error(ctl, "no argument is expected");
-        return false;
-    }
-    return true;
-}
-
-enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv)
-{
-    uint64_t wait_ms;
-    if (!take_wait(ctl, argc, argv, &wait_ms)) {
-        return EXIT_USAGE;
+        return usage_error(ctl, "no argument is expected");
     }
     struct admin_request a;
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;
     }
-    wait_for_master(&a, wait_ms);
+    wait_for_master(&a, line.wait_ms);
     const enum exit_code code = show(&a);
     admin_request_end(&a);
     return code;
 }
+
+const struct command status_command = {
+    .name = "status",
+    .run = cmd_status,
+    .driver = DRIVER_COMMAND,
+    .options = status_options,
+    .forms = {{.operands = ""}},
+    .summary = "Show the replicas, and how many more failures the cell can survive.",
+    .text = "Requests the status of all endpoints. If the replies differ, the master's reply\n"
+            "takes precedence.\n"};

@@ -6,14 +6,14 @@
  * queue is full, lockctl stops reading from the connection.  The master then merges several
  * events of a node into one.
  */
-#include "tools/lockctl/os/child.h"
-#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/loop.h"
 #include "tools/lockctl/client/missing.h"
+#include "tools/lockctl/os/child.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <getopt.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -379,9 +379,10 @@ static bool take_kind(struct watch *w, const char *word, size_t size)
     return false;
 }
 
-static bool take_kinds(struct watch *w, const char *words)
+static bool take_kinds(const struct option_input *in)
 {
-    for (const char *at = words;; at++) {
+    struct watch *w = in->target;
+    for (const char *at = in->argument;; at++) {
         const size_t size = strcspn(at, ",");
         if (!take_kind(w, at, size)) {
             return false;
@@ -393,8 +394,11 @@ static bool take_kinds(struct watch *w, const char *words)
     }
 }
 
-static bool take_scope(struct watch *w, enum lockd_scope scope)
+static bool take_scope(const struct option_input *in)
 {
+    struct watch *w = in->target;
+    const enum lockd_scope scope =
+        strcmp(in->row->name, "children") == 0 ? LOCKD_SCOPE_CHILDREN : LOCKD_SCOPE_SUBTREE;
     if (w->options.scope != 0 && w->options.scope != scope) {
         usage_error(w->ctl, "--children and --recursive exclude each other");
         return false;
@@ -403,58 +407,42 @@ static bool take_scope(struct watch *w, enum lockd_scope scope)
     return true;
 }
 
-static bool take_option(struct watch *w, int option)
+static bool take_from(const struct option_input *in)
 {
-    switch (option) {
-    case 'r':
-        return take_scope(w, LOCKD_SCOPE_SUBTREE);
-    case 'c':
-        return take_scope(w, LOCKD_SCOPE_CHILDREN);
-    case 'k':
-        return take_kinds(w, optarg);
-    case 'n':
-        return take_number(w->ctl, "--count", /* min= */ 1, &w->count);
-    case 'C':
-        w->options.content = true;
-        return true;
-    case 'O':
-        w->options.old_content = true;
-        return true;
-    case 'K':
-        w->keep_going = true;
-        return true;
-    case 'i':
-        return take_number(w->ctl, "--instance", /* min= */ 1, &w->options.instance);
-    case 'f':
-        w->options.from_given = true;
-        return take_number(w->ctl, "--from", /* min= */ 0, &w->options.from);
-    default:
-        assert(false);
-        return false;
-    }
+    struct watch *w = in->target;
+    w->options.from_given = true;
+    return take_number(in, &w->options.from);
 }
 
-/* Parses options up to the next operand. */
-static bool take_options(struct watch *w, int argc, char **argv)
-{
-    static const struct option options[] = {
-        {"recursive", no_argument, NULL, 'r'},   {"children", no_argument, NULL, 'c'},
-        {"kinds", required_argument, NULL, 'k'}, {"from", required_argument, NULL, 'f'},
-        {"content", no_argument, NULL, 'C'},     {"old-content", no_argument, NULL, 'O'},
-        {"count", required_argument, NULL, 'n'}, {"instance", required_argument, NULL, 'i'},
-        {"keep-going", no_argument, NULL, 'K'},  OPTIONS_END};
-    for (int option; (option = next_option(w->ctl, argc, argv, "+rh", options)) != -1;) {
-        if (!take_option(w, option)) {
-            return false;
-        }
-    }
-    return true;
-}
+static const struct option_row watch_options[] = {
+    {"recursive", .letters = "r", .take = take_scope,
+     .help = "watch the node and everything below it"},
+    {"children", .take = take_scope, .excludes = {"--recursive"},
+     .help = "watch the direct children of the node"},
+    {"kinds", .argument = "K,...", .take = take_kinds,
+     .words = "content child acl lock delete conflict",
+     .help = "report only these changes: content (a file was created or written), child (a "
+             "node was created or deleted in a watched directory), acl, lock (granted, "
+             "released or lost), delete, conflict (a session began to wait for a lock); the "
+             "default is all"},
+    {"from", .argument = "REV", .take = take_from,
+     .help = "start after this revision instead of now, as far back as the cell keeps changes"},
+    {"content", SETS_FLAG(struct watch, options.content),
+     .help = "include the new content, if the cell keeps it (up to 4 KiB)"},
+    {"old-content", SETS_FLAG(struct watch, options.old_content),
+     .help = "likewise include the content before the change"},
+    {"instance", .argument = "I", SETS_NUMBER(struct watch, options.instance), .min = 1,
+     .help = "watch only this instance of the node"},
+    {"count", .argument = "N", SETS_NUMBER(struct watch, count), .min = 1,
+     .help = "stop after N events"},
+    {"keep-going", SETS_FLAG(struct watch, keep_going),
+     .help = "continue when CMD fails, instead of exiting with its status"},
+    OPTIONS_END};
 
 /* Parses [OPTION]... NAME [OPTION]... [-- CMD ARG...].  False: refused with a message. */
 static bool take_line(struct watch *w, int argc, char **argv)
 {
-    if (!take_options(w, argc, argv)) {
+    if (!parse_options(w->ctl, argc, argv, w)) {
         return false;
     }
     if (optind == argc) {
@@ -464,7 +452,7 @@ static bool take_line(struct watch *w, int argc, char **argv)
     argc -= optind;
     argv += optind;
     optind = 0; /* Restarts getopt, which skips the NAME. */
-    if (!take_options(w, argc, argv)) {
+    if (!parse_options(w->ctl, argc, argv, w)) {
         return false;
     }
     const bool has_dashes = optind > 1 && strcmp(argv[optind - 1], "--") == 0;
@@ -478,7 +466,7 @@ static bool take_line(struct watch *w, int argc, char **argv)
     return w->name != NULL;
 }
 
-enum exit_code cmd_watch(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_watch(struct lockctl *ctl, int argc, char **argv)
 {
     struct watch w = {.ctl = ctl, .options = {.size = sizeof w.options, .told = on_event}};
     w.options.context = &w;
@@ -501,3 +489,17 @@ enum exit_code cmd_watch(struct lockctl *ctl, int argc, char **argv)
     free(w.name);
     return w.code;
 }
+
+const struct command watch_command = {
+    .name = "watch",
+    .run = cmd_watch,
+    .driver = DRIVER_COMMAND,
+    .options = watch_options,
+    .stops_at_operand = true,
+    .forms = {{.operands = "NAME [OPTION]... [-- CMD ARG...]"}},
+    .summary = "Print each change of a node as a line of JSON, or run CMD for it.",
+    .text = "Each change is reported once and in order, even across a fail-over. An event of\n"
+            "kind \"gap\" means that changes up to its revision may be missing. CMD gets the\n"
+            "event on its standard input and in the variables LOCKD_EVENT_*. lockctl(1)\n"
+            "lists the members and the variables.\n",
+    .notes = "With -v, lockctl prints the revision to resume from when it exits.\n"};

@@ -5,42 +5,18 @@
 #include "tools/lockctl/group/internal.h"
 
 #include "libclient/shared/nearest.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 /* A restored cell's revisions begin at the Unix time times 2^21, which no cell can overtake. */
 enum { REVISION_BITS = 21 };
 
-enum group_option {
-    ADVERTISE = 1 << 8,
-    WEIGHT = 1 << 9,
-    RESTORED = 1 << 10,
-    LOST = 1 << 11,
-    REMOVE = 1 << 12,
-    MAX_PAUSE = 1 << 13,
-    MAX_WAIT = 1 << 14,
-    NO_SURVIVOR = 1 << 15,
-    OF_MOVES = MAX_PAUSE | MAX_WAIT,
-};
-
-static const struct option options[] = {
-    {"advertise", required_argument, NULL, ADVERTISE},
-    {"weight", required_argument, NULL, WEIGHT},
-    {"restored", no_argument, NULL, RESTORED},
-    {"lost", no_argument, NULL, LOST},
-    {"no-survivor", no_argument, NULL, NO_SURVIVOR},
-    {"remove", no_argument, NULL, REMOVE},
-    {"max-pause", required_argument, NULL, MAX_PAUSE},
-    {"max-wait", required_argument, NULL, MAX_WAIT},
-    OPTIONS_END,
-};
-
 struct group_command {
     const struct lockctl *ctl;
-    unsigned given; /* Of enum group_option. */
+    bool removes_pin;
     const char *advertise;
     char **arguments; /* After the verb. */
     int count;
@@ -54,45 +30,43 @@ struct group_command {
 
 /* --------------------------------------------------------------- arguments */
 
-static bool take_limit(const struct lockctl *ctl, const char *option, uint32_t *ret_ms)
+static bool take_weight(const struct option_input *in)
 {
-    uint64_t ms = 0;
-    const bool valid = take_duration(ctl, option, optarg, /* min_ms= */ 1, &ms);
-    *ret_ms = (uint32_t)ms;
-    return valid;
+    struct group_command *c = in->target;
+    uint64_t weight = 0;
+    c->goal.has_weight = take_number(in, &weight);
+    c->goal.weight = (uint32_t)weight;
+    return c->goal.has_weight;
 }
 
-/* False: refused with a message. */
-static bool take_option(struct group_command *c, int option)
-{
-    uint64_t weight = 0;
-    c->given |= (unsigned)option;
-    switch (option) {
-    case ADVERTISE:
-        c->advertise = optarg;
-        return true;
-    case WEIGHT:
-        if (!parse_number(optarg, &weight) || weight > GROUP_WEIGHT_MAX) {
-            usage_error(c->ctl, "--weight takes a number from 0 to %d", GROUP_WEIGHT_MAX);
-            return false;
-        }
-        c->goal.has_weight = true;
-        c->goal.weight = (uint32_t)weight;
-        return true;
-    case MAX_PAUSE:
-        if (!take_limit(c->ctl, "--max-pause", &c->goal.freeze_ms)) {
-            return false;
-        }
-        if (c->goal.freeze_ms > GROUP_FREEZE_MS_MAX) {
-            usage_error(c->ctl, "--max-pause is at most %ds", GROUP_FREEZE_MS_MAX / 1000);
-        }
-        return c->goal.freeze_ms <= GROUP_FREEZE_MS_MAX;
-    case MAX_WAIT:
-        return take_limit(c->ctl, "--max-wait", &c->goal.bind_ms);
-    default:
-        return true;
-    }
-}
+static const struct option_row group_options[] = {
+    {"advertise", .argument = "ENDPOINTS", SETS_TEXT(struct group_command, advertise),
+     .verbs = {"create", "add"},
+     .help = "where clients reach the cell; the default is the client addresses that its "
+             "replicas report to you"},
+    {"weight", .argument = "N", .take = take_weight, .max = GROUP_WEIGHT_MAX, .verbs = {"add"},
+     .help = "the cell's share of the names, 0 to 100; by default a new cell gets 1, and a "
+             "member keeps its weight. With 0, the cell has only pinned names"},
+    {"restored", SETS_FLAG(struct group_command, goal.restored), .verbs = {"add"},
+     .help = "replace the member of the same name, although the cell's backup is from before "
+             "that member joined; that member must have stopped permanently"},
+    {"lost", SETS_FLAG(struct group_command, goal.lost), .verbs = {"remove"},
+     .help = "the cell has stopped permanently, so give up its names"},
+    {"no-survivor", SETS_FLAG(struct group_command, goal.no_survivor),
+     .verbs = {"add", "remove"},
+     .help = "all cells of the group are restored or lost, including those that joined after "
+             "the backups"},
+    {"remove", SETS_FLAG(struct group_command, removes_pin), .verbs = {"pin"},
+     .help = "remove the pin, and move NAME to its default cell"},
+    {"max-pause", .argument = "D", SETS_DURATION(struct group_command, goal.freeze_ms), .min = 1,
+     .max = GROUP_FREEZE_MS_MAX, .expects = "a duration of at least 1ms and at most 60s",
+     .verbs = {"add", "remove", "move", "pin"},
+     .help = "how long a move may pause the writes to its directory, up to 60s; default 800ms"},
+    {"max-wait", .argument = "D", SETS_DURATION(struct group_command, goal.bind_ms), .min = 1,
+     .verbs = {"add", "remove", "move", "pin"},
+     .help = "how long the holders of a directory's locks and ephemeral nodes may take to open "
+             "a session at the new cell; default 60s"},
+    OPTIONS_END};
 
 /* Sets the goal's name to the path below the group.  False: refused with a message. */
 static bool take_path(struct group_command *c)
@@ -241,13 +215,12 @@ static enum exit_code create(struct group_command *c)
 
 static enum exit_code add(struct group_command *c)
 {
-    if (c->count > 1 && (c->given & (ADVERTISE | WEIGHT)) != 0) {
+    if (c->count > 1 && (c->advertise != NULL || c->goal.has_weight)) {
         return usage_error(c->ctl,
                            "--advertise and --weight are for one cell; the endpoints of one "
                            "cell are separated by commas");
     }
     c->goal.kind = MOVER_ADD;
-    c->goal.restored = (c->given & RESTORED) != 0;
     for (int i = 0; i < c->count; i++) {
         const enum exit_code code = describe(c, c->arguments[i], &c->facts[i]);
         if (code != EXIT_DONE) {
@@ -263,7 +236,6 @@ static enum exit_code add(struct group_command *c)
 
 static enum exit_code remove_cell(struct group_command *c)
 {
-    c->goal.lost = (c->given & LOST) != 0;
     if (c->count > 1 && !c->goal.lost) {
         return usage_error(c->ctl, "only lost cells are removed together; give one CELL");
     }
@@ -288,7 +260,7 @@ static enum exit_code move(struct group_command *c)
 
 static enum exit_code pin(struct group_command *c)
 {
-    const bool removes = (c->given & REMOVE) != 0;
+    const bool removes = c->removes_pin;
     if (c->count != (removes ? 1 : 2)) {
         return usage_error(c->ctl, "NAME CELL or --remove NAME is expected after pin");
     }
@@ -310,16 +282,13 @@ static const struct group_verb {
     enum exit_code (*run)(struct group_command *c);
     int least, most; /* Arguments. */
     const char *expected;
-    unsigned options;
 } verbs[] = {
-    {"create", create, 1, 1, "the group's NAME is", ADVERTISE},
-    {"add", add, 1, GROUP_CELLS_MAX - 1, "the cell's ENDPOINTS are",
-     ADVERTISE | WEIGHT | RESTORED | NO_SURVIVOR | OF_MOVES},
-    {"remove", remove_cell, 1, GROUP_CELLS_MAX - 1, "the name of a CELL is",
-     LOST | NO_SURVIVOR | OF_MOVES},
-    {"move", move, 0, 2, "NAME CELL or nothing is", OF_MOVES},
-    {"pin", pin, 1, 2, "NAME CELL or --remove NAME is", REMOVE | OF_MOVES},
-    {"show", show, 0, 1, "at most one NAME is", 0},
+    {"create", create, 1, 1, "the group's NAME is"},
+    {"add", add, 1, GROUP_CELLS_MAX - 1, "the cell's ENDPOINTS are"},
+    {"remove", remove_cell, 1, GROUP_CELLS_MAX - 1, "the name of a CELL is"},
+    {"move", move, 0, 2, "NAME CELL or nothing is"},
+    {"pin", pin, 1, 2, "NAME CELL or --remove NAME is"},
+    {"show", show, 0, 1, "at most one NAME is"},
 };
 
 static enum exit_code refuse_verb(const struct lockctl *ctl, const char *typed)
@@ -344,15 +313,13 @@ static enum exit_code refuse_verb(const struct lockctl *ctl, const char *typed)
     }
     return proposal != NULL
                ? usage_error(ctl, "there is no such verb; did you mean group %s?", proposal)
-               : usage_error(ctl, "create, add, remove, move, pin or show is expected");
+               : expect_verb(ctl);
 }
 
 static enum exit_code run(struct group_command *c, const struct group_verb *verb)
 {
-    for (const struct option *o = options; o->name != NULL; o++) {
-        if ((c->given & ~verb->options & (unsigned)o->val) != 0) {
-            return usage_error(c->ctl, "%s has no option --%s", verb->name, o->name);
-        }
+    if (!check_verb_options(c->ctl, verb->name)) {
+        return EXIT_USAGE;
     }
     if (c->count < verb->least || c->count > verb->most) {
         return usage_error(c->ctl, "%s expected after %s", verb->expected, verb->name);
@@ -366,7 +333,6 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     c->goal.entry = bytes_of_text(c->ctl->endpoints);
     c->goal.lost_cells = c->lost_cells;
     c->goal.restored_cells = c->restored_cells;
-    c->goal.no_survivor = (c->given & NO_SURVIVOR) != 0;
     c->goal.timeout_ms = (uint32_t)c->ctl->timeout_ms;
     c->goal.revision_floor = (clock_us(CLOCK_REALTIME) / 1000000 + 1) << REVISION_BITS;
     const enum exit_code code = verb->run(c);
@@ -377,10 +343,8 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
 static enum exit_code parse_and_run(struct group_command *c, struct lockctl *ctl, int argc,
                                     char **argv)
 {
-    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
-        if (!take_option(c, option)) {
-            return EXIT_USAGE;
-        }
+    if (!parse_options(ctl, argc, argv, c)) {
+        return EXIT_USAGE;
     }
     const char *typed = optind < argc ? argv[optind] : "";
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
@@ -393,10 +357,41 @@ static enum exit_code parse_and_run(struct group_command *c, struct lockctl *ctl
     return refuse_verb(ctl, typed);
 }
 
-enum exit_code cmd_group(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_group(struct lockctl *ctl, int argc, char **argv)
 {
     struct group_command c = {.ctl = ctl};
     const enum exit_code code = parse_and_run(&c, ctl, argc, argv);
     free(c.full_name);
     return code;
 }
+
+const struct command group_command = {
+    .name = "group",
+    .run = cmd_group,
+    .driver = DRIVER_COMMAND,
+    .options = group_options,
+    .forms = {{.verb = "create", .operands = "NAME",
+               .help = "make the cell of --endpoints the root of a new group, keeping its data"},
+              {.verb = "add", .operands = "ENDPOINTS...",
+               .help = "add the cell at ENDPOINTS, readmit a restored cell, or change a "
+                       "member's weight or endpoints; then move all names to their default "
+                       "cells"},
+              {.verb = "remove", .operands = "CELL...",
+               .help = "move a cell's names to the other cells, and take it out of the group"},
+              {.verb = "move", .operands = "[NAME CELL]",
+               .help = "move NAME to CELL; without arguments, finish interrupted work, copy the "
+                       "root cell's ACLs to all cells, and move all names to their default "
+                       "cells"},
+              {.verb = "pin", .operands = "{NAME CELL | --remove NAME}",
+               .help = "make CELL the default cell of NAME, and move NAME there"},
+              {.verb = "show", .operands = "[NAME]",
+               .help = "print the cells and any pending work; with NAME, print its current and "
+                       "its default cell"}},
+    .summary = "Shard one namespace over several cells, and move names among them.",
+    .text = "Each top-level name is stored in one cell, together with everything below it.\n"
+            "Its locks, handles and watches move with it. --endpoints may name any cell of\n"
+            "the group. If one of these commands is interrupted, run it again to finish it.\n",
+    .notes = "With ACLs, you must be on the list that the directory acl names for both write\n"
+             "and change, and you must have the same principal in all cells.\n\n"
+             "Exit status: 65 refused; 66 no such group, cell or name; 69 a cell doesn't\n"
+             "answer; 75 some names could not be moved, or another lockctl group is running.\n"};

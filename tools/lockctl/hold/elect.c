@@ -3,18 +3,18 @@
  * elect.c -- lockctl elect and observe: stand for election, and print the leaders.
  */
 #include "libclient/driver/raw.h"
-#include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/hold/hold.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/loop.h"
+#include "tools/lockctl/hold/hold.h"
+#include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 /* -------------------------------------------------------------------- elect */
 
 struct candidate {
-    struct hold hold;
+    struct hold hold; /* First, for the shared options. */
     char *value;
     size_t size;
 };
@@ -26,27 +26,22 @@ static enum lockd_rc campaign(struct hold *h, int wait_ms)
                                 wait_ms, hold_on_lock, h, &h->lock);
 }
 
-enum exit_code cmd_elect(struct lockctl *ctl, int argc, char **argv)
+static const struct option_row elect_options[] = {
+    {.shared = hold_queue_options},
+    {.shared = hold_session_options},
+    OPTIONS_END};
+
+static enum exit_code cmd_elect(struct lockctl *ctl, int argc, char **argv)
 {
     static const struct hold_kind kind = {.what = "the leadership",
                                           .queues = true,
                                           .acquire = campaign,
                                           .export = hold_export_lock,
                                           .print = hold_print_lock};
-    static const struct option options[] = {HOLD_OPTION_TRY,       HOLD_OPTION_TIMEOUT,
-                                            HOLD_OPTION_STATUS,    HOLD_OPTION_QUIET,
-                                            HOLD_OPTION_LEASE,     HOLD_OPTION_DELAY,
-                                            HOLD_OPTION_MAX_HOLD,  HOLD_OPTION_WHILE_PID,
-                                            OPTIONS_LATER,         HOLD_OPTION_LEAVE_RUNNING,
-                                            OPTIONS_END};
-    static const struct hold_syntax syntax = {.letters = "+" HOLD_LETTERS,
-                                              .options = options,
-                                              .take_option = hold_option,
-                                              .has_value = true};
     struct candidate c = {.value = NULL};
     const char *value = NULL;
     hold_init(&c.hold, ctl, &kind, &c);
-    if (!hold_arguments(&c.hold, argc, argv, &syntax, &value)) {
+    if (!hold_arguments(&c.hold, argc, argv, &value)) {
         return EXIT_USAGE;
     }
     c.value = read_value(ctl, value, &c.size);
@@ -58,6 +53,19 @@ enum exit_code cmd_elect(struct lockctl *ctl, int argc, char **argv)
     free(c.value);
     return code;
 }
+
+const struct command elect_command = {
+    .name = "elect",
+    .run = cmd_elect,
+    .driver = DRIVER_COMMAND,
+    .options = elect_options,
+    .stops_at_operand = true,
+    .takes_value = true,
+    .forms = {{.operands = "NAME VALUE [OPTION]... [[--] CMD ARG...]"}},
+    .summary = "Be the leader while CMD runs, or without CMD until a signal.",
+    .text = "Waits for the lock of the file NAME, then writes VALUE to the file as put does,\n"
+            "and observers receive it. Everything else works as for lock. LOCKD_TOKEN is the\n"
+            "leader's term.\n"};
 
 /* ------------------------------------------------------------------ observe */
 
@@ -129,17 +137,24 @@ static enum exit_code observe(struct observer *o)
     return code;
 }
 
-enum exit_code cmd_observe(struct lockctl *ctl, int argc, char **argv)
+static bool take_once(const struct option_input *in)
 {
-    static const struct option options[] = {
-        {"once", no_argument, NULL, '1'}, {"count", required_argument, NULL, 'n'}, OPTIONS_END};
+    struct observer *o = in->target;
+    o->count = 1;
+    return true;
+}
+
+static const struct option_row observe_options[] = {
+    {"once", .take = take_once, .help = "print only the current leader"},
+    {"count", .argument = "N", SETS_NUMBER(struct observer, count), .min = 1,
+     .help = "stop after N lines"},
+    OPTIONS_END};
+
+static enum exit_code cmd_observe(struct lockctl *ctl, int argc, char **argv)
+{
     struct observer o = {.ctl = ctl};
-    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
-        if (option == '1') {
-            o.count = 1;
-        } else if (!take_number(ctl, "--count", /* min= */ 1, &o.count)) {
-            return EXIT_USAGE;
-        }
+    if (!parse_options(ctl, argc, argv, &o)) {
+        return EXIT_USAGE;
     }
     o.name = take_name(ctl, argc, argv);
     if (o.name == NULL) {
@@ -149,3 +164,13 @@ enum exit_code cmd_observe(struct lockctl *ctl, int argc, char **argv)
     free(o.name);
     return code;
 }
+
+const struct command observe_command = {
+    .name = "observe",
+    .run = cmd_observe,
+    .driver = DRIVER_COMMAND,
+    .options = observe_options,
+    .forms = {{.operands = "NAME"}},
+    .summary = "Print the leader and each change of leader, as lines of JSON.",
+    .text = "Each object has name, token (the term, or null if there is no leader), value or\n"
+            "value_base64, and revision.\n"};

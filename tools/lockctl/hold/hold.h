@@ -10,7 +10,7 @@
 
 #include "tools/lockctl/hold/front.h"
 #include "tools/lockctl/hold/job.h"
-#include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/cli/options.h"
 #include "tools/lockctl/client/loop.h"
 #include "tools/lockctl/hold/owner.h"
 
@@ -103,57 +103,16 @@ void hold_init(struct hold *h, struct lockctl *ctl, const struct hold_kind *kind
 
 /* ------------------------------------------------------------- options.c */
 
-/* Options that lock, elect and open share, for their option tables.  These have no letter. */
-enum {
-    OPTION_TRY = 256,
-    OPTION_LEASE,
-    OPTION_DELAY,
-    OPTION_LEAVE_RUNNING,
-    OPTION_WHILE_PID,
-    OPTION_MAX_HOLD,
-    OPTION_QUIET,
-    OPTION_OF_KIND, /* The first that a subcommand may define for itself. */
-};
+enum { HOLD_DELAY_MS_MAX = 60000 }; /* The longest lock-delay. */
 
-/* clang-format off */
-#define HOLD_OPTION_TRY {"try", no_argument, NULL, OPTION_TRY}
-#define HOLD_OPTION_TIMEOUT {"timeout", required_argument, NULL, 'w'}
-#define HOLD_OPTION_STATUS {"conflict-exit-code", required_argument, NULL, 'E'}
-#define HOLD_OPTION_QUIET {"quiet", no_argument, NULL, OPTION_QUIET}
-#define HOLD_OPTION_LEASE {"lease", required_argument, NULL, OPTION_LEASE}
-#define HOLD_OPTION_DELAY {"lock-delay", required_argument, NULL, OPTION_DELAY}
-#define HOLD_OPTION_MAX_HOLD {"max-hold", required_argument, NULL, OPTION_MAX_HOLD}
-#define HOLD_OPTION_LEAVE_RUNNING {"leave-running", no_argument, NULL, OPTION_LEAVE_RUNNING}
-#define HOLD_OPTION_WHILE_PID {"while-pid", required_argument, NULL, OPTION_WHILE_PID}
-/* clang-format on */
+/* Options for a `struct hold`.  Those of the queue are for lock and elect; those of the session
+ * are for open as well. */
+extern const struct option_row hold_queue_options[], hold_session_options[];
 
-/* Letters for options that wait in a queue, for getopt's short options. */
-#define HOLD_LETTERS "w:E:c:n:h"
-
-/* Takes one of these options, whose argument is `optarg`.  False: refused with a message. */
-bool hold_option(struct hold *h, int option);
-
-/* Parses a number from `min` to `max`, which `expected` says as a whole sentence.  False:
- * refused with that. */
-bool hold_integer(const struct hold *h, const char *expected, uint64_t min, uint64_t max,
-                  int *ret_number);
-
-/* Parses a duration in a range, which `range` describes.  False: refused with a message that
- * names the option. */
-bool hold_duration(const struct hold *h, const char *option, const char *range, uint64_t min_ms,
-                   uint64_t max_ms, uint64_t *ret_ms);
-
-struct hold_syntax {
-    const char *letters; /* For getopt: begins with +. */
-    const struct option *options;
-    bool (*take_option)(struct hold *h, int option); /* As hold_option(). */
-    bool has_value; /* VALUE follows NAME.  It may begin with a hyphen. */
-};
-
-/* Parses [OPTION]... NAME [VALUE] [OPTION]... [--] [CMD ARG...].  Sets the name and the
- * command.  False: refused with a message. */
-bool hold_arguments(struct hold *h, int argc, char **argv, const struct hold_syntax *syntax,
-                    const char **ret_value);
+/* Parses [OPTION]... NAME [VALUE] [OPTION]... [--] [CMD ARG...], and sets the name and the
+ * command.  `ret_value` is NULL if the syntax has no VALUE, which may begin with a hyphen.
+ * Returns false after printing why the command line is refused. */
+bool hold_arguments(struct hold *h, int argc, char **argv, const char **ret_value);
 
 /* -------------------------------------------------------------- client.c */
 

@@ -5,11 +5,11 @@
  * lock can hold several locks at the same time.  It acquires them in the order of their names,
  * so two such commands can't deadlock.
  */
-#include "tools/lockctl/os/clock.h"
 #include "paxos/base/min_max.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/hold/hold.h"
+#include "tools/lockctl/os/clock.h"
 
-#include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,10 +19,7 @@
 
 enum {
     ALSO_MAX = 64,
-    DELAY_MS_MAX = 60000,
     PLACES_MAX = 10000,
-    OPTION_ALSO = OPTION_OF_KIND,
-    OPTION_MIN_HOLD,
 };
 
 struct locked {
@@ -31,7 +28,7 @@ struct locked {
 };
 
 struct locking {
-    struct hold hold;
+    struct hold hold; /* First, for the shared options. */
     struct locked locks[1 + ALSO_MAX];  /* NAME, then those of --also. */
     struct locked *order[1 + ALSO_MAX]; /* In which they are acquired. */
     size_t count;
@@ -113,48 +110,47 @@ static void print_locks(const struct hold *h)
     }
 }
 
-static bool take_also(struct locking *l)
+static bool take_also(const struct option_input *in)
 {
+    struct locking *l = in->target;
     if (l->count > ALSO_MAX) {
         usage_error(l->hold.ctl, "--also can be given %d times at most", ALSO_MAX);
         return false;
     }
-    l->locks[l->count].name = full_name(l->hold.ctl, optarg);
+    l->locks[l->count].name = full_name(l->hold.ctl, in->argument);
     return l->locks[l->count++].name != NULL;
 }
 
-/* `flock -n` doesn't wait, so this may be followed by NAME. */
-static bool take_holders(struct hold *h)
+static bool take_mode(const struct option_input *in)
 {
-    int places = 0;
-    const bool ok = hold_integer(h,
-                                 "-n takes how many may hold the lock, from 1 to 10000; --try "
-                                 "doesn't wait for it",
-                                 /* min= */ 1, PLACES_MAX, &places);
-    h->lock_options.places = (uint64_t)places;
-    return ok;
+    struct locking *l = in->target;
+    l->hold.lock_options.mode = in->row->letters[0] == 's' ? LOCKD_SHARED : LOCKD_EXCLUSIVE;
+    l->mode_given = true;
+    return true;
 }
 
-static bool take_lock_option(struct hold *h, int option)
-{
-    struct locking *l = h->context;
-    switch (option) {
-    case 's':
-    case 'x':
-        h->lock_options.mode = option == 's' ? LOCKD_SHARED : LOCKD_EXCLUSIVE;
-        l->mode_given = true;
-        return true;
-    case 'n':
-        return take_holders(h);
-    case OPTION_ALSO:
-        return take_also(h->context);
-    case OPTION_MIN_HOLD:
-        return hold_duration(h, "--min-hold", "such as 30s or 2h", /* min_ms= */ 0, INT_MAX,
-                             &h->min_ms);
-    default:
-        return hold_option(h, option);
-    }
-}
+static const struct option_row lock_options[] = {
+    {"shared", .letters = "s", .take = take_mode, .help = "acquire a shared lock"},
+    {.letters = "x", .take = take_mode, .help = "acquire an exclusive lock (the default)"},
+    /* The refusal mentions --try, because `flock -n NAME` means not to wait. */
+    {"holders", .letters = "n", .argument = "N", .rank = 1,
+     SETS_NUMBER(struct hold, lock_options.places), .min = 1, .max = PLACES_MAX,
+     .expects = "the number of holders, from 1 to 10000; use --try to avoid waiting",
+     .excludes = {"--shared", "-x"},
+     .help = "use the lock as a semaphore that up to N sessions may hold at once, 1 to 10000; "
+             "all of them must give the same N, or the exit status is 65"},
+    {"also", .argument = "NAME", .take = take_also, .completes = COMPLETE_NODE,
+     .help = "hold this lock too; may be given 64 times. The locks are acquired in an order "
+             "that avoids deadlocks, and are lost and released together. CMD finds their "
+             "sequencers in LOCKD_SEQUENCERS, one per line"},
+    {"min-hold", .argument = "D", SETS_DURATION(struct hold, min_ms),
+     .expects = "a duration such as 30s or 2h",
+     .help = "hold the lock for at least D, even after CMD has ended and lockctl has returned, "
+             "so that a quick cron job runs on only one host although the hosts' clocks "
+             "differ"},
+    {.shared = hold_queue_options},
+    {.shared = hold_session_options},
+    OPTIONS_END};
 
 /* False: the names or the options don't go together, which a message says. */
 static bool prepare(struct locking *l)
@@ -181,14 +177,14 @@ static bool prepare(struct locking *l)
         return false;
     }
     /* If this process is killed before the end of --min-hold, the lock-delay has to do. */
-    const uint64_t delay_ms = min_of(h->min_ms, DELAY_MS_MAX);
+    const uint64_t delay_ms = min_of(h->min_ms, HOLD_DELAY_MS_MAX);
     if (h->lock_options.delay_ms < delay_ms) {
         h->lock_options.delay_ms = (uint32_t)delay_ms;
     }
     return true;
 }
 
-enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
 {
     static const struct hold_kind kind = {.what = "the lock",
                                           .queues = true,
@@ -196,28 +192,10 @@ enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
                                           .export = export_locks,
                                           .print = print_locks,
                                           .forget = forget_locks};
-    static const struct option options[] = {
-        {"shared", no_argument, NULL, 's'},
-        {"also", required_argument, NULL, OPTION_ALSO},
-        {"min-hold", required_argument, NULL, OPTION_MIN_HOLD},
-        HOLD_OPTION_TRY,
-        HOLD_OPTION_TIMEOUT,
-        HOLD_OPTION_STATUS,
-        HOLD_OPTION_QUIET,
-        HOLD_OPTION_LEASE,
-        HOLD_OPTION_DELAY,
-        HOLD_OPTION_MAX_HOLD,
-        HOLD_OPTION_WHILE_PID,
-        OPTIONS_LATER,
-        HOLD_OPTION_LEAVE_RUNNING,
-        {"holders", required_argument, NULL, 'n'},
-        OPTIONS_END};
-    static const struct hold_syntax syntax = {
-        .letters = "+sx" HOLD_LETTERS, .options = options, .take_option = take_lock_option};
     struct locking l = {.count = 1};
     enum exit_code code = EXIT_USAGE;
     hold_init(&l.hold, ctl, &kind, &l);
-    if (hold_arguments(&l.hold, argc, argv, &syntax, /* ret_value= */ NULL)) {
+    if (hold_arguments(&l.hold, argc, argv, /* ret_value= */ NULL)) {
         if (prepare(&l)) {
             code = hold_run(&l.hold);
         } else {
@@ -230,11 +208,33 @@ enum exit_code cmd_lock(struct lockctl *ctl, int argc, char **argv)
     return code;
 }
 
+const struct command lock_command = {
+    .name = "lock",
+    .run = cmd_lock,
+    .driver = DRIVER_COMMAND,
+    .options = lock_options,
+    .stops_at_operand = true,
+    .forms = {{.operands = "NAME [OPTION]... [[--] CMD ARG...]"}},
+    .summary = "Hold a lock while CMD runs, or without CMD until a signal.",
+    .text = "Creates the file NAME if it is missing, and waits for the lock indefinitely.\n"
+            "CMD is the first word after NAME that isn't an option, and all later words are\n"
+            "its arguments. Its environment has LOCKD_NAME, LOCKD_TOKEN, LOCKD_SEQUENCER and\n"
+            "LOCKD_SESSION.\n\n"
+            "lockctl releases the lock when CMD and all processes that it started have\n"
+            "ended. If the cell can't be reached, or lockctl is killed, these processes are\n"
+            "stopped before another client can get the lock. Without CMD, lockctl releases\n"
+            "the lock on SIGINT, SIGTERM or SIGHUP. A resource should refuse fencing tokens\n"
+            "lower than the highest that it has accepted.\n",
+    .notes = "With -v, lockctl prints the holders and the waiters ahead of it.\n\n"
+             "Exit status: that of CMD, or 128+N if signal N ended it; 126 or 127 if CMD\n"
+             "can't be run; 75 not acquired in time; 79 the lock was lost, and CMD was\n"
+             "stopped.\n"};
+
 /* -------------------------------------------------------------------- check */
 
-enum exit_code cmd_check(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_check(struct lockctl *ctl, int argc, char **argv)
 {
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind != 1) {
         return usage_error(ctl, "one SEQUENCER is expected");
     }
@@ -255,3 +255,11 @@ enum exit_code cmd_check(struct lockctl *ctl, int argc, char **argv)
     }
     return valid ? EXIT_DONE : EXIT_LOST;
 }
+
+const struct command check_command = {
+    .name = "check",
+    .run = cmd_check,
+    .driver = DRIVER_THREAD,
+    .forms = {{.operands = "SEQUENCER"}},
+    .summary = "Check whether a lock is still held as the sequencer states.",
+    .notes = "Exit status: 0 valid; 79 not valid.\n"};

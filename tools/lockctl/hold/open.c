@@ -4,12 +4,13 @@
  */
 #include "tools/lockctl/hold/hold.h"
 
-#include <getopt.h>
+#include "tools/lockctl/cli/commands.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
 struct opening {
-    struct hold hold;
+    struct hold hold; /* First, for the shared options. */
     struct lockd_open_options options;
     bool created;
 };
@@ -54,22 +55,21 @@ static void print_opened(const struct hold *h)
     }
 }
 
-static bool take_option(struct opening *o, int option)
+static bool take_directory(const struct option_input *in)
 {
-    switch (option) {
-    case 'e':
-        o->options.ephemeral = true;
-        return true;
-    case 'D':
-        o->options.create = LOCKD_DIRECTORY;
-        return true;
-    case 'x':
-        o->options.exclusive = true;
-        return true;
-    default:
-        return hold_option(&o->hold, option);
-    }
+    struct opening *o = in->target;
+    o->options.create = LOCKD_DIRECTORY;
+    return true;
 }
+
+static const struct option_row open_options[] = {
+    {"ephemeral", SETS_FLAG(struct opening, options.ephemeral),
+     .help = "create an ephemeral node, which is deleted once no session has it open"},
+    {"directory", .take = take_directory, .help = "create a directory instead of a file"},
+    {"exclusive", SETS_FLAG(struct opening, options.exclusive),
+     .help = "exit 65 if the node exists"},
+    {.shared = hold_session_options},
+    OPTIONS_END};
 
 static enum exit_code open_node(struct opening *o, const char *value)
 {
@@ -92,35 +92,38 @@ static enum exit_code open_node(struct opening *o, const char *value)
     return code;
 }
 
-enum exit_code cmd_open(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_open(struct lockctl *ctl, int argc, char **argv)
 {
     static const struct hold_kind kind = {.what = "the open node",
                                           .acquire = open_async,
                                           .export = export_instance,
                                           .print = print_opened};
-    static const struct option options[] = {{"ephemeral", no_argument, NULL, 'e'},
-                                            {"directory", no_argument, NULL, 'D'},
-                                            {"exclusive", no_argument, NULL, 'x'},
-                                            HOLD_OPTION_LEASE,
-                                            HOLD_OPTION_WHILE_PID,
-                                            OPTIONS_LATER,
-                                            HOLD_OPTION_LEAVE_RUNNING,
-                                            OPTIONS_END};
     struct opening o = {.options = {.size = sizeof o.options, .create = LOCKD_FILE}};
     char *value = NULL;
     hold_init(&o.hold, ctl, &kind, &o);
-    for (int option; (option = next_option(ctl, argc, argv, "+h", options)) != -1;) {
-        if (!take_option(&o, option)) {
-            return EXIT_USAGE;
-        }
+    if (!parse_options(ctl, argc, argv, &o)) {
+        return EXIT_USAGE;
     }
     if (!take_arguments(ctl, argc, argv, &o.hold.name, &value, &o.hold.command)) {
         return EXIT_USAGE;
     }
-    if (value != NULL && !check_value(ctl, options, value)) {
+    if (value != NULL && !check_value(ctl, value)) {
         free(o.hold.name);
         return EXIT_USAGE;
     }
     o.hold.wait_ms = (int)ctl->timeout_ms;
     return open_node(&o, value);
 }
+
+const struct command open_command = {
+    .name = "open",
+    .run = cmd_open,
+    .driver = DRIVER_COMMAND,
+    .options = open_options,
+    .stops_at_operand = true,
+    .takes_value = true,
+    .forms = {{.operands = "NAME [VALUE] [-- CMD ARG...]"}},
+    .summary = "Keep a node open while CMD runs, or without CMD until a signal.",
+    .text = "If the node is missing, creates a file with VALUE, which is read as for put.\n"
+            "The environment of CMD has LOCKD_NAME, LOCKD_INSTANCE and LOCKD_SESSION. CMD is\n"
+            "stopped before the lease ends. Signals are handled as for lock.\n"};

@@ -7,8 +7,6 @@
  */
 #include "tools/lockctl/hold/hold.h"
 
-#include <assert.h>
-#include <getopt.h>
 #include <limits.h>
 #include <string.h>
 
@@ -16,7 +14,6 @@ enum {
     LEASE_MS_MIN = 1000,
     LEASE_MS_MAX = 60000,
     LEASE_MS_DEFAULT = 12000,
-    DELAY_MS_MAX = 60000,
     STATUS_MAX = 255,
 };
 
@@ -41,103 +38,8 @@ void hold_init(struct hold *h, struct lockctl *ctl, const struct hold_kind *kind
 
 /* -------------------------------------------------------------------- options */
 
-bool hold_duration(const struct hold *h, const char *option, const char *range, uint64_t min_ms,
-                   uint64_t max_ms, uint64_t *ret_ms)
+static bool check_wait(const struct hold *h)
 {
-    const bool ok = parse_duration(optarg, ret_ms) && *ret_ms >= min_ms && *ret_ms <= max_ms;
-    if (!ok) {
-        usage_error(h->ctl, "%s takes a duration %s", option, range);
-    }
-    return ok;
-}
-
-bool hold_integer(const struct hold *h, const char *expected, uint64_t min, uint64_t max,
-                  int *ret_number)
-{
-    uint64_t number;
-    const bool ok = parse_number(optarg, &number) && number >= min && number <= max;
-    if (ok) {
-        *ret_number = (int)number;
-    } else {
-        usage_error(h->ctl, "%s", expected);
-    }
-    return ok;
-}
-
-static bool take_wait(struct hold *h)
-{
-    uint64_t ms = 0;
-    h->timeout_given = true;
-    const bool ok =
-        hold_duration(h, "--timeout", "such as 500ms or 10s", /* min_ms= */ 0, INT_MAX, &ms);
-    h->wait_ms = (int)ms;
-    return ok;
-}
-
-static bool take_lease(struct hold *h)
-{
-    uint64_t ms = 0;
-    const bool ok =
-        hold_duration(h, "--lease", "from 1s to 60s", LEASE_MS_MIN, LEASE_MS_MAX, &ms);
-    h->lease_ms = (uint32_t)ms;
-    return ok;
-}
-
-static bool take_delay(struct hold *h)
-{
-    uint64_t ms = 0;
-    const bool ok =
-        hold_duration(h, "--lock-delay", "from 0 to 60s", /* min_ms= */ 0, DELAY_MS_MAX, &ms);
-    h->lock_options.delay_ms = (uint32_t)ms;
-    return ok;
-}
-
-static bool take(struct hold *h, int option)
-{
-    switch (option) {
-    case OPTION_TRY:
-        h->try_given = true;
-        h->wait_ms = 0;
-        return true;
-    case 'w':
-        return take_wait(h);
-    case 'E':
-        return hold_integer(h, "--conflict-exit-code takes an exit status from 0 to 255",
-                            /* min= */ 0, STATUS_MAX, &h->refused_status);
-    case OPTION_QUIET:
-        h->quiet = true;
-        return true;
-    case 'c':
-        h->shell[2] = optarg;
-        h->command = h->shell;
-        return true;
-    case 'n':
-        usage_error(h->ctl, "there is no option -n; --try doesn't wait for the lock");
-        return false;
-    case OPTION_LEASE:
-        return take_lease(h);
-    case OPTION_DELAY:
-        return take_delay(h);
-    case OPTION_MAX_HOLD:
-        return hold_duration(h, "--max-hold", "such as 30s or 2h", /* min_ms= */ 1, INT_MAX,
-                             &h->max_ms);
-    case OPTION_LEAVE_RUNNING:
-        h->leave_running = true;
-        return true;
-    case OPTION_WHILE_PID:
-        return hold_integer(h, "--while-pid takes the number of a process, such as $$",
-                            /* min= */ 1, INT_MAX, &h->while_pid);
-    default:
-        assert(false);
-        return false;
-    }
-}
-
-bool hold_option(struct hold *h, int option)
-{
-    if (!take(h, option)) {
-        return false;
-    }
     if (h->try_given && h->timeout_given) {
         usage_error(h->ctl, "--try and --timeout exclude each other");
         return false;
@@ -145,18 +47,81 @@ bool hold_option(struct hold *h, int option)
     return true;
 }
 
+static bool take_try(const struct option_input *in)
+{
+    struct hold *h = in->target;
+    h->try_given = true;
+    h->wait_ms = 0;
+    return check_wait(h);
+}
+
+static bool take_wait(const struct option_input *in)
+{
+    struct hold *h = in->target;
+    uint64_t ms = 0;
+    const bool valid = take_duration(in, &ms);
+    h->timeout_given = true;
+    h->wait_ms = (int)ms;
+    return valid && check_wait(h);
+}
+
+static bool take_shell_line(const struct option_input *in)
+{
+    struct hold *h = in->target;
+    h->shell[2] = optarg; /* Unlike `in->argument`, it isn't const, as execvp() requires. */
+    h->command = h->shell;
+    return true;
+}
+
+const struct option_row hold_queue_options[] = {
+    {"try", .take = take_try, .help = "don't wait: exit 75 if the lock isn't free"},
+    {"timeout", .letters = "w", .argument = "D", .take = take_wait, .excludes = {"--try"},
+     .help = "wait at most D for the lock, then exit 75"},
+    {"conflict-exit-code", .letters = "E", .argument = "N",
+     SETS_NUMBER(struct hold, refused_status), .max = STATUS_MAX,
+     .expects = "an exit status from 0 to 255",
+     .help = "exit with N (0 to 255) instead of 75 if the lock isn't acquired, to distinguish "
+             "that from a CMD that exits 75"},
+    {"quiet", SETS_FLAG(struct hold, quiet),
+     .help = "don't report the wait, or that the lock wasn't acquired; other errors are still "
+             "reported"},
+    {.letters = "c", .argument = "LINE", .take = take_shell_line,
+     .help = "run LINE with sh(1) instead of CMD"},
+    {"max-hold", .argument = "D", SETS_DURATION(struct hold, max_ms), .min = 1,
+     .expects = "a duration such as 30s or 2h",
+     .help = "after holding the lock for D, stop CMD and all its processes (SIGTERM, then "
+             "SIGKILL 10 s later), release the lock, and exit 124"},
+    {"lock-delay", .argument = "D", SETS_DURATION(struct hold, lock_options.delay_ms),
+     .max = HOLD_DELAY_MS_MAX, .expects = "a duration from 0 to 60s",
+     .help = "if the session expires, keep the lock closed for another D, 0 to 60s (default "
+             "0), so that this host's last writes arrive before the next holder's; use it if "
+             "the resource can't check tokens"},
+    OPTIONS_END};
+
+const struct option_row hold_session_options[] = {
+    {"lease", .argument = "D", SETS_DURATION(struct hold, lease_ms), .min = LEASE_MS_MIN,
+     .max = LEASE_MS_MAX, .expects = "a duration from 1s to 60s",
+     .help = "how soon the session expires after this host dies or is cut off, 1s to 60s "
+             "(default 12s); CMD is stopped 3 s earlier, or after three quarters of a lease "
+             "shorter than 12s"},
+    {"leave-running", SETS_FLAG(struct hold, leave_running), .rank = 1,
+     .help = "release when CMD itself ends, and leave its processes running; for a CMD that "
+             "starts a daemon, or leaves one behind as gpg(1) does"},
+    {"while-pid", .argument = "PID", SETS_NUMBER(struct hold, while_pid), .min = 1,
+     .max = INT_MAX, .expects = "a process id, such as $$",
+     .help = "also release when the process PID ends, and send SIGTERM to CMD; a script that "
+             "holds without a CMD passes $$"},
+    OPTIONS_END};
+
 /* ---------------------------------------------------------------- command line */
 
 /* Parses options up to the next operand.  Returns whether -- has ended them, or -1 after a
  * refusal with a message. */
-static int take_options(struct hold *h, int argc, char **argv, const struct hold_syntax *syntax)
+static int take_options(struct hold *h, int argc, char **argv)
 {
     const int first = optind > 0 ? optind : 1;
-    int option;
-    while ((option = next_option(h->ctl, argc, argv, syntax->letters, syntax->options)) != -1) {
-        if (!syntax->take_option(h, option)) {
-            return -1;
-        }
+    if (!parse_options(h->ctl, argc, argv, h)) {
+        return -1;
     }
     return optind > first && strcmp(argv[optind - 1], "--") == 0;
 }
@@ -176,10 +141,9 @@ static bool take_command(struct hold *h, char **rest, bool after_dashes)
     return true;
 }
 
-bool hold_arguments(struct hold *h, int argc, char **argv, const struct hold_syntax *syntax,
-                    const char **ret_value)
+bool hold_arguments(struct hold *h, int argc, char **argv, const char **ret_value)
 {
-    if (take_options(h, argc, argv, syntax) < 0) {
+    if (take_options(h, argc, argv) < 0) {
         return false;
     }
     if (optind == argc) {
@@ -187,24 +151,24 @@ bool hold_arguments(struct hold *h, int argc, char **argv, const struct hold_syn
         return false;
     }
     const char *name = argv[optind];
-    if (syntax->has_value) {
+    if (ret_value != NULL) {
         *ret_value = ++optind < argc && strcmp(argv[optind], "--") != 0 ? argv[optind] : NULL;
         if (*ret_value == NULL) {
             usage_error(h->ctl, "no VALUE is given; observers receive it while you lead");
             return false;
         }
-        if (!check_value(h->ctl, syntax->options, *ret_value)) {
+        if (!check_value(h->ctl, *ret_value)) {
             return false;
         }
     }
     argc -= optind;
     argv += optind;
     optind = 0; /* Restarts getopt, which skips the first word. */
-    const int after_dashes = take_options(h, argc, argv, syntax);
+    const int after_dashes = take_options(h, argc, argv);
     if (after_dashes < 0 || !take_command(h, argv + optind, after_dashes == 1)) {
         return false;
     }
-    if (syntax->has_value && argv[0][0] == '-' && argv[0][1] != 0 && optind < argc &&
+    if (ret_value != NULL && argv[0][0] == '-' && argv[0][1] != 0 && optind < argc &&
         after_dashes == 0) {
         usage_error(h->ctl, "VALUE stands right after NAME; if it begins with -, CMD needs --");
         return false;

@@ -60,7 +60,7 @@ void put_message(const char *format, va_list arguments)
 
 static void put_subject(const struct lockctl *ctl, const char *name)
 {
-    fprintf(stderr, "lockctl: %s%s%s: ", ctl->command->name, name != NULL ? " " : "",
+    fprintf(stderr, "lockctl: %s%s%s: ", command_name(ctl), name != NULL ? " " : "",
             name != NULL ? name : "");
 }
 

@@ -84,7 +84,7 @@ void batch_progress(struct batch *b, uint64_t done, uint64_t found)
     }
     struct winsize size = {.ws_col = 0};
     char text[100];
-    snprintf(text, sizeof text, "lockctl: %s: %" PRIu64 " of %" PRIu64, b->ctl->command->name,
+    snprintf(text, sizeof text, "lockctl: %s: %" PRIu64 " of %" PRIu64, command_name(b->ctl),
              done, found);
     /* A line that wraps could not be cleared. */
     const bool has_size = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0;

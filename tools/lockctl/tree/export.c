@@ -4,12 +4,12 @@
  *
  * Many files are read at a time, and written in the order of ls -r.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/tree/archive_target.h"
 #include "tools/lockctl/tree/folder.h"
 #include "tools/lockctl/tree/walk.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -318,9 +318,9 @@ static enum exit_code run(struct export_run *e, const char *name)
     return code;
 }
 
-enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
 {
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind != 2) {
         return usage_error(ctl, "NAME, and a FOLDER or FILE.tar, are expected");
     }
@@ -341,3 +341,16 @@ enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
     free(name);
     return code;
 }
+
+const struct command export_command = {
+    .name = "export",
+    .run = cmd_export,
+    .driver = DRIVER_THREAD,
+    .forms = {{.operands = "NAME {FOLDER | FILE.tar | -}"}},
+    .summary = "Copy a directory of the cell to a local folder or a tar archive.",
+    .text = "Copies the contents of the directory NAME into FOLDER, which is created if it\n"
+            "is missing. Unchanged files aren't written again, so you can repeat an\n"
+            "interrupted export. FILE.tar, .tar.gz, .tar.bz2, .tar.xz or .tar.zst appears\n"
+            "only when it is complete; - writes a tar archive to standard output. Ephemeral\n"
+            "nodes are skipped. A directory's own content becomes the file\n"
+            ".lockctl-directory in it.\n"};

@@ -9,13 +9,13 @@
  * Writes belong to a session, so a fail-over doesn't interrupt them.
  */
 #include "paxos/base/hash.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/acl_list.h"
 #include "tools/lockctl/tree/calls.h"
 #include "tools/lockctl/tree/folder.h"
 #include "tools/lockctl/tree/import_list.h"
 #include "tools/lockctl/tree/walk.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -492,12 +492,17 @@ static enum exit_code run(struct import_run *i, const char *source)
     return code;
 }
 
-enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
+static const struct option_row import_options[] = {
+    {"atomic", SETS_FLAG(struct import_run, atomic),
+     .help = "write everything in one transaction or not at all, which allows up to 128 new or "
+             "changed nodes and 384 KiB"},
+    OPTIONS_END};
+
+static enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"atomic", no_argument, NULL, 'a'}, OPTIONS_END};
-    bool atomic = false;
-    while (next_option(ctl, argc, argv, "h", options) == 'a') {
-        atomic = true;
+    struct import_run i = {.ctl = ctl};
+    if (!parse_options(ctl, argc, argv, &i)) {
+        return EXIT_USAGE;
     }
     if (argc - optind != 2) {
         return usage_error(ctl, "a FOLDER or FILE.tar, and NAME, are expected");
@@ -510,8 +515,20 @@ enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
     if (name == NULL) {
         return EXIT_USAGE;
     }
-    struct import_run i = {.ctl = ctl, .target = name, .atomic = atomic};
+    i.target = name;
     const enum exit_code code = run(&i, source);
     free(name);
     return code;
 }
+
+const struct command import_command = {
+    .name = "import",
+    .run = cmd_import,
+    .driver = DRIVER_THREAD,
+    .options = import_options,
+    .forms = {{.operands = "{FOLDER | FILE.tar | -} NAME"}},
+    .summary = "Copy a local folder, or a tar or zip archive, into the cell.",
+    .text = "Copies everything in FOLDER to the directory NAME, which is created if it is\n"
+            "missing. Files of the same name are replaced, and others are kept. If any file\n"
+            "can't be imported, for example because it is larger than 256 KiB, nothing is\n"
+            "written. You can repeat an interrupted import.\n"};

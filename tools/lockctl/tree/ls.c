@@ -2,10 +2,10 @@
  *
  * ls.c -- lockctl ls.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/commands/read.h"
 #include "tools/lockctl/tree/walk.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -48,37 +48,46 @@ static enum exit_code print_tree(struct lockctl *ctl, const struct reading *r,
     return batch_end(&batch, /* repeat= */ false);
 }
 
-enum exit_code cmd_ls(struct lockctl *ctl, int argc, char **argv)
+struct ls_line {
+    struct reading reading; /* First, for `level_options`. */
+    bool rows, recursive;
+};
+
+static const struct option_row ls_options[] = {
+    {"long", .letters = "l", SETS_FLAG(struct ls_line, rows),
+     .help = "also print the kind, permanent or ephemeral, generation, size, revision, time of "
+             "the last change and lock token, or \"denied\" if you may not read the node"},
+    {"recursive", .letters = "rR", SETS_FLAG(struct ls_line, recursive),
+     .help = "list everything below the directory, each directory before its children"},
+    {.shared = level_options},
+    OPTIONS_END};
+
+static enum exit_code cmd_ls(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"long", no_argument, NULL, 'l'},
-                                            {"recursive", no_argument, NULL, 'r'},
-                                            READ_OPTION_LEVEL,
-                                            READ_OPTION_AGE,
-                                            OPTIONS_END};
-    struct reading r;
-    struct listing l = {.ctl = ctl};
-    bool recursive = false;
-    reading_init(&r, ctl);
-    for (int option; (option = next_option(ctl, argc, argv, "lrRh", options)) != -1;) {
-        if (option == 'l') {
-            l.rows = true;
-        } else if (option == 'r' || option == 'R') {
-            recursive = true;
-        } else if (!reading_option(&r, option)) {
-            return EXIT_USAGE;
-        }
-    }
-    if (!reading_name(&r, argc, argv, /* optional= */ true)) {
+    struct ls_line line = {.rows = false};
+    struct reading *r = &line.reading;
+    reading_init(r, ctl);
+    if (!parse_options(ctl, argc, argv, &line) ||
+        !reading_name(r, argc, argv, /* optional= */ true)) {
         return EXIT_USAGE;
     }
+    struct listing l = {.ctl = ctl, .rows = line.rows};
     if (ctl->output == OUTPUT_TABLE) {
         l.rows = true;
         print_row_header();
     }
-    const enum exit_code code = recursive
-                                    ? print_tree(ctl, &r, &l)
-                                    : read_directory(ctl, r.name, &r.options,
+    const enum exit_code code = line.recursive
+                                    ? print_tree(ctl, r, &l)
+                                    : read_directory(ctl, r->name, &r->options,
                                                      /* if_missing= */ NULL, print_entry, &l);
-    free(r.name);
+    free(r->name);
     return code;
 }
+
+const struct command ls_command = {
+    .name = "ls",
+    .run = cmd_ls,
+    .driver = DRIVER_THREAD,
+    .options = ls_options,
+    .forms = {{.operands = "[NAME]"}},
+    .summary = "List a directory, in the byte order of the names."};

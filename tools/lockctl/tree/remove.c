@@ -7,11 +7,11 @@
  * is deleted, and stays if anything in it does.  The requests belong to a session, so a
  * fail-over doesn't interrupt them.
  */
-#include "tools/lockctl/tree/walk.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/once.h"
+#include "tools/lockctl/tree/walk.h"
 
 #include <assert.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -360,30 +360,29 @@ static enum exit_code remove_node(struct lockctl *ctl, const char *name, uint64_
     return code;
 }
 
-enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
+struct rm_line {
+    bool recursive, force;
+    uint64_t if_generation; /* LOCKD_ANY: no condition. */
+};
+
+static const struct option_row rm_options[] = {
+    {"recursive", .letters = "rR", SETS_FLAG(struct rm_line, recursive),
+     .help = "delete a directory and everything in it; nodes that can't be deleted, such as "
+             "files whose lock is held, are reported and kept"},
+    {"force", .letters = "f", SETS_FLAG(struct rm_line, force),
+     .help = "succeed if the node is missing"},
+    {"if-generation", .argument = "N", SETS_NUMBER(struct rm_line, if_generation),
+     .excludes = {"--recursive"}, .help = "delete only if the node's generation is N"},
+    {.shared = if_lock_options},
+    OPTIONS_END};
+
+static enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"recursive", no_argument, NULL, 'r'},
-                                            {"force", no_argument, NULL, 'f'},
-                                            {"if-generation", required_argument, NULL, 'g'},
-                                            OPTIONS_LATER,
-                                            {"if-lock", required_argument, NULL, 'l'},
-                                            OPTIONS_END};
-    uint64_t if_generation = LOCKD_ANY;
-    bool recursive = false, force = false;
-    for (int option; (option = next_option(ctl, argc, argv, "rRfh", options)) != -1;) {
-        if (option == 'f') {
-            force = true;
-        } else if (option == 'l') {
-            if (take_if_lock(ctl) == NULL) {
-                return EXIT_USAGE;
-            }
-        } else if (option != 'g') {
-            recursive = true;
-        } else if (!take_number(ctl, "--if-generation", /* min= */ 0, &if_generation)) {
-            return EXIT_USAGE;
-        }
+    struct rm_line line = {.if_generation = LOCKD_ANY};
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
-    if (recursive && if_generation != LOCKD_ANY) {
+    if (line.recursive && line.if_generation != LOCKD_ANY) {
         return usage_error(ctl, "--recursive and --if-generation exclude each other");
     }
     char *name = take_name(ctl, argc, argv);
@@ -391,11 +390,19 @@ enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     enum exit_code code = EXIT_USAGE;
-    if (!recursive) {
-        code = remove_node(ctl, name, if_generation, force);
+    if (!line.recursive) {
+        code = remove_node(ctl, name, line.if_generation, line.force);
     } else if (may_remove_tree(ctl, name)) {
-        code = remove_tree(ctl, name, force);
+        code = remove_tree(ctl, name, line.force);
     }
     free(name);
     return code;
 }
+
+const struct command rm_command = {
+    .name = "rm",
+    .run = cmd_rm,
+    .driver = DRIVER_THREAD,
+    .options = rm_options,
+    .forms = {{.operands = "NAME"}},
+    .summary = "Delete a file or an empty directory."};

@@ -4,14 +4,14 @@
  *
  * acl_tree.c has set -r, and grant.c has grant and revoke.
  */
+#include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/client/acl_list.h"
+#include "tools/lockctl/client/once.h"
 #include "tools/lockctl/commands/acl/acl_tree.h"
 #include "tools/lockctl/commands/acl/grant.h"
-#include "tools/lockctl/client/acl_list.h"
-#include "tools/lockctl/output/json_memory.h"
 #include "tools/lockctl/commands/read.h"
-#include "tools/lockctl/client/once.h"
+#include "tools/lockctl/output/json_memory.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,9 +45,8 @@ static void print_acl(const struct lockctl *ctl, const struct lockd_answer *answ
 
 static enum exit_code get_acl(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {READ_OPTION_LEVEL, READ_OPTION_AGE, OPTIONS_END};
     struct reading r;
-    if (!reading_take(&r, ctl, argc, argv, options)) {
+    if (!reading_take(&r, ctl, argc, argv)) {
         return EXIT_USAGE;
     }
     enum exit_code code = EXIT_DONE;
@@ -92,49 +91,55 @@ static enum exit_code set(struct lockctl *ctl, const char *name, const struct lo
     return code;
 }
 
+struct set_line {
+    struct lockd_acl acl;
+    uint64_t if_generation; /* LOCKD_ANY: no condition. */
+    bool recursive;
+};
+
+static bool take_acl_name(const struct option_input *in)
+{
+    *(const char **)in->target = strcmp(in->argument, ANYONE) == 0 ? "" : in->argument;
+    return true;
+}
+
+static const struct option_row set_options[] = {
+    {"read", .argument = "A", .take = take_acl_name,
+     .offset = offsetof(struct set_line, acl.read), .completes = COMPLETE_ACL, .words = "anyone",
+     .help = "the ACL for reading the node's content, metadata, names of children, lock "
+             "holders and events"},
+    {"write", .argument = "A", .take = take_acl_name,
+     .offset = offsetof(struct set_line, acl.write), .completes = COMPLETE_ACL,
+     .words = "anyone",
+     .help = "the ACL for writing, locking and deleting the node, and for creating children"},
+    {"change", .argument = "A", .take = take_acl_name,
+     .offset = offsetof(struct set_line, acl.change), .completes = COMPLETE_ACL,
+     .words = "anyone", .help = "the ACL for seeing and setting these three names"},
+    {"recursive", .letters = "rR", SETS_FLAG(struct set_line, recursive), .rank = 1,
+     .help = "also set them on everything below NAME"},
+    {"if-generation", .argument = "N", SETS_NUMBER(struct set_line, if_generation),
+     .excludes = {"--recursive"}, .help = "exit 65 unless the node's acl_generation is N"},
+    {.shared = if_lock_options},
+    OPTIONS_END};
+
 static enum exit_code set_acl(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"read", required_argument, NULL, 'e'},
-                                            {"write", required_argument, NULL, 'w'},
-                                            {"change", required_argument, NULL, 'c'},
-                                            {"if-generation", required_argument, NULL, 'g'},
-                                            OPTIONS_LATER,
-                                            {"if-lock", required_argument, NULL, 'l'},
-                                            {"recursive", no_argument, NULL, 'R'},
-                                            OPTIONS_END};
-    struct lockd_acl acl = {.read = NULL};
-    uint64_t if_generation = LOCKD_ANY;
-    bool recursive = false;
-    for (int option; (option = next_option(ctl, argc, argv, "rRh", options)) != -1;) {
-        if (option == 'r' || option == 'R') {
-            recursive = true;
-            continue;
-        }
-        const char *given = strcmp(optarg, ANYONE) == 0 ? "" : optarg;
-        if (option == 'e') {
-            acl.read = given;
-        } else if (option == 'w') {
-            acl.write = given;
-        } else if (option == 'c') {
-            acl.change = given;
-        } else if (option == 'l'
-                       ? take_if_lock(ctl) == NULL
-                       : !take_number(ctl, "--if-generation", /* min= */ 0, &if_generation)) {
-            return EXIT_USAGE;
-        }
+    struct set_line line = {.if_generation = LOCKD_ANY};
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
-    if (acl.read == NULL && acl.write == NULL && acl.change == NULL) {
+    if (line.acl.read == NULL && line.acl.write == NULL && line.acl.change == NULL) {
         return usage_error(ctl, "none of --read, --write and --change is given");
     }
-    if (recursive && if_generation != LOCKD_ANY) {
+    if (line.recursive && line.if_generation != LOCKD_ANY) {
         return usage_error(ctl, "--recursive and --if-generation exclude each other");
     }
     char *name = take_name(ctl, argc, argv);
     if (name == NULL) {
         return EXIT_USAGE;
     }
-    const enum exit_code code =
-        recursive ? acl_set_tree(ctl, name, &acl) : set(ctl, name, &acl, if_generation);
+    const enum exit_code code = line.recursive ? acl_set_tree(ctl, name, &line.acl)
+                                               : set(ctl, name, &line.acl, line.if_generation);
     free(name);
     return code;
 }
@@ -231,7 +236,7 @@ static enum exit_code show_all(const struct lockctl *ctl, const char *directory)
 
 static enum exit_code list_acls(struct lockctl *ctl, int argc, char **argv)
 {
-    take_no_options(ctl, argc, argv);
+    parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
         return usage_error(ctl, "at most one ACL is expected");
     }
@@ -248,14 +253,43 @@ static enum exit_code list_acls(struct lockctl *ctl, int argc, char **argv)
 
 /* ------------------------------------------------------------------- command */
 
-enum exit_code cmd_acl(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_acl(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct verb verbs[] = {{"get", get_acl},
-                                        {"set", set_acl},
-                                        {"ls", list_acls},
-                                        {"grant", acl_grant},
-                                        {"revoke", acl_revoke}};
     json_require_memory();
-    return run_verb(ctl, argc, argv, verbs, sizeof verbs / sizeof verbs[0],
-                    "grant, revoke, get, set or ls");
+    return run_verb(ctl, argc, argv);
 }
+
+const struct command acl_command = {
+    .name = "acl",
+    .run = cmd_acl,
+    .driver = DRIVER_THREAD,
+    .stops_at_operand = true,
+    .forms = {{.verb = "grant", .operands = "DIRECTORY [PRINCIPAL]...",
+               .run = acl_grant, .options = grant_options,
+               .help = "let more principals read and write DIRECTORY and everything in it, and "
+                       "create DIRECTORY if it is missing; nodes inside that were given other "
+                       "ACLs keep them"},
+              {.verb = "revoke", .operands = "DIRECTORY [PRINCIPAL]...",
+               .run = acl_revoke, .options = revoke_options, .help = "take back a grant"},
+              {.verb = "get", .operands = "NAME", .run = get_acl, .options = level_options,
+               .help = "show the names of the node's three ACLs"},
+              {.verb = "set", .operands = "NAME", .run = set_acl, .options = set_options,
+               .help = "set the given ACL names, and keep the others"},
+              {.verb = "ls", .operands = "[ACL]", .run = list_acls,
+               .help = "list the principals of one ACL, or of all"}},
+    .summary = "Show and set who may read, write and change nodes; list the ACLs.",
+    .text = "Each node names three ACLs, and a new node inherits those of its directory. The\n"
+            "ACL A is the file acl/A of the cell. Each line names a principal; * stands for\n"
+            "everyone, \"list B\" for the principals of the ACL B, and # starts a comment. The\n"
+            "name anyone, or \"\", grants access to everyone; a name without a file grants it\n"
+            "only to root. lockctl whoami shows your principal.\n",
+    .notes = "To create the first ACL, where ADMIN is the principal of your endpoint:\n\n"
+             "  lockctl mkdir acl\n"
+             "  lockctl put acl/admins ADMIN\n"
+             "  lockctl acl ls admins    # must list you: the next lines lock others out\n"
+             "  lockctl acl set --write admins --change admins acl/admins\n"
+             "  lockctl acl set --write admins --change admins acl\n"
+             "  lockctl acl set --change admins /ls/local\n\n"
+             "If you have locked yourself out, run this on the master's machine, as the user\n"
+             "that runs lockd:\n\n"
+             "  lockctl --endpoints unix:DATA_DIR/lockd.sock acl set --change anyone /ls/local\n"};

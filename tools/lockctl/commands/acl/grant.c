@@ -17,7 +17,6 @@
 #include "tools/lockctl/output/json_parts.h"
 #include "tools/lockctl/tree/walk.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,21 +32,35 @@ static bool can_be_included(const char *name)
            name[0] != ' ' && name[size - 1] != ' ' && is_text(name, size);
 }
 
+static bool take_list(const struct option_input *in)
+{
+    struct grant *g = in->target;
+    if (!can_be_included(in->argument)) {
+        usage_error(g->ctl, "--list takes the name of an ACL, as lockctl acl ls shows it");
+        return false;
+    }
+    g->grantees[g->count++] = batch_join("list ", in->argument);
+    return true;
+}
+
+const struct option_row grant_options[] = {
+    {"read-only", SETS_FLAG(struct grant, read_only), .help = "grant only the right to read"},
+    {"list", .argument = "A", .take = take_list, .completes = COMPLETE_ACL,
+     .help = "grant to all principals of the ACL A, including those added to it later; may be "
+             "repeated"},
+    OPTIONS_END};
+
+const struct option_row revoke_options[] = {
+    {"list", .argument = "A", .take = take_list, .completes = COMPLETE_ACL,
+     .help = "revoke the grant to the ACL A; may be repeated"},
+    OPTIONS_END};
+
 /* False: refused with a message. */
-static bool take_grant(struct grant *g, int argc, char **argv, const struct option *options)
+static bool take_grant(struct grant *g, int argc, char **argv)
 {
     g->grantees = batch_allocate((size_t)argc * sizeof(char *));
-    for (int option; (option = next_option(g->ctl, argc, argv, "h", options)) != -1;) {
-        if (option == 'r') {
-            g->read_only = true;
-        } else if (can_be_included(optarg)) {
-            char *line = batch_allocate(sizeof "list " + strlen(optarg));
-            strcpy(stpcpy(line, "list "), optarg);
-            g->grantees[g->count++] = line;
-        } else {
-            usage_error(g->ctl, "--list takes the name of an ACL, as lockctl acl ls shows it");
-            return false;
-        }
+    if (!parse_options(g->ctl, argc, argv, g)) {
+        return false;
     }
     for (int i = optind + 1; i < argc; i++) {
         if (argv[i][0] == 0 || !acl_can_be_principal(argv[i]) || strchr(argv[i], '#') != NULL) {
@@ -359,11 +372,8 @@ static enum exit_code apply(struct grant *g)
 
 enum exit_code acl_grant(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"read-only", no_argument, NULL, 'r'},
-                                            {"list", required_argument, NULL, 'l'},
-                                            OPTIONS_END};
     struct grant g = {.ctl = ctl};
-    enum exit_code code = take_grant(&g, argc, argv, options) ? check_cell(&g) : EXIT_USAGE;
+    enum exit_code code = take_grant(&g, argc, argv) ? check_cell(&g) : EXIT_USAGE;
     code = code == EXIT_DONE ? check_grantees(&g) : code;
     code = code == EXIT_DONE ? update_lists(&g, add_grantees) : code;
     code = code == EXIT_DONE ? create_directory(&g) : code;
@@ -410,10 +420,9 @@ static void warn_of_other_rights(const struct grant *g, const char *grantee)
 
 enum exit_code acl_revoke(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"list", required_argument, NULL, 'l'}, OPTIONS_END};
     struct grant g = {.ctl = ctl};
     const enum exit_code code =
-        take_grant(&g, argc, argv, options) ? update_lists(&g, remove_grantees) : EXIT_USAGE;
+        take_grant(&g, argc, argv) ? update_lists(&g, remove_grantees) : EXIT_USAGE;
     for (size_t i = 0; i < g.count && code == EXIT_DONE; i++) {
         warn_of_other_rights(&g, g.grantees[i]);
     }

@@ -10,13 +10,13 @@
  * A backup is *good* once it is verified, has all writes from before its start, and is on disk.
  * Only a good one is reported to the cell, and only a good one displaces older ones.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/commands/backup/backup.h"
 #include "tools/lockctl/commands/backup/file_check.h"
 #include "tools/lockctl/commands/backup/folder.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <signal.h>
@@ -58,10 +58,12 @@ static json_t *load_config(const char *path)
 }
 
 /* Takes the local socket and the disk's reserve from a replica's configuration. */
-static bool take_config(struct lockctl *ctl, const char *path, struct options *o)
+static bool take_config(const struct option_input *in)
 {
+    struct lockctl *ctl = in->ctl;
+    struct options *o = in->target;
     static char endpoint[PATH_MAX];
-    json_t *config = load_config(path);
+    json_t *config = load_config(in->argument);
     const int error = errno;
     const char *socket = NULL, *data_dir = NULL;
     json_int_t reserve = DISK_RESERVE_MIB;
@@ -90,32 +92,30 @@ static bool take_config(struct lockctl *ctl, const char *path, struct options *o
 }
 
 /* --verify must work whatever the environment says about a cell. */
-static void use_no_client(struct lockctl *ctl)
+static bool take_verify(const struct option_input *in)
 {
-    static struct command command;
-    command = *ctl->command;
-    command.driver = NO_CLIENT;
-    ctl->command = &command;
+    struct options *o = in->target;
+    o->verify = in->ctl->is_offline = true;
+    return true;
 }
+
+static const struct option_row backup_options[] = {
+    {"config", .argument = "CONFIG", .take = take_config, .rank = 1, .completes = COMPLETE_FILE,
+     .help = "use the local socket of the replica whose lockd.conf(5) is CONFIG"},
+    {"keep", .argument = "N", SETS_NUMBER(struct options, keep), .min = 1, .rank = 1,
+     .help = "write a new file in DIRECTORY, then delete all but the newest N"},
+    {"verify", .take = take_verify, .rank = 1, .excludes = {"--keep"},
+     .help = "check each FILE as lockd restore would, without the cell; exit 65 if one is "
+             "damaged or isn't a backup"},
+    {"record", SETS_FLAG(struct options, record), .rank = 1, .excludes = {"--keep", "--verify"},
+     .help = "verify FILE, and report it to its cell as a good backup; only needed for a copy "
+             "that went through a pipe, once it is stored"},
+    OPTIONS_END};
 
 static bool take_options(struct lockctl *ctl, int argc, char **argv, struct options *o)
 {
-    static const struct option options[] = {OPTIONS_LATER,
-                                            {"verify", no_argument, NULL, 'y'},
-                                            {"record", no_argument, NULL, 'd'},
-                                            {"keep", required_argument, NULL, 'p'},
-                                            {"config", required_argument, NULL, 'g'},
-                                            OPTIONS_END};
-    for (int option; (option = next_option(ctl, argc, argv, "h", options)) != -1;) {
-        if (option == 'y') {
-            o->verify = true;
-            use_no_client(ctl);
-        } else if (option == 'd') {
-            o->record = true;
-        } else if (option == 'p' ? !take_number(ctl, "--keep", /* min= */ 1, &o->keep)
-                                 : !take_config(ctl, optarg, o)) {
-            return false;
-        }
+    if (!parse_options(ctl, argc, argv, o)) {
+        return false;
     }
     const int count = argc - optind;
     const char *wrong = NULL;
@@ -317,7 +317,7 @@ static enum exit_code make_in_folder(const struct lockctl *ctl, const struct opt
     return code;
 }
 
-enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
 {
     struct options o = {.disk_reserve_mib = DISK_RESERVE_MIB};
     if (!take_options(ctl, argc, argv, &o)) {
@@ -343,3 +343,19 @@ enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
     }
     return make(ctl, &o, path, /* folder= */ NULL);
 }
+
+const struct command backup_command = {
+    .name = "backup",
+    .run = cmd_backup,
+    .driver = DRIVER_COMMAND,
+    .options = backup_options,
+    .forms = {{.operands = "FILE"},
+              {.operands = "--keep N DIRECTORY"},
+              {.operands = "--verify FILE..."},
+              {.operands = "--record FILE"}},
+    .summary = "Copy a consistent snapshot of the cell to FILE, or verify one.",
+    .text = "The cell keeps serving. Any replica can send the copy, which includes every\n"
+            "write acknowledged before the command started. FILE appears, or is replaced,\n"
+            "only when the copy is complete, checked and on disk. It is an SQLite file for\n"
+            "lockd restore. A FILE of - means standard output or input. You must be root or\n"
+            "an operator, at any replica.\n"};

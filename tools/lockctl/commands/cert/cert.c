@@ -10,9 +10,10 @@
  */
 #include "tools/lockctl/commands/cert/issue.h"
 
+#include "tools/lockctl/cli/commands.h"
+
 #include <errno.h>
 #include <fnmatch.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -199,33 +200,15 @@ static enum exit_code revoke_files(struct maker *m, char **arguments)
     return EXIT_DONE;
 }
 
-static bool take_options(struct maker *m, int argc, char **argv)
-{
-    static const struct option options[] = {{"dir", required_argument, NULL, 'd'},
-                                            {"days", required_argument, NULL, 'n'},
-                                            OPTIONS_END};
-    for (;;) {
-        switch (next_option(m->ctl, argc, argv, "h", options)) {
-        case -1:
-            return true;
-        case 'd':
-            m->folder.dir = optarg;
-            if (!cert_check_path(m->ctl, "--dir", optarg)) {
-                return false;
-            }
-            break;
-        case 'n':
-            if (!cert_take_days(m->ctl, &m->days)) {
-                return false;
-            }
-            break;
-        default:
-            return false;
-        }
-    }
-}
+static const struct option_row cert_options[] = {
+    {"dir", .argument = "DIR", .take = cert_take_folder,
+     .offset = offsetof(struct maker, folder.dir), .completes = COMPLETE_FOLDER,
+     .help = "the folder of all files (default: the current folder)"},
+    {"days", .argument = "N", SETS_NUMBER(struct maker, days), .min = 1, .max = CERT_DAYS_MAX,
+     .help = "how many days a new certificate is valid (default 365, or 3650 for a CA)"},
+    OPTIONS_END};
 
-enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
 {
     static const struct {
         const char *name;
@@ -234,7 +217,7 @@ enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
                    {"client", make_client}, {"revoke", revoke_files},
                    {"new-ca", make_new_ca}, {"drop-old-ca", drop_old_ca}};
     struct maker m = {.ctl = ctl, .folder = {.ctl = ctl, .dir = "."}};
-    if (!take_options(&m, argc, argv)) {
+    if (!parse_options(ctl, argc, argv, &m)) {
         return EXIT_USAGE;
     }
     for (size_t i = 0; optind < argc && i < sizeof actions / sizeof actions[0]; i++) {
@@ -244,5 +227,32 @@ enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
             return code;
         }
     }
-    return usage_error(ctl, "ca, replica, client, revoke, new-ca or drop-old-ca is expected");
+    return expect_verb(ctl);
 }
+
+const struct command cert_command = {
+    .name = "cert",
+    .run = cmd_cert,
+    .driver = DRIVER_NONE,
+    .options = cert_options,
+    .forms = {{.verb = "ca", .operands = "",
+               .help = "create ca.pem, its key ca.key, which only this command needs, and "
+                       "crl.pem, the list of revoked certificates"},
+              {.verb = "replica", .operands = "CELL ID HOST...",
+               .help = "create replica-ID.pem and .key, for \"tls\" and \"peer_tls\" in "
+                       "lockd.conf(5), or replica-ID-CELL.pem and .key if another cell has "
+                       "those names; each HOST is a name or address by which clients reach the "
+                       "replica"},
+              {.verb = "client", .operands = "NAME",
+               .help = "create client-NAME.pem and .key, for lockctl --cert and --key"},
+              {.verb = "revoke", .operands = "FILE...", .help = "add certificates to crl.pem"},
+              {.verb = "new-ca", .operands = "",
+               .help = "add a second CA to ca.pem, ca.key and crl.pem; it signs all later "
+                       "certificates, and those of the old CA stay valid"},
+              {.verb = "drop-old-ca", .operands = "",
+               .help = "remove the old CA from these files, once all its certificates are "
+                       "replaced"}},
+    .summary = "Create a CA, and certificates for replicas and clients.",
+    .text = "Doesn't use the cell.\n",
+    .notes = "To renew a certificate, run the same command again. Replicas reload changed\n"
+             "files automatically.\n"};

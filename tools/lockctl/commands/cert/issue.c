@@ -16,7 +16,6 @@
 enum {
     CA_DAYS = 3650,
     DAYS = 365,
-    DAYS_MAX = 36500,
     NAME_MAX_BYTES = 64, /* Of a common name. */
     NAMES_MAX_BYTES = 4096,
     URI_SIZE = 96,
@@ -64,18 +63,9 @@ bool cert_check_path(const struct lockctl *ctl, const char *what, const char *pa
     return true;
 }
 
-bool cert_take_days(const struct lockctl *ctl, int *ret_days)
+bool cert_take_folder(const struct option_input *in)
 {
-    uint64_t days = 0;
-    if (!take_number(ctl, "--days", 1, &days)) {
-        return false;
-    }
-    if (days > DAYS_MAX) {
-        usage_error(ctl, "a certificate can be valid for %d days at most", DAYS_MAX);
-        return false;
-    }
-    *ret_days = (int)days;
-    return true;
+    return store_text(in) && cert_check_path(in->ctl, in->name, in->argument);
 }
 
 static const char *const dns_characters =

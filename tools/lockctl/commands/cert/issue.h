@@ -14,6 +14,8 @@
 
 #include "tools/lockctl/commands/cert/folder.h"
 
+#include "tools/lockctl/cli/options.h"
+
 enum {
     CERT_CELL_MAX_BYTES = 63,
     CERT_FILE_SIZE = 96, /* Of a subject's file name without its suffix, with the NUL. */
@@ -23,8 +25,10 @@ bool cert_is_principal(const char *name);
 bool cert_check_cell(const struct lockctl *ctl, const char *name);
 /* Refuses a key in the place of a path, without repeating it.  `what` names the argument. */
 bool cert_check_path(const struct lockctl *ctl, const char *what, const char *path);
-/* Parses the argument of --days. */
-bool cert_take_days(const struct lockctl *ctl, int *ret_days);
+/* Stores the argument of an option that names a folder, if cert_check_path() accepts it. */
+bool cert_take_folder(const struct option_input *in);
+
+enum { CERT_DAYS_MAX = 36500 }; /* The longest validity of a certificate. */
 
 /* Adds a CA, which makes all further certificates. */
 enum exit_code cert_issue_ca(struct cert_folder *folder, int days);

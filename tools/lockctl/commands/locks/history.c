@@ -6,14 +6,14 @@
  * and how long it lasted.  The cell's history has both ends of a holding as events.  It lacks
  * the labels of sessions, so these are known only for sessions that hold or await the lock now.
  */
+#include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/commands/locks/claims.h"
+#include "tools/lockctl/commands/locks/past.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_memory.h"
 #include "tools/lockctl/output/json_parts.h"
-#include "tools/lockctl/commands/locks/claims.h"
-#include "tools/lockctl/commands/locks/past.h"
 #include "tools/lockctl/tree/batch.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -346,8 +346,10 @@ static void print_history(const struct history *h)
 /* ------------------------------------------------------------------ command */
 
 /* Takes a time back from now, or one as history prints it. */
-static bool take_since(struct history *h, const char *text)
+static bool take_since(const struct option_input *in)
 {
+    struct history *h = in->target;
+    const char *text = in->argument;
     static const char *const forms[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S",
                                         "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M", "%Y-%m-%d"};
     uint64_t ms;
@@ -370,19 +372,20 @@ static bool take_since(struct history *h, const char *text)
     return false;
 }
 
+static const struct option_row history_options[] = {
+    {"recursive", .letters = "rR", SETS_FLAG(struct history, tree),
+     .help = "show the node and everything below it"},
+    {"since", .argument = "T", .take = take_since,
+     .help = "show only what happened since T, which is a duration before now, such as 2h or "
+             "3d, or a time in UTC, such as 2026-01-31T08:00"},
+    {"limit", .letters = "n", .argument = "N", SETS_NUMBER(struct history, limit), .min = 1,
+     .help = "show only the newest N lines"},
+    OPTIONS_END};
+
 static bool take_options(struct history *h, int argc, char **argv)
 {
-    static const struct option options[] = {{"recursive", no_argument, NULL, 'r'},
-                                            {"limit", required_argument, NULL, 'n'},
-                                            {"since", required_argument, NULL, 's'},
-                                            OPTIONS_END};
-    for (int option; (option = next_option(h->ctl, argc, argv, "rRn:h", options)) != -1;) {
-        if (option == 'r' || option == 'R') {
-            h->tree = true;
-        } else if (option == 'n' ? !take_number(h->ctl, "--limit", /* min= */ 1, &h->limit)
-                                 : !take_since(h, optarg)) {
-            return false;
-        }
+    if (!parse_options(h->ctl, argc, argv, h)) {
+        return false;
     }
     h->name = take_name(h->ctl, argc, argv);
     return h->name != NULL;
@@ -409,7 +412,7 @@ static enum exit_code read_history(struct history *h)
     return code;
 }
 
-enum exit_code cmd_history(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_history(struct lockctl *ctl, int argc, char **argv)
 {
     struct history h = {.ctl = ctl, .now_ms = clock_us(CLOCK_REALTIME) / 1000};
     json_require_memory();
@@ -429,3 +432,15 @@ enum exit_code cmd_history(struct lockctl *ctl, int argc, char **argv)
     free(h.name);
     return code;
 }
+
+const struct command history_command = {
+    .name = "history",
+    .run = cmd_history,
+    .driver = DRIVER_THREAD,
+    .options = history_options,
+    .forms = {{.operands = "NAME"}},
+    .summary = "Show a node's past changes, and who held its lock for how long.",
+    .text = "Prints the oldest change first. The node may have been deleted. The cell keeps\n"
+            "the newest changes of all nodes together, and the first line shows how far back\n"
+            "they go. A session's label is shown only while the session holds or awaits a\n"
+            "lock.\n"};

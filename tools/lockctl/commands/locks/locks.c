@@ -2,11 +2,11 @@
  *
  * locks.c -- lockctl locks: shows holders, waiters and lock-delays.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/commands/locks/claims.h"
 #include "tools/lockctl/commands/locks/deadlock.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -177,15 +177,24 @@ static void explain_closed(const struct lockctl *ctl)
     admin_request_end(&a);
 }
 
-enum exit_code cmd_locks(struct lockctl *ctl, int argc, char **argv)
+struct locks_line {
+    bool deadlocks;
+};
+
+static const struct option_row locks_options[] = {
+    {"deadlocks", SETS_FLAG(struct locks_line, deadlocks),
+     .help = "show sessions that wait for each other in a cycle, or for themselves, among the "
+             "locks that you may read; exit 65 if there are any"},
+    OPTIONS_END};
+
+static enum exit_code cmd_locks(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"deadlocks", no_argument, NULL, 'd'}, OPTIONS_END};
     char *name = NULL;
-    bool deadlocks = false;
-    while (next_option(ctl, argc, argv, "h", options) == 'd') {
-        deadlocks = true;
+    struct locks_line line = {.deadlocks = false};
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
-    if (deadlocks) {
+    if (line.deadlocks) {
         return argc > optind
                    ? usage_error(ctl, "--deadlocks looks at all locks, without a NAME")
                    : deadlock_print(ctl);
@@ -209,3 +218,13 @@ enum exit_code cmd_locks(struct lockctl *ctl, int argc, char **argv)
     }
     return code;
 }
+
+const struct command locks_command = {
+    .name = "locks",
+    .run = cmd_locks,
+    .driver = DRIVER_THREAD,
+    .options = locks_options,
+    .forms = {{.operands = "[NAME]"}, {.operands = "--deadlocks"}},
+    .summary = "Show the holders and waiters of a lock, or of all locks.",
+    .text = "Waiters are listed in the order in which they will get the lock. For a lock\n"
+            "that is closed by a lock-delay, shows the failed holder and the time left.\n"};

@@ -7,10 +7,11 @@
  */
 #include "tools/lockctl/commands/setup/issue.h"
 
+#include "tools/lockctl/cli/commands.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ftw.h>
-#include <getopt.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -366,57 +367,51 @@ static enum exit_code change(struct setup *s)
 
 /* ----------------------------------------------------------------------- command */
 
-static bool take_host(const struct setup *s, struct hosts *hosts)
+static bool take_host(const struct option_input *in)
 {
+    struct hosts *hosts = in->target;
     if (hosts->count == PLAN_REPLICAS_MAX) {
-        usage_error(s->ctl, "a cell has at most %d replicas", PLAN_REPLICAS_MAX);
+        usage_error(in->ctl, "a cell has at most %d replicas", PLAN_REPLICAS_MAX);
         return false;
     }
-    return plan_parse_host(s->ctl, optarg, &hosts->items[hosts->count++]);
+    return plan_parse_host(in->ctl, in->argument, &hosts->items[hosts->count++]);
 }
 
-static bool take_option(struct setup *s, int option)
-{
-    switch (option) {
-    case 'd':
-        s->dir = optarg;
-        return cert_check_path(s->ctl, "--dir", optarg);
-    case 'c':
-        s->ca_from = optarg;
-        return cert_check_path(s->ctl, "--ca-from", optarg);
-    case 'A':
-        s->admin = optarg;
-        return true;
-    case 'n':
-        return cert_take_days(s->ctl, &s->days);
-    case 'a':
-        return take_host(s, &s->to_add);
-    case 'r':
-        return take_host(s, &s->to_remove);
-    case 'R':
-        s->renew = true;
-        return true;
-    default:
-        s->update = true;
-        return true;
-    }
-}
+static const struct option_row setup_options[] = {
+    {"dir", .argument = "DIR", .take = cert_take_folder, .offset = offsetof(struct setup, dir),
+     .completes = COMPLETE_FOLDER,
+     .help = "the cell's folder (default: ./CELL for a new cell, and otherwise the current "
+             "folder)"},
+    {"admin", .argument = "NAME", SETS_TEXT(struct setup, admin),
+     .excludes = {"--add", "--remove", "--renew", "--update"},
+     .help = "the first administrator of a new cell (default admin)"},
+    {"ca-from", .argument = "OTHER", .take = cert_take_folder,
+     .offset = offsetof(struct setup, ca_from), .completes = COMPLETE_FOLDER,
+     .excludes = {"--add", "--remove", "--renew", "--update"},
+     .help = "share the CA in the folder OTHER, which setup or cert has written; the cells of "
+             "a group must share a CA"},
+    {"days", .argument = "N", SETS_NUMBER(struct setup, days), .min = 1, .max = CERT_DAYS_MAX,
+     .help = "how many days new certificates are valid (default 365)"},
+    {"add", .argument = "HOST", .take = take_host, .offset = offsetof(struct setup, to_add),
+     .help = "write the folder of a replica that joins under an unused id, and print the "
+             "member command that admits it; may be repeated"},
+    {"remove", .argument = "HOST", .take = take_host,
+     .offset = offsetof(struct setup, to_remove),
+     .help = "revoke all certificates of the host's replica, delete its folder, and print the "
+             "member command; may be repeated. Together with --add, of the same host or "
+             "another, it replaces the replica"},
+    {"renew", SETS_FLAG(struct setup, renew),
+     .help = "renew the certificates of all replicas, and the first administrator's unless it "
+             "was revoked"},
+    {"update", SETS_FLAG(struct setup, update),
+     .help = "only rewrite the hosts' folders: after a revocation, a step of a CA change, an "
+             "edit of settings.json, or a move of DIR"},
+    OPTIONS_END};
 
 static enum exit_code run(struct setup *s, int argc, char **argv)
 {
-    static const struct option options[] = {{"dir", required_argument, NULL, 'd'},
-                                            {"admin", required_argument, NULL, 'A'},
-                                            {"ca-from", required_argument, NULL, 'c'},
-                                            {"days", required_argument, NULL, 'n'},
-                                            {"add", required_argument, NULL, 'a'},
-                                            {"remove", required_argument, NULL, 'r'},
-                                            {"renew", no_argument, NULL, 'R'},
-                                            {"update", no_argument, NULL, 'u'},
-                                            OPTIONS_END};
-    for (int option; (option = next_option(s->ctl, argc, argv, "h", options)) != -1;) {
-        if (!take_option(s, option)) {
-            return EXIT_USAGE;
-        }
+    if (!parse_options(s->ctl, argc, argv, s)) {
+        return EXIT_USAGE;
     }
     if (!s->renew && !s->update && s->to_add.count + s->to_remove.count == 0) {
         return create(s, argv + optind);
@@ -433,7 +428,7 @@ static enum exit_code run(struct setup *s, int argc, char **argv)
     return change(s);
 }
 
-enum exit_code cmd_setup(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_setup(struct lockctl *ctl, int argc, char **argv)
 {
     struct setup s = {.ctl = ctl, .folders = {.plan = {.ctl = ctl}, .tls = {.ctl = ctl}}};
     s.folders.tls.dir = s.tls_dir;
@@ -446,3 +441,22 @@ enum exit_code cmd_setup(struct lockctl *ctl, int argc, char **argv)
     cert_folder_free(&s.folders.tls);
     return code;
 }
+
+const struct command setup_command = {
+    .name = "setup",
+    .run = cmd_setup,
+    .driver = DRIVER_NONE,
+    .options = setup_options,
+    .forms = {{.operands = "CELL HOST[:PORT]..."},
+              {.operands = "[--remove HOST]... [--add HOST]..."},
+              {.operands = "--renew"},
+              {.operands = "--update"}},
+    .summary = "Write all files of a secured cell, with a folder for each host.",
+    .text = "Doesn't use the cell. Writes to DIR:\n\n"
+            "  HOST/          copy it to that host, and run lockd-install on it as root\n"
+            "  admin.env      source it to act as the first administrator\n"
+            "  tls/           the CA and all certificates, for lockctl cert --dir\n"
+            "  settings.json  your own fields of lockd.conf(5), for all hosts\n\n"
+            "A replica uses PORT (default 7400) for clients, PORT+100 for its peers, and\n"
+            "PORT+200 on loopback for HTTP. At first, only the administrator has access.\n",
+    .notes = "After each change, install the folders again on all hosts.\n"};

@@ -5,15 +5,15 @@
  * On a terminal it takes the whole window.  Otherwise it prints pages or JSON objects, one
  * after the other.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/client/loop.h"
-#include "tools/lockctl/commands/top/screen.h"
 #include "tools/lockctl/commands/top/feed.h"
+#include "tools/lockctl/commands/top/screen.h"
 #include "tools/lockctl/commands/top/view.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <jansson.h>
 #include <poll.h>
 #include <stdio.h>
@@ -238,44 +238,48 @@ static enum exit_code run_plain(struct top *t, bool once)
 
 /* ------------------------------------------------------------------ command */
 
-static bool take_options(struct lockctl *ctl, int argc, char **argv, uint64_t *ret_interval_ms,
-                         bool *ret_once)
+struct top_line {
+    uint64_t interval_ms;
+    bool once;
+};
+
+static const struct option_row top_options[] = {
+    {"interval", .argument = "D", SETS_DURATION(struct top_line, interval_ms),
+     .min = INTERVAL_MS_MIN, .help = "refresh every D (default 2s)"},
+    {"once", SETS_FLAG(struct top_line, once), .help = "print one page and exit"},
+    OPTIONS_END};
+
+static enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"interval", required_argument, NULL, 'i'},
-                                            {"once", no_argument, NULL, '1'},
-                                            OPTIONS_END};
-    int option;
-    while ((option = next_option(ctl, argc, argv, "h", options)) != -1) {
-        if (option == '1') {
-            *ret_once = true;
-        } else if (!take_duration(ctl, "--interval", optarg, INTERVAL_MS_MIN,
-                                  ret_interval_ms)) {
-            return false;
-        }
+    struct top_line line = {.interval_ms = INTERVAL_MS};
+    struct admin_request a;
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
     if (optind != argc) {
-        usage_error(ctl, "no argument is expected");
-        return false;
-    }
-    return true;
-}
-
-enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
-{
-    uint64_t interval_ms = INTERVAL_MS;
-    bool once = false;
-    struct admin_request a;
-    if (!take_options(ctl, argc, argv, &interval_ms, &once)) {
-        return EXIT_USAGE;
+        return usage_error(ctl, "no argument is expected");
     }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;
     }
-    struct top t = {.ctl = ctl, .feed = {.ctl = ctl, .cell = a.cell, .interval_ms = interval_ms}};
+    struct top t = {.ctl = ctl,
+                    .feed = {.ctl = ctl, .cell = a.cell, .interval_ms = line.interval_ms}};
     frame_new(&t.frame);
-    const bool live = !once && ctl->output != OUTPUT_JSON && screen_is_possible();
-    const enum exit_code code = live ? run_on_screen(&t) : run_plain(&t, once);
+    const bool live = !line.once && ctl->output != OUTPUT_JSON && screen_is_possible();
+    const enum exit_code code = live ? run_on_screen(&t) : run_plain(&t, line.once);
     frame_free(&t.frame);
     admin_request_end(&a);
     return code;
 }
+
+const struct command top_command = {
+    .name = "top",
+    .run = cmd_top,
+    .driver = DRIVER_COMMAND,
+    .options = top_options,
+    .forms = {{.operands = ""}},
+    .summary = "Live view of the cell's health and its longest holds and waits.",
+    .text = "Shows the replicas, the load, the recent masters, the locks that have been\n"
+            "awaited and held the longest, and the sessions whose leases end next, limited\n"
+            "to what you may read. Press q to quit. Without a terminal, each refresh prints\n"
+            "a page; with -o json, it prints the result of cell.overview on one line.\n"};

@@ -2,12 +2,12 @@
  *
  * node.c -- lockctl put, create and mkdir.
  */
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/acl_list.h"
-#include "tools/lockctl/tree/batch.h"
 #include "tools/lockctl/client/once.h"
+#include "tools/lockctl/tree/batch.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,14 +26,15 @@ struct writing {
     int count;
 };
 
-static bool take_ttl(struct writing *w)
+static bool take_ttl(const struct option_input *in)
 {
+    struct writing *w = in->target;
     uint64_t ms = 0;
-    if (strcmp(optarg, "none") == 0) {
+    if (strcmp(in->argument, "none") == 0) {
         w->op.ttl_ms = LOCKD_FOR_EVER;
         return true;
     }
-    if (!parse_long_duration(optarg, &ms) || ms < TTL_MS_MIN) {
+    if (!parse_long_duration(in->argument, &ms) || ms < TTL_MS_MIN) {
         usage_error(w->ctl, "--ttl takes a duration from 1s to 3650d (10 years), such as 30m "
                             "or 7d, or none");
         return false;
@@ -42,26 +43,40 @@ static bool take_ttl(struct writing *w)
     return true;
 }
 
-/* False: refused with a message. */
-static bool take_option(struct writing *w, int option)
+static bool take_generation(const struct option_input *in)
 {
-    switch (option) {
-    case 'g':
-        w->op.generation_given = true;
-        return take_number(w->ctl, "--if-generation", /* min= */ 0, &w->op.if_generation);
-    case 't':
-        return take_ttl(w);
-    case 'l':
-        w->op.if_held = take_if_lock(w->ctl);
-        return w->op.if_held != NULL;
-    case 's':
-        w->op.sequential = true;
-        return true;
-    default:
-        w->op.kind = LOCKD_DIRECTORY;
-        return true;
-    }
+    struct writing *w = in->target;
+    w->op.generation_given = true;
+    return take_number(in, &w->op.if_generation);
 }
+
+static bool take_directory(const struct option_input *in)
+{
+    struct writing *w = in->target;
+    w->op.kind = LOCKD_DIRECTORY;
+    return true;
+}
+
+static const struct option_row put_options[] = {
+    {"if-generation", .argument = "N", .take = take_generation,
+     .help = "write only if the file's generation is N; 0 means only if the file doesn't exist"},
+    {.shared = if_lock_options},
+    {"ttl", .argument = "D", .take = take_ttl,
+     .help = "delete the file once it hasn't been written for D, from 1s to 3650d, or never if "
+             "D is none; without this option, the file keeps its current time to live"},
+    {"dir", .take = take_directory,
+     .help = "write a directory's own content, which get reads; a missing directory is created"},
+    OPTIONS_END};
+
+static const struct option_row create_options[] = {
+    {"sequential", .letters = "s", SETS_FLAG(struct writing, op.sequential),
+     .help = "append 16 digits to NAME, which may end with /, and print the full name; later "
+             "nodes get higher numbers, and no number is used twice"},
+    {.shared = if_lock_options},
+    {"ttl", .argument = "D", .take = take_ttl,
+     .help = "delete the file once it hasn't been written for D, as for put"},
+    {"dir", .take = take_directory, .help = "create a directory, with VALUE as its own content"},
+    OPTIONS_END};
 
 /* A directory doesn't expire.  Only its name may end with a slash, and the beginning of a
  * numbered one. */
@@ -90,15 +105,13 @@ static bool check_line(const struct writing *w)
 }
 
 static bool take_line(struct writing *w, struct lockctl *ctl, enum lockd_op_type type,
-                      const struct option *options, int argc, char **argv)
+                      int argc, char **argv)
 {
     *w = (struct writing){.ctl = ctl, .op = {.size = sizeof w->op, .type = type}};
-    for (int option; (option = next_option(ctl, argc, argv, type == LOCKD_CREATE ? "sh" : "h",
-                                           options)) != -1;) {
-        if (!take_option(w, option)) {
-            return false;
-        }
+    if (!parse_options(ctl, argc, argv, w)) {
+        return false;
     }
+    w->op.if_held = ctl->if_held;
     w->words = argv + optind;
     w->count = argc - optind;
     return check_line(w);
@@ -315,16 +328,10 @@ static enum exit_code put_several(const struct writing *w)
     return code;
 }
 
-enum exit_code cmd_put(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_put(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"if-generation", required_argument, NULL, 'g'},
-                                            {"ttl", required_argument, NULL, 't'},
-                                            {"dir", no_argument, NULL, 'd'},
-                                            OPTIONS_LATER,
-                                            {"if-lock", required_argument, NULL, 'l'},
-                                            OPTIONS_END};
     struct writing w;
-    if (!take_line(&w, ctl, LOCKD_PUT, options, argc, argv)) {
+    if (!take_line(&w, ctl, LOCKD_PUT, argc, argv)) {
         return EXIT_USAGE;
     }
     if (w.count > 2) {
@@ -339,17 +346,27 @@ enum exit_code cmd_put(struct lockctl *ctl, int argc, char **argv)
     return code;
 }
 
+const struct command put_command = {
+    .name = "put",
+    .run = cmd_put,
+    .driver = DRIVER_THREAD,
+    .options = put_options,
+    .takes_value = true,
+    .forms = {{.operands = "NAME [VALUE | @FILE | -]"},
+              {.operands = "/ls/local/NAME VALUE /ls/local/NAME VALUE..."}},
+    .summary = "Replace a file's content, and create the file if it is missing.",
+    .text = "VALUE is the content. @FILE reads it from a file, and - or no VALUE from\n"
+            "standard input. A leading @@ stands for a single @. A VALUE that starts with -\n"
+            "must follow --. If there is neither a VALUE nor any input, the file keeps its\n"
+            "content; to empty it, give '' or -.\n\n"
+            "Several files, given by their full names, are written atomically.\n"};
+
 /* --------------------------------------------------------------------- create */
 
-enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
+static enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"sequential", no_argument, NULL, 's'},
-                                            {"if-lock", required_argument, NULL, 'l'},
-                                            {"ttl", required_argument, NULL, 't'},
-                                            {"dir", no_argument, NULL, 'd'},
-                                            OPTIONS_END};
     struct writing w;
-    if (!take_line(&w, ctl, LOCKD_CREATE, options, argc, argv)) {
+    if (!take_line(&w, ctl, LOCKD_CREATE, argc, argv)) {
         return EXIT_USAGE;
     }
     if (w.count > 2) {
@@ -370,6 +387,15 @@ enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
     free(name);
     return code;
 }
+
+const struct command create_command = {
+    .name = "create",
+    .run = cmd_create,
+    .driver = DRIVER_THREAD,
+    .options = create_options,
+    .takes_value = true,
+    .forms = {{.operands = "NAME [VALUE | @FILE | -]"}},
+    .summary = "Create a file, and fail if the node exists (exit 65)."};
 
 /* ---------------------------------------------------------------------- mkdir */
 
@@ -436,24 +462,28 @@ static enum exit_code create_path(struct lockctl *ctl, char *name)
     return print_outcome(ctl, name, rc, answer, RESULT_STAT, /* creates= */ false);
 }
 
-enum exit_code cmd_mkdir(struct lockctl *ctl, int argc, char **argv)
+struct mkdir_line {
+    bool parents;
+};
+
+static const struct option_row mkdir_options[] = {
+    {"parents", .letters = "p", SETS_FLAG(struct mkdir_line, parents),
+     .help = "also create missing parents, and succeed if the directory exists"},
+    {.shared = if_lock_options},
+    OPTIONS_END};
+
+static enum exit_code cmd_mkdir(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"parents", no_argument, NULL, 'p'},
-                                            {"if-lock", required_argument, NULL, 'l'},
-                                            OPTIONS_END};
-    bool parents = false;
-    for (int option; (option = next_option(ctl, argc, argv, "ph", options)) != -1;) {
-        parents |= option == 'p';
-        if (option == 'l' && take_if_lock(ctl) == NULL) {
-            return EXIT_USAGE;
-        }
+    struct mkdir_line line = {.parents = false};
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
     char *name = take_name(ctl, argc, argv);
     if (name == NULL) {
         return EXIT_USAGE;
     }
     enum exit_code code;
-    if (parents) {
+    if (line.parents) {
         code = create_path(ctl, name);
     } else {
         struct lockd_answer *answer;
@@ -463,3 +493,11 @@ enum exit_code cmd_mkdir(struct lockctl *ctl, int argc, char **argv)
     free(name);
     return code;
 }
+
+const struct command mkdir_command = {
+    .name = "mkdir",
+    .run = cmd_mkdir,
+    .driver = DRIVER_THREAD,
+    .options = mkdir_options,
+    .forms = {{.operands = "NAME"}},
+    .summary = "Create a directory."};

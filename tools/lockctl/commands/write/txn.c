@@ -2,11 +2,11 @@
  *
  * txn.c -- lockctl txn, and the outcome of a transaction for all commands that execute one.
  */
-#include "tools/lockctl/output/json_memory.h"
+#include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/once.h"
 #include "tools/lockctl/commands/write/txn_file.h"
+#include "tools/lockctl/output/json_memory.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -156,7 +156,7 @@ enum exit_code report_refused(const struct lockctl *ctl, const struct lockd_txn 
     char *placed = NULL;
     shown.detail = reason_of(&refusal, answer->detail);
     /* Only the user of `lockctl txn` has written these lists. */
-    if (ctl->command->run == cmd_txn && shown.detail != answer->detail &&
+    if (ctl->command == &txn_command && shown.detail != answer->detail &&
         asprintf(&placed, "%s[%zu]: %s", answer->refused_part, answer->refused_place,
                  shown.detail) >= 0) {
         shown.detail = placed;
@@ -168,14 +168,22 @@ enum exit_code report_refused(const struct lockctl *ctl, const struct lockd_txn 
 
 /* ------------------------------------------------------------------- command */
 
-enum exit_code cmd_txn(struct lockctl *ctl, int argc, char **argv)
+struct txn_line {
+    bool quiet;
+};
+
+static const struct option_row txn_options[] = {
+    {"quiet", SETS_FLAG(struct txn_line, quiet),
+     .help = "print only errors; the exit status shows whether the conditions held"},
+    OPTIONS_END};
+
+static enum exit_code cmd_txn(struct lockctl *ctl, int argc, char **argv)
 {
-    static const struct option options[] = {{"quiet", no_argument, NULL, 'q'}, OPTIONS_END};
     struct txn_file file;
-    bool quiet = false;
+    struct txn_line line = {.quiet = false};
     json_require_memory();
-    while (next_option(ctl, argc, argv, "h", options) == 'q') {
-        quiet = true;
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
     }
     if (argc - optind > 1) {
         return usage_error(ctl, "more than one FILE is given");
@@ -189,7 +197,7 @@ enum exit_code cmd_txn(struct lockctl *ctl, int argc, char **argv)
         struct lockd_answer *answer = NULL;
         const enum lockd_rc rc = once_commit(ctl, &file.txn, &answer);
         if (rc == LOCKD_OK) {
-            if (!quiet) {
+            if (!line.quiet) {
                 print_results(ctl, &file.txn, answer);
             }
             code = answer->succeeded ? EXIT_DONE : EXIT_ELSE;
@@ -201,3 +209,28 @@ enum exit_code cmd_txn(struct lockctl *ctl, int argc, char **argv)
     txn_file_free(&file);
     return code;
 }
+
+const struct command txn_command = {
+    .name = "txn",
+    .run = cmd_txn,
+    .driver = DRIVER_THREAD,
+    .options = txn_options,
+    .forms = {{.operands = "[FILE | -]"}},
+    .summary = "Write several nodes atomically, optionally under conditions.",
+    .text = "FILE, or standard input, contains a JSON object with up to three lists:\n\n"
+            "  if     conditions: {\"name\": NAME} with one of \"exists\": true or false,\n"
+            "         \"generation\": N, \"instance\": I, \"content\": TEXT, \"locked\": true or\n"
+            "         false; or just {\"held\": SEQUENCER}\n"
+            "  then   operations if all conditions hold: {\"op\": OP, \"name\": NAME}, where OP\n"
+            "         is put, create, delete, set_acl or get; as needed with \"content\",\n"
+            "         \"kind\", \"sequential\", \"ttl_ms\", \"if_generation\", \"if_held\", \"read\",\n"
+            "         \"write\" and \"change\"\n"
+            "  else   operations if a condition doesn't hold\n\n"
+            "The lists may have 128 elements in total. \"content_file\": F reads a content\n"
+            "from the file F, relative to the folder of FILE. For example:\n\n"
+            "  {\"if\":   [{\"name\": \"stock\", \"content\": \"1\"}],\n"
+            "   \"then\": [{\"op\": \"put\", \"name\": \"stock\", \"content\": \"0\"},\n"
+            "            {\"op\": \"create\", \"name\": \"sold\"}]}\n",
+    .notes = "Exit status: 0 the conditions held; 80 they didn't, and \"else\" was executed; 73\n"
+             "no answer came in time, so the outcome is unknown. With any other status\n"
+             "nothing was executed: 65 conflict, 66 no such node, 77 denied, 79 lock lost.\n"};
