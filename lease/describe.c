@@ -202,7 +202,7 @@ static void describe_quota(struct line *line, struct bytes owner, struct bytes p
     append_limit(line, "bytes", bytes);
 }
 
-/* Without the secret of its ticket. */
+/* Describes a group order.  Omits the secret of its migration ticket, and its data. */
 static void describe_order(struct line *line, struct bytes encoded)
 {
     struct group_order order;
@@ -596,7 +596,7 @@ static void describe_history(struct line *line, struct record_key key, struct re
     append(line, " %zu bytes", events.size);
 }
 
-/* See lease/group/rows.c. */
+/* Describes a row of the cell's group state; lease/group/rows.c has the formats. */
 static void describe_group_row(struct line *line, struct record_key key, struct reader *r)
 {
     if (key.kind == RECORD_GROUP) {

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group_map.h -- the map of a group: its cells, and which of them a top-level name belongs in.
+ * group_map.h -- the shard map of a group: lists its cells, and assigns each top-level name a
+ * default cell.
  *
- * Cells, clients and lockctl all place names with these functions, so the hashes are part of
- * the stored format.  The map is the content of the file GROUP_FILE in each cell:
+ * A group is a set of cells (replicated clusters) that share one namespace, sharded by the first
+ * component of a path, the "top-level name".  Cells, clients and lockctl all compute a name's cell
+ * with these functions, so the hashes are part of the stored format.  Each cell stores the map as
+ * text in the file GROUP_FILE:
  *
  *     group prod
  *     epoch 7
@@ -11,7 +14,8 @@
  *     cell west 9a3007be51c2d4f6 2 10.0.1.1:7400,10.0.1.2:7400
  *     pin west web                                                  cell, top-level name
  *
- * The first cell is the root.  Pins are in byte order of their names.
+ * The epoch is the map's version number.  The first cell is the group's root cell.  A pin assigns a
+ * name to a cell regardless of its hash.  Pins are sorted by the bytes of their names.
  */
 #ifndef LEASE_API_GROUP_MAP_H
 #define LEASE_API_GROUP_MAP_H
@@ -25,26 +29,28 @@ enum {
     GROUP_CELLS_MAX = 32,
     GROUP_PINS_MAX = 256,
     GROUP_WEIGHT_MAX = 100,
-    GROUP_NAME_MAX = 63,        /* Bytes of the name of a group or a cell. */
-    GROUP_TOP_MAX = 255,        /* Bytes of a top-level name. */
-    GROUP_ENDPOINTS_MAX = 2048, /* Bytes of a cell's endpoints. */
-    GROUP_MAP_MAX = 192 * 1024, /* Bytes of the text. */
+    GROUP_NAME_MAX = 63,        /* Longest name of a group or a cell, in bytes. */
+    GROUP_TOP_MAX = 255,        /* Longest top-level name, in bytes. */
+    GROUP_ENDPOINTS_MAX = 2048, /* Longest endpoint list of one cell, in bytes. */
+    /* Longest map text, in bytes; enough for a map that reaches all the limits above. */
+    GROUP_MAP_MAX = 192 * 1024,
 };
 
 struct group_cell {
     struct bytes name;
-    uint64_t id;     /* A restored cell has the same name, and another id. */
-    uint32_t weight; /* 0: only pins place a name here. */
+    uint64_t id; /* Unique id.  A cell restored from a backup keeps its name but gets a new id. */
+    /* The cell's relative share of the names.  With weight 0 it gets only pinned names. */
+    uint32_t weight;
     struct bytes endpoints;
-    uint64_t seed; /* The hash of the name. */
+    uint64_t seed; /* Hash of the cell's name, for rendezvous hashing. */
 };
 
 struct group_pin {
     struct bytes name;
-    uint32_t cell; /* Index in `cells`. */
+    uint32_t cell; /* Index of the name's cell in group_map.cells. */
 };
 
-/* All byte strings are borrowed from the text. */
+/* A parsed map.  Its byte strings point into the map's text, which must outlive the struct. */
 struct group_map {
     struct bytes name;
     uint64_t epoch;
@@ -55,7 +61,8 @@ struct group_map {
 
 /* ------------------------------------------------------------------- names */
 
-/* The first component of a path below /ls/<group>/. */
+/* Returns the top-level name of a path, which is its first component.  The path is relative to
+ * /ls/<group>/. */
 static inline struct bytes group_top(struct bytes path)
 {
     const uint8_t *slash = path.size == 0 ? NULL : memchr(path.data, '/', path.size);
@@ -67,13 +74,14 @@ static inline bool group_is_word(struct bytes text, const char *word)
     return bytes_equal(text, bytes_of(word, strlen(word)));
 }
 
-/* False for what every cell has a copy of: the root directory, the ACLs and the map. */
+/* Returns true if this top-level name is sharded, that is, stored in only one cell.  Every cell has
+ * its own copy of the others: the root directory (empty name), acl/ and the map file. */
 static inline bool group_is_sharded(struct bytes top)
 {
     return top.size > 0 && !group_is_word(top, "acl") && !group_is_word(top, GROUP_FILE);
 }
 
-/* May a group or a cell have this name? */
+/* Returns true if `name` is a valid name for a group or a cell. */
 static inline bool group_name_valid(struct bytes name)
 {
     for (size_t i = 0; i < name.size; i++) {
@@ -86,7 +94,7 @@ static inline bool group_name_valid(struct bytes name)
 
 /* --------------------------------------------------------------- placement */
 
-/* The finaliser of SplitMix64. */
+/* Scrambles the bits of `x` with the finaliser of the SplitMix64 generator. */
 static inline uint64_t group_mix(uint64_t x)
 {
     x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
@@ -94,7 +102,8 @@ static inline uint64_t group_mix(uint64_t x)
     return x ^ x >> 31;
 }
 
-/* FNV-1a, then mixed.  Not XXH3, because liblockd doesn't link xxHash. */
+/* Hashes a name with 64-bit FNV-1a, followed by group_mix().  XXH3 isn't used, because the client
+ * library doesn't link xxHash. */
 static inline uint64_t group_hash(struct bytes name)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
@@ -104,9 +113,8 @@ static inline uint64_t group_hash(struct bytes name)
     return group_mix(hash);
 }
 
-/* NULL: the name isn't pinned. */
-static inline const struct group_pin *group_find_pin(const struct group_map *map,
-                                                     struct bytes top)
+/* Finds the pin of a top-level name by binary search.  Returns NULL if the name isn't pinned. */
+static inline const struct group_pin *group_find_pin(const struct group_map *map, struct bytes top)
 {
     for (uint32_t low = 0, high = map->pins_count; low < high;) {
         const uint32_t middle = (low + high) / 2;
@@ -120,10 +128,11 @@ static inline const struct group_pin *group_find_pin(const struct group_map *map
     return NULL;
 }
 
-/* The cell in which a top-level name belongs; the root cell if it isn't placed.
+/* Returns the cell to which the map assigns a top-level name: the root cell if the name isn't
+ * sharded, the pinned cell if it has a pin, and otherwise the winner of rendezvous hashing.
  *
- * This is rendezvous hashing in which a cell draws one score for each unit of its weight.  The
- * usual formula has a logarithm, which machines may round differently. */
+ * Each cell draws one score per unit of its weight, and the highest score wins.  The usual formula
+ * for weights needs a logarithm, which different machines may round differently. */
 static inline const struct group_cell *group_default_cell(const struct group_map *map,
                                                           struct bytes top)
 {
@@ -137,10 +146,10 @@ static inline const struct group_cell *group_default_cell(const struct group_map
     const uint64_t hash = group_hash(top);
     const struct group_cell *winner = NULL;
     uint64_t best = 0;
-    for (const struct group_cell *cell = map->cells; cell < map->cells + map->cells_count;
-         cell++) {
+    for (const struct group_cell *cell = map->cells; cell < map->cells + map->cells_count; cell++) {
         const uint64_t pair = group_mix(hash + group_mix(cell->seed));
         for (uint64_t draw = 1; draw <= cell->weight; draw++) {
+            /* The constant is the increment of SplitMix64: 2^64 divided by the golden ratio. */
             const uint64_t score = group_mix(pair + draw * UINT64_C(0x9e3779b97f4a7c15));
             if (winner == NULL || score > best) {
                 winner = cell;
@@ -152,9 +161,8 @@ static inline const struct group_cell *group_default_cell(const struct group_map
     return winner;
 }
 
-/* NULL: the map has no such cell. */
-static inline const struct group_cell *group_cell_by_id(const struct group_map *map,
-                                                        uint64_t id)
+/* Returns the map's cell with this id, or NULL if there is none. */
+static inline const struct group_cell *group_cell_by_id(const struct group_map *map, uint64_t id)
 {
     for (uint32_t i = 0; i < map->cells_count; i++) {
         if (map->cells[i].id == id) {
@@ -177,17 +185,18 @@ static inline const struct group_cell *group_cell_by_name(const struct group_map
 
 /* ----------------------------------------------------------------- parsing */
 
-/* Cuts all up to the next `end` off `rest`, and returns it without that byte. */
+/* Splits off a token: returns the bytes of `*rest` before the first `end` character, and advances
+ * `*rest` past that character.  Without such a character, the token is all of `*rest`. */
 static inline struct bytes group_cut(struct bytes *rest, char end)
 {
     const uint8_t *at = rest->size == 0 ? NULL : memchr(rest->data, end, rest->size);
-    const struct bytes first =
-        at == NULL ? *rest : bytes_of(rest->data, (size_t)(at - rest->data));
+    const struct bytes first = at == NULL ? *rest : bytes_of(rest->data, (size_t)(at - rest->data));
     *rest = at == NULL ? bytes_of(NULL, 0) : bytes_of(at + 1, rest->size - first.size - 1);
     return first;
 }
 
-/* `base` is 10 or 16.  At most 16 digits, so nothing overflows. */
+/* Parses an unsigned number in `base` 10 or 16 (lower case).  Accepts at most 16 digits, so the
+ * result can't overflow. */
 static inline bool group_parse_number(struct bytes text, unsigned base, uint64_t *ret_number)
 {
     *ret_number = 0;
@@ -225,22 +234,22 @@ static inline bool group_parse_pin(struct bytes line, struct group_map *map)
     const struct group_cell *cell = group_cell_by_name(map, group_cut(&line, ' '));
     if (map->pins_count == GROUP_PINS_MAX || cell == NULL || line.size > GROUP_TOP_MAX ||
         !group_is_sharded(line) || group_top(line).size != line.size ||
-        (map->pins_count > 0 &&
-         bytes_compare(map->pins[map->pins_count - 1].name, line) >= 0)) {
+        (map->pins_count > 0 && bytes_compare(map->pins[map->pins_count - 1].name, line) >= 0)) {
         return false;
     }
     map->pins[map->pins_count++] = (struct group_pin){line, (uint32_t)(cell - map->cells)};
     return true;
 }
 
-/* False: the text is not a map, or no cell has a weight. */
+/* Parses the text of a map.  Returns false if it is malformed, or if all cells have weight 0. */
 static inline bool group_map_parse(struct bytes text, struct group_map *ret_map)
 {
     bool valid = text.size <= GROUP_MAP_MAX;
     struct bytes first = group_cut(&text, '\n');
     struct bytes second = group_cut(&text, '\n');
-    valid = valid && group_is_word(group_cut(&first, ' '), "group") &&
-            group_name_valid(first) && group_is_word(group_cut(&second, ' '), "epoch") &&
+    /* The epoch must be below 2^53, so that a JSON number can hold it exactly. */
+    valid = valid && group_is_word(group_cut(&first, ' '), "group") && group_name_valid(first) &&
+            group_is_word(group_cut(&second, ' '), "epoch") &&
             group_parse_number(second, 10, &ret_map->epoch) && ret_map->epoch > 0 &&
             ret_map->epoch < UINT64_C(1) << 53;
     ret_map->name = first;

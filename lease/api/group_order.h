@@ -166,24 +166,24 @@ struct group_order {
 };
 
 /* A cell's verdicts on an order: success, or the reason for a refusal, each with its message. */
-#define GROUP_VERDICT_MAP(X)                                                                   \
-    X(GROUP_DONE, "done")                                                                      \
-    X(GROUP_MALFORMED, "the order is malformed")                                               \
-    X(GROUP_OTHER_CELL, "the order is for a different cell id")                                \
-    X(GROUP_OTHER_GROUP, "the cell belongs to another group")                                  \
-    X(GROUP_NO_MEMBER, "the cell isn't a member of the group")                                 \
-    X(GROUP_FILE_EXISTS, "the cell has a node " GROUP_FILE " of its own")                      \
-    X(GROUP_OUTDATED, "a newer map change or move has replaced it")                            \
-    X(GROUP_LOCKS_CLOSED, "the cell's locks are closed after a restore")                       \
-    X(GROUP_SEALED, "a change of the map is under way")                                        \
-    X(GROUP_BUSY, "another move is under way")                                                 \
-    X(GROUP_MISSING, "the cell doesn't have this name")                                        \
-    X(GROUP_OWNED, "the cell has this name already")                                           \
-    X(GROUP_UNBOUND, "a holder has no session at the new cell")                                \
-    X(GROUP_TOO_LARGE, "the directory is too large to move")                                   \
-    X(GROUP_NO_ROOM, "the new cell would exceed a limit or a quota")                           \
-    X(GROUP_OTHER_ACLS, "the two cells have different ACLs")                                   \
-    X(GROUP_OTHER_PRINCIPAL, "a holder has a different principal at the new cell")             \
+#define GROUP_VERDICT_MAP(X)                                                                       \
+    X(GROUP_DONE, "done")                                                                          \
+    X(GROUP_MALFORMED, "the order is malformed")                                                   \
+    X(GROUP_OTHER_CELL, "the order is for a different cell id")                                    \
+    X(GROUP_OTHER_GROUP, "the cell belongs to another group")                                      \
+    X(GROUP_NO_MEMBER, "the cell isn't a member of the group")                                     \
+    X(GROUP_FILE_EXISTS, "the cell has a node " GROUP_FILE " of its own")                          \
+    X(GROUP_OUTDATED, "a newer map change or move has replaced it")                                \
+    X(GROUP_LOCKS_CLOSED, "the cell's locks are closed after a restore")                           \
+    X(GROUP_SEALED, "a change of the map is under way")                                            \
+    X(GROUP_BUSY, "another move is under way")                                                     \
+    X(GROUP_MISSING, "the cell doesn't have this name")                                            \
+    X(GROUP_OWNED, "the cell has this name already")                                               \
+    X(GROUP_UNBOUND, "a holder has no session at the new cell")                                    \
+    X(GROUP_TOO_LARGE, "the directory is too large to move")                                       \
+    X(GROUP_NO_ROOM, "the new cell would exceed a limit or a quota")                               \
+    X(GROUP_OTHER_ACLS, "the two cells have different ACLs")                                       \
+    X(GROUP_OTHER_PRINCIPAL, "a holder has a different principal at the new cell")                 \
     X(GROUP_RESERVED, "a transaction between cells is under way; see `lockctl status`")
 
 enum group_verdict {

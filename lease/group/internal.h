@@ -1,18 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * internal.h -- the records of a group, and what the rest of lease/ calls.
+ * internal.h -- the replicated records that a cell keeps as a member of a group (a set of cells
+ * that shard one namespace), and the functions that the rest of lease/ calls.
  *
- *     placement.c     which cell serves a name; bindings of sessions
- *     order.c     LEASE_CMD_GROUP: finds the function for an order
- *     map_change.c    orders that change the map; the conversion of a restored cell
- *     migration.c      orders that move a directory
- *     pack.c      a directory leaves: it is packed into a parcel, and removed
- *     unpack.c    a parcel is checked, and becomes a directory
- *     report.c    reports and queries
- *     records.c   marks, bindings and pieces
- *     rows.c      their rows and invariants
+ * An "order" is a command from the "mover", the program that changes the shard map and migrates
+ * directories between cells.
  *
- * `lease.group` is NULL in a cell that was never sealed, and that is all that it pays.
+ *     placement.c    decides which cell serves a name; binds sessions to other cells
+ *     order.c        decodes an order, and calls the function that executes it
+ *     map_change.c   the orders that change the map; the effect of a restore from backup
+ *     migration.c    the orders that migrate a directory
+ *     pack.c         serialises a directory into a migration's payload, and removes it
+ *     unpack.c       validates a payload, and recreates the directory from it
+ *     report.c       answers orders and queries
+ *     records.c      creates, finds and removes the records
+ *     rows.c         stores and loads the records, and checks their invariants
+ *
+ * `lease_state.group` is NULL in a cell that has never begun to join a group, so such a cell pays
+ * only for testing that pointer.
  */
 #ifndef LEASE_GROUP_INTERNAL_H
 #define LEASE_GROUP_INTERNAL_H
@@ -22,15 +27,19 @@
 #include "lease/machine/machine.h"
 
 enum {
-    /* A cell goes on counting revisions while a directory is frozen.  The new cell leaves so
-     * many out, so that it continues above all that clients have seen at the old one. */
+    /* The source cell's revision keeps growing while a directory is frozen for migration.  The
+     * destination cell skips this many revisions, so that its revisions exceed any that clients saw
+     * at the source. */
     GROUP_REVISION_GAP = 1 << 20,
     GROUP_PIECES_MAX = GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX,
-    /* Requests that keep their order: as many as a session can have unanswered. */
+    /* When a session's request is paused or redirected, its later requests are held back so that
+     * they stay in order.  This is the most request numbers that the cell tracks for that purpose
+     * (binding.deferred); a session can't have more requests unanswered. */
     GROUP_DEFERRED_MAX = SESSION_RANGES_MAX,
 };
 
-/* Numbers from another cell must be below this, so that the counters here can go on. */
+/* Upper bound for revisions, instances and generations received from another cell.  It leaves this
+ * cell's counters 2^40 steps before they reach their limit. */
 #define GROUP_NUMBER_MAX (LEASE_NUMBER_MAX - (UINT64_C(1) << 40))
 
 struct top_name {
@@ -38,7 +47,9 @@ struct top_name {
     uint8_t text[GROUP_TOP_MAX];
 };
 
-/* As struct group_migration.  The key of its pieces is the number that this cell gave. */
+/* The stored state of one migration of a directory.  The members are those of struct
+ * group_migration, except that this struct owns the name.  The payload is in `struct piece`
+ * records, under the id that migration_key() returns. */
 struct migration {
     enum group_phase phase;
     uint64_t peer;
@@ -48,49 +59,72 @@ struct migration {
     struct top_name name;
 };
 
-/* Key: 0, 0.  It is never deleted. */
+/* The cell's sharding state: its map, its migrations, and any map change in progress.  There is one
+ * such record, with the key (0, 0), and it is never deleted. */
 struct group {
     struct record record;
     enum group_membership membership;
-    uint64_t cell;    /* This cell's id, as of the last seal. */
-    uint64_t last_number; /* The last number given to a seal, a move, a ticket or a mark. */
+    uint64_t cell; /* This cell's id, taken from the last SEAL order. */
+    /* The counter from which seals, migrations, tickets and name records get their numbers. */
+    uint64_t last_number;
     uint64_t sealed_epoch;
-    uint64_t seal;  /* 0: not sealed.  The next map is the piece with this number. */
-    uint64_t nonce; /* Of the order that sealed. */
+    /* While the cell is sealed for a map change: the number of that seal, which is also the id of
+     * the `struct piece` that holds the next map.  Otherwise 0. */
+    uint64_t seal;
+    /* The random nonce of the last SEAL order, by which a resent order is recognised. */
+    uint64_t nonce;
     uint64_t relocations; /* The number of LEASE_RELOCATED events so far. */
-    uint64_t relocated;    /* The revision of the last LEASE_RELOCATED. */
-    uint64_t announced_to; /* 0 if nothing is announced. */
+    /* The revision of the last LEASE_RELOCATED event (a migration or a map change). */
+    uint64_t relocated;
+    /* The destination cell of the directories that are announced for migration; 0 if there are
+     * none. */
+    uint64_t announced_to;
     uint32_t freeze_ms;
     struct migration outgoing, incoming;
 
-    /* Derived from other records. */
-    struct tree overrides;     /* By name. */
-    struct tree announcements; /* The same. */
-    uint32_t announced_count;
-    struct group_map map; /* Borrows the content of GROUP_FILE, unless the cell is ALONE. */
+    /* The following members aren't stored in this record, but rebuilt from other records. */
 
-    struct lease_placement refusal; /* Of the last command; not replicated. */
+    struct tree overrides; /* Placement overrides (struct name_record), sorted by name. */
+    /* Directories announced for migration (struct name_record), sorted by name. */
+    struct tree announcements;
+    uint32_t announced_count;
+    /* The map in force, which points into the content of GROUP_FILE.  Invalid if `membership` is
+     * GROUP_ALONE. */
+    struct group_map map;
+
+    /* Why the last command got LEASE_MOVED or LEASE_PAUSED.  Not replicated. */
+    struct lease_placement refusal;
 };
 
-/* Where a top-level name is, against the map; or that it is announced.  Key: its number, 0. */
+/* A record about one top-level name.  It is either a placement override, which says that the name
+ * is in `cell` whatever the map says, or an announcement that the directory is about to migrate.
+ * Its key is (a number from group_next_number(), 0). */
 struct name_record {
     struct record record;
     struct tree_link by_name;
-    uint64_t cell; /* This cell or another; 0: the mark is an announcement. */
-    uint64_t seal; /* The seal under which it was assigned; 0: it comes from a move. */
+    /* For an override, the id of the cell that has the name, which may be this cell.  0 identifies
+     * an announcement. */
+    uint64_t cell;
+    /* The seal number of the map change that wrote this override; 0 if a migration wrote it. */
+    uint64_t seal;
     uint8_t name_size;
     uint8_t name[];
 };
 
-/* What a session has in a group.  Key: the session's id, 0.  It ends with the session. */
+/* The per-session state that only a cell in a group needs.  Its key is (the session's id, 0), and
+ * it is removed when the session ends. */
 struct binding {
     struct record record;
-    uint64_t cell, partner; /* Both 0: it isn't bound. */
-    struct lease_range
-        deferred; /* Covers the requests that were paused or moved; 0, 0: none. */
+    /* `partner` is the session in `cell` that inherits this session's locks when their directory
+     * migrates there.  Both are 0 if the session isn't bound. */
+    uint64_t cell, partner;
+    /* A range that covers the session's requests that got LEASE_PAUSED or LEASE_MOVED, which later
+     * requests must not overtake.  {0, 0} if there are none. */
+    struct lease_range deferred;
 };
 
-/* A part of a parcel, or the next map.  Key: a number of the group, the index. */
+/* A stored block of bytes: one piece of a migration's payload, or the text of the next map during a
+ * map change.  Its key is (the number of the migration, ticket or seal; the piece's index). */
 struct piece {
     struct record record;
     uint64_t checksum;
@@ -106,11 +140,11 @@ static inline struct bytes top_text(const struct top_name *name)
 static inline struct group_migration migration_view(const struct migration *migration)
 {
     return (struct group_migration){.phase = migration->phase,
-                               .peer = migration->peer,
-                               .number = migration->number,
-                               .ticket = migration->ticket,
-                               .pieces = migration->pieces,
-                               .name = top_text(&migration->name)};
+                                    .peer = migration->peer,
+                                    .number = migration->number,
+                                    .ticket = migration->ticket,
+                                    .pieces = migration->pieces,
+                                    .name = top_text(&migration->name)};
 }
 
 static inline struct bytes name_record_text(const struct name_record *entry)
@@ -123,7 +157,7 @@ static inline struct name_record *name_record_of(struct tree_link *link)
     return link == NULL ? NULL : tree_entry(link, struct name_record, by_name);
 }
 
-/* Can a placed top-level node have this name? */
+/* Returns true if `name` is a valid top-level name and is sharded (stored in only one cell). */
 static inline bool top_valid(struct bytes name)
 {
     return path_component_valid(name) && group_is_sharded(name);
@@ -139,48 +173,55 @@ static inline bool group_is_frozen(const struct group *g, struct bytes top)
     return g->outgoing.phase == GROUP_PENDING && bytes_equal(top_text(&g->outgoing.name), top);
 }
 
-/* ------------------------------------------------- for the rest of lease/ */
+/* --------------------------------------------- called by the rest of lease/ */
 
-/* All but the commands need `l->group`. */
+/* These functions require `l->group` to be non-NULL, except machine_group(), machine_bind(),
+ * effects_group() and group_record_load(). */
 
-/* LEASE_OK if this cell may execute the command.  `session` is NULL for one-shot commands. */
+/* Decides whether this cell may execute the command now.  Returns LEASE_OK or the refusal, such as
+ * LEASE_MOVED or LEASE_PAUSED.  `session` is NULL for a command outside any session. */
 enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
                           const struct session *session);
 
-/* The same for the name that a LEASE_CMD_TWOPHASE_START requires at its home. */
+/* Like group_admit(), for the command that starts a cross-cell transaction: decides whether this
+ * cell serves `c->path`, the name that makes it the transaction's coordinator. */
 enum lease_rc group_admit_twophase(struct lease_state *l, const struct lease_command *c,
                                    const struct session *session);
 
 struct lease_placement group_paused(const struct group *g, enum lease_pause why);
 
-/* LEASE_PAUSED if a reservation forbids the command. */
+/* Returns a placement with LEASE_PAUSED if a cross-cell transaction has reserved a name that the
+ * command needs, and otherwise one with LEASE_OK. */
 struct lease_placement group_check_reservations(const struct lease_state *l,
                                                 const struct lease_command *c);
 
-/* Is the cell sealed for a map that doesn't have it? */
+/* Returns true if a map change is in progress, and the next map no longer lists this cell. */
 bool group_is_leaving(const struct lease_state *l);
 
-/* Call for each event.  A parcel must equal its directory, so any change thaws that. */
+/* Call whenever a node changes.  If the node is in the directory that is frozen for migration, this
+ * cancels the migration, because the packed payload would be out of date. */
 void group_path_changed(struct lease_state *l, struct bytes path);
 void binding_on_session_ended(struct lease_state *l, const struct session *session);
 
-/* Ends the session's binding, so that no move takes its locks to a partner that isn't ending.
- * The move waits for the expiry, as for any holder that isn't bound. */
+/* Call when an operator ends a session.  Removes the session's binding, so that no migration passes
+ * its locks to a session in another cell that would live on.  A migration then waits until the
+ * session expires, as it does for any unbound lock holder. */
 void binding_on_session_ending(struct lease_state *l, const struct session *session);
 
-/* Call first when the state becomes that of a new cell. */
+/* Call first when the state is converted to that of a new cell, as in a restore from backup. */
 void group_restored(struct lease_state *l);
 
 machine_execute machine_group, machine_bind;
 machine_effects effects_group;
 
-/* For records of the kinds from RECORD_GROUP on. */
+/* Encode, measure and load the group's records: RECORD_GROUP, RECORD_NAME, RECORD_BINDING and
+ * RECORD_PIECE. */
 void group_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail);
 size_t group_record_size(const struct record *record);
 bool group_record_load(struct lease_state *l, struct record_key key, struct reader *r);
 
-/* Do the records fit each other and the nodes?  For the end of a load, and for lease_check().
- */
+/* Returns true if the group's records are consistent with each other and with the tree of nodes.
+ * Used at the end of a load, and by lease_check(). */
 bool group_consistent(const struct lease_state *l);
 
 /* --------------------------------------------------------------- records.c */
@@ -189,101 +230,122 @@ void group_create(struct lease_state *l);
 uint64_t group_next_number(struct lease_state *l);
 void top_set(struct top_name *name, struct bytes text);
 
-/* `tree` is `overrides` or `announced`.  NULL: there is none. */
+/* Return the placement override, or the migration announcement, of a top-level name; NULL if it has
+ * none. */
 struct name_record *override_find(const struct group *g, struct bytes name);
 struct name_record *announcement_find(const struct group *g, struct bytes name);
 
-/* Adds a mark under this key, or an announcement if `cell` is 0.  The name must have none. */
+/* Adds a name record with the key `number`: a placement override that points to `cell`, or a
+ * migration announcement if `cell` is 0.  The name must not have a record of that kind yet. */
 struct name_record *name_record_add(struct lease_state *l, uint64_t number, struct bytes name,
                                     uint64_t cell, uint64_t seal);
 void override_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal);
-void name_record_remove(struct lease_state *l, struct name_record *entry); /* Takes NULL. */
+
+/* Removes a placement override or a migration announcement.  Does nothing if `entry` is NULL. */
+void name_record_remove(struct lease_state *l, struct name_record *entry);
 
 struct binding *binding_find(const struct lease_state *l, uint64_t session);
 struct binding *binding_ensure(struct lease_state *l, uint64_t session);
 
-/* The session's partner at this cell; 0: it isn't bound to it. */
+/* Returns the id of the session in `cell` that would inherit the locks of `session` in a migration,
+ * or 0 if `session` isn't bound to that cell. */
 uint64_t binding_partner(const struct lease_state *l, uint64_t session, uint64_t cell);
 
-struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index,
-                        struct bytes data);
+struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index, struct bytes data);
 struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t index);
 void pieces_remove(struct lease_state *l, uint64_t number);
 
-/* Ends the outgoing or the incoming move, and removes its pieces. */
+/* Resets the outgoing or the incoming migration to idle, and deletes its payload. */
 void migration_end(struct lease_state *l, struct migration *migration);
+
+/* Returns the id under which a migration's pieces are stored.  It is the number that this cell
+ * issued: the migration number if outgoing, the ticket number if incoming. */
 uint64_t migration_key(const struct group *g, const struct migration *migration);
 
 /* ------------------------------------------------------------------ orders */
 
-/* Executes an order that is meant for this cell.  All but SEAL need `l->group`. */
+/* The type of the functions that execute one kind of order.  The caller has checked that the order
+ * is addressed to this cell and, except for SEAL, that `l->group` exists. */
 typedef enum group_verdict group_execute(struct lease_state *l, const struct lease_at *at,
                                          const struct group_order *order);
 group_execute order_seal, order_assign, order_open;
 group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
 
-/* migration.c: FREEZE's verdict. With GROUP_UNBOUND, `ret_label` is a holder's. */
+/* Checks whether the directory `name` could be frozen for migration now, and returns the verdict
+ * that a FREEZE order would get.  With GROUP_UNBOUND, `ret_label` is the label of a session that
+ * holds something in the directory and isn't bound to the destination. */
 enum group_verdict migration_probe(const struct lease_state *l, struct bytes name,
                                    struct bytes *ret_label);
 void announcements_withdraw_all(struct lease_state *l);
 
-/* order.c: appends LEASE_RELOCATED, at a revision above `revision`.  New nodes then get
- * instances above `instances`. */
+/* Records that the top-level `name` has arrived or left or, if `name` is empty, that the map has
+ * changed.  Raises the cell's revision above `revision`, appends a LEASE_RELOCATED event to the
+ * history, and ensures that new nodes get instance numbers above `instances`. */
 void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
                      uint64_t revision, uint64_t instances);
 
-/* report.c */
+/* Returns a hash of everything in acl/ and of the root directory's ACL names.  Cells with the same
+ * access control lists get the same hash. */
 uint64_t group_acls_digest(const struct lease_state *l);
 uint64_t group_names_count(const struct lease_state *l);
 
-/* ----------------------------------------------------------------- parcels */
+/* ------------------------------------------------------- migration payloads */
 
-/* A parcel is a head, and the nodes of one top-level name: each before its children, and these
- * in the order of their names.
+/* A migration's payload is a serialised top-level directory: a header, followed by the nodes in
+ * depth-first order, with parents first and siblings sorted by name.
  *
- *     head     u8 MIGRATION_FORMAT | u64 O's number | u64 revision | u64 instances |
+ *     header   u8 MIGRATION_FORMAT | u64 migration number | u64 revision | u64 instances |
  *              u64 digest of the ACLs
  *     node     u8 depth, from 0 | u8 length, name | u8 kind | u8 ephemeral | u64 instance |
  *              u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
  *              u8 length, name of each ACL and of the owner | u32 size, content |
- *              u64 ttl_ms, 0: no timer | u64 how much of it has passed | u8 expired |
+ *              u64 ttl_ms, 0: no timer | u64 ms of the TTL that have passed | u8 expired |
  *              u64 nodes, u64 bytes of its quota | u32 count, claims | u32 count, openers
  *     claim    u8 mode | u32 places | u64 token | u64 since_wall_ms | u32 delay_ms |
  *              u8 length, label | holder
  *     opener   holder
- *     holder   u64 partner session, 0: it has failed | u64 handle | u8 length, principal
+ *     holder   u64 session at the destination, 0: the holder has failed | u64 handle |
+ *              u8 length, principal
  *
- * The old cell gives the parcel only while its revision is below that of the head. */
+ * The destination cell raises its counters above the header's `revision` and `instances`.  The
+ * source cell hands the directory over only while its own revision is below the header's. */
 enum { MIGRATION_FORMAT = 1 };
 
 struct migration_header {
     uint64_t number, revision, instances, acls;
 };
 
-/* pack.c: can the directory be packed for the cell `peer`?  DONE, TOO_LARGE or UNBOUND. */
+/* Checks whether the directory `top` can migrate to the cell `peer`, and computes the size of its
+ * payload.  Returns GROUP_DONE, GROUP_TOO_LARGE, or GROUP_UNBOUND with the label of a session that
+ * isn't yet bound to `peer`. */
 enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
                                      uint64_t peer, size_t *ret_size, struct bytes *ret_label);
 
-/* Packs it into the pieces of the outgoing move, which has its number and peer. */
+/* Serialises the directory `top`, and stores the result as the payload of the outgoing migration,
+ * whose `number` and `peer` must already be set. */
 void migration_pack(struct lease_state *l, const struct node *top);
 
-/* Deletes the directory without any event.  Its waiters end with LEASE_MOVED. */
+/* Deletes the directory `top` and everything below it, without generating watch events.  Requests
+ * that wait for a lock in it fail with LEASE_MOVED. */
 void directory_remove(struct lease_state *l, const struct lease_at *at, struct node *top);
 
-/* The next node of a walk over `top` and all below it, parents first; NULL: the end. */
+/* Returns the node after `node` in a depth-first walk (parents first) of the subtree `top`, or NULL
+ * at the end. */
 const struct node *directory_next(const struct node *top, const struct node *node);
 
-/* unpack.c */
+/* Decodes the header of a migration's payload.  Returns false if the header is malformed. */
 bool migration_read_header(struct reader *r, struct migration_header *ret_header);
 
-/* Is the parcel well formed?  With `must_fit`, the limits, ACLs and sessions of this cell must
- * also allow it. */
+/* Validates the payload of a migration, and returns GROUP_DONE if it is well formed.  With
+ * `must_fit`, also checks that this cell has room for the directory, the same ACLs as the source,
+ * and the same principal for each lock holder. */
 enum group_verdict migration_check(const struct lease_state *l, const struct migration *migration,
                                    bool must_fit);
 
-/* Creates the directory from a parcel that was checked, and reports that in history.  `orphan`:
- * a cell that is lost may have changed it since. */
+/* Recreates the directory from a payload that migration_check() has accepted, and records its
+ * arrival in the event history.  `orphan` means that the migration's other cell is lost, and may
+ * have changed the directory after the payload was made. */
 void migration_unpack(struct lease_state *l, const struct lease_at *at,
                       const struct migration *migration, bool orphan);
 

@@ -1,9 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * map_change.c -- the orders that change the map, and what a restore does to a member.
+ * map_change.c -- executes the orders that replace a group's shard map, and takes a cell out of
+ * service after a restore from backup.
  *
- * Every cell gives up its missing names (SEAL) before any cell gains one (OPEN).  In between,
- * the mover lists what each cell has, and marks what lies against the next map (ASSIGN).
+ * The mover (the program behind `lockctl group`) changes the map in three phases, by sending
+ * commands ("orders") to every cell:
+ *
+ *     SEAL     the cell stores the next map, and stops creating top-level names
+ *     ASSIGN   the cell records a placement override for each existing name that isn't in the
+ *              cell to which the next map assigns it
+ *     OPEN     the cell switches to the next map, and may create top-level names again
+ *
+ * All cells are sealed before any cell opens, so two cells never both create the same name.
  */
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
@@ -43,8 +51,10 @@ static bool is_of_other_group(const struct lease_state *l, const struct group_ma
     return joined.cells_count > 1 && !bytes_equal(joined.name, map->name);
 }
 
-/* A directory on its way would be in no cell's list.  If the other cell is lost, the move can't
- * end, and the mover decides on the parcel. */
+/* Returns true if this migration prevents sealing the cell for a map change.  The mover lists every
+ * cell's names during the change, and would miss a directory in transit.  The exception is a
+ * migration whose other cell is lost: it can never finish, so the mover decides what happens to its
+ * payload. */
 static bool migration_blocks_seal(const struct group *g, const struct migration *migration,
                                   const struct group_map *map, bool peer_is_lost)
 {
@@ -52,8 +62,7 @@ static bool migration_blocks_seal(const struct group *g, const struct migration 
            !(peer_is_lost && group_cell_by_id(map, migration->peer) == NULL);
 }
 
-static enum group_verdict check_seal(const struct lease_state *l,
-                                     const struct group_order *order,
+static enum group_verdict check_seal(const struct lease_state *l, const struct group_order *order,
                                      const struct group_map *map)
 {
     const struct group *g = l->group;
@@ -72,7 +81,8 @@ static enum group_verdict check_seal(const struct lease_state *l,
     if (is_of_other_group(l, map)) {
         return GROUP_OTHER_GROUP;
     }
-    /* A mover that hasn't seen this cell's map may not know all cells. */
+    /* Refuse a next map that isn't newer than the last one sealed here.  Also refuse a mover that
+     * hasn't seen this cell's map in force, because that mover may not know all cells. */
     if (map->epoch <= g->sealed_epoch ||
         (g->membership != GROUP_ALONE && g->map.epoch > order->seal.known_epoch)) {
         return GROUP_OUTDATED;
@@ -86,8 +96,10 @@ static enum group_verdict check_seal(const struct lease_state *l,
     return busy ? GROUP_BUSY : GROUP_DONE;
 }
 
-/* A share could create a name after the mover has listed them.  And other cells abort the spans
- * of a home that has left the map. */
+/* Returns true if a cross-cell transaction prevents sealing the cell for a map change.  That is the
+ * case if the transaction could create a top-level name here after the mover has listed the names.
+ * It is also the case if this cell coordinates a transaction and is about to leave the map, because
+ * participants abort the transactions of a coordinator that has left. */
 static bool twophase_blocks_seal(struct lease_state *l, const struct lease_at *at,
                                  const struct group_order *order, const struct group_map *map)
 {
@@ -158,7 +170,8 @@ static enum group_verdict check_assignments(const struct lease_state *l,
         if (r.failed || cell == 0 || !top_valid(name)) {
             return GROUP_MALFORMED;
         }
-        /* Only a restored cell can have a copy that is out of date. */
+        /* Assigning a name to another cell deletes the local copy.  Allow that only in a cell
+         * restored from a backup, because no other cell can have an outdated copy. */
         if (cell != l->group->cell && !is_restored && node_child(l->root, name) != NULL) {
             return GROUP_OWNED;
         }
@@ -189,7 +202,8 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
 
 /* -------------------------------------------------------------------- open */
 
-/* Removes the marks that weren't assigned under this seal; 0: all. */
+/* Removes all placement overrides except those that ASSIGN wrote during the map change with this
+ * seal number.  If `seal` is 0, removes all overrides. */
 static void keep_overrides_of(struct lease_state *l, uint64_t seal)
 {
     struct name_record *override = name_record_of(tree_first(&l->group->overrides));
@@ -202,7 +216,8 @@ static void keep_overrides_of(struct lease_state *l, uint64_t seal)
     }
 }
 
-/* The file belongs to no principal, and names no ACL. */
+/* Stores the text of a map in the file GROUP_FILE, and parses it into `l->group->map`.  The file is
+ * created without an owner and without ACLs. */
 static void write_map(struct lease_state *l, const struct lease_at *at, struct bytes text)
 {
     struct node_lookup place = {.parent = l->root, .name = group_file_name()};
@@ -219,7 +234,8 @@ static void write_map(struct lease_state *l, const struct lease_at *at, struct b
     assert(valid);
 }
 
-/* The revision of the parcel's head; 0: it isn't to be adopted. */
+/* Returns the revision in the header of a migration's payload, if this cell is to adopt (unpack)
+ * that payload.  Returns 0 if adoption isn't `wanted` or the migration isn't committed. */
 static uint64_t adopted_revision(const struct lease_state *l, const struct migration *migration,
                                  bool wanted)
 {
@@ -230,6 +246,8 @@ static uint64_t adopted_revision(const struct lease_state *l, const struct migra
                : 0;
 }
 
+/* Ends a migration whose other cell is lost.  If `adopts` is true and the directory doesn't exist
+ * here, it is first recreated from the migration's payload. */
 static void settle_orphan(struct lease_state *l, const struct lease_at *at,
                           struct migration *migration, bool adopts)
 {
@@ -250,17 +268,21 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
     const uint64_t floor =
         max_of(order->open.revision_floor + GROUP_REVISION_GAP, max_of(outgoing, incoming));
 
-    /* Watchers may have received changes that are lost.  If the group's numbers were ahead of
-     * the clock, the restore has not raised the floor of history above those. */
+    /* After a restore from backup, watchers may have seen changes that are now lost.  Clear the
+     * event history, so that they get a gap.  The restore alone doesn't ensure that: it derives its
+     * revision from the wall clock, and the group's revisions may be ahead of the clock. */
     if (g->membership == GROUP_RESTORED) {
         history_clear(l);
     }
-    /* Any missing name may have been another cell's, with its tokens and instances. */
+    /* Raise this cell's revision and instance counters above those of all cells.  The new map may
+     * give it names that another cell used before, and a name's fencing tokens and instance numbers
+     * must never decrease. */
     group_relocated(l, at, bytes_of(NULL, 0), floor, order->open.revision_floor);
     write_map(l, at, piece_data(l, g->seal, 0));
     keep_overrides_of(l, is_in_map ? g->seal : 0);
     g->membership = is_in_map ? GROUP_MEMBER : GROUP_FORMER;
-    /* The incoming parcel first: if both have one name, it has left and was to come back. */
+    /* Adopt the incoming payload before the outgoing one.  If both hold the same directory, then it
+     * left this cell and was on its way back, so the incoming copy is the newer one. */
     settle_orphan(l, at, &g->incoming, incoming != 0);
     settle_orphan(l, at, &g->outgoing, outgoing != 0);
 }
@@ -285,7 +307,7 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
     if (is_in_map || has_served) {
         put_in_force(l, at, order, is_in_map);
     } else {
-        keep_overrides_of(l, 0); /* It hasn't joined after all. */
+        keep_overrides_of(l, 0); /* The cell was to join the group, but the final map omits it. */
     }
     unseal(l);
     return GROUP_DONE;
@@ -293,7 +315,9 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
 
 /* ----------------------------------------------------------------- restore */
 
-/* Parcels that were given or full stay, because each may be the last copy of its directory. */
+/* Takes a cell that was restored from a backup out of service until a map lists its new id.  The
+ * payloads of committed migrations (handed over, or fully received) are kept, because each may be
+ * the last copy of its directory. */
 void group_restored(struct lease_state *l)
 {
     struct group *g = l->group;

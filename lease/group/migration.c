@@ -1,18 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * migration.c -- the orders that move a top-level name from one cell to another.
+ * migration.c -- executes the orders that migrate a top-level directory from one cell (the source)
+ * to another (the destination).  The orders come from the mover, the program behind `lockctl
+ * group`, in this sequence:
  *
- *     old cell   ANNOUNCE --> FREEZE m ---------------------------> GIVE m ------------> ACK m
- *     new cell                       EXPECT t --> PIECE t --> FULL t       --> TAKE t
+ *     source        ANNOUNCE --> FREEZE m ------------------------> GIVE m ----------> ACK m
+ *     destination                     EXPECT t --> PIECE t --> FULL t      --> TAKE t
  *
- * GIVE decides.  Before it, the old cell may THAW.  After FULL, the new cell can't refuse.  A
- * repeated order gets the same answer, and a late one finds its number used up.
+ * m is the migration number that the source issues, and t the ticket that the destination issues.
+ * GIVE is the commit point.  Before it, THAW cancels the migration at the source.  After FULL, the
+ * destination can no longer refuse.  A resent order gets the same answer again, and a delayed one
+ * has no effect, because its number is no longer current.
  */
 #include "lease/group/internal.h"
 #include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 
-/* May this cell begin a move with that one? */
+/* Returns GROUP_DONE if this cell may start a migration to or from the cell `peer`: both must be
+ * members of the group, and no map change may be in progress here. */
 static enum group_verdict check_peer(const struct lease_state *l, uint64_t peer)
 {
     const struct group *g = l->group;
@@ -22,11 +27,10 @@ static enum group_verdict check_peer(const struct lease_state *l, uint64_t peer)
     if (g->seal != 0) {
         return GROUP_SEALED;
     }
-    return peer != g->cell && group_cell_by_id(&g->map, peer) != NULL ? GROUP_DONE
-                                                                      : GROUP_OUTDATED;
+    return peer != g->cell && group_cell_by_id(&g->map, peer) != NULL ? GROUP_DONE : GROUP_OUTDATED;
 }
 
-/* ---------------------------------------------------------------- old cell */
+/* ------------------------------------------------ orders to the source cell */
 
 enum group_verdict order_announce(struct lease_state *l, const struct lease_at *at,
                                   const struct group_order *order)
@@ -41,7 +45,8 @@ enum group_verdict order_announce(struct lease_state *l, const struct lease_at *
     if (node_child(l->root, order->name) == NULL) {
         return GROUP_MISSING;
     }
-    /* A session has one binding. */
+    /* All announced directories must have the same destination, because a session can be bound to
+     * only one other cell at a time. */
     if (g->announced_count > 0 && g->announced_to != order->peer) {
         return GROUP_BUSY;
     }
@@ -116,8 +121,7 @@ enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at
     if (lease_reserved_near(l, order->name)) {
         return GROUP_RESERVED;
     }
-    g->freeze_ms =
-        duration_ms == 0 ? (uint32_t)GROUP_FREEZE_MS_DEFAULT : (uint32_t)duration_ms;
+    g->freeze_ms = duration_ms == 0 ? (uint32_t)GROUP_FREEZE_MS_DEFAULT : (uint32_t)duration_ms;
     g->outgoing = (struct migration){
         .phase = GROUP_PENDING, .peer = g->announced_to, .number = group_next_number(l)};
     top_set(&g->outgoing.name, order->name);
@@ -172,8 +176,8 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
     if (migration->phase == GROUP_PENDING || g->membership != GROUP_MEMBER) {
         return GROUP_OUTDATED;
     }
-    /* Other cells may forward clients to this one.  So the mark stays, unless the map says the
-     * same. */
+    /* Other cells may still redirect clients for this name to this cell.  So keep the placement
+     * override that points to the destination, unless the map points there anyway. */
     struct name_record *override = override_find(g, top_text(&migration->name));
     if (g->seal == 0 && override != NULL &&
         override->cell == group_default_cell(&g->map, name_record_text(override))->id) {
@@ -198,7 +202,7 @@ enum group_verdict order_thaw(struct lease_state *l, const struct lease_at *at,
     return GROUP_DONE;
 }
 
-/* ---------------------------------------------------------------- new cell */
+/* ------------------------------------------- orders to the destination cell */
 
 enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at,
                                 const struct group_order *order)
@@ -213,7 +217,7 @@ enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at
     }
     if (migration->phase != GROUP_IDLE) {
         return migration->peer == order->peer && migration->number == order->migration ? GROUP_DONE
-                                                                          : GROUP_BUSY;
+                                                                                       : GROUP_BUSY;
     }
     if (order->expect.epoch != g->map.epoch) {
         return GROUP_OUTDATED;
@@ -222,9 +226,9 @@ enum group_verdict order_expect(struct lease_state *l, const struct lease_at *at
         return GROUP_OWNED;
     }
     *migration = (struct migration){.phase = GROUP_PENDING,
-                          .peer = order->peer,
-                          .number = order->migration,
-                          .ticket = {group_next_number(l), order->ticket.secret}};
+                                    .peer = order->peer,
+                                    .number = order->migration,
+                                    .ticket = {group_next_number(l), order->ticket.secret}};
     top_set(&migration->name, order->name);
     return GROUP_DONE;
 }
@@ -279,13 +283,17 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
         return GROUP_NO_MEMBER;
     }
     if (migration->phase == GROUP_IDLE || migration->ticket.number != order->ticket.number) {
-        return GROUP_DONE; /* It was given, so it wasn't dropped: it was taken before. */
+        /* TAKE is sent only after the source has handed the directory over, and such a migration is
+         * never dropped.  So an unknown ticket means that an earlier TAKE has completed it. */
+        return GROUP_DONE;
     }
     if (migration->phase != GROUP_COMMITTED || !is_incoming(g, order->ticket)) {
         return GROUP_OUTDATED;
     }
     if (g->seal != 0) {
-        return GROUP_SEALED; /* The old cell is lost; the mover chooses the name's cell. */
+        /* A cell with a complete incoming payload can be sealed only if the source cell is lost.
+         * The mover then decides during the map change which cell gets the directory. */
+        return GROUP_SEALED;
     }
     const struct bytes name = top_text(&migration->name);
     migration_unpack(l, at, migration, /* orphan= */ false);
@@ -306,7 +314,8 @@ enum group_verdict order_drop(struct lease_state *l, const struct lease_at *at,
     if (!is_incoming(g, order->ticket)) {
         return GROUP_DONE;
     }
-    /* It may have become full, and been given, since the mover has looked. */
+    /* Keep a complete payload unless the order says otherwise: since the mover last looked, the
+     * payload may have become complete, and the source may have handed the directory over. */
     if (g->incoming.phase == GROUP_COMMITTED && !order->drop.even_if_full) {
         return GROUP_OUTDATED;
     }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * order.c -- LEASE_CMD_GROUP: finds the function that executes an order.
+ * order.c -- executes the log command LEASE_CMD_GROUP: decodes the order in it, and calls the
+ * function for the order's step.  An order is a request from the mover, the program that changes a
+ * group's shard map and migrates directories between cells.
  *
- * The command always ends with LEASE_OK.  Its verdict is the `token` of the result.  Like all
- * commands, an order makes all checks first, and only then changes the state.
+ * The command's result code is always LEASE_OK; success or refusal is in the result's verdict.
+ * Like every command, an order makes all its checks before it changes the state.
  */
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
@@ -11,7 +13,9 @@
 
 static const struct {
     group_execute *execute;
-    bool drops_caches; /* GIVE doesn't, because nothing in a frozen directory is cached. */
+    /* Whether clients' caches must be invalidated before the step executes.  GIVE doesn't need
+     * that, because clients can't cache anything in a frozen directory. */
+    bool drops_caches;
 } steps[GROUP_STEP_LAST + 1] = {
     [GROUP_SEAL] = {order_seal, true},          [GROUP_ASSIGN] = {order_assign, true},
     [GROUP_OPEN] = {order_open, true},          [GROUP_ANNOUNCE] = {order_announce, false},
@@ -29,7 +33,9 @@ static enum group_verdict execute(struct lease_state *l, const struct lease_at *
     if (!group_order_decode(c->order, &order) || group_is_query(order.step)) {
         return GROUP_MALFORMED;
     }
-    /* A restored cell must not answer for the one whose state it has. */
+    /* Refuse an order that is addressed to a different cell id (the command carries this cell's
+     * id).  A cell restored from a backup has a new id, and must not execute its predecessor's
+     * orders. */
     if (order.cell != c->group.cell || order.cell == 0) {
         return GROUP_OTHER_CELL;
     }
@@ -55,8 +61,7 @@ bool effects_group(const struct effects_context *f, const struct lease_command *
 {
     struct group_order order;
     if (group_order_decode(c->order, &order) && steps[order.step].drops_caches) {
-        f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE |
-                                                       LEASE_CHANGES_EXISTENCE |
+        f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE |
                                                        LEASE_CHANGES_VISIBILITY);
     }
     return true;

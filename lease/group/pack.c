@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * pack.c -- a directory leaves its cell: it is packed into a parcel, and later removed.
+ * pack.c -- the source cell's side of a migration: serialises a directory into a payload, and
+ * deletes the directory once it is handed over.
  *
- * internal.h describes the parcel.  Waiters are not in it.
+ * internal.h describes the payload's format.  Requests that wait for a lock aren't included; their
+ * clients retry at the destination cell.
  */
 #include "lease/group/internal.h"
 #include "lease/state/opener.h"
@@ -11,7 +13,8 @@
 #include "lease/state/timer.h"
 #include "paxos/base/pure.h"
 
-/* Bytes without those of names and content. */
+/* The fixed sizes in bytes of a payload's header and entries, excluding variable-length names and
+ * content.  The terms follow the format in internal.h. */
 enum {
     HEADER_SIZE = 1 + 4 * 8,
     NODE_SIZE = 4 + 6 * 8 + LEASE_RIGHTS + 1 + 4 + 2 * 8 + 1 + 2 * 8 + 2 * 4,
@@ -30,7 +33,8 @@ const struct node *directory_next(const struct node *top, const struct node *nod
     return node == top ? NULL : node_next(node);
 }
 
-/* Holders and delayed claims are at the front of the list. */
+/* Returns `claim`, or NULL if it is a waiter.  A lock's list has its holders and lock-delays first
+ * and its waiters last, so a loop with this function stops at the first waiter. */
 static const struct claim *unless_waiter(const struct claim *claim)
 {
     return claim == NULL || claim->state == CLAIM_WAITS ? NULL : claim;
@@ -47,7 +51,9 @@ struct measure {
     const struct lease_state *l;
     uint64_t peer;
     size_t size;
-    const struct session *unbound; /* One of them; NULL: all are bound. */
+    /* A session that holds something in the directory but isn't bound to the destination cell; NULL
+     * if there is none. */
+    const struct session *unbound;
 };
 
 static void measure_holder(struct measure *m, const struct session *session)
@@ -96,8 +102,8 @@ enum group_verdict migration_measure(const struct lease_state *l, const struct n
 
 /* -------------------------------------------------------------------- pack */
 
-static void pack_holder(const struct lease_state *l, const struct session *session,
-                        uint64_t handle, struct writer *w)
+static void pack_holder(const struct lease_state *l, const struct session *session, uint64_t handle,
+                        struct writer *w)
 {
     write_u64(w, binding_partner(l, session->record.key.id, l->group->outgoing.peer));
     write_u64(w, handle);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * placement.c -- decides whether this cell serves a name, and keeps the bindings of sessions.
+ * placement.c -- decides whether this cell of a group serves a name or redirects the client, and
+ * records which session in another cell inherits a session's locks (its "binding").
  *
- * A cell serves a top-level name that exists here.  It serves a missing one, and so may create
- * it, only if a mark or the map gives it the name and it isn't sealed.  docs/groups-protocol.md
- * shows why no two cells do so at the same time.
+ * A cell serves every top-level name that exists in it.  It serves a name that doesn't exist, and
+ * so may create it, only if a placement override or the shard map assigns the name to this cell,
+ * and no map change is in progress.  docs/groups-protocol.md shows why two cells never serve the
+ * same name at the same time.
  */
 #include "lease/group/internal.h"
 #include "lease/state/opener.h"
@@ -22,7 +24,7 @@ const struct group_map *lease_group_map(const struct lease_state *l)
     return l->group == NULL || l->group->membership == GROUP_ALONE ? NULL : &l->group->map;
 }
 
-/* ------------------------------------------------------------------- names */
+/* ------------------------------------------------------- placement of names */
 
 static struct lease_placement placement_with(const struct group *g, enum lease_rc rc, uint64_t cell)
 {
@@ -42,8 +44,8 @@ static struct lease_placement placement_of_missing(const struct group *g, struct
 {
     const struct name_record *override = override_find(g, top);
     const uint64_t cell = g->membership == GROUP_ALONE ? g->cell
-                          : override != NULL             ? override->cell
-                                                     : group_default_cell(&g->map, top)->id;
+                          : override != NULL           ? override->cell
+                                                       : group_default_cell(&g->map, top)->id;
     if (cell == g->cell) {
         return g->seal != 0 ? group_paused(g, LEASE_PAUSE_SEALED)
                             : placement_with(g, LEASE_OK, cell);
@@ -69,18 +71,21 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
     } else if (group_is_sharded(top) && node_child(l->root, top) == NULL && top_valid(top)) {
         placement = placement_of_missing(g, top);
     }
-    /* GIVE and TAKE don't wait for caches, and change the number of the root's children. */
+    /* Clients must not cache a frozen directory or the root directory.  A migration removes the
+     * former and changes the latter's child count, without waiting for cache invalidation. */
     placement.cacheable = placement.rc == LEASE_OK && path.size > 0 && !group_is_frozen(g, top);
     return placement;
 }
 
-/* ---------------------------------------------------------------- commands */
+/* ---------------------------------------------------- admission of commands */
 
-/* The first component of all names in a command. */
+/* A summary of the paths that a command uses, from which its cell is determined. */
 struct path_summary {
     bool named;
-    bool has_several_tops;      /* They have several, or one that isn't known yet. */
-    bool writes_map; /* It would change or lock GROUP_FILE. */
+    /* The paths have different top-level names, or one is a top-level name whose sequence number
+     * isn't assigned yet. */
+    bool has_several_tops;
+    bool writes_map; /* The command would modify or lock the map file, GROUP_FILE. */
     struct bytes top;
 };
 
@@ -136,8 +141,9 @@ static struct path_summary summarise_paths(const struct lease_command *c)
     return summary;
 }
 
-/* What keeps later requests back: LEASE_PAUSED if the request is still to come, LEASE_MOVED if
- * it is to come under another number.  LEASE_OK: nothing. */
+/* Tells whether an earlier request of the session still holds back later ones.  Returns
+ * LEASE_PAUSED if the client has yet to resend the request, LEASE_MOVED if the request was
+ * redirected and will be resent under a new number, and LEASE_OK if it holds nothing back. */
 static enum lease_rc deferral_of(const struct lease_state *l, const struct session *session,
                                  uint64_t request)
 {
@@ -148,9 +154,9 @@ static enum lease_rc deferral_of(const struct lease_state *l, const struct sessi
     return outcome == NULL ? LEASE_PAUSED : outcome->rc == LEASE_MOVED ? LEASE_MOVED : LEASE_OK;
 }
 
-/* Would the command overtake an earlier one of its session, which was paused or moved?  The
- * rest of a pipeline may arrive when the directory is thawed, given or taken.  `rc` is what the
- * command would get by itself. */
+/* Returns true if executing `request` would overtake an earlier request of the same session that
+ * was paused or redirected.  That can happen when a migration ends in the middle of a client's
+ * pipeline of requests.  `rc` is the result that `request` would get on its own. */
 static bool overtakes(struct lease_state *l, const struct session *session, uint64_t request,
                       enum lease_rc rc)
 {
@@ -184,13 +190,13 @@ static void defer(struct lease_state *l, uint64_t session, uint64_t request)
     record_changed(l, &binding->record);
 }
 
-/* New holders must be bound at once, or a busy lock could never be frozen. */
-static bool must_bind(const struct lease_state *l, const struct lease_command *c,
-                      struct bytes top)
+/* Returns true if the command would acquire or open something in a directory that is announced for
+ * migration, and its session isn't bound to the destination cell yet.  Without this rule, a busy
+ * lock would always have an unbound holder, and its directory could never be frozen. */
+static bool must_bind(const struct lease_state *l, const struct lease_command *c, struct bytes top)
 {
     const struct group *g = l->group;
-    return g->announced_count > 0 &&
-           (c->type == LEASE_CMD_ACQUIRE || c->type == LEASE_CMD_OPEN) &&
+    return g->announced_count > 0 && (c->type == LEASE_CMD_ACQUIRE || c->type == LEASE_CMD_OPEN) &&
            announcement_find(g, top) != NULL &&
            binding_partner(l, c->session, g->announced_to) == 0;
 }
@@ -225,7 +231,8 @@ static struct lease_placement placement_of_command(struct lease_state *l,
     if (overtakes(l, session, c->request, placement.rc) && placement.rc != LEASE_PAUSED) {
         placement = group_paused(g, LEASE_PAUSE_MOVING);
     }
-    /* Later requests may overtake a span anyway, because it may be aborted. */
+    /* Remember the refused request, so that the session's later requests don't overtake it.  A
+     * cross-cell transaction is exempt: it may be aborted, so it has no such guarantee anyway. */
     if (placement.rc != LEASE_OK && !is_twophase) {
         defer(l, c->session, c->request);
     }
@@ -260,7 +267,8 @@ struct lease_placement lease_group_refusal(const struct lease_state *l,
     if (g->refusal.rc != LEASE_OK) {
         return g->refusal;
     }
-    /* A stored outcome, so the name may be anywhere by now. */
+    /* The command was a resent request that got its stored LEASE_MOVED again.  The name may have
+     * migrated since, so look up where it is now. */
     struct path_summary summary = summarise_paths(command);
     if (command->type == LEASE_CMD_TWOPHASE_START) {
         add_path(&summary, command->path);
@@ -277,7 +285,7 @@ void group_path_changed(struct lease_state *l, struct bytes path)
     }
 }
 
-/* ---------------------------------------------------------------- bindings */
+/* ----------------------------------------------------- bindings of sessions */
 
 static struct bytes top_of(const struct node *node)
 {
@@ -292,7 +300,8 @@ static bool is_announced(const struct group *g, struct bytes top)
     return announcement_find(g, top) != NULL;
 }
 
-/* Has the session a claim or an opener below a top-level name for which `matches` is true? */
+/* Returns true if the session has a lock claim or an open ephemeral node under any top-level name
+ * for which `matches` returns true. */
 static bool holds_something_in(const struct group *g, const struct session *session,
                                bool (*matches)(const struct group *g, struct bytes top))
 {
@@ -316,7 +325,8 @@ uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
         return 0;
     }
     const struct session *session = session_find(l, id);
-    /* A binding stays as long as directories leave, so that it is made only once. */
+    /* Ask a bound session to stay bound as long as any directory is announced, even if it holds
+     * nothing there.  That way the client binds only once for a series of migrations. */
     const bool wanted = session != NULL && (binding_partner(l, id, g->announced_to) != 0 ||
                                             holds_something_in(g, session, is_announced));
     return wanted ? g->announced_to : 0;
@@ -329,7 +339,8 @@ static void set_binding(struct lease_state *l, const struct session *session, ui
     if (binding->cell == cell && binding->partner == partner) {
         return;
     }
-    /* The parcel names the former partner. */
+    /* If the session holds something in the frozen directory, cancel the migration: its payload
+     * still names the session's previous partner as the one that inherits the locks. */
     if (l->group->outgoing.phase == GROUP_PENDING &&
         holds_something_in(l->group, session, group_is_frozen)) {
         migration_end(l, &l->group->outgoing);
@@ -345,7 +356,8 @@ enum lease_rc machine_bind(struct lease_state *l, const struct lease_at *at,
 {
     (void)at;
     (void)ret_result;
-    if (l->group != NULL) { /* Otherwise nothing can move. */
+    /* Outside a group no directory can migrate, so the binding is ignored. */
+    if (l->group != NULL) {
         const uint64_t partner = c->bind.cell == 0 ? 0 : c->bind.partner;
         set_binding(l, session, partner == 0 ? 0 : c->bind.cell, partner);
     }

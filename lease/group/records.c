@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * records.c -- creates, finds and removes the records of a group.
+ * records.c -- creates, finds and removes the in-memory records that a cell keeps for its group:
+ * placement overrides, migration announcements, session bindings and pieces of payloads.
  */
 #include "lease/group/internal.h"
 #include "paxos/base/pure.h"
@@ -15,7 +16,8 @@ void group_create(struct lease_state *l)
 
 uint64_t group_next_number(struct lease_state *l)
 {
-    return next_number(&l->group->last_number); /* machine_group() stores it. */
+    /* No record_changed() is needed here: machine_group() calls it after each successful order. */
+    return next_number(&l->group->last_number);
 }
 
 void top_set(struct top_name *name, struct bytes text)
@@ -27,7 +29,7 @@ void top_set(struct top_name *name, struct bytes text)
     }
 }
 
-/* ------------------------------------------------------------------- marks */
+/* ------------------------------------ placement overrides and announcements */
 
 static int compare_name(const void *name, const struct tree_link *link)
 {
@@ -86,7 +88,7 @@ void name_record_remove(struct lease_state *l, struct name_record *entry)
     record_removed(l, &entry->record);
 }
 
-/* ---------------------------------------------------------------- bindings */
+/* ----------------------------------------------------- bindings of sessions */
 
 struct binding *binding_find(const struct lease_state *l, uint64_t session)
 {
@@ -111,10 +113,9 @@ uint64_t binding_partner(const struct lease_state *l, uint64_t session, uint64_t
     return binding != NULL && binding->cell == cell ? binding->partner : 0;
 }
 
-/* ------------------------------------------------------------------ pieces */
+/* ------------------------------------------------------- pieces of payloads */
 
-struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index,
-                        struct bytes data)
+struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index, struct bytes data)
 {
     static_assert((int)GROUP_PIECE_MAX <= (int)LEASE_CONTENT_MAX, "a piece fits into a row");
     assert(data.size > 0 && data.size <= GROUP_PIECE_MAX);
@@ -127,8 +128,7 @@ struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index,
 
 struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t index)
 {
-    const struct record *record =
-        record_find(l, (struct record_key){RECORD_PIECE, number, index});
+    const struct record *record = record_find(l, (struct record_key){RECORD_PIECE, number, index});
     if (record == NULL) {
         return bytes_of(NULL, 0);
     }

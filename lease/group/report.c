@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * report.c -- what the mover, the master and clients read of a group's state.
+ * report.c -- read-only views of a cell's sharding state: the reports that answer the mover (the
+ * program that drives migrations and map changes), and summaries for the daemon.
  */
 #include "lease/group/internal.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
+/* A reply to the NAMES query ends with the first name that takes it to this size. */
 enum { NAMES_PAGE_BYTES = 64 * 1024 };
 
 static const struct node *acl_directory(const struct lease_state *l)
@@ -45,9 +47,9 @@ struct lease_migrations lease_group_migrations(const struct lease_state *l)
     }
     const bool given = g->outgoing.phase == GROUP_COMMITTED;
     return (struct lease_migrations){.count = g->relocations,
-                                .in_transit =
-                                    given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0),
-                                .stale = g->membership == GROUP_RESTORED};
+                                     .in_transit =
+                                         given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0),
+                                     .stale = g->membership == GROUP_RESTORED};
 }
 
 struct lease_group_pending lease_group_pending(const struct lease_state *l)
@@ -98,7 +100,8 @@ void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_v
     assert(!w->failed);
 }
 
-/* Appends the names as the data of a report that was written without any. */
+/* Appends a page of this cell's top-level names, starting behind `after`, to an encoded report
+ * whose data is empty.  Then patches the data's length, which is the report's last field. */
 static void append_names(const struct lease_state *l, struct bytes after, struct writer *w)
 {
     const size_t begin = w->size;
@@ -123,7 +126,8 @@ static struct bytes map_text(const struct lease_state *l, bool next)
                : node_content(node_child(l->root, group_file_name()));
 }
 
-/* For queries that only a cell with a group can answer. */
+/* Answers the queries MAPS, PROBE and READ, which need the cell's group record.  Returns the
+ * verdict, and sets the report's data. */
 static enum group_verdict answer(const struct lease_state *l, const struct group_order *query,
                                  struct group_report *report)
 {
@@ -145,8 +149,8 @@ static enum group_verdict answer(const struct lease_state *l, const struct group
     return report->piece.size > 0 ? GROUP_DONE : GROUP_MALFORMED;
 }
 
-void lease_group_query(const struct lease_state *l, uint64_t cell,
-                       const struct group_order *query, struct writer *w)
+void lease_group_query(const struct lease_state *l, uint64_t cell, const struct group_order *query,
+                       struct writer *w)
 {
     struct group_report report = report_of(l, cell);
     if (!group_is_query(query->step)) {

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * rows.c -- the records of a group as rows, and what holds between them.
+ * rows.c -- encodes a group's records as database rows, loads them again, and checks their
+ * invariants.  Each row begins with RECORD_VERSION, followed by:
  *
- *     group     u8 standing | u64 cell, numbers, sealed_epoch, seal, nonce, moves, relocated,
- *               announced_to | u32 freeze_ms | both moves, the outgoing first, as in a report
- *     mark      u64 cell | u64 seal | u8 length, name
+ *     group     u8 membership | u64 cell, last_number, sealed_epoch, seal, nonce, relocations,
+ *               relocated, announced_to | u32 freeze_ms | the outgoing and then the incoming
+ *               migration, as group_migration_encode() writes them
+ *     name      u64 cell | u64 seal | u8 length, name
  *     binding   u64 cell | u64 partner | u64 first, u64 last deferred request
  *     piece     u64 checksum | u32 size | the data
- *
- * Each begins with RECORD_VERSION.
  */
 #include "lease/group/internal.h"
 #include "paxos/base/pure.h"
@@ -18,7 +18,7 @@
 static void encode_group(const struct group *g, struct writer *w)
 {
     const uint64_t numbers[] = {g->cell,  g->last_number, g->sealed_epoch, g->seal,
-                                g->nonce, g->relocations,   g->relocated,    g->announced_to};
+                                g->nonce, g->relocations, g->relocated,    g->announced_to};
     write_u8(w, (uint8_t)g->membership);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         write_u64(w, numbers[i]);
@@ -74,15 +74,16 @@ static bool load_migration(struct reader *r, struct migration *ret_migration)
         return false;
     }
     *ret_migration = (struct migration){.phase = row.phase,
-                              .peer = row.peer,
-                              .number = row.number,
-                              .ticket = row.ticket,
-                              .pieces = row.pieces};
+                                        .peer = row.peer,
+                                        .number = row.number,
+                                        .ticket = row.ticket,
+                                        .pieces = row.pieces};
     top_set(&ret_migration->name, row.name);
     return row.phase == GROUP_IDLE ? row.pieces == 0 : top_valid(row.name);
 }
 
-/* The state is freed after a row was refused, so this may leave the record half filled. */
+/* Loads the row of `struct group`, and returns NULL if it is invalid.  A half-filled record may
+ * remain in that case, which is harmless because a failed load frees the whole state. */
 static struct record *load_group(struct lease_state *l, struct record_key key, struct reader *r)
 {
     const uint8_t membership = read_u8(r);
@@ -92,7 +93,7 @@ static struct record *load_group(struct lease_state *l, struct record_key key, s
     group_create(l);
     struct group *g = l->group;
     uint64_t *const numbers[] = {&g->cell,  &g->last_number, &g->sealed_epoch, &g->seal,
-                                 &g->nonce, &g->relocations,   &g->relocated,    &g->announced_to};
+                                 &g->nonce, &g->relocations, &g->relocated,    &g->announced_to};
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         *numbers[i] = read_u64(r);
     }
@@ -120,8 +121,7 @@ static struct record *load_name_record(struct lease_state *l, struct record_key 
     return valid ? &name_record_add(l, key.id, name, cell, seal)->record : NULL;
 }
 
-static struct record *load_binding(struct lease_state *l, struct record_key key,
-                                   struct reader *r)
+static struct record *load_binding(struct lease_state *l, struct record_key key, struct reader *r)
 {
     const uint64_t cell = read_u64(r);
     const uint64_t partner = read_u64(r);
@@ -166,14 +166,13 @@ bool group_record_load(struct lease_state *l, struct record_key key, struct read
 
 /* -------------------------------------------------------------- invariants */
 
-/* L24  The pieces are those of the two moves and of the seal.  A parcel that may still be
- *      unpacked is well formed. */
+/* Invariant L24: every stored piece belongs to the outgoing migration, the incoming migration or
+ * the next map, and none is missing.  Every payload that may still be unpacked is well formed. */
 static bool pieces_consistent(const struct lease_state *l)
 {
     const struct group *g = l->group;
     uint64_t count = 0;
-    for (const struct record *record =
-             record_from(l, (struct record_key){.kind = RECORD_PIECE});
+    for (const struct record *record = record_from(l, (struct record_key){.kind = RECORD_PIECE});
          record != NULL; record = record_next(record)) {
         const struct record_key key = record->key;
         const bool used = (key.id == g->seal && key.sub == 0) ||
@@ -193,8 +192,9 @@ static bool pieces_consistent(const struct lease_state *l)
             migration_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
 }
 
-/* L25  Only a member that isn't sealed has announced a directory.  A frozen one exists, and is
- *      announced.  One that is on its way here doesn't exist. */
+/* Invariant L25: directories are announced for migration only in a member that isn't sealed for a
+ * map change.  A frozen directory exists and is announced.  A directory that is migrating to this
+ * cell doesn't exist here yet. */
 static bool migrations_consistent(const struct lease_state *l)
 {
     const struct group *g = l->group;
@@ -202,8 +202,7 @@ static bool migrations_consistent(const struct lease_state *l)
     return (g->announced_count == 0) == (g->announced_to == 0) &&
            (g->announced_count == 0 || (g->membership == GROUP_MEMBER && g->seal == 0)) &&
            (g->outgoing.phase != GROUP_PENDING ||
-            (node_child(l->root, leaving) != NULL &&
-             announcement_find(g, leaving) != NULL)) &&
+            (node_child(l->root, leaving) != NULL && announcement_find(g, leaving) != NULL)) &&
            (g->incoming.phase == GROUP_IDLE ||
             node_child(l->root, top_text(&g->incoming.name)) == NULL);
 }

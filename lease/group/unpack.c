@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * unpack.c -- a parcel is checked, and later becomes a directory of this cell.
+ * unpack.c -- the destination cell's side of a migration: validates the received payload (a
+ * serialised directory), and later recreates the directory from it.
  *
- * A parcel comes from outside, and TAKE can't fail.  So the check refuses everything that could
- * break an invariant.  Nodes get new keys here, and keep the instances that clients have seen.
+ * The payload is untrusted input, and unpacking must not fail, because the source cell has given up
+ * the directory by then.  So validation refuses everything that could break an invariant.  Unpacked
+ * nodes get new record keys, but keep the instance numbers that clients have seen.
  */
 #include "lease/group/internal.h"
 #include "lease/state/opener.h"
@@ -11,7 +13,7 @@
 #include "lease/state/timer.h"
 #include "paxos/base/pure.h"
 
-/* A node, up to its claims. */
+/* A node as decoded from a payload, without the lock claims and openers that follow it there. */
 struct packed_node {
     uint8_t depth, kind, ephemeral, expired;
     struct bytes name;
@@ -37,7 +39,8 @@ struct packed_claim {
 
 /* ----------------------------------------------------------------- reading */
 
-/* All pieces in one block, which the caller releases.  That leaves the state as it was. */
+/* Concatenates the stored pieces of a migration's payload into one new buffer.  The caller frees it
+ * with memory_release(), after which the state is as it was before. */
 static struct bytes join_pieces(struct lease_state *l, const struct migration *migration)
 {
     const uint64_t key = migration_key(l->group, migration);
@@ -123,19 +126,21 @@ struct check {
     const struct lease_state *l;
     struct reader r;
     struct migration_header header;
-    /* The last node, and the directories above it. */
+    /* The path to the most recently checked node: one element per depth, ending with that node. */
     struct {
         struct bytes name;
         uint64_t instance;
         size_t path_size;
         bool is_directory;
     } path[LEASE_DEPTH_MAX];
-    uint32_t depth; /* Elements of `path`. */
+    uint32_t depth; /* The number of elements of `path` in use. */
     uint64_t nodes, bytes, claims, openers;
     bool other_principal;
 };
 
-/* Is the node a later sibling of one on the path, or the first child of the last one? */
+/* Checks that the node continues the payload's depth-first order, and makes it the end of
+ * `c->path`.  The node must be the first child of the previous node, or a later sibling of that
+ * node or of one of its ancestors. */
 static bool check_position(struct check *c, const struct packed_node *n)
 {
     const uint32_t at = n->depth;
@@ -161,10 +166,9 @@ static bool node_valid(const struct migration_header *header, const struct packe
         }
     }
     const bool is_file = n->kind == LEASE_FILE;
-    const bool timer_valid = n->ttl_ms == 0
-                                 ? n->expired == 0
-                                 : is_file && n->ttl_ms >= LEASE_TTL_MS_MIN &&
-                                       n->ttl_ms <= LEASE_TTL_MS_MAX && n->expired <= 1;
+    const bool timer_valid = n->ttl_ms == 0 ? n->expired == 0
+                                            : is_file && n->ttl_ms >= LEASE_TTL_MS_MIN &&
+                                                  n->ttl_ms <= LEASE_TTL_MS_MAX && n->expired <= 1;
     return (is_file || n->kind == LEASE_DIRECTORY) && n->ephemeral <= 1 && timer_valid &&
            !(is_file && has_quota(n)) && n->instance <= header->instances &&
            n->revision <= header->revision && n->content_generation < GROUP_NUMBER_MAX &&
@@ -173,7 +177,9 @@ static bool node_valid(const struct migration_header *header, const struct packe
            (n->content_generation > 0 || (!is_file && n->content.size == 0));
 }
 
-/* A holder with another principal here couldn't release its lock, or renew its lease. */
+/* Validates a lock holder or opener in the payload.  Also notes whether its session in this cell
+ * has a different principal, because the client could then neither release the lock nor renew the
+ * lease. */
 static bool check_holder(struct check *c, const struct packed_holder *holder)
 {
     const struct session *session = session_find(c->l, holder->partner);
@@ -183,7 +189,9 @@ static bool check_holder(struct check *c, const struct packed_holder *holder)
     return !c->r.failed && holder->principal.size <= LEASE_PRINCIPAL_MAX;
 }
 
-/* Can the claim hold the lock together with the one before it? */
+/* Returns true if `claim` can hold the same lock together with the preceding claim.  Both must be
+ * shared.  Holders of a semaphore (`places` > 0) have ascending fencing tokens, and holders of an
+ * ordinary shared lock have equal ones. */
 static bool claim_follows(const struct packed_claim *before, const struct packed_claim *claim)
 {
     return claim->mode == LEASE_SHARED && before->mode == LEASE_SHARED &&
@@ -197,10 +205,10 @@ static bool check_claims(struct check *c, const struct packed_node *n)
     struct packed_claim before = {0};
     for (uint32_t i = 0; i < count; i++) {
         const struct packed_claim claim = read_claim(&c->r);
-        const bool mode_valid = claim.mode == LEASE_SHARED
-                                    ? claim.places == 0 || (claim.places >= count &&
-                                                            claim.places <= LEASE_PLACES_MAX)
-                                    : claim.mode == LEASE_EXCLUSIVE && claim.places == 0;
+        const bool mode_valid =
+            claim.mode == LEASE_SHARED
+                ? claim.places == 0 || (claim.places >= count && claim.places <= LEASE_PLACES_MAX)
+                : claim.mode == LEASE_EXCLUSIVE && claim.places == 0;
         if (!check_holder(c, &claim.holder) || !mode_valid || n->lock_generation == 0 ||
             claim.token == 0 || claim.token > c->header.revision ||
             claim.delay_ms > LEASE_DELAY_MS_MAX || claim.label.size > LEASE_LABEL_MAX ||
@@ -232,8 +240,9 @@ static bool check_node(struct check *c)
     return !c->r.failed && ++c->nodes <= GROUP_MIGRATION_NODES_MAX;
 }
 
-/* Quotas of principals don't count: they must not keep a directory in a cell that is to leave.
- */
+/* Checks that this cell can accept the directory: it has the same ACLs and principals as the
+ * source, and enough room.  Per-principal quotas are ignored, because they must not prevent an
+ * operator from emptying a cell that is to be removed. */
 static enum group_verdict check_fit(const struct check *c)
 {
     const struct lease_state *l = c->l;
@@ -244,12 +253,11 @@ static enum group_verdict check_fit(const struct check *c)
     if (c->other_principal) {
         return GROUP_OTHER_PRINCIPAL;
     }
-    const bool fits =
-        has->nodes + c->nodes <= l->limits.nodes &&
-        has->content_bytes + c->bytes <= l->limits.content_bytes &&
-        has->held + has->delayed + has->waiting + c->claims <= l->limits.claims &&
-        has->opens + c->openers <= l->limits.opens &&
-        quota_check(l, l->root, bytes_of(NULL, 0), c->nodes, c->bytes) == LEASE_OK;
+    const bool fits = has->nodes + c->nodes <= l->limits.nodes &&
+                      has->content_bytes + c->bytes <= l->limits.content_bytes &&
+                      has->held + has->delayed + has->waiting + c->claims <= l->limits.claims &&
+                      has->opens + c->openers <= l->limits.opens &&
+                      quota_check(l, l->root, bytes_of(NULL, 0), c->nodes, c->bytes) == LEASE_OK;
     return fits ? GROUP_DONE : GROUP_NO_ROOM;
 }
 
@@ -274,11 +282,14 @@ struct unpacking {
     struct lease_state *l;
     struct reader r;
     bool orphan;
-    struct node *path[LEASE_DEPTH_MAX]; /* The last node of each depth. */
+    /* The most recently unpacked node at each depth, which is the parent of the next deeper
+     * node. */
+    struct node *path[LEASE_DEPTH_MAX];
 };
 
-/* The session that the holder has here; NULL: it has failed.  An import never opens one,
- * because an expired session must not come back. */
+/* Returns the session in this cell that inherits the holder's locks, or NULL if the holder counts
+ * as failed.  A missing session is never created here, because an expired session must not come
+ * back to life. */
 static struct session *partner_of(const struct unpacking *u, const struct packed_holder *holder)
 {
     return u->orphan ? NULL : session_find(u->l, holder->partner);
@@ -288,9 +299,10 @@ static void unpack_claim(struct unpacking *u, struct node *node)
 {
     const struct packed_claim packed = read_claim(&u->r);
     struct session *session = partner_of(u, &packed.holder);
-    if (session != NULL &&
-        claim_find(session, node->record.key.id, packed.holder.handle) != NULL) {
-        session = NULL; /* Two sessions named the same partner and handle. */
+    if (session != NULL && claim_find(session, node->record.key.id, packed.holder.handle) != NULL) {
+        /* Two sessions at the source were bound to the same session here and used the same handle.
+         * Treat the second one as a failed holder. */
+        session = NULL;
     }
     if (session == NULL && packed.delay_ms == 0) {
         return;
@@ -299,7 +311,7 @@ static void unpack_claim(struct unpacking *u, struct node *node)
     claim->node = node;
     claim->session = packed.holder.partner;
     claim->handle = packed.holder.handle;
-    claim->request = 1; /* Only a waiter needs its own. */
+    claim->request = 1; /* A dummy: only a waiting claim needs its real request number. */
     claim->since_wall_ms = packed.since_wall_ms;
     claim->delay_ms = packed.delay_ms;
     claim->mode = packed.mode;
@@ -318,7 +330,9 @@ static void unpack_opener(struct unpacking *u, struct node *node)
     }
 }
 
-/* As in a restored cell, clients may have seen other content under an orphan's generations. */
+/* Returns the generation number for an unpacked node.  Normally that is the `packed` one.  If the
+ * migration's other cell is lost (`orphan`), clients may have seen different content under that
+ * number, so it is raised to the current revision, as in a restore from backup. */
 static uint64_t generation(const struct unpacking *u, uint64_t packed)
 {
     const uint64_t least = u->orphan ? u->l->counters.revision : 0;
@@ -342,12 +356,10 @@ static void unpack_node(struct unpacking *u)
     node->ephemeral = n.ephemeral == 1;
     node->revision = n.revision;
     node->modified_wall_ms = n.modified_wall_ms;
-    record_added(
-        l, &node->record,
-        (struct record_key){RECORD_NODE, next_number(&l->counters.instances), n.instance});
+    record_added(l, &node->record,
+                 (struct record_key){RECORD_NODE, next_number(&l->counters.instances), n.instance});
     if (n.ttl_ms != 0) {
-        timer_import(l, node, n.ttl_ms, u->orphan ? 0 : n.passed_ms,
-                     !u->orphan && n.expired == 1);
+        timer_import(l, node, n.ttl_ms, u->orphan ? 0 : n.passed_ms, !u->orphan && n.expired == 1);
     }
     if (has_quota(&n)) {
         quota_import(l, node, n.quota);
@@ -376,7 +388,7 @@ void migration_unpack(struct lease_state *l, const struct lease_at *at,
     }
     memory_release(l, (void *)payload.data, payload.size);
 
-    /* Ephemeral nodes whose sessions have ended on the way. */
+    /* Delete the unpacked ephemeral nodes whose sessions all ended during the migration. */
     for (uint64_t key = l->counters.instances; key > before; key--) {
         struct node *node = node_find_instance(l, key);
         if (node != NULL) {

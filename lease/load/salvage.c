@@ -162,7 +162,8 @@ static void ensure_root(struct lease_salvage *s)
     }
 }
 
-/* Any map will do: it only keeps the cell from serving until it is added to its group again. */
+/* Recreates a lost map file from the event history.  Even an outdated map will do, because it only
+ * has to keep the cell from serving until its group readmits it. */
 static void ensure_map(struct lease_salvage *s)
 {
     struct lease_state *l = s->l;
@@ -259,7 +260,8 @@ static uint64_t follow_clues(struct lease_salvage *s)
     return count;
 }
 
-/* A cell that may have been in a group must not serve names that are another cell's. */
+/* Repairs damaged group records.  A cell that may have been in a group is treated as restored from
+ * a backup, so that it doesn't serve names that belong to another cell. */
 static void mend_group(struct lease_salvage *s)
 {
     struct lease_state *l = s->l;

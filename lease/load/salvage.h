@@ -26,7 +26,7 @@ enum lease_loss {
     LEASE_LOST_RIGHTS,      /* Only root has rights on the node. */
     LEASE_LOST_OWNER_QUOTA, /* This and those below have no path. */
     LEASE_LOST_COUNTERS,
-    LEASE_LOST_MOVES, /* The cell's part in moves and in changes of the group's map. */
+    LEASE_LOST_MOVES, /* The state of unfinished migrations and changes of the group's map. */
     LEASE_LOST_MAP,   /* The cell was in a group, but serves all names as a cell of its own. */
 };
 

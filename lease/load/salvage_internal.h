@@ -37,7 +37,7 @@ struct lease_salvage {
     size_t map_size;
     bool saw_acls;         /* History or a damaged row shows that the cell uses ACLs. */
     bool loading;          /* The counters are in place. */
-    bool group_refused;    /* The row of the group was there, but not its map. */
+    bool group_refused;    /* The group's row exists, but couldn't be loaded. */
     bool closes;           /* The cell uses ACLs, so `closed` is set. */
     uint64_t unidentified; /* Lost rows without a clue. */
     uint64_t instances;    /* The last one before the log was applied. */

@@ -436,7 +436,7 @@ uint64_t history_content_revision(const struct lease_state *l, const struct node
     const uint64_t floor = lease_history_floor(l);
     const uint64_t half = floor + (l->counters.revision - floor + 1) / 2;
     if (node->record.key.sub != 0 && l->group != NULL && node->revision <= l->group->relocated) {
-        return 0; /* It may have been written in another cell. */
+        return 0; /* The node migrated here, so its last write may be in another cell's history. */
     }
     /* A node's revision is that of its last change. This was surely a write only if the ACLs
      * never changed. An earlier operation of the same transaction has the present revision. */

@@ -137,8 +137,9 @@ static inline const struct node *node_of_const(const struct record *record)
     return tree_entry(record, const struct node, record);
 }
 
-/* The instance that clients see. A node that came from another cell of the group keeps the one
- * from there, in `key.sub`. It is unique only within its top-level directory. */
+/* Returns the instance number that clients see. A node that migrated from another cell of the
+ * group keeps its original number, in `key.sub`. That number is unique only within the node's
+ * top-level directory. */
 static inline uint64_t node_instance(const struct node *node)
 {
     return node->record.key.sub != 0 ? node->record.key.sub : node->record.key.id;

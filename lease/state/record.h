@@ -23,7 +23,8 @@ enum record_kind {
     RECORD_HISTORY = 7,
     RECORD_TIMER = 8, /* This and those below: from PAXOS_LEVEL_TRANSACTIONS on. */
     RECORD_QUOTA = 9,
-    RECORD_GROUP = 10, /* This and those below: from PAXOS_LEVEL_GROUPS on; see group/. */
+    /* The remaining kinds exist from PAXOS_LEVEL_GROUPS on; see lease/group/internal.h. */
+    RECORD_GROUP = 10,
     RECORD_NAME = 11,
     RECORD_BINDING = 12,
     RECORD_PIECE = 13,

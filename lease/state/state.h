@@ -84,7 +84,7 @@ struct lease_state {
     struct hash_table sessions;                /* By id: each command looks for its session. */
     struct lock_order held;                    /* The locks that are held. */
     struct lock_order awaited;                 /* The locks with waiters. */
-    struct group *group;                       /* NULL: the cell was never part of a group. */
+    struct group *group;                       /* NULL if the cell was never in a group. */
     struct twophase_index twophase;
 
     unsigned version;                   /* Of the current command. */

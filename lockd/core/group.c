@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.c -- the group's names, and where replies send clients.
+ * group.c -- the daemon's view of its group (the cells that shard one namespace): recognises the
+ * group's names in paths, and adds routing directions to replies, which tell a client which cell to
+ * ask or when to retry.
  */
 #include "lockd/core/group.h"
 
@@ -8,20 +10,22 @@
 
 #include "paxos/base/pure.h"
 
-/* When a client should repeat a paused request. */
+/* How long a client should wait before it retries a paused request, by reason for the pause. */
 enum {
-    RETRY_MOVING_MS = 10,     /* A move or a binding takes a few log entries. */
-    RETRY_SEALED_MS = 100,    /* A change of the map takes several rounds over all cells. */
-    RETRY_UNDECIDED_MS = 100, /* Another cell may have to elect a master. */
-    RETRY_RESTORED_MS = 1000, /* An operator must act. */
+    RETRY_MOVING_MS = 10,  /* A migration or a session binding takes only a few log entries. */
+    RETRY_SEALED_MS = 100, /* A map change takes several round trips to every cell. */
+    /* A cross-cell transaction may be waiting for another cell to elect a master. */
+    RETRY_UNDECIDED_MS = 100,
+    /* A cell restored from a backup serves nothing until an operator readmits it. */
+    RETRY_RESTORED_MS = 1000,
 };
 
-static_assert((int)GROUP_NAME_MAX < (int)SERVICE_CELL_MAX,
-              "it stands where a cell's name does");
+static_assert((int)GROUP_NAME_MAX < (int)SERVICE_CELL_MAX, "it stands where a cell's name does");
 
 struct group {
-    /* The names of the group and its cells in the map of the seal.  Cells open one after the
-     * other, so clients use these names before this cell has opened. */
+    /* During a map change: the group's name (element 0) and the cells' names in the next map.
+     * Cells switch to that map one at a time, so clients may use these names before this cell has
+     * switched. */
     char next_names[1 + GROUP_CELLS_MAX][SERVICE_CELL_MAX];
     uint32_t next_count;
 };
@@ -37,7 +41,8 @@ static void copy_name(char to[SERVICE_CELL_MAX], struct bytes name)
     to[name.size] = '\0';
 }
 
-/* Writes the report on the map of the seal to `room`, from which it borrows. */
+/* Queries this cell's own state for the next map of a map change in progress.  The returned report
+ * points into `room`, which must have GROUP_MESSAGE_MAX bytes. */
 static struct group_report query_next_map(const struct service *s, uint8_t *room)
 {
     struct writer w = writer_over(room, GROUP_MESSAGE_MAX);
@@ -102,7 +107,7 @@ bool group_has_cell(const struct service *s, struct bytes word)
     return false;
 }
 
-/* --------------------------------------------------------------- directions */
+/* ------------------------------------------------------- routing directions */
 
 static struct service_directions *add_directions(struct service *s, struct service_reply *reply)
 {
@@ -160,7 +165,9 @@ enum lease_rc group_direct(struct service *s, struct bytes path, struct service_
     return placement.rc;
 }
 
-/* A move changes the metadata of the root directory, and doesn't wait for caches. */
+/* Clients may not cache the root directory (the empty path), because a migration changes its
+ * metadata without waiting for cache invalidation.  Nor may they cache a path that a cross-cell
+ * transaction's reservation affects. */
 bool group_may_cache(const struct service *s, struct bytes path)
 {
     return path.size > 0 && lease_group_placement(s->state, path).cacheable &&
@@ -195,7 +202,7 @@ enum lease_rc group_direct_root_list(struct service *s, struct service_reply *re
     return LEASE_OK;
 }
 
-/* --------------------------------------------------------------------- life */
+/* ------------------------------------------------- creation and destruction */
 
 void group_init(struct service *s)
 {

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.h -- the cell as a part of a group.
+ * group.h -- what the daemon's core does as a member of a group, a set of cells that shard one
+ * namespace.
  *
- *     group.c          the group's names, and where replies send clients
- *     group_orders.c   orders and queries, and the orders that the master gives itself
+ *     group.c          recognises the group's names; adds routing directions to replies
+ *     group_orders.c   handles "orders", the requests of the "mover" (the program that changes
+ *                      the shard map and migrates directories), and their timeouts
  *
- * The replicated state decides where a name is; see lease/group/group.h.  Callers test
- * `s->in_group` first, so a cell in no group pays only that branch.
+ * The replicated state decides which cell serves a name; see lease/group/group.h.  Callers test
+ * `s->in_group` first, so a cell outside any group pays only for that branch.
  */
 #ifndef LOCKD_CORE_GROUP_H
 #define LOCKD_CORE_GROUP_H
@@ -15,33 +17,41 @@
 
 /* ------------------------------------------------------------------ group.c */
 
-/* Call when the state is loaded, and after each LEASE_CMD_GROUP. */
+/* Updates the service's cached facts about its group (name, epoch, membership) from the replicated
+ * state.  Call after loading the state, and after each LEASE_CMD_GROUP. */
 void group_refresh(struct service *s);
 
-/* Does /ls/<word> mean the group? */
+/* Returns true if the path /ls/<word> refers to the group's namespace, because `word` is the name
+ * of the group or of one of its cells. */
 bool group_has_alias(const struct service *s, struct bytes word);
 
-/* Has a cell of the map in force, or of the next one, this name? */
+/* Returns true if `word` is the name of a cell in the map in force or, during a map change, in the
+ * next map. */
 bool group_has_cell(const struct service *s, struct bytes word);
 
-/* Would a read of this path be answered here now? */
+/* Returns true if this cell would answer a read of `path` now, rather than redirect or pause it. */
 bool group_serves(const struct service *s, struct bytes path);
 
-/* Decides a read of this path: LEASE_OK, or a refusal, whose directions are added to the reply.
- * The reply to an acquire that a move has ended gets its directions in the same way. */
+/* Decides whether this cell serves a read of `path`.  Returns LEASE_OK, or else LEASE_MOVED or
+ * LEASE_PAUSED after adding directions (which cell to ask, or when to retry) to the reply.  Also
+ * used for the reply to a waiting acquire whose directory has migrated away. */
 enum lease_rc group_direct(struct service *s, struct bytes path, struct service_reply *reply);
 bool group_may_cache(const struct service *s, struct bytes path);
 
-/* Adds the directions to a reply that has LEASE_PAUSED. */
+/* Adds the reason for the pause and a retry delay to a reply whose result is LEASE_PAUSED. */
 void group_direct_pause(struct service *s, enum lease_pause pause, struct service_reply *reply);
 
-/* Add the directions to the reply to a command that was just applied, to a KeepAlive, and to a
- * list of the root directory. */
+/* If the command that was just applied got LEASE_MOVED or LEASE_PAUSED, adds directions to its
+ * reply: which cell to ask, or when to retry. */
 void group_direct_command(struct service *s, const struct lease_command *command,
                           struct service_reply *reply);
+/* Adds to a KeepAlive reply the cell to which the client should bind its session, if directories
+ * are about to migrate there. */
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply);
 
-/* For a list of the root.  LEASE_PAUSED: the cell is restored, so its names may be stale. */
+/* Adds this cell's migration counter, and any name in transit, to the reply to a listing of the
+ * root directory.  Returns LEASE_PAUSED instead if the cell was restored from a backup, because its
+ * names may be stale. */
 enum lease_rc group_direct_root_list(struct service *s, struct service_reply *reply);
 
 void group_init(struct service *s);
@@ -49,28 +59,33 @@ void group_destroy(struct service *s);
 
 /* ----------------------------------------------------------- group_orders.c */
 
-/* Takes GROUP_TAKE, GROUP_ORDER and GROUP_QUERY. */
+/* Handles a client's request OP_GROUP_TAKE, OP_GROUP_ORDER or OP_GROUP_QUERY. */
 void orders_request(struct service *s, const struct service_request *request);
 
-/* Must the encoded order be refused while disks or memory are low? */
+/* Returns true if the encoded order makes the state grow, and so must be refused while disk space
+ * or memory is low. */
 bool order_grows(const struct service *s, struct bytes order);
 
-/* May the encoded order change what clients have cached? */
+/* Returns true if the encoded order may change data that clients have cached. */
 bool order_concerns_caches(struct bytes order);
 
-/* Add the report to the reply to an order that was just applied, and to a query. */
+/* Fill in the reply to an order that was just applied, or to a query.  Its content is the encoded
+ * report (struct group_report). */
 void order_answer(struct service *s, const struct lease_result *result,
                   struct service_reply *reply);
 void query_answer(struct service *s, struct bytes query, struct service_reply *reply);
 
-/* Call when this replica begins to serve as master, and then after each command. */
+/* Maintain the timeouts after which the master cancels an abandoned migration.  Call orders_begin()
+ * when this replica starts to serve as master, and orders_applied() after each command. */
 void orders_begin(struct service *s);
 void orders_applied(struct service *s, const struct lease_command *command);
 
-/* When the master must thaw a directory or withdraw announcements; UINT64_MAX: never. */
+/* Returns the time at which the master must next thaw a frozen directory or withdraw migration
+ * announcements, or UINT64_MAX if neither is pending. */
 uint64_t orders_wake_ms(const struct service *s);
 
-/* False: no order is due.  The command borrows its content until the next call. */
+/* If a migration timeout has expired, builds the THAW or WITHDRAW command for the master to
+ * propose, and returns true.  The command's content is valid until the next call. */
 bool orders_due(struct service *s, struct lease_command *ret_command);
 
 void orders_init(struct service *s);

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group_orders.c -- orders and queries, and the orders that the master gives itself.
+ * group_orders.c -- handles the requests of the mover, the program that changes a group's shard map
+ * and migrates directories between cells.
  *
- * An order is a command and a query is a linearizable read.  Both are answered with a report.
+ * The mover sends "orders", which go through the log, and "queries", which are linearizable reads.
+ * The cell answers both with a report of its state.
  *
- * The mover may die at any time.  So the master thaws a directory that has been frozen for its
- * time, and withdraws announcements that the mover no longer attends to.  Both orders are safe
- * at any time, so neither depends on the accuracy of a clock.
+ * The mover may die at any time.  So after a timeout the master itself thaws a frozen directory,
+ * and withdraws the announcements of planned migrations.  Both actions are safe at any time, so
+ * neither depends on an accurate clock.
  */
 #include "lockd/core/group.h"
 
@@ -20,23 +22,28 @@
 #include "paxos/base/pure.h"
 
 enum {
-    /* Bytes of an encoded order without data. */
+    /* Buffer size for an encoded order that has a name but no data; 128 covers the fixed fields. */
     SHORT_ORDER_MAX = 128 + GROUP_TOP_MAX,
-    /* A new master thaws after this time at the latest, because writers have already waited for
-     * its election. */
+    /* A newly elected master thaws a frozen directory after at most this long, because writers have
+     * already had to wait for the election. */
     INHERITED_FREEZE_MS = 200,
 };
 
-/* Of this mastership. */
+/* The master's timeouts for migrations.  They are reset whenever this replica becomes master. */
 struct orders {
-    uint64_t frozen;         /* The number of the frozen directory; 0: there is none. */
-    uint64_t thaw_at_ms;     /* UINT64_MAX: there is none, or the order is proposed. */
-    uint64_t withdraw_at_ms; /* UINT64_MAX: nothing is announced. */
-    uint64_t relocations;          /* Of lease_group_migrations(), after the last order. */
+    uint64_t frozen; /* The number of the migration whose directory is frozen; 0 if none is. */
+    /* When to thaw the frozen directory; UINT64_MAX if none is frozen or THAW is already
+     * proposed. */
+    uint64_t thaw_at_ms;
+    /* When to withdraw the migration announcements; UINT64_MAX if there are none. */
+    uint64_t withdraw_at_ms;
+    /* The cell's count of migrations after the previous order.  If a TAKE order raises it, then a
+     * directory has arrived, which caches_names_arrived() must be told. */
+    uint64_t relocations;
     uint8_t due[SHORT_ORDER_MAX];
 };
 
-/* Returns 0 if the order is malformed. */
+/* Returns the step (the kind) of an encoded order, or 0 if the order is malformed. */
 static enum group_step step_of(struct bytes encoded)
 {
     struct group_order order;
@@ -84,7 +91,9 @@ static void request_order(struct service *s, const struct service_request *reque
 
 void orders_request(struct service *s, const struct service_request *request)
 {
-    /* Root exists only on a replica's own machine, and a mover needs all cells. */
+    /* Any client may send TAKE.  Other orders and queries are open to administrators as well as
+     * root, because root can connect only on a replica's own machine, and the mover must reach all
+     * cells. */
     if (request->op != OP_GROUP_TAKE && !is_unrestricted(s, request->principal) &&
         !is_administrator(s, request->principal)) {
         refuse_request(s, request, LEASE_DENIED);
@@ -99,7 +108,8 @@ void orders_request(struct service *s, const struct service_request *request)
     }
 }
 
-/* A member that is short of space must still change its map and give names away. */
+/* Only receiving a directory and joining a group count as growth.  A member that is short of space
+ * must still be able to change its map and to migrate directories away. */
 bool order_grows(const struct service *s, struct bytes order)
 {
     const enum group_step step = step_of(order);
@@ -110,14 +120,12 @@ bool order_grows(const struct service *s, struct bytes order)
 bool order_concerns_caches(struct bytes order)
 {
     const enum group_step step = step_of(order);
-    return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN ||
-           step == GROUP_OPEN;
+    return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN || step == GROUP_OPEN;
 }
 
 /* ------------------------------------------------------------------ replies */
 
-void order_answer(struct service *s, const struct lease_result *result,
-                  struct service_reply *reply)
+void order_answer(struct service *s, const struct lease_result *result, struct service_reply *reply)
 {
     const enum group_verdict verdict = result->verdict;
     if (result->rc != LEASE_OK) {
@@ -129,7 +137,8 @@ void order_answer(struct service *s, const struct lease_result *result,
         lease_group_report(s->state, s->cell_id, verdict, &w);
         assert(!w.failed);
         reply->report = bytes_of(w.data, w.size);
-    } else if (verdict != GROUP_DONE) { /* A report is only for operators. */
+    } else if (verdict != GROUP_DONE) {
+        /* A client's OP_GROUP_TAKE gets only an error text; the full report is for operators. */
         reply->outcome = SERVICE_NOT_POSSIBLE;
         reply->detail = group_verdict_text(verdict);
     }
@@ -145,20 +154,21 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
 {
     struct group_order order;
     const bool decoded = group_order_decode(query, &order);
-    assert(decoded); /* We encoded it. */
+    assert(decoded); /* request_order() has encoded the query, so it is well formed. */
     (void)decoded;
     struct writer w = writer_over(keep_bytes(s, GROUP_MESSAGE_MAX), GROUP_MESSAGE_MAX);
     lease_group_query(s->state, s->cell_id, &order, &w);
     assert(!w.failed);
     reply->report = bytes_of(w.data, w.size);
 
-    /* These show that a mover is at work.  The others may come from monitoring. */
+    /* PROBE and READ queries prove that a mover is still working on a migration, so they restart
+     * the timeout.  Other queries may come from mere monitoring. */
     if (s->in_group && (order.step == GROUP_PROBE || order.step == GROUP_READ)) {
         postpone_withdrawal(s);
     }
 }
 
-/* ------------------------------------------------------- the master's orders */
+/* --------------------------------------------------- timeouts of migrations */
 
 static void update_thaw_timeout(struct service *s, uint32_t freeze_ms_max)
 {
@@ -185,12 +195,14 @@ void orders_begin(struct service *s)
 
 void orders_applied(struct service *s, const struct lease_command *command)
 {
-    update_thaw_timeout(s, GROUP_FREEZE_MS_MAX); /* Any command may thaw. */
+    /* Any command, not only an order, can thaw the frozen directory by changing it. */
+    update_thaw_timeout(s, GROUP_FREEZE_MS_MAX);
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
     const enum group_step step = step_of(command->order);
-    if (step != GROUP_TAKE) { /* Any client may send that. */
+    /* TAKE doesn't prove that the mover is alive, because any client may send it. */
+    if (step != GROUP_TAKE) {
         postpone_withdrawal(s);
     }
     const uint64_t relocations = lease_group_migrations(s->state).count;
@@ -230,7 +242,7 @@ bool orders_due(struct service *s, struct lease_command *ret_command)
     return true;
 }
 
-/* --------------------------------------------------------------------- life */
+/* ------------------------------------------------- creation and destruction */
 
 void orders_init(struct service *s)
 {

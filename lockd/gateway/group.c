@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.c -- translates what replies have only in a group of cells.
+ * group.c -- translates the core's routing directions (which cell of the group to ask, or why to
+ * retry later) into the fields and error messages of a reply to the client.
  */
 #include "lockd/gateway/internal.h"
 
@@ -57,7 +58,7 @@ void gateway_put_detour(struct gateway *g, const struct service_reply *in,
     } else if (directions->cell_name[0] != '\0') {
         snprintf(g->message, sizeof g->message,
                  "the cell %s of the group has this name; not executed, ask that cell, or use "
-                 "a client that knows groups",
+                 "a client that supports groups",
                  directions->cell_name);
         out->message = gateway_text(g->message);
     }

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * moved.c -- ends the watches of names that another cell of the group has.
+ * moved.c -- ends or interrupts the watches on names that migrate between the cells of a group.
  *
- * A watch ends with the event MOVED when the history shows that its name has left.  One whose
- * name is elsewhere from the start gets that event before its reply.  In both cases
- * the watch is first only marked, because the history is walked with pointers to it.
+ * A watch ends with a MOVED event when the history shows that its name has left this cell.  If the
+ * name is in another cell from the start, the client gets that event before the reply to its
+ * request.  In both cases the watch is first only flagged and freed later, because the walk over
+ * the history holds pointers to it.
  *
- * A client that has missed a LEASE_RELOCATED event of a name that is here now gets a gap,
- * because the name may have changed in another cell.
+ * If a client has missed a LEASE_RELOCATED event for a name that is in this cell now, it gets a gap
+ * event, because the name may have changed while it was in another cell.
  */
 #include "lockd/core/watch/watch.h"
 
@@ -28,10 +29,10 @@ bool watch_is_stray(const struct service *s, const struct watch *w)
            !group_serves(s, watch_path(w));
 }
 
-/* A name that exists stays in its cell when the map changes.  If it has arrived since, that has
- * an event of its own. */
-static bool existed_at(const struct service *s, struct bytes top,
-                       const struct lease_event *event)
+/* Returns true if the top-level name exists in this cell and already existed at the time of
+ * `event`, a map change.  A map change never moves an existing name.  If the name has migrated here
+ * since, that migration has its own event. */
+static bool existed_at(const struct service *s, struct bytes top, const struct lease_event *event)
 {
     struct lease_stat stat;
     struct bytes content;
@@ -39,7 +40,8 @@ static bool existed_at(const struct service *s, struct bytes top,
            (stat.revision <= event->revision || stat.instance <= event->instance);
 }
 
-/* May this LEASE_RELOCATED event have moved the name of the watch? */
+/* Returns true if this LEASE_RELOCATED event may have changed which cell serves the watched name.
+ * The event's path is the name that migrated, or empty for a map change. */
 static bool is_relocated(const struct service *s, const struct watch *w,
                          const struct lease_event *event)
 {
@@ -47,13 +49,12 @@ static bool is_relocated(const struct service *s, const struct watch *w,
     if (event->path.size > 0) {
         return bytes_equal(top, event->path);
     }
-    return group_is_sharded(top) ? !existed_at(s, top, event)
-                                : s->in_group && watch_is_stray(s, w);
+    return group_is_sharded(top) ? !existed_at(s, top, event) : s->in_group && watch_is_stray(s, w);
 }
 
-/* Moves are too rare for an index by top-level name, so all watches are visited. */
-struct watch *notify_relocated(struct service *s, struct watch *first,
-                               const struct change *change)
+/* Scans all of the client's watches for those that the migration or map change affects, because
+ * these events are too rare to justify an index by top-level name. */
+struct watch *notify_relocated(struct service *s, struct watch *first, const struct change *change)
 {
     struct watcher *c = first->interest->watcher;
     const struct lease_event *event = &change->event;
@@ -92,9 +93,8 @@ void moved_watches_remove(struct service *s)
     all->has_moved = false;
     for (uint32_t i = 0; i < all->events_count; i++) {
         const struct service_event *event = &all->events[i];
-        struct watch *w = event->kind == SERVICE_EVENT_MOVED
-                              ? watch_find(s, event->client, event->watch)
-                              : NULL;
+        struct watch *w =
+            event->kind == SERVICE_EVENT_MOVED ? watch_find(s, event->client, event->watch) : NULL;
         if (w != NULL && w->moved) {
             struct watcher *c = w->interest->watcher;
             watch_free(s, w);

@@ -445,18 +445,22 @@ void delayed_recycle(struct service *s);
 
 /* ----------------------------------------------------------- moved.c */
 
-/* Would the watch cover names in several cells? */
+/* Returns true if this cell is in a group and the watch is on the root directory's children, which
+ * are spread over all cells. */
 bool watch_covers_all_cells(const struct service *s, struct bytes path, uint8_t scope);
 
-/* Is this cell unable to serve the watch now? */
+/* Returns true if this cell of a group can't serve the watch now, because it doesn't serve all of
+ * the watched names. */
 bool watch_is_stray(const struct service *s, const struct watch *w);
 
-/* Ends the watch.  moved_watches_remove() frees it, after the turn's last stage. */
+/* Ends the watch with a MOVED event, because another cell serves its name.  moved_watches_remove()
+ * frees the watch after the last stage of the event loop's turn. */
 void notify_moved(struct service *s, struct watch *w, uint64_t revision);
 void moved_watches_remove(struct service *s);
 
-/* Reports a LEASE_RELOCATED change to `first` and the later watches of its watcher, like
- * notify_watches().  Those that it concerns get MOVED or, if the name is here now, a gap. */
+/* Reports a LEASE_RELOCATED event (a migration or a map change) to `first` and the later watches of
+ * the same client, like notify_watches().  Each affected watch gets MOVED or, if its name is in
+ * this cell now, a gap. */
 struct watch *notify_relocated(struct service *s, struct watch *first,
                                const struct change *change);
 

@@ -58,14 +58,14 @@ static void test_refusals_change_nothing(void **state)
         const char *name, *cell, *words;
     } cases[] = {
         {MOVER_CREATE, A, A, MOVER_REFUSED, "other", "a", "belongs to the group prod"},
-        {MOVER_CREATE, D, D, MOVER_REFUSED, "d", "d", "another name"},
+        {MOVER_CREATE, D, D, MOVER_REFUSED, "d", "d", "a different name"},
         {MOVER_CREATE, D, D, MOVER_REFUSED, "local", "d", "\"local\""},
         {MOVER_CREATE, D, D, MOVER_REFUSED, "a b", "d", "no space"},
         {MOVER_ADD, A, D, MOVER_REFUSED, "", "local", "\"local\""},
-        {MOVER_ADD, A, D, MOVER_REFUSED, "", "prod", "another name than the group"},
+        {MOVER_ADD, A, D, MOVER_REFUSED, "", "prod", "different name from the group"},
         {MOVER_ADD, A, D, MOVER_REFUSED, "", "b", "another cell named b"},
         {MOVER_ADD, A, B, MOVER_REFUSED, "", "x", "knows this cell as b"},
-        {MOVER_ADD, C, D, MOVER_NOT_FOUND, "", "d", "in no group"},
+        {MOVER_ADD, C, D, MOVER_NOT_FOUND, "", "d", "isn't in a group"},
         {MOVER_REMOVE, A, D, MOVER_NOT_FOUND, "", "d", "no cell d"},
         {MOVER_MOVE, A, D, MOVER_NOT_FOUND, "n1", "d", "no cell d"},
         {MOVER_MOVE, A, B, MOVER_NOT_FOUND, "n", "b", "no top-level name n"},

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * copy_acls.c -- copies acl/ and the root directory's ACL names from one cell to another.
+ * copy_acls.c -- copies the access control lists (the directory acl/, and the root directory's ACL
+ * names) from one cell of a group to another.
  *
- * It writes all contents before it sets any ACL name, so no node names a list that is missing,
- * and the operator's credential is there before the cell requires it.  It deletes lists last.
- * Every request may be repeated, so the next copy finishes an interrupted one.
+ * A node refers to its lists by name, and each list is a file in acl/.  The copy writes all files
+ * before it sets any node's ACL names, so no node refers to a missing list, and the operator's
+ * credential is present before the cell requires it.  Obsolete lists are deleted last.  Every
+ * request is safe to repeat, so the next copy finishes an interrupted one.
  */
 #include "tools/lockctl/group/internal.h"
 
@@ -17,18 +19,21 @@
 #define ADMINS ACLS "/admins"
 #define CREDENTIALS ACLS "/credentials/"
 
+/* PRINCIPAL_SIZE holds the longest principal (64 bytes) and a NUL.  RIGHT_WRITE is the index of the
+ * write ACL in acl_node.lists. */
 enum { PRINCIPAL_SIZE = 65, RIGHT_WRITE = 1 };
 
-/* All is malloc'ed. */
+/* A node as read from a cell.  It owns its strings and its content; see free_node(). */
 struct acl_node {
     char *name;
     enum wire_kind kind;
     struct wire_buffer content;
-    uint64_t ttl_ms; /* 0: it doesn't expire. */
+    uint64_t ttl_ms; /* The node's time to live; 0 if it doesn't expire. */
     char *lists[WIRE_RIGHTS];
 };
 
-/* Sorted by name, so the root directory is first, and a directory before what is in it. */
+/* One cell's root directory and all nodes of its acl/.  They are sorted by name, so the root
+ * directory comes first, and each directory precedes its children. */
 struct acl_tree {
     struct acl_node *nodes;
     size_t count, capacity;
@@ -54,8 +59,9 @@ static struct wire_request request_for(enum operation method, const char *name)
     return request;
 }
 
-/* Clients may change the ACLs meanwhile, so a node that has come or gone is no failure.  The
- * mover compares the cells again afterwards. */
+/* Sends a request to the cell, and prints an error if it fails.  "No such node" and "exists" count
+ * as success, because clients may change the ACLs during the copy.  The mover compares the two
+ * cells' ACLs again afterwards. */
 static enum exit_code call(const struct lockctl *ctl, struct remote *r,
                            struct wire_request *request, struct wire_reply *ret_reply)
 {
@@ -96,7 +102,8 @@ static void free_tree(struct acl_tree *tree)
     free(tree->nodes);
 }
 
-/* `child` is empty for `directory` itself.  False: out of memory. */
+/* Appends a node named `directory`/`child` to the tree, or `directory` itself if `child` is empty.
+ * Returns false if out of memory. */
 static bool add_node(struct acl_tree *tree, const char *directory, struct wire_text child)
 {
     if (tree->count == tree->capacity) {
@@ -137,7 +144,8 @@ static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
     return EXIT_DONE;
 }
 
-/* Leaves `kind` 0 if the node is missing. */
+/* Reads the metadata, content and ACL names of `node->name` from the cell.  If the node doesn't
+ * exist there, `node->kind` stays WIRE_KIND_NONE. */
 static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
                                 struct acl_node *node)
 {
@@ -202,7 +210,8 @@ static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
     if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
         return out_of_memory(ctl);
     }
-    tree->nodes[0].kind = WIRE_DIRECTORY; /* Of the root, only the lists count. */
+    /* For the root directory only the ACL names are read, not its content or children. */
+    tree->nodes[0].kind = WIRE_DIRECTORY;
     for (size_t i = 0; i < tree->count; i++) {
         enum exit_code code = (i == 0 ? read_lists : read_node)(ctl, r, &tree->nodes[i]);
         if (code == EXIT_DONE && i > 0 && tree->nodes[i].kind == WIRE_DIRECTORY) {
@@ -227,7 +236,8 @@ static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
 
 /* ---------------------------------------------------------------- comparing */
 
-/* The node of the same name and kind; NULL: there is none. */
+/* Returns the node in `tree` that has the same name and kind as `node`, or NULL if there is
+ * none. */
 static const struct acl_node *counterpart(const struct acl_tree *tree, const struct acl_node *node)
 {
     const struct acl_node *other =
@@ -251,7 +261,9 @@ static bool same_lists(const struct acl_node *a, const struct acl_node *b)
     return true;
 }
 
-/* Is this a list as "first_admin" of lockd.conf makes it? */
+/* Returns true if the node looks like one of the initial access lists that the setting
+ * "first_admin" in lockd.conf creates: acl/admins with a single line, or a list that only includes
+ * admins. */
 static bool is_initial_list(const struct acl_node *node)
 {
     const struct bytes content = bytes_of(node->content.data, node->content.size);
@@ -262,8 +274,9 @@ static bool is_initial_list(const struct acl_node *node)
                : bytes_equal(content, bytes_of(operators, sizeof operators - 1));
 }
 
-/* Its lists decide who may use its data, so the copy doesn't change them unasked.  The first lists
- * of a cell without data decide nothing. */
+/* Refuses a joining cell that has an access list which the copy would overwrite or delete, because
+ * those lists protect the cell's existing data.  The initial lists of a cell without data protect
+ * nothing, so they may be replaced. */
 static enum exit_code check_joiner(const struct copier *c)
 {
     struct wire_request request = request_for(OP_NODE_STAT, ROOT);
@@ -272,7 +285,8 @@ static enum exit_code check_joiner(const struct copier *c)
     if (code != EXIT_DONE) {
         return code;
     }
-    const bool has_data = reply.stat.children > 1; /* Beside acl. */
+    /* The root directory has a child other than acl/. */
+    const bool has_data = reply.stat.children > 1;
     for (size_t i = c->found.count; i-- > 0;) {
         const struct acl_node *node = &c->found.nodes[i], *wanted = counterpart(&c->wanted, node);
         const bool is_empty_top = strcmp(node->name, ACLS) == 0 && node->content.size == 0;
@@ -281,7 +295,7 @@ static enum exit_code check_joiner(const struct copier *c)
             print_error(
                 c->ctl, /* name= */ NULL,
                 "the cell at %s can't join: it has %s, which %s; all cells have the same "
-                "ACLs, so put it into the group, or remove it from the cell",
+                "ACLs, so add it to the group, or remove it from the cell",
                 remote_endpoints(c->to), node->name + sizeof ROOT,
                 wanted == NULL ? "the group doesn't have" : "differs from the group's");
             return EXIT_CONFLICT;
@@ -315,8 +329,9 @@ static enum exit_code ask_principal(struct remote *r, char ret_principal[PRINCIP
     return EXIT_DONE;
 }
 
-/* Under these ACLs the operator may give orders as the principal that the source has accepted.
- */
+/* Checks that the operator has the same principal in the joining cell as in the source cell.  The
+ * copied ACLs are known to admit only that principal (and root), so any other could be locked
+ * out. */
 static enum exit_code check_principal(const struct copier *c)
 {
     char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
@@ -337,7 +352,9 @@ static enum exit_code check_principal(const struct copier *c)
 
 /* ----------------------------------------------------------------- writing */
 
-/* Is the node, or one of its directories, of another kind than the source's of that name? */
+/* Returns true if this node of the destination must be deleted before the copy can write: the
+ * source has a node of the same name (but another kind), or has a file where the node has a parent
+ * directory. */
 static bool is_in_the_way(const struct copier *c, const struct acl_node *node)
 {
     const struct acl_tree *wanted = &c->wanted;
@@ -352,7 +369,8 @@ static bool is_in_the_way(const struct copier *c, const struct acl_node *node)
     return false;
 }
 
-/* Deletes the nodes that the source doesn't have: those that are in the way, or the others. */
+/* Deletes the destination's nodes that the source doesn't have.  With `in_the_way`, deletes only
+ * those that would block the copy; without it, only the others. */
 static enum exit_code delete_nodes(struct copier *c, bool in_the_way)
 {
     enum exit_code code = EXIT_DONE;
@@ -367,14 +385,17 @@ static enum exit_code delete_nodes(struct copier *c, bool in_the_way)
     return code;
 }
 
-/* Is this the file of the list that may write acl/ in the target? */
+/* Returns true if `node` is the administrators' list of the destination cell, that is, the list
+ * that grants write access to acl/ there. */
 static bool lists_administrators(const struct copier *c, const struct acl_node *node)
 {
     return c->found.count > 1 && strncmp(node->name, ACLS "/", sizeof ACLS) == 0 &&
            strcmp(node->name + sizeof ACLS, c->found.nodes[1].lists[RIGHT_WRITE]) == 0;
 }
 
-/* The administrators' list comes last, because the operator may be on it only through another. */
+/* Creates or updates the nodes that differ in the destination: only the administrators' list if
+ * `administrators` is true, else all others.  That list is written last, because it may include the
+ * operator only by way of another list. */
 static enum exit_code write_contents(struct copier *c, bool administrators)
 {
     enum exit_code code = EXIT_DONE;
@@ -406,8 +427,9 @@ static struct wire_request set_lists(const struct acl_node *node)
     return request;
 }
 
-/* A credential counts only when its file is protected, and from then on the cell takes orders
- * only if acl/ is.  So both get their lists at one moment. */
+/* Starts using the operator's credential with a joining cell that didn't know it before.  A cell
+ * accepts a credential only once its file is protected by ACLs, and from then on accepts group
+ * orders only if acl/ is protected too.  So one transaction sets the ACL names of both. */
 static enum exit_code resume_credential(struct copier *c)
 {
     if (!remote_withholds_credential(c->to)) {
@@ -437,9 +459,9 @@ static enum exit_code resume_credential(struct copier *c)
                                                           : out_of_memory(c->ctl);
 }
 
-/* acl/ comes first, and the root directory last.  Once any node names a list, a cell takes
- * orders only from the administrators that acl/ names, so another order would lock out the
- * operator who repeats an interrupted copy. */
+/* Sets the ACL names of the destination's nodes, starting with acl/ and ending with the root
+ * directory.  Once any node has an ACL, the cell accepts group orders only from the administrators
+ * named by acl/.  In any other sequence, an interrupted copy could lock the operator out. */
 static enum exit_code write_lists(struct copier *c)
 {
     enum exit_code code = EXIT_DONE;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * drive.c -- the shell of the mover: its clock, its randomness and its connections.
+ * drive.c -- runs the mover, the state machine that changes a group's shard map and migrates
+ * directories.  The mover does no I/O itself; this file supplies the time and random numbers, sends
+ * its requests to the cells, and prints its messages.
  */
 #include "tools/lockctl/group/internal.h"
 
@@ -16,7 +18,8 @@
 #include <sys/random.h>
 
 enum {
-    FAIL_OVER_MS = 2000, /* How long one order follows a cell that has no master. */
+    /* How long one attempt to send an order waits for the cell to have a master. */
+    FAIL_OVER_MS = 2000,
     SLEEP_MS_MAX = 500,
 };
 
@@ -24,7 +27,8 @@ struct drive {
     const struct lockctl *ctl;
     struct remotes *all;
     struct mover *mover;
-    const struct remote *silent; /* The last cell that didn't answer. */
+    /* The most recent cell that didn't answer, for the final error message. */
+    const struct remote *silent;
     bool has_sent;
     uint8_t order[GROUP_MESSAGE_MAX];
 };
@@ -33,7 +37,7 @@ static struct remote *find(struct drive *d, uint64_t id, struct bytes endpoints)
 {
     struct remote *r = remote_find(d->all, id, endpoints);
     if (r == NULL) {
-        print_error(d->ctl, /* name= */ NULL, "the map has endpoints that are malformed: %.*s",
+        print_error(d->ctl, /* name= */ NULL, "the map has malformed endpoints: %.*s",
                     SHOWN(endpoints));
     }
     return r;
@@ -64,7 +68,7 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
         !group_report_decode(bytes_of(reply.content.data, reply.content.size), &report)) {
         print_error(
             d->ctl, /* name= */ NULL,
-            "the cell at %s sends a report that this lockctl can't read; use a newer one",
+            "the cell at %s sent a report that this lockctl can't read; use a newer one",
             remote_endpoints(r));
         return EXIT_OTHER;
     }
@@ -97,7 +101,7 @@ static enum exit_code act(struct drive *d, const struct mover_action *action)
     return EXIT_DONE;
 }
 
-/* ----------------------------------------------------------------- the end */
+/* ------------------------------------------------------ printing the result */
 
 static void print_totals(const struct drive *d)
 {
@@ -125,7 +129,7 @@ static void print_totals(const struct drive *d)
     putchar('\n');
 }
 
-/* Proposes a cell for a name that the map doesn't have. */
+/* If the user gave a cell name that isn't in the map, suggests the most similar name that is. */
 static void propose_cell(const struct drive *d, const struct mover_goal *goal)
 {
     const struct group_map *map = mover_map_in_force(d->mover);
@@ -185,7 +189,7 @@ static enum exit_code run(struct drive *d, const struct mover_goal *goal)
     for (;;) {
         uint64_t random = 0;
         if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random) {
-            print_error(d->ctl, /* name= */ NULL, "no random numbers: %s", strerror(errno));
+            print_error(d->ctl, /* name= */ NULL, "can't get random numbers: %s", strerror(errno));
             return EXIT_OTHER;
         }
         const struct mover_action *action = mover_next(d->mover, clock_now_ms(), random);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.c -- lockctl group: makes a goal for the mover of the command line.
+ * group.c -- the command `lockctl group`: turns its command line into a goal for the mover, the
+ * state machine that changes a group's shard map and migrates directories between cells.
  */
 #include "tools/lockctl/group/internal.h"
 
@@ -11,16 +12,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A restored cell's revisions begin at the Unix time times 2^21, which no cell can overtake. */
+/* A cell restored from a backup starts its revisions at the Unix time in seconds, shifted left by
+ * this many bits.  No cell issues 2^21 revisions a second, so that exceeds all earlier ones. */
 enum { REVISION_BITS = 21 };
 
 struct group_command {
     const struct lockctl *ctl;
     bool removes_pin;
     const char *advertise;
-    char **arguments; /* After the verb. */
+    char **arguments; /* The command-line arguments after the verb (create, add, ...). */
     int count;
-    char *full_name; /* malloc'ed; the goal's name points into it. */
+    /* The NAME argument as an absolute path, from malloc().  `goal.name` points into it. */
+    char *full_name;
     struct remotes all;
     struct mover_goal goal;
     struct remote_facts facts[GROUP_CELLS_MAX];
@@ -68,7 +71,8 @@ static const struct option_row group_options[] = {
              "a session at the new cell; default 60s"},
     OPTIONS_END};
 
-/* Sets the goal's name to the path below the group.  False: refused with a message. */
+/* Sets the goal's name from the first argument, without the prefix /ls/<group>/.  Returns false
+ * after printing an error. */
 static bool take_path(struct group_command *c)
 {
     c->full_name = full_name(c->ctl, c->arguments[0]);
@@ -84,18 +88,21 @@ static bool take_path(struct group_command *c)
 
 static struct remote *find(struct group_command *c, const char *what, const char *endpoints)
 {
-    /* A blank would make one host of two. */
+    /* Refuse white space in the list, except in a socket path: "a b" would be taken for one host
+     * name. */
     struct remote *r =
         endpoints[strcspn(endpoints, "\n\t ")] != 0 && strncmp(endpoints, "unix:", 5) != 0
             ? NULL
             : remote_find(&c->all, /* id= */ 0, bytes_of_text(endpoints));
     if (r == NULL) {
-        usage_error(c->ctl, "%s is a list of HOST[:PORT], separated by commas", what);
+        usage_error(c->ctl, "%s must be a list of HOST[:PORT], separated by commas", what);
     }
     return r;
 }
 
-/* Clients will depend on these endpoints, so a slip must not get into the map. */
+/* Checks that the endpoints of --advertise lead to the cell that `facts` describes and to no other,
+ * then stores them in `facts`.  Clients will rely on the map's endpoints, so a typo must not get
+ * into it. */
 static enum exit_code check_advertised(struct group_command *c, struct remote_facts *facts)
 {
     struct remote_facts found;
@@ -109,7 +116,7 @@ static enum exit_code check_advertised(struct group_command *c, struct remote_fa
     const char *foreign = code == EXIT_DONE ? remote_foreign_endpoint(r) : NULL;
     if (foreign != NULL) {
         print_error(c->ctl, /* name= */ NULL,
-                    "--advertise has %s, which leads to another cell than %s", foreign,
+                    "--advertise has %s, which leads to a cell other than %s", foreign,
                     facts->name);
         return EXIT_CONFLICT;
     }
@@ -126,7 +133,7 @@ static enum exit_code withhold_unknown_credential(const struct lockctl *ctl, str
         return code;
     }
     print_error(ctl, /* name= */ NULL,
-                "the cell at %s doesn't know your credential; going on without it until the "
+                "the cell at %s doesn't know your credential; continuing without it until the "
                 "cell has the group's ACLs",
                 remote_endpoints(r));
     return remote_use_credential(r, /* uses= */ false) ? EXIT_DONE : EXIT_OTHER;
@@ -139,7 +146,8 @@ static struct group_cell cell_of(const struct remote_facts *facts)
                                .endpoints = bytes_of_text(facts->endpoints)};
 }
 
-/* Asks the cell of CREATE or ADD who it is. */
+/* Asks the cell that `group create` or `group add` is about for its id, name and client
+ * endpoints. */
 static enum exit_code describe(struct group_command *c, const char *endpoints,
                                struct remote_facts *ret_facts)
 {
@@ -167,7 +175,8 @@ static void set_goal_cell(struct mover_goal *goal, const struct remote_facts *fa
     goal->endpoints = cell.endpoints;
 }
 
-/* The mover gets only the path, which another group may have too. */
+/* Checks that the NAME argument's prefix /ls/<group> refers to the group at --endpoints.  The mover
+ * gets only the rest of the path, which could exist in a different group too. */
 static enum exit_code check_group_of_name(const struct group_command *c, struct remote *entry)
 {
     struct wire_request request = remote_request(OP_NODE_STAT);
@@ -176,14 +185,15 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
     request.name.size -= below_cell(request.name).size;
     const enum exit_code code = remote_ask(entry, &request, &reply);
     if (code == EXIT_DONE && reply.error == WIRE_BAD_NAME) {
-        return usage_error(c->ctl, "the cell at %s is no part of %.*s; check --endpoints",
+        return usage_error(c->ctl, "the cell at %s isn't part of %.*s; check --endpoints",
                            c->ctl->endpoints, width(request.name), request.name.data);
     }
     return code;
 }
 
-/* The cell of --endpoints is then reached there, whatever the map says.  It may be a restored
- * cell that the change must readmit. */
+/* Contacts the cell at --endpoints, so that later requests reach it at that address whatever the
+ * map says.  With --lost, also offers the cell to the mover for readmission, in case it was
+ * restored from a backup. */
 static enum exit_code contact_entry_cell(struct group_command *c)
 {
     struct remote_facts *facts = &c->facts[GROUP_CELLS_MAX - 1];
@@ -237,7 +247,7 @@ static enum exit_code add(struct group_command *c)
 static enum exit_code remove_cell(struct group_command *c)
 {
     if (c->count > 1 && !c->goal.lost) {
-        return usage_error(c->ctl, "only lost cells are removed together; give one CELL");
+        return usage_error(c->ctl, "only lost cells can be removed together; give one CELL");
     }
     c->goal.cell = bytes_of_text(c->arguments[0]);
     for (int i = 1; i < c->count; i++) {
@@ -280,7 +290,7 @@ static enum exit_code show(struct group_command *c)
 static const struct group_verb {
     const char *name;
     enum exit_code (*run)(struct group_command *c);
-    int least, most; /* Arguments. */
+    int least, most; /* The minimum and maximum number of arguments. */
     const char *expected;
 } verbs[] = {
     {"create", create, 1, 1, "the group's NAME is"},

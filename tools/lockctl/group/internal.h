@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * internal.h -- what the files of `lockctl group` share.
+ * internal.h -- the functions shared by the files of the command `lockctl group`.
  *
- * group.c makes a goal of the command line.  drive.c runs the mover (mover.h) with it, on the
- * connections of remote.h.  copy_acls.c does the mover's one job that needs no orders, and
- * show.c prints what it has found.
+ * group.c turns the command line into a goal for the mover (mover/mover.h), the state machine that
+ * changes the shard map and migrates directories.  drive.c runs the mover over the connections of
+ * remote.h.  copy_acls.c copies access control lists between cells when the mover asks for that,
+ * and show.c prints the state that the mover has read.
  */
 #ifndef TOOLS_LOCKCTL_GROUP_INTERNAL_H
 #define TOOLS_LOCKCTL_GROUP_INTERNAL_H
@@ -12,15 +13,17 @@
 #include "tools/lockctl/group/mover/mover.h"
 #include "tools/lockctl/group/remote.h"
 
-/* Runs a mover to its end, and prints its notes and its result. */
+/* Runs a mover with this goal until it ends, and prints its progress messages and its result. */
 enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal);
 
-/* Makes acl/ and the root directory's ACL names in `to` the same as in `from`.  `joining`: `to`
- * is refused if that would replace or delete a node.  Prints why if it fails. */
+/* Makes acl/ and the root directory's ACL names in the cell `to` equal to those in `from`.  With
+ * `joining`, refuses if that would overwrite or delete one of the joining cell's own lists.  Prints
+ * the reason if it fails. */
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
                          bool joining);
 
-/* For a mover that has finished MOVER_SHOW. */
+/* Print the state of the whole group, or the location of one top-level name.  `m` must have
+ * completed the goal MOVER_SHOW. */
 void show_group(struct remotes *all, const struct mover *m);
 void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes name);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * remote.c -- see remote.h.
+ * remote.c -- sends requests to the master of one particular cell, and retries them across
+ * fail-overs.  remote.h describes the functions.
  */
 #include "tools/lockctl/group/remote.h"
 
@@ -14,11 +15,12 @@
 
 enum {
     PAUSE_MS = 20,
-    /* A master that hasn't answered in time gets this long for the next request.  It doubles.
-     */
+    /* After a request has timed out, the next one gets at least this long.  The allowance roughly
+     * doubles with each further timeout, up to ANSWER_MS_MAX. */
     ANSWER_MS = 1500,
     ANSWER_MS_MAX = 48000,
-    /* A new or restored cell begins at a low level, and raises it at once. */
+    /* How long to retry while a cell's level (its cluster version) is too low for groups.  A new or
+     * restored cell starts at a low level, and raises it right away. */
     LEVEL_MS = 3000,
 };
 
@@ -26,11 +28,12 @@ struct remote {
     struct remote *next;
     struct remotes *all;
     char *endpoints;
-    uint64_t id; /* 0: it wasn't described. */
+    uint64_t id; /* The cell's id; 0 until remote_describe() has read it. */
     struct cell *cell;
     bool withholds_credential;
-    bool reached;       /* A master has answered the last request. */
-    uint64_t answer_ms; /* 0: it has answered in time. */
+    bool reached; /* The cell's master answered the previous request. */
+    /* The minimum timeout for the next request, raised after timeouts; 0 if there were none. */
+    uint64_t answer_ms;
     char trouble[CELL_WHY_MAX];
 };
 
@@ -131,7 +134,8 @@ static bool is_below_groups(const struct wire_request *request, const struct wir
             reply->status->level < PAXOS_LEVEL_GROUPS);
 }
 
-/* False: no lasting answer came. */
+/* Sends the request to the cell's master once.  Returns false, with the reason in `r->trouble`, if
+ * no answer came or the answer is a temporary error that is worth retrying. */
 static bool call_master(struct remote *r, const struct wire_request *request,
                         uint64_t deadline_ms, struct wire_reply *ret_reply)
 {
@@ -149,6 +153,8 @@ static bool call_master(struct remote *r, const struct wire_request *request,
     const enum wire_error error = ret_reply->error;
     const bool is_final = error != WIRE_UNKNOWN_OUTCOME && error != WIRE_PAUSED &&
                          (error != WIRE_OVERLOADED || ret_reply->quota != NULL);
+    /* Each answer shrinks the extra timeout by an eighth, so that it fades once the cell is fast
+     * again. */
     r->answer_ms -= r->answer_ms / 8;
     r->trouble[0] = 0;
     if (!is_final) {
@@ -184,7 +190,7 @@ static bool call_at_level(struct remote *r, const struct wire_request *request,
     return false;
 }
 
-/* Does any replica respond, if only by refusing this client? */
+/* Returns true if any replica of the cell responds, even if only to refuse this client. */
 static bool any_replica_responds(struct remote *r, uint64_t wait_ms)
 {
     struct cell_status s;
@@ -233,8 +239,9 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
     const char *advice = identity_advice(why);
     print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,
                 denied && advice[0] == 0
-                    ? "; with ACLs only a principal on the list that the directory acl has for "
-                      "both write and change may; see: lockctl whoami, lockctl acl get acl"
+                    ? "; with ACLs, only an administrator may do this (a principal on the list "
+                      "that the directory acl has for both write and change); see: lockctl whoami, "
+                      "lockctl acl get acl"
                     : advice);
     return denied ? EXIT_DENIED : reply->error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
 }
@@ -279,7 +286,8 @@ const char *remote_foreign_endpoint(struct remote *r)
     cell_status_take(r->cell, clock_now_ms() + r->all->ctl->timeout_ms, &s);
     for (size_t i = 0; i < s.count && foreign == NULL; i++) {
         const struct wire_status *status = s.views[i].status;
-        uint64_t id = 0; /* Also that of a replica that hasn't joined yet. */
+        /* The cell id that the replica reports; 0 if the replica hasn't joined a cell yet. */
+        uint64_t id = 0;
         if (s.views[i].answered &&
             group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &id) &&
             id != 0 && id != r->id) {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * remote.h -- connections to the masters of several cells.
+ * remote.h -- connections to the masters of individual cells.
  *
- * liblockd would route a request to the cell that has its name.  `lockctl group` must reach one
- * particular cell, also one that is in no group yet.
+ * The client library routes each request to the cell of the group that has the request's name.
+ * `lockctl group` can't use that, because it must address one particular cell, which may not even
+ * be in a group yet.
  */
 #ifndef TOOLS_LOCKCTL_GROUP_REMOTE_H
 #define TOOLS_LOCKCTL_GROUP_REMOTE_H
@@ -12,7 +13,7 @@
 #include "lease/api/group_map.h"
 #include "tools/lockctl/client/cell_status.h"
 
-/* One cell. */
+/* The connection to one cell. */
 struct remote;
 
 struct remotes {
@@ -23,49 +24,63 @@ struct remotes {
 void remotes_begin(struct remotes *all, const struct lockctl *ctl);
 void remotes_end(struct remotes *all);
 
-/* The cell with this id if remote_describe() has found it, so that an operator's local socket
- * or port is used throughout.  Else the cell at these endpoints.  It belongs to `all`.  NULL:
- * the endpoints are malformed, or out of memory. */
+/* Returns the connection to a cell, and creates it if needed.  If remote_describe() has already
+ * seen the cell with this id, that connection is reused, so that a local socket or port given by
+ * the operator is used throughout.  Otherwise `endpoints` select the cell.  The result belongs to
+ * `all`.  Returns NULL if the endpoints are malformed or memory runs out. */
 struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoints);
 
-/* What a cell's master reports. */
+/* The facts about a cell that remote_describe() takes from its master's status. */
 struct remote_facts {
     uint64_t id;
-    char name[GROUP_NAME_MAX + 2];           /* Cut if it is too long for a group. */
-    char endpoints[GROUP_ENDPOINTS_MAX + 2]; /* The members' client addresses; the same. */
-    uint64_t reservations, reserved_ms;      /* As in its status. */
+    /* The cell's name.  The buffer holds one byte more than a group allows, so that an overlong
+     * name is still too long after truncation. */
+    char name[GROUP_NAME_MAX + 2];
+    /* The client addresses of the cell's replicas, separated by commas, and truncated like
+     * `name`. */
+    char endpoints[GROUP_ENDPOINTS_MAX + 2];
+    /* The number of reservations that cross-cell transactions hold in the cell, and the age of the
+     * oldest. */
+    uint64_t reservations, reserved_ms;
     char reserved_home[GROUP_NAME_MAX + 1];
 };
 
-/* Waits up to --timeout for a master.  Prints why if it fails. */
+/* Reads the cell's id, name and endpoints from its master, for which it waits up to --timeout.
+ * Prints the reason if it fails. */
 enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts);
 
-/* An endpoint of a described cell at which another cell answers; NULL: there is none. */
+/* Returns one of the cell's endpoints at which a different cell answers, or NULL if there is none.
+ * Call remote_describe() first. */
 const char *remote_foreign_endpoint(struct remote *r);
 
-/* Sends a request to the master, and follows a fail-over for up to `wait_ms`.  The request may
- * be executed more than once.  The reply is valid until the next call.  False: no master has
- * given a lasting answer; see remote_trouble(). */
+/* Sends a request to the cell's master, and retries across a fail-over for up to `wait_ms`, so the
+ * request may be executed more than once.  The reply is valid until the next call.  Returns false
+ * if no master gave a final answer; remote_trouble() then has the reason. */
 bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_ms,
                  struct wire_reply *ret_reply);
 
-/* The same, but it waits up to --timeout also for replicas that are down, and prints why if it
- * fails.  The reply may be an error. */
+/* Like remote_call(), but retries for up to --timeout even if all replicas are down, and prints the
+ * reason if it fails.  EXIT_DONE means that a reply came, which may be an error reply. */
 enum exit_code remote_ask(struct remote *r, struct wire_request *request,
                           struct wire_reply *ret_reply);
 
-/* Prints an error reply with the next step, and returns the exit code. */
+/* Prints a cell's error reply, with advice on what to do next, and returns the matching exit
+ * code. */
 enum exit_code remote_refused(const struct remote *r, const struct wire_reply *reply);
 
-/* A new cell doesn't know the operator's credential until it has the group's ACLs.  Until then
- * the operator has the principal of the certificate or port.  False: out of memory. */
+/* Chooses whether requests to this cell present the operator's credential.  A joining cell doesn't
+ * know the credential until it has the group's ACLs; until then, the TLS certificate or the port
+ * identifies the operator.  Returns false if out of memory. */
 bool remote_use_credential(struct remote *r, bool uses);
 bool remote_withholds_credential(const struct remote *r);
-uint64_t remote_credential_id(const struct remote *r); /* 0: the operator has none. */
+/* Returns the id of the operator's credential, or 0 if the operator has none. */
+uint64_t remote_credential_id(const struct remote *r);
 
 const char *remote_endpoints(const struct remote *r);
-const char *remote_trouble(const struct remote *r); /* Of the last call; empty: none. */
-bool remote_is_refused(const struct remote *r);     /* The cell hasn't let this client in. */
+/* Returns why the last request to this cell failed, or "" if it didn't. */
+const char *remote_trouble(const struct remote *r);
+/* Returns true if the cell has refused to let this client connect. */
+bool remote_is_refused(const struct remote *r);
 
 static inline struct wire_request remote_request(enum operation method)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * show.c -- prints the state of a group, and what its operator should do next.
+ * show.c -- the output of `lockctl group show`: the state of a group's cells, or the location of
+ * one top-level name, and advice on what the operator should do next.
  */
 #include "tools/lockctl/group/internal.h"
 
@@ -18,23 +19,27 @@ static const char *const state_texts[] = {
     [UNKNOWN] = "unknown"};
 
 struct row {
-    const struct group_cell *entry; /* In a map. */
+    const struct group_cell *entry; /* The cell's entry in the shard map. */
     const struct mover_cell *cell;
     enum state state;
-    const char *trouble; /* If UNKNOWN: why the cell hasn't let this client in. */
+    const char *trouble; /* In the state UNKNOWN: why the cell refused this client's connection. */
     const char *advice;
     bool other_acls;
-    struct remote_facts facts; /* Only show_group() requests them; all 0: not known. */
+    /* The cell's status, which only show_group() requests; all zero if unknown. */
+    struct remote_facts facts;
 };
 
-/* The members, then the cells that a change under way brings. */
+/* Everything that is printed about a group.  `rows` has the members first, and then the cells that
+ * an unfinished map change is adding. */
 struct group_view {
-    const struct group_map *map, *sealed; /* `map` is the sealed one if none is in force. */
+    /* `sealed` is the next map of an unfinished map change, or NULL.  `map` is the map in force or,
+     * if there is none yet, equals `sealed`. */
+    const struct group_map *map, *sealed;
     struct row rows[2 * GROUP_CELLS_MAX];
     uint32_t count;
     bool changing;
     uint64_t misplaced;
-    json_t *advice; /* NULL: it is printed. */
+    json_t *advice; /* The JSON array that collects the advice; NULL to print advice as text. */
 };
 
 static enum state state_of(const struct mover_cell *cell)
@@ -125,7 +130,7 @@ __attribute__((format(printf, 2, 3))) static void advise(const struct group_view
     free(text);
 }
 
-/* Counts the endpoints of `list` that are also in `other`.  Both have commas between them. */
+/* Counts the endpoints in `list` that also occur in `other`.  Both are comma-separated lists. */
 static uint32_t count_shared(const char *list, struct bytes other)
 {
     uint32_t count = 0;
@@ -142,8 +147,9 @@ static uint32_t count_shared(const char *list, struct bytes other)
     return count;
 }
 
-/* New clients lose a cell when its last replica in the map is replaced.  Endpoints that share
- * no address with the replicas are those of --advertise, which can't be compared. */
+/* Advises updating the map if the cell has replicas that the map doesn't list: once all listed
+ * replicas are replaced, new clients can't find the cell.  If the map shares no address with the
+ * replicas, its endpoints came from --advertise, and can't be compared. */
 static void advise_on_endpoints(const struct group_view *v, const struct row *row)
 {
     const char *endpoints = row->facts.endpoints;
@@ -159,7 +165,7 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
     const struct bytes name = row->entry->name, endpoints = row->entry->endpoints;
     const struct group_report *report = &row->cell->report;
     if (row->state == UNKNOWN) {
-        advise(v, "%.*s may be up, but doesn't let this client in: %s%s", SHOWN(name),
+        advise(v, "%.*s may be up, but refuses this client: %s%s", SHOWN(name),
                row->trouble, row->advice);
     } else if (row->state == DOWN || row->state == REPLACED) {
         advise(
@@ -168,13 +174,13 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
             "add ENDPOINTS'; or, only if it is gone for good, give up its names: lockctl group "
             "remove %.*s --lost",
             SHOWN(name),
-            row->state == DOWN ? "doesn't answer" : "has another cell at its endpoints",
+            row->state == DOWN ? "doesn't answer" : "has a different cell at its endpoints",
             SHOWN(name));
     } else if (row->state == RESTORED) {
-        advise(v, "%.*s was restored, and serves nothing until: lockctl group add %.*s",
+        advise(v, "%.*s was restored, and serves nothing until you run: lockctl group add %.*s",
                SHOWN(name), SHOWN(endpoints));
     } else if (row->other_acls) {
-        advise(v, "%.*s has other ACLs than the root cell; to copy them: lockctl group move",
+        advise(v, "%.*s has different ACLs from the root cell; to copy them: lockctl group move",
                SHOWN(name));
     }
     if (row->state == UP) {
@@ -204,13 +210,13 @@ static void advise_on_group(const struct group_view *v)
     } else if (v->misplaced > 0) {
         advise(v,
                "%" PRIu64
-               " %s in another cell than the map says; to move %s: lockctl group move",
+               " %s not in the cell that the map assigns; to move %s: lockctl group move",
                v->misplaced, v->misplaced == 1 ? "name is" : "names are",
                v->misplaced == 1 ? "it" : "them");
     }
 }
 
-/* --------------------------------------------------------------- the group */
+/* -------------------------------------------------- showing the whole group */
 
 static json_t *cell_json(const struct group_view *v, const struct row *row)
 {
@@ -274,7 +280,9 @@ static void print_group_json(struct group_view *v)
     set_number(object, "misplaced", v->misplaced);
     for (const struct row *row = v->rows; row < v->rows + v->count; row++) {
         if (row->state == DOWN || row->state == UNKNOWN) {
-            set_true(object, "partial"); /* The sum and the moves lack this cell's. */
+            /* The totals "misplaced" and "moves" are incomplete, because this cell couldn't be
+             * read. */
+            set_true(object, "partial");
         }
     }
     json_object_set_new(object, "cells", cells);
@@ -365,12 +373,13 @@ void show_group(struct remotes *all, const struct mover *m)
     advise_on_group(&v);
 }
 
-/* ---------------------------------------------------------------- one name */
+/* --------------------------------------------------------- showing one name */
 
 struct location {
-    struct bytes cell; /* Empty: no cell that serves has it. */
+    /* The name of the cell that has the top-level name; empty if no serving cell has it. */
+    struct bytes cell;
     struct bytes moving_to;
-    bool certain; /* It was found, or all cells serve. */
+    bool certain; /* The result is reliable: the name was found, or all cells could be searched. */
 };
 
 static struct location locate(const struct group_view *v, struct bytes name)
@@ -414,7 +423,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
     }
     print_name(name);
     if (!group_is_sharded(name)) {
-        printf(" has a copy in every cell; clients use that of %.*s\n", SHOWN(default_cell));
+        printf(" has a copy in every cell; clients use the copy in %.*s\n", SHOWN(default_cell));
         return;
     }
     if (w.moving_to.size > 0) {
@@ -422,7 +431,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
     } else if (w.cell.size > 0) {
         printf(" is in %.*s", SHOWN(w.cell));
     } else {
-        fputs(w.certain ? " doesn't exist" : " is in none of the cells that serve", stdout);
+        fputs(w.certain ? " doesn't exist" : " isn't in any of the cells that are serving", stdout);
     }
     if (w.moving_to.size == 0 && bytes_equal(w.cell, default_cell)) {
         printf(", where it %s\n", pinned ? "is pinned" : "belongs");

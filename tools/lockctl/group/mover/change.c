@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * change.c -- one change of the map: seal all, decide which cell has each name, open all.
+ * change.c -- the mover's side of one change of a group's shard map: seal every cell (SEAL), decide
+ * which cell keeps each top-level name (ASSIGN), and switch every cell to the new map (OPEN).
  *
- * Every order waits for the one before it, and the first refusal ends the change.  So if a
- * joining cell has opened a map, the old members have too.  A change that has ended early is
- * never continued: the next round makes a new one, whose seals void these.
+ * Orders are sent one at a time, and the first refusal ends the change.  So if a joining cell has
+ * switched to a map, the old members have too.  An interrupted change is never resumed: the mover
+ * starts a new one, whose seals replace the old ones.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Months of writes at full speed.  The numbers have room for some thousand such steps. */
+/* An upper bound on how far a lost cell's revisions can be ahead of the other cells': months of
+ * writes at full speed.  Revisions have room for a few thousand jumps of this size. */
 #define LOST_LEAD_MAX (UINT64_C(1) << 40)
 
 static void seal_next(struct mover *m);
@@ -23,7 +25,8 @@ static bool stays(const struct mover *m, const struct peer *peer)
     return group_cell_by_id(&m->change.target.map, peer->cell.id) != NULL;
 }
 
-/* The cell can't join.  The next round takes it out of the target. */
+/* Gives up on a cell that can't join the group, for the reason in `remembered.refusal`.  The mover
+ * starts over, and leaves the cell out of the next map. */
 static void abandon(struct mover *m, const struct peer *peer)
 {
     if (m->remembered.abandoned == peer->cell.id) {
@@ -37,7 +40,7 @@ static void abandon(struct mover *m, const struct peer *peer)
     mover_survey(m);
 }
 
-/* ------------------------------------------------------------------ copies */
+/* ---------------------------------------------------------- copies of names */
 
 static bool is_in_change(const struct mover *m, uint64_t cell)
 {
@@ -49,7 +52,9 @@ static bool is_in_change(const struct mover *m, uint64_t cell)
     return false;
 }
 
-/* Is this a whole directory that may be nowhere else?  A cell that merely leaves isn't lost. */
+/* Returns true if the migration's payload may be the only copy of its directory: the migration is
+ * committed, and either its other cell is lost or this cell was restored from a backup.  A cell
+ * that is merely leaving the group still takes part in the change, so it isn't lost. */
 static bool is_orphan(const struct mover *m, const struct peer *peer,
                       const struct group_migration *migration)
 {
@@ -57,7 +62,8 @@ static bool is_orphan(const struct mover *m, const struct peer *peer,
            (!is_in_change(m, migration->peer) || peer->cell.report.membership == GROUP_RESTORED);
 }
 
-/* One of the members that this change does without; another for each attempt.  0: none. */
+/* Returns the id of a member that is lost, and so isn't included in this map change, or 0 if there
+ * is none.  A SEAL order can name only one, so successive retries cycle through them. */
 static uint64_t choose_lost_cell(const struct mover *m)
 {
     uint64_t lost[GROUP_CELLS_MAX];
@@ -101,7 +107,8 @@ void mover_list_copies(struct mover *m, mover_step *then)
 {
     m->listing.count = 0;
     for (uint32_t i = 0; i < m->change.count; i++) {
-        /* The names of a cell that doesn't join after all are its own. */
+        /* Skip a cell that was to join but is no longer in the target map: its names aren't the
+         * group's. */
         struct peer *peer = m->change.peers[i];
         if (stays(m, peer) || !mover_is_joining(peer)) {
             m->listing.peers[m->listing.count++] = peer;
@@ -173,7 +180,8 @@ static void on_sealed(struct mover *m)
     }
 }
 
-/* A cell that was to leave has a name after all.  The next round keeps it. */
+/* Handles a cell that was to leave the group but turns out to have a top-level name.  The mover
+ * starts over, and keeps the cell in the map until it is empty. */
 static void keep(struct mover *m, const struct peer *peer)
 {
     if (m->remembered.kept_count < GROUP_CELLS_MAX) {
@@ -182,12 +190,13 @@ static void keep(struct mover *m, const struct peer *peer)
     mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
 }
 
-/* No cell has issued a revision or an instance above the floor.
+/* Returns the revision floor for the OPEN orders: a number that no cell's revisions or instance
+ * numbers have exceeded.
  *
- * A lost cell can't be asked.  The wall clock bounds its numbers, unless the group's have
- * overtaken the clock, as they do when many names move soon after a restore.  Then the lost
- * cell had the same start as the others and as its own backup, and hasn't gone further than
- * LOST_LEAD_MAX. */
+ * A lost cell can't be asked for its numbers.  The goal's floor, which comes from the wall clock,
+ * bounds them unless the group's numbers have overtaken the clock, as happens when many names
+ * migrate soon after a restore.  In that case the lost cell started from the same number as the
+ * other cells and as its own backup, and is at most LOST_LEAD_MAX ahead of them. */
 static uint64_t choose_floor(const struct mover *m)
 {
     bool lost = m->goal.lost;
@@ -203,7 +212,9 @@ static uint64_t choose_floor(const struct mover *m)
     return floor;
 }
 
-/* Decides which copy of each name stays.  `to` of every copy becomes the cell with that one. */
+/* Decides which copy of each top-level name survives the map change, and sets every copy's `owner`
+ * to the cell that has the surviving one.  The list is sorted with the preferred copy first.  Then
+ * starts sending the ASSIGN orders. */
 static void on_copies(struct mover *m)
 {
     if (mover_abandon_clashing(m)) {
@@ -219,14 +230,14 @@ static void on_copies(struct mover *m)
             return;
         }
         if (!first && copy->rank == COPY_LIVE) {
-            mover_end(
-                m, MOVER_REFUSED,
-                "both %.*s and %.*s serve %.*s; remove it from one of them, and repeat the "
-                "command",
-                SHOWN(copy->owner->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
+            mover_end(m, MOVER_REFUSED,
+                      "both %.*s and %.*s serve %.*s; remove it from one of them, and repeat the "
+                      "command",
+                      SHOWN(copy->owner->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
             return;
         }
-        /* A cell that has several copies chooses among them itself. */
+        /* Let the owner adopt (unpack) its migration payload.  If that cell has several copies of
+         * the name, it chooses among them itself. */
         if (copy->owner == copy->at &&
             (copy->rank == COPY_OUTGOING || copy->rank == COPY_INCOMING)) {
             copy->at->adopt |=
@@ -250,7 +261,7 @@ static void seal_next(struct mover *m)
         .step = GROUP_SEAL,
         .seal.map = bytes_of(m->change.target.text, m->change.target.size),
         .seal.known_epoch = m->in_force.map.epoch,
-        .seal.nonce = m->random | 1,
+        .seal.nonce = m->random | 1, /* The low bit keeps the nonce from being 0. */
         .seal.orphans = orphans_of(m, peer),
         .seal.lost_cell = choose_lost_cell(m),
     };
@@ -259,7 +270,9 @@ static void seal_next(struct mover *m)
 
 /* ------------------------------------------------------------------ assign */
 
-/* Must this peer learn which cell has the name of the copy? */
+/* Returns true if `peer` needs an ASSIGN entry for copy `i`.  A cell with a superseded copy needs
+ * one to delete it.  If the surviving copy isn't in its default cell, both that cell and the owner
+ * need one as a placement override. */
 static bool needs_assignment(const struct mover *m, size_t i, const struct peer *peer)
 {
     const struct copy *copy = &m->names.copies[i];
@@ -277,6 +290,7 @@ static void on_assigned(struct mover *m)
 
 static void assign_next(struct mover *m)
 {
+    /* The longest entry of an ASSIGN order: a cell id, a length byte and a name. */
     enum { ASSIGNMENT_MAX = 8 + 1 + GROUP_TOP_MAX };
     for (; m->change.next < m->change.count; m->change.next++, m->change.next_copy = 0) {
         struct peer *peer = m->change.peers[m->change.next];
@@ -305,7 +319,8 @@ static void assign_next(struct mover *m)
 
 /* -------------------------------------------------------------------- open */
 
-/* The verdict on a repeated OPEN doesn't tell whether the first was executed. */
+/* Handles the answer to OPEN.  Success is judged by the cell's state rather than by the verdict,
+ * because a resent OPEN is refused even if the first one was executed. */
 static void on_opened(struct mover *m)
 {
     if (m->report.seal == 0 && m->report.sealed_epoch == m->change.target.map.epoch) {
@@ -316,7 +331,8 @@ static void on_opened(struct mover *m)
     }
 }
 
-/* A member that stays opens first, and so takes over the floor of the cells that leave. */
+/* The sequence in which cells switch to the new map.  Remaining members go first, so that they have
+ * raised their revisions above those of the departing cells before these leave. */
 enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
 
 static enum open_turn turn_of(const struct mover *m, const struct peer *peer)

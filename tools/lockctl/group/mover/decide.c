@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * decide.c -- what a round does: it changes the map, copies ACLs, moves names, or ends.
+ * decide.c -- compares the state of the group with the mover's goal, and chooses what to do next:
+ * change the shard map, copy ACLs between cells, migrate directories, or finish.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
 #include <inttypes.h>
 
 enum {
-    ACL_COPIES_MAX = 3, /* To one cell in a row.  Clients may change ACLs meanwhile. */
-    MISSES_MAX = 2,     /* A name that moves while the cells are listed is in no list. */
+    /* How often in a row the ACLs are copied to one cell before the mover gives up.  One copy may
+     * not suffice, because clients can change ACLs meanwhile. */
+    ACL_COPIES_MAX = 3,
+    /* How often the cells are listed before a name counts as missing.  A single listing can miss a
+     * name that is migrating at that moment. */
+    MISSES_MAX = 2,
 };
 
 static void show(struct mover *m);
@@ -21,8 +26,9 @@ bool mover_is_joining(const struct peer *peer)
            ((membership == GROUP_ALONE && !peer->is_successor) || membership == GROUP_FORMER);
 }
 
-/* A cell that no map names any more, but that an interrupted change has left sealed.  A member
- * with names is not one: it was removed as lost. */
+/* Returns true if an interrupted map change has left this cell sealed, and a new change must unseal
+ * it even if no map lists it any more.  That applies to a cell that was joining, and to an empty
+ * member.  An unlisted member that still has names was removed as lost, and is left alone. */
 bool mover_is_left_sealed(const struct peer *peer)
 {
     const struct group_report *report = &peer->cell.report;
@@ -35,8 +41,7 @@ static bool change_is_under_way(struct mover *m)
 {
     for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
         if (mover_is_left_sealed(peer) ||
-            (peer->member && peer->cell.presence == MOVER_PRESENT &&
-             peer->cell.report.seal != 0)) {
+            (peer->member && peer->cell.presence == MOVER_PRESENT && peer->cell.report.seal != 0)) {
             return true;
         }
     }
@@ -48,7 +53,8 @@ static bool is_about_one_name(const struct mover *m)
     return m->goal.kind == MOVER_PIN || m->goal.kind == MOVER_UNPIN || m->goal.kind == MOVER_MOVE;
 }
 
-/* Fills `listing.peers` with the members that can take part in moves. */
+/* Fills `listing.peers` with the map's cells that can take part in migrations: those that answer
+ * and aren't awaiting readmission after a restore. */
 static void choose_live_members(struct mover *m, const struct group_map *map)
 {
     m->listing.count = 0;
@@ -73,7 +79,8 @@ static void end_removal(struct mover *m)
     }
 }
 
-/* The target is in force. */
+/* Continues once the map that the goal requires is in force: finishes, or makes the cells' ACLs
+ * equal and lists their names in order to plan migrations. */
 static void continue_after_change(struct mover *m)
 {
     const struct group_map *map = &m->in_force.map;
@@ -107,7 +114,7 @@ void mover_decide(struct mover *m)
     if (mover_newest_map(m) == NULL && m->goal.kind != MOVER_CREATE) {
         mover_end(
             m, MOVER_NOT_FOUND,
-            "the cell at %.*s is in no group; 'lockctl group create NAME' makes one of it",
+            "the cell at %.*s isn't in a group; to create one from it: lockctl group create NAME",
             SHOWN(m->goal.entry));
     } else if (m->goal.kind == MOVER_SHOW) {
         show(m);
@@ -134,18 +141,18 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
                   "the cell %.*s was restored; readmit it first: lockctl group add %.*s",
                   SHOWN(cell->name), SHOWN(cell->endpoints));
     } else {
-        mover_end(
-            m, MOVER_REFUSED,
-            "another cell than %.*s answers at %.*s; if %.*s has other endpoints: lockctl "
-            "group add ENDPOINTS; if it is lost for good: lockctl group remove %.*s --lost",
-            SHOWN(cell->name), SHOWN(cell->endpoints), SHOWN(cell->name), SHOWN(cell->name));
+        mover_end(m, MOVER_REFUSED,
+                  "a cell other than %.*s answers at %.*s; if %.*s has new endpoints: lockctl "
+                  "group add ENDPOINTS; if it is lost for good: lockctl group remove %.*s --lost",
+                  SHOWN(cell->name), SHOWN(cell->endpoints), SHOWN(cell->name), SHOWN(cell->name));
     }
 }
 
 /* -------------------------------------------------------------------- ACLs */
 
-/* The root cell.  If that is restored or lost, the first live member; if there is none, the
- * next root.  NULL: the root is down, and its ACLs may be the newest. */
+/* Returns the cell whose ACLs are authoritative: the root cell or, if that is lost or replaced, the
+ * first member that isn't; failing that, the root cell of the target map.  Returns NULL if the
+ * authoritative cell is down, because no other cell is sure to have the newest ACLs. */
 static const struct peer *source_of_acls(struct mover *m)
 {
     const struct group_map *map = &m->in_force.map;
@@ -169,7 +176,7 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
     if (m->remembered.copies > ACL_COPIES_MAX) {
         mover_end(m, MOVER_REFUSED,
                   "the ACLs of %.*s still differ from those of %.*s after they were copied; "
-                  "repeat the command when no client changes them",
+                  "repeat the command while no client is changing them",
                   SHOWN(peer->cell.name), SHOWN(source->cell.name));
     } else {
         mover_note(m, "copying the ACLs of %.*s to %.*s", SHOWN(source->cell.name),
@@ -179,9 +186,10 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
     return true;
 }
 
-/* ------------------------------------------------------------------- moves */
+/* ------------------------------------------------------ planning migrations */
 
-/* The cell to which the goal sends this copy; it may be the one that has it. */
+/* Returns the cell in which the goal wants this top-level name.  That may be the cell that already
+ * has it. */
 static struct peer *destination(struct mover *m, const struct copy *copy)
 {
     const struct group_map *map = &m->in_force.map;
@@ -196,14 +204,15 @@ static struct peer *destination(struct mover *m, const struct copy *copy)
     return mover_peer(m, group_default_cell(map, copy->name)->id);
 }
 
-/* The absent cell without which this move can't end; NULL: there is none. */
+/* Returns the other cell of an unfinished migration if that cell is unavailable, so that the
+ * migration can't end.  Otherwise returns NULL. */
 static struct peer *absent_other_cell(struct mover *m, const struct group_migration *migration)
 {
     struct peer *peer = migration->phase == GROUP_IDLE ? NULL : mover_peer(m, migration->peer);
     return peer != NULL && peer->cell.presence != MOVER_PRESENT ? peer : NULL;
 }
 
-/* The absent cell without which the copy can't move; NULL: there is none. */
+/* Returns an unavailable cell that prevents this name from migrating, or NULL if there is none. */
 static struct peer *obstacle(struct mover *m, const struct copy *copy)
 {
     if (copy->to->cell.presence != MOVER_PRESENT) {
@@ -213,7 +222,8 @@ static struct peer *obstacle(struct mover *m, const struct copy *copy)
     if (absent == NULL) {
         absent = absent_other_cell(m, &copy->to->cell.report.incoming);
     }
-    /* Only the root can tell which ACLs are right. */
+    /* If the two cells' ACLs differ, the root cell is needed too, because its ACLs are
+     * authoritative. */
     struct peer *root = mover_peer(m, m->in_force.map.cells[0].id);
     if (absent == NULL && copy->at->cell.report.acls_digest != copy->to->cell.report.acls_digest &&
         root->cell.presence != MOVER_PRESENT) {
@@ -245,7 +255,8 @@ static void end_without_name(struct mover *m)
     }
 }
 
-/* Nothing can move in this round.  `found`: the lists had a name. */
+/* Waits, retries or finishes when no name can be migrated at present.  `absent` is an unavailable
+ * cell that blocks a migration, or NULL.  `found` is true if the cells listed at least one name. */
 static void end_migrations(struct mover *m, struct peer *absent, bool found)
 {
     const uint64_t skipped = m->totals.skipped;
@@ -257,7 +268,7 @@ static void end_migrations(struct mover *m, struct peer *absent, bool found)
     } else if (skipped > 0) {
         mover_end(m, MOVER_INCOMPLETE,
                   "%" PRIu64 " %s could not move, and %s served where %s; repeat the command "
-                  "when the cause is gone",
+                  "once the cause is fixed",
                   skipped, skipped == 1 ? "name" : "names", skipped == 1 ? "is" : "are",
                   skipped == 1 ? "it is" : "they are");
     } else if (m->goal.kind == MOVER_REMOVE) {
@@ -297,7 +308,7 @@ static void plan_migrations(struct mover *m)
     }
 }
 
-/* -------------------------------------------------------------------- show */
+/* --------------------------------------------------------------- MOVER_SHOW */
 
 static void count_misplaced(struct mover *m)
 {

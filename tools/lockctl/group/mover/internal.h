@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * internal.h -- what the files of the mover share.
+ * internal.h -- the state and the functions shared by the files of the mover, the state machine
+ * that changes a group's shard map and migrates directories by sending "orders" to cells.
  *
- * The mover works in rounds, and a round trusts nothing that an earlier one has read:
+ * The mover works in rounds.  Each round reads the state of all cells again, and then acts:
  *
- *     survey.c   reads the reports and maps of all cells
- *     settle.c   ends the moves that are under way
- *     decide.c   compares the group with the goal (target.c), and chooses one of
- *       change.c   a change of the map, after the checks of prepare.c
- *       window.c   moves, each by migrate.c
+ *     survey.c       reads the reports and maps of all cells
+ *     settle.c       completes or cancels the migrations that it finds in progress
+ *     decide.c       compares the group with the goal (target.c), and chooses between
+ *       change.c       a map change, after the checks in prepare.c, and
+ *       window.c       a batch of migrations, each done by migrate.c
  *
- * All of it is written as steps.  A step ends with one call that names the next step, such as
- * mover_send() or mover_retry(), or it calls the next step itself.
+ * The code is in continuation-passing style.  Each "step" function ends either by calling the next
+ * step, or with exactly one call, such as mover_send() or mover_retry(), that sets an action for
+ * the caller and the step to run after it.
  */
 #ifndef TOOLS_LOCKCTL_GROUP_MOVER_INTERNAL_H
 #define TOOLS_LOCKCTL_GROUP_MOVER_INTERNAL_H
@@ -19,7 +21,8 @@
 #include "tools/lockctl/group/mover/mover.h"
 
 enum {
-    /* The cells of the goal, of two maps and of an older one, and the entry. */
+    /* The most cells that one round can know: those of the goal, of the map in force, of the next
+     * map and of one older map, plus the cell that is contacted first. */
     MOVER_PEERS_MAX = 4 * GROUP_CELLS_MAX + 1,
     MOVER_TEXT_MAX = 1024,
 };
@@ -32,35 +35,45 @@ struct name_buffer {
     uint8_t data[GROUP_TOP_MAX];
 };
 
-/* A cell in this round.  The byte strings of `cell` point into the peer itself. */
+/* What the mover knows about one cell in the current round.  The byte strings in `cell` point into
+ * the buffers at the end of this struct. */
 struct peer {
     struct mover_cell cell;
-    bool needed;   /* The survey waits for it. */
-    bool lost;     /* The goal says so, or a restored cell takes its place. */
-    bool member;   /* The map in force names it.  It may not have opened that map yet. */
-    bool is_successor; /* The target gives it the name of a member with another id. */
-    uint64_t seal; /* Ours. */
-    uint8_t adopt; /* For its OPEN. */
+    /* The round can't continue without this cell, so queries to it are resent until it answers. */
+    bool needed;
+    bool lost; /* The cell is gone permanently: the goal says so, or a restored cell replaces it. */
+    /* The newest map in force lists this cell, which may not have switched to that map yet. */
+    bool member;
+    /* In the target map this cell replaces a member that has the same name but a different id. */
+    bool is_successor;
+    /* The number that the cell issued when this mover sealed it for a map change, which later
+     * orders must quote; 0 until then. */
+    uint64_t seal;
+    /* Bits of enum group_adopt: the migration payloads that the cell is to unpack on OPEN. */
+    uint8_t adopt;
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
     struct name_buffer outgoing, incoming;
 };
 
 struct held_map {
-    struct group_map map; /* Its epoch is 0 if there is none. */
+    struct group_map map; /* The parsed form of `text`.  Its epoch is 0 if no map is held. */
     size_t size;
     uint8_t text[GROUP_MAP_MAX];
 };
 
-/* Of several copies of a name, the first in this order stays. */
+/* Where a copy of a top-level name was found: in a running member, a cell restored from a backup,
+ * the payload of an outgoing or incoming migration, or a cell that is joining.  If a name has
+ * several copies, the one with the lowest rank survives. */
 enum copy_rank { COPY_LIVE, COPY_RESTORED, COPY_OUTGOING, COPY_INCOMING, COPY_JOINING };
 
 struct copy {
-    struct bytes name; /* In a page of its list. */
+    struct bytes name; /* The top-level name.  Its bytes belong to the `pages` of the copy_list. */
     enum copy_rank rank;
-    struct peer *at; /* The cell in which this copy was found. */
-    struct peer *to; /* For a migration: the destination cell. */
+    struct peer *at;    /* The cell in which this copy was found. */
+    struct peer *to;    /* For a migration: the destination cell. */
     struct peer *owner; /* During a map change: the cell whose copy of this name survives. */
-    uint64_t default_cell; /* In a change: the cell in which the target places the name. */
+    /* During a map change: the id of the cell to which the target map assigns the name. */
+    uint64_t default_cell;
 };
 
 struct copy_list {
@@ -69,56 +82,66 @@ struct copy_list {
     struct name_page *pages;
 };
 
-/* A directory that is announced, or is about to be. */
+/* One directory in the current batch of migrations.  It is announced at its source cell, or is
+ * about to be. */
 struct window_slot {
     const struct copy *copy;
     bool announced;
     unsigned thaws;
-    uint64_t unbound_ms; /* Since when a holder is awaited; 0: none is. */
+    /* When the mover began to wait for a lock holder to bind its session to the destination; 0 if
+     * it hasn't had to wait. */
+    uint64_t unbound_ms;
 };
 
 enum migration_result {
     MIGRATION_DONE,
     MIGRATION_THAWED,
-    MIGRATION_REFUSED, /* See `verdict`. */
+    MIGRATION_REFUSED, /* A cell refused; `migration.verdict` has the reason. */
 };
 
 struct mover {
     struct mover_goal goal;
-    struct group_cell goal_cell; /* The cell of CREATE or ADD; else its id is 0. */
+    /* The cell that MOVER_CREATE or MOVER_ADD is about.  For other goals its id is 0. */
+    struct group_cell goal_cell;
     struct mover_totals totals;
-    uint64_t now_ms; /* Never 0. */
+    /* The caller's time plus 1, so that 0 can mean "never" in the timestamps below. */
+    uint64_t now_ms;
     uint64_t random;
 
-    /* mover.c */
+    /* The current action and the state of the order in flight, managed by mover.c. */
     struct mover_action action, note;
     bool has_action;
     mover_step *then, *on_answer;
-    struct group_order order; /* The last one. */
-    struct peer *asked;       /* Its receiver. */
-    bool awaited, until_answered;    /* Its answer is not in yet; silence repeats it. */
+    struct group_order order; /* The order that was sent last. */
+    struct peer *asked;       /* The cell to which `order` was sent. */
+    bool awaited;             /* The caller has yet to pass the answer to mover_receive(). */
+    bool until_answered;      /* If no answer comes, `order` is sent again. */
     bool answered;
     uint64_t sent_ms;
     unsigned repeats;
-    struct group_report report; /* The answer, if `answered`. */
+    /* The cell's answer to `order`; valid only if `answered` is true. */
+    struct group_report report;
     uint8_t data[GROUP_PIECE_MAX];
-    char *notes; /* Each ends with a zero byte. */
+    char *notes; /* The queued progress messages, one NUL-terminated string after another. */
     size_t notes_size, notes_capacity, notes_read;
     char text[MOVER_TEXT_MAX];
     enum mover_outcome outcome;
-    uint64_t blocked_ms; /* The first retry since the last progress; 0: there was none. */
+    /* When the mover first had to retry since it last made progress; 0 if it hasn't had to. */
+    uint64_t blocked_ms;
     unsigned retries;
     uint64_t noted_ms;
 
-    /* What the round has read. */
+    /* What the current round has read from the cells. */
     struct peer peers[MOVER_PEERS_MAX];
     uint32_t peers_count;
     struct held_map in_force, sealed;
     uint64_t highest_epoch;
     struct copy_list names;
 
-    struct group_report looked; /* The survey's last LOOK; only its numbers are valid. */
-    struct group_map parsed;    /* Room for a map that is being examined or built. */
+    /* The latest cell's answer to GROUP_LOOK, kept while its maps are read.  Only its numbers may
+     * be used, because the memory of its byte strings is reused. */
+    struct group_report looked;
+    struct group_map parsed; /* Scratch space for a map that is being examined or built. */
 
     struct {
         struct peer *peer;
@@ -129,32 +152,42 @@ struct mover {
     struct {
         struct peer *peers[MOVER_PEERS_MAX];
         uint32_t count, next;
-        struct bytes only; /* Empty: all names. */
+        struct bytes only; /* The one name to look for; empty to list all names. */
         struct name_buffer after;
         mover_step *then;
     } listing;
 
-    /* What outlasts a round. */
+    /* The facts that the mover keeps from one round to the next. */
     struct {
-        bool cell_lost;         /* The goal gives up a cell that a map has named. */
-        bool cell_seen;         /* A map has named the goal's cell. */
-        uint64_t leases_end_ms; /* Those of the lost cells; 0: the wait hasn't begun. */
-        unsigned misses;        /* Rounds that haven't found the goal's name. */
-        unsigned copies;        /* Of ACLs to `copied_to`, in a row. */
+        bool cell_lost; /* A map listed a cell that the operator has declared lost. */
+        bool cell_seen; /* A map listed the cell that is to be removed, so that cell existed. */
+        /* When the lost cells' leases will have expired; 0 until the mover starts to wait for
+         * that. */
+        uint64_t leases_end_ms;
+        unsigned misses; /* The number of rounds that haven't found the goal's top-level name. */
+        unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
         uint64_t copied_to;
-        uint64_t closed_ms; /* Since when the mover waits for closed locks. */
-        uint64_t abandoned; /* A joining cell that can't join, for this reason: */
+        /* When the mover began to wait for a restored cell to reopen its locks; 0 if it isn't
+         * waiting. */
+        uint64_t closed_ms;
+        /* The id of a cell that turned out to be unable to join, or 0.  `refusal` has the
+         * reason. */
+        uint64_t abandoned;
         char refusal[MOVER_TEXT_MAX];
         uint32_t kept_count;
-        uint64_t kept[GROUP_CELLS_MAX]; /* Cells that were to leave, but have names. */
-        struct copy_list skipped;       /* Only names. */
+        /* The ids of cells that were to leave the group but still have names. */
+        uint64_t kept[GROUP_CELLS_MAX];
+        /* The names that couldn't be migrated.  Only `name` is set in each copy. */
+        struct copy_list skipped;
     } remembered;
 
-    unsigned reserved_waits; /* In a row; see mover_await_twophase(). */
+    /* How often in a row a cell has refused an order because of a cross-cell transaction. */
+    unsigned reserved_waits;
 
     struct {
         struct held_map target;
-        struct peer *peers[MOVER_PEERS_MAX]; /* In the order of their seals. */
+        /* The cells that take part in the map change, in the sequence in which they are sealed. */
+        struct peer *peers[MOVER_PEERS_MAX];
         uint32_t count, next;
         size_t next_copy;
         uint64_t floor;
@@ -164,11 +197,15 @@ struct mover {
 
     struct {
         size_t next_copy, done;
-        struct peer *from, *to; /* NULL: nothing is announced. */
+        /* The source and destination of the current batch; NULL if no batch is in progress. */
+        struct peer *from, *to;
         struct window_slot slots[GROUP_ANNOUNCED_MAX];
         uint32_t count, next;
-        bool probing;  /* The turn has announced all. */
-        bool advanced; /* A name has left the window in this turn. */
+        /* This pass over the batch has announced all directories, and now checks which can
+         * migrate. */
+        bool probing;
+        /* In this pass over the batch, at least one directory was migrated or skipped. */
+        bool advanced;
         unsigned idle_turns, busy;
         uint64_t announced_ms;
     } window;
@@ -187,25 +224,32 @@ struct mover {
 
 /* ----------------------------------------------------------------- mover.c */
 
-/* Repeats the order until the cell answers.  If another cell does, a new round begins.  The
- * order's byte strings must stay valid so long. */
+/* Sends an order to a cell, resends it until the cell answers, and then runs `then`.  If a cell
+ * with a different id answers, a new round starts instead.  The order's byte strings must stay
+ * valid until the answer. */
 void mover_send(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
 
-/* Sends it once.  `then` must look at `answered`, and at the id in the report. */
+/* Sends an order to a cell once, and then runs `then` whether or not an answer came.  `then` must
+ * check `m->answered`, and the cell id in the report. */
 void mover_send_once(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
 
 void mover_wait(struct mover *m, uint64_t wait_ms, mover_step *then);
 void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer *to);
 
-/* Begins a new round after a backoff.  The text is the reason, should patience run out. */
+/* Starts a new round after a random backoff.  If the mover has made no progress for the goal's
+ * `timeout_ms`, it fails instead, with the formatted text as the reason. */
 MOVER_PRINTF(2) void mover_retry(struct mover *m, const char *format, ...);
-void mover_retry_refused(struct mover *m); /* The reason is the last verdict. */
 
-/* After GROUP_RESERVED, the cell begins no new transaction there for a moment.  So `again`
- * follows soon.  False: the verdict is another one, or has come too often. */
+/* Calls mover_retry() because a cell has refused the last order, with its verdict as the reason. */
+void mover_retry_refused(struct mover *m);
+
+/* Handles the verdict GROUP_RESERVED (a cross-cell transaction is in the way): runs `again` after a
+ * short wait, during which the cell admits no new conflicting transaction.  Returns false, and does
+ * nothing, for any other verdict or after too many such waits in a row. */
 bool mover_await_twophase(struct mover *m, enum group_verdict verdict, mover_step *again);
 
-void mover_progress(struct mover *m); /* Renews the patience. */
+/* Records progress, which resets the timeout and backoff of mover_retry(). */
+void mover_progress(struct mover *m);
 
 MOVER_PRINTF(3)
 void mover_end(struct mover *m, enum mover_outcome outcome, const char *format, ...);
@@ -214,77 +258,97 @@ void mover_out_of_memory(struct mover *m);
 
 MOVER_PRINTF(2) void mover_note(struct mover *m, const char *format, ...);
 
-/* Has there been no note for `interval_ms`? */
+/* Returns true if no progress message was queued in the last `interval_ms`. */
 bool mover_note_due(const struct mover *m, uint64_t interval_ms);
 
-/* ---------------------------------------------------------- survey.c */
+/* ---------------------------------------------------------------- survey.c */
 
 void mover_survey(struct mover *m);
 
-/* Goes on with the survey, and waits for this silent cell. */
+/* Resumes the survey (the reading of all cells' state), and this time keeps asking `peer`, which
+ * didn't answer before. */
 void mover_await(struct mover *m, struct peer *peer);
 
-/* Goes on with the survey, and includes this cell. */
+/* Adds `cell` to the cells that the round knows, and resumes the survey to read its state. */
 void mover_survey_also(struct mover *m, const struct group_cell *cell);
 
-struct peer *mover_peer(struct mover *m, uint64_t id); /* NULL: there is none. */
+/* Returns the round's entry for the cell with this id, or NULL if there is none. */
+struct peer *mover_peer(struct mover *m, uint64_t id);
 
-/* The peer, if it answers and its state is its own: it isn't restored.  Else NULL. */
+/* Like mover_peer(), but returns NULL unless the cell has answered and isn't awaiting readmission
+ * after a restore from backup. */
 struct peer *mover_live_peer(struct mover *m, uint64_t id);
 
-/* The sealed map, or else the one in force; NULL: there is neither. */
+/* Returns the next map if a map change is unfinished, else the map in force, or NULL if no cell has
+ * a map. */
 const struct group_map *mover_newest_map(const struct mover *m);
 
-/* ----------------------------------------------------------- names.c */
+/* ----------------------------------------------------------------- names.c */
 
-/* Reads the names of `listing.peers` into `names`: all, or if `only` isn't empty, that one.  A
- * cell that this round has sealed must still have that seal. */
+/* Reads the top-level names of the cells in `listing.peers` into `m->names`, and then runs `then`.
+ * If `only` isn't empty, looks for just that name.  Starts a new round if a cell that this mover
+ * sealed no longer has that seal. */
 void mover_list(struct mover *m, struct bytes only, mover_step *then);
 
-/* Copies the name.  False: out of memory. */
+/* Appends `copy` to the list, with its own copy of the name's bytes.  Returns false if out of
+ * memory. */
 bool copy_list_add(struct copy_list *list, struct copy copy);
-void copy_list_sort(struct copy_list *list); /* By name, then by rank. */
-bool copy_list_has(const struct copy_list *list, struct bytes name); /* It must be sorted. */
+
+/* Sorts the list by name, and copies of the same name by rank. */
+void copy_list_sort(struct copy_list *list);
+
+/* Returns true if the list, which must be sorted, contains `name`. */
+bool copy_list_has(const struct copy_list *list, struct bytes name);
 void copy_list_clear(struct copy_list *list);
 
-/* ------------------------------------------------------------- other parts */
+/* ---------------------------------------------------------- the other files */
 
-void mover_check_goal(struct mover *m); /* The first step. */
+/* The mover's first step: validates the goal, and starts the first round. */
+void mover_check_goal(struct mover *m);
 void mover_settle(struct mover *m);
 void mover_decide(struct mover *m);
 
-/* Writes the map that the goal requires next into `change.target`, with the epoch that a change
- * would have, and marks the lost peers.  False: the mover has ended, or waits for a cell. */
+/* Computes the map that the goal requires next (the "target"), stores it in `change.target` with
+ * the next free epoch, and sets `lost` on the cells that it gives up.  Returns false if it has
+ * instead ended the mover or resumed the survey; the calling step must then return. */
 bool mover_make_target(struct mover *m);
 bool mover_target_in_force(const struct mover *m);
 
-/* Does the cell come with names that aren't the group's yet? */
+/* Returns true if the cell is entering the group from outside, so that any top-level names in it
+ * are its own and not yet the group's. */
 bool mover_is_joining(const struct peer *peer);
 bool mover_is_left_sealed(const struct peer *peer);
 
-/* Changes the map to the target, or first does what that needs. */
+/* Starts the map change to `change.target`, after waiting for or establishing its preconditions. */
 void mover_prepare_change(struct mover *m);
 
-/* Copies the group's ACLs to the peer if they differ, and begins a new round.  False: there was
- * nothing to do, and the step goes on. */
+/* If the cell's ACLs differ from the group's, has them copied to it (or fails after too many
+ * copies), and returns true; a new round follows.  Returns false if there is nothing to do, and the
+ * calling step continues. */
 bool mover_align_acls(struct mover *m, const struct peer *peer);
 
-/* Ends the mover, or waits, because a cell that is needed isn't present. */
+/* Handles a required cell that is unavailable: waits for it if it merely hasn't answered, and
+ * otherwise ends the mover with advice for the operator. */
 void mover_handle_absent(struct mover *m, struct peer *peer);
 
-/* Lists and sorts the copies in `change.peers`, orphan parcels included. */
+/* Fills `m->names` with every copy of a top-level name in the cells of the map change, including
+ * the payloads of migrations whose other cell is lost.  Sorts the list, and runs `then`. */
 void mover_list_copies(struct mover *m, mover_step *then);
 
-/* If a joining cell has one of the group's names, abandons it and returns true. */
+/* If a joining cell has a top-level name that the group has too, gives up on adding that cell, and
+ * returns true. */
 bool mover_abandon_clashing(struct mover *m);
 
-/* Seals, assigns and opens.  `change.peers` must all be present. */
+/* Performs the map change: sends SEAL, then ASSIGN, then OPEN to the cells in `change.peers`, all
+ * of which must have answered in this round. */
 void mover_change(struct mover *m);
 
-/* Moves each of `names` from `at` to `to`, then begins a new round. */
+/* Migrates each directory in `m->names` from its cell `at` to its cell `to`, then starts a new
+ * round. */
 void mover_migrate_all(struct mover *m);
 
-/* Moves an announced directory.  `then` finds the result in `carry.end`. */
+/* Tries once to migrate a directory that is already announced, and then runs `then`, which finds
+ * the outcome in `m->migration.result`. */
 void mover_migrate(struct mover *m, const struct copy *copy, mover_step *then);
 
 #endif

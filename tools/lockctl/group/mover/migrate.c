@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * migrate.c -- one attempt to move one directory.
+ * migrate.c -- one attempt of the mover to migrate one directory between two cells: freeze it at
+ * the source, copy its payload piece by piece, commit (GIVE), and activate it at the destination
+ * (TAKE).  lease/group/migration.c executes these orders.
  *
- * The directory's writes are paused from FREEZE to TAKE, so nothing here waits or prints.
- * Another mover may carry the same parcel, or thaw it.  So each step goes by the state in the
- * report, not by the verdict alone.
+ * Writes to the directory are paused from FREEZE to TAKE, so nothing here sleeps or prints.  A
+ * second mover may advance or cancel the same migration concurrently.  So each step looks at the
+ * state in the cell's report, not only at the verdict on its own order.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -21,7 +23,7 @@ static void end_attempt(struct mover *m)
     m->migration.then(m);
 }
 
-/* ------------------------------------------------------------- after GIVE */
+/* -------------------------------------------- after the commit point (GIVE) */
 
 static void on_taken(struct mover *m)
 {
@@ -39,8 +41,9 @@ static void on_taken(struct mover *m)
                end_attempt);
 }
 
-/* The old cell has answered GIVE or THAW.  Only the ticket that it has accepted may be taken.
- */
+/* Continues after the source cell has answered GIVE or THAW.  If the source has handed the
+ * directory over, sends TAKE with the ticket that the source accepted, which may be another
+ * mover's.  If the migration was cancelled, tells the destination to drop its payload. */
 static void take_or_drop(struct mover *m)
 {
     const struct group_migration *outgoing = &m->report.outgoing;
@@ -58,14 +61,14 @@ static void take_or_drop(struct mover *m)
     }
 }
 
-/* ------------------------------------------------------------ before GIVE */
+/* ------------------------------------------- before the commit point (GIVE) */
 
 static void thaw(struct mover *m)
 {
     m->migration.verdict = m->report.verdict;
     m->migration.result = m->report.verdict == GROUP_OUTDATED && m->order.step != GROUP_EXPECT
-                       ? MIGRATION_THAWED
-                       : MIGRATION_REFUSED;
+                              ? MIGRATION_THAWED
+                              : MIGRATION_REFUSED;
     m->migration.took_ms = m->now_ms - m->migration.frozen_ms;
     if (m->asked == m->migration.from && !is_our_migration(m, &m->report.outgoing, GROUP_PENDING)) {
         m->migration.result = MIGRATION_THAWED;
@@ -106,7 +109,8 @@ static void on_piece_read(struct mover *m)
         thaw(m);
         return;
     }
-    /* Nothing overwrites the data before the answer. */
+    /* The piece needn't be copied: the report's buffer isn't overwritten until this order is
+     * answered. */
     const struct group_order piece = {.step = GROUP_PIECE,
                                       .ticket = m->migration.ticket,
                                       .piece.index = m->migration.piece,

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mover.c -- runs the mover's steps: repeats orders, backs off, and queues notes.
+ * mover.c -- the runtime of the mover, the state machine that changes a group's shard map and
+ * migrates directories.  It calls the mover's step functions, resends unanswered requests
+ * ("orders"), backs off after conflicts, and queues progress messages ("notes").
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -9,9 +11,13 @@
 #include <stdlib.h>
 
 enum {
-    REPEAT_MS = 10, /* Before an order is sent for the third time; it doubles. */
+    /* An unanswered order is first resent at once, then after this delay, which doubles each
+     * time. */
+    REPEAT_MS = 10,
     REPEAT_DOUBLINGS_MAX = 5,
-    RETRY_MS = 40, /* Before a new round; it doubles. */
+    /* The longest random backoff before the mover starts over after a conflict; it doubles each
+     * time. */
+    RETRY_MS = 40,
     RETRY_DOUBLINGS_MAX = 6,
 };
 
@@ -37,7 +43,7 @@ struct mover *mover_create(const struct mover_goal *goal)
     m->goal.lost_ms = or_default(goal->lost_ms, MOVER_LOST_MS);
     m->goal.freeze_ms = or_default(goal->freeze_ms, GROUP_FREEZE_MS_DEFAULT);
     m->goal.bind_ms = or_default(goal->bind_ms, MOVER_BIND_MS_DEFAULT);
-    m->goal.timeout_ms = or_default(goal->timeout_ms, MOVER_PATIENCE_MS_DEFAULT);
+    m->goal.timeout_ms = or_default(goal->timeout_ms, MOVER_TIMEOUT_MS_DEFAULT);
     m->then = mover_check_goal;
     return m;
 }
@@ -99,7 +105,7 @@ void mover_destroy(struct mover *m)
     }
 }
 
-/* ------------------------------------------------------------------ orders */
+/* ----------------------------------------------------------- sending orders */
 
 static void send_again(struct mover *m)
 {
@@ -154,7 +160,8 @@ static void handle_answer(struct mover *m)
     if (m->until_answered && !m->answered) {
         handle_no_answer(m);
     } else if (m->until_answered && m->order.cell != 0 && m->report.cell != m->order.cell) {
-        mover_retry(m, "another cell answers in place of %.*s", SHOWN(m->asked->cell.name));
+        mover_retry(m, "a different cell answers at the endpoints of %.*s",
+                    SHOWN(m->asked->cell.name));
     } else {
         m->on_answer(m);
     }
@@ -207,7 +214,7 @@ void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer
     m->action.joining = mover_is_joining(to);
 }
 
-/* The backoff is random, so that one of two movers gets through. */
+/* The backoff is random, so that two competing movers don't keep blocking each other. */
 void mover_retry(struct mover *m, const char *format, ...)
 {
     if (m->blocked_ms == 0) {
@@ -220,7 +227,8 @@ void mover_retry(struct mover *m, const char *format, ...)
         vsnprintf(reason, sizeof reason, format, arguments);
         va_end(arguments);
         mover_end(m, MOVER_CONTENDED,
-                  "%s; if another 'lockctl group' runs, let it end, and repeat the command",
+                  "%s; if another 'lockctl group' is running, wait for it to finish, then repeat "
+                  "the command",
                   reason);
         return;
     }
@@ -231,6 +239,7 @@ void mover_retry(struct mover *m, const char *format, ...)
 
 bool mover_await_twophase(struct mover *m, enum group_verdict verdict, mover_step *again)
 {
+    /* After about 0.6 s of these waits, the caller falls back to mover_retry() and its timeout. */
     enum { WAITS_MAX = 64, WAIT_MS = 10 };
     if (verdict != GROUP_RESERVED || ++m->reserved_waits % WAITS_MAX == 0) {
         return false;
@@ -253,7 +262,7 @@ void mover_progress(struct mover *m)
     m->retries = 0;
 }
 
-/* ----------------------------------------------------------------- the end */
+/* --------------------------------------------------------- ending the mover */
 
 void mover_end(struct mover *m, enum mover_outcome outcome, const char *format, ...)
 {
@@ -276,7 +285,8 @@ void mover_out_of_memory(struct mover *m)
     mover_end(m, MOVER_NO_MEMORY, "out of memory");
 }
 
-/* Announcements make clients wait for a cell that may be down, so they don't stay. */
+/* Ends the mover after a failure.  First tries once to withdraw its migration announcements,
+ * because they make clients wait for a destination cell that may be down. */
 static void give_up(struct mover *m)
 {
     if (m->window.from != NULL && m->window.from != m->asked) {
@@ -293,9 +303,9 @@ static void finish(struct mover *m)
     m->action.text = m->text;
 }
 
-/* ------------------------------------------------------------------- notes */
+/* -------------------------------------------------------- progress messages */
 
-/* Without memory the note is dropped. */
+/* Queues a progress message for the user.  If memory runs out, the message is silently dropped. */
 void mover_note(struct mover *m, const char *format, ...)
 {
     if (m->notes_capacity - m->notes_size < MOVER_TEXT_MAX) {

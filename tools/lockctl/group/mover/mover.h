@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mover.h -- changes the map of a group, and moves directories between its cells.
+ * mover.h -- the mover: the state machine behind `lockctl group`, which changes the shard map of a
+ * group of cells and migrates directories between them.  It does so by sending requests, called
+ * "orders", to the cells, each of which answers with a report of its state.
  *
- * The mover is pure, except that it uses the heap.  It stores nothing: it reads the cells'
- * reports and goes on from there.  So it may be destroyed at any point, a new one with the same
- * goal finishes the work, and several may run at once.
+ * The mover does no I/O, and keeps no persistent state: it derives the next step from the cells'
+ * reports.  So it may be destroyed at any point, a new mover with the same goal finishes the work,
+ * and several may run at once.  The caller performs the actions that it returns:
  *
  *     struct mover *m = mover_create(&goal);
  *     for (;;) {
@@ -22,143 +24,177 @@
 #include "lease/api/group_order.h"
 
 enum {
-    MOVER_PATIENCE_MS_DEFAULT = 30000,
+    MOVER_TIMEOUT_MS_DEFAULT = 30000,
     MOVER_BIND_MS_DEFAULT = 60000,
-    MOVER_LOST_MS = 60000, /* No lease of a cell that has stopped lasts longer. */
+    /* The longest that a client's lease can outlast a cell that has stopped. */
+    MOVER_LOST_MS = 60000,
 };
 
-/* The two arguments of "%.*s" for a struct bytes. */
+/* Expands a struct bytes to the two printf arguments that "%.*s" takes. */
 #define SHOWN(bytes) (int)(bytes).size, (bytes).size == 0 ? "" : (const char *)(bytes).data
 
-/* Every aim but MOVER_SHOW first finishes an interrupted change of the map and interrupted
- * moves, as far as it needs to. */
+/* What the mover is to achieve.  Names in backquotes are members of struct mover_goal.  Except for
+ * MOVER_SHOW, the mover first finishes any interrupted map change or migration that is in its
+ * way. */
 enum mover_goal_kind {
-    MOVER_SHOW,      /* Only reads.  `name`, if not empty: a top-level name to look for. */
-    MOVER_CREATE,    /* The cell at `entry` becomes the root of the group `name`.  Needs `cell`,
-                      * `id` and `endpoints`. */
-    MOVER_ADD,       /* Adds, readmits or changes `cell`, then as MOVER_REBALANCE.  Needs `id`
-                      * and `endpoints`. */
-    MOVER_REMOVE,    /* Empties `cell` and takes it out of the map.  See `lost`. */
-    MOVER_PIN,       /* Pins `name` to `cell`, and moves it there. */
-    MOVER_UNPIN,     /* Removes the pin of `name`, and moves it to its place. */
-    MOVER_MOVE,      /* Moves `name` to `cell`.  The map stays as it is. */
-    MOVER_REBALANCE, /* Moves every name to its place. */
+    /* Read the group's state without changing it.  If `name` isn't empty, also find the cell that
+     * has this top-level name. */
+    MOVER_SHOW,
+    /* Create the group `group_name`, with the cell at `entry` as its root cell.  `cell`, `id` and
+     * `endpoints` describe that cell. */
+    MOVER_CREATE,
+    /* Add the cell described by `cell`, `id` and `endpoints` to the group, readmit it after a
+     * restore, or update its entry in the map.  Then rebalance. */
+    MOVER_ADD,
+    /* Migrate all names out of `cell`, and remove it from the map.  With `lost`, give its names up
+     * instead. */
+    MOVER_REMOVE,
+    MOVER_PIN,   /* Pin the top-level `name` to `cell` in the map, and migrate it there. */
+    MOVER_UNPIN, /* Remove the pin of the top-level `name`, and migrate it to its default cell. */
+    MOVER_MOVE,  /* Migrate the top-level `name` to `cell` without changing the map. */
+    MOVER_REBALANCE, /* Migrate every top-level name to the cell that the map assigns it. */
 };
 
-/* Byte strings are borrowed until mover_destroy().  A duration of 0 means the default. */
+/* The task of a mover.  The byte strings and arrays must stay valid until mover_destroy().  A
+ * duration of 0 selects the default. */
 struct mover_goal {
     enum mover_goal_kind kind;
-    struct bytes entry; /* The endpoints of any cell of the group. */
+    /* The endpoints of any cell of the group, which the mover contacts first. */
+    struct bytes entry;
     struct bytes group_name; /* MOVER_CREATE: the name of the new group. */
-    struct bytes name;  /* The top-level name to show, pin, unpin or migrate. */
-    struct bytes cell;      /* The name of a cell. */
-    uint64_t id;            /* Its id. */
-    struct bytes endpoints; /* Its endpoints, for the map. */
-    bool has_weight;        /* False: a member keeps its weight, and a new cell gets 1. */
+    struct bytes name;       /* The top-level name to show, pin, unpin or migrate. */
+    /* The name of the cell to create the group from, to add, to remove, or to migrate to. */
+    struct bytes cell;
+    uint64_t id; /* MOVER_CREATE, MOVER_ADD: the id of `cell`. */
+    /* MOVER_CREATE, MOVER_ADD: the endpoints of `cell`, to be published in the map. */
+    struct bytes endpoints;
+    /* Whether `weight` is set.  If not, a member keeps its weight, and a new cell gets weight 1. */
+    bool has_weight;
     uint32_t weight;
-    bool restored; /* ADD: the cell replaces the member of its name even if it is in no group,
-                    * because its backup is from before that member joined. */
-    /* ADD, and REMOVE with `lost`: further cells that have failed, since no change is possible
-     * while one is missing.  With id 0 the cell of that name is lost.  Else it is readmitted
-     * with this id and these endpoints, if it is a restored one.  A restored cell that answers
-     * at its endpoints in the map need not be listed. */
+    /* MOVER_ADD: the cell was restored from a backup made before it joined the group.  It replaces
+     * the member of the same name, although its own state shows no group. */
+    bool restored;
+    /* MOVER_ADD, and MOVER_REMOVE with `lost`: further cells that have failed.  A map change needs
+     * every cell, so all failures must be handled together.  `lost_cells` has the names of cells to
+     * give up.  `restored_cells` has cells to readmit with a new id and endpoints, if they were
+     * restored from backups; one that answers at its endpoints in the map needn't be listed. */
     const struct bytes *lost_cells;
     const struct group_cell *restored_cells;
-    uint32_t lost_count, restored_count; /* At most GROUP_CELLS_MAX. */
+    uint32_t lost_count, restored_count; /* The arrays' lengths; at most GROUP_CELLS_MAX. */
 
-    /* No member has survived.  Without this, restored cells are readmitted only if one answers,
-     * because their own maps may lack cells that still serve. */
+    /* The operator confirms that every member of the group has failed.  Otherwise restored cells
+     * are readmitted only if a surviving member answers, because a map from a backup may lack cells
+     * that are still running. */
     bool no_survivor;
 
-    bool lost;        /* REMOVE: the cell has stopped for good, and its names are given up. */
-    uint64_t revision_floor;   /* Above every revision and instance that a lost cell has issued. */
-    uint32_t lost_ms; /* The wait for its leases.  Default: MOVER_LOST_MS. */
+    bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its names are given up. */
+    /* A number above every revision and instance number that a lost cell has issued. */
+    uint64_t revision_floor;
+    /* How long to wait for a lost cell's leases to expire.  Default: MOVER_LOST_MS. */
+    uint32_t lost_ms;
 
-    uint32_t freeze_ms;   /* The longest pause of a directory's writes. */
-    uint32_t bind_ms;     /* How long a directory's holders may take to bind. */
-    uint32_t timeout_ms; /* How long a cell may be silent, or another mover in the way. */
+    uint32_t freeze_ms; /* The longest that a migration may pause the writes to its directory. */
+    /* How long to wait for a directory's lock holders to open sessions at the destination cell. */
+    uint32_t bind_ms;
+    /* How long to keep trying while a cell doesn't answer or another mover interferes. */
+    uint32_t timeout_ms;
 };
 
 enum mover_action_kind {
     MOVER_SEND,
     MOVER_WAIT,
     MOVER_NOTE,
-    MOVER_COPY_ACLS, /* Two cells' ACLs differ.  If they still do afterwards, the mover fails.
-                      */
+    /* Copy the access control lists from one cell to another, because they differ.  If they keep
+     * differing, the mover fails. */
+    MOVER_COPY_ACLS,
     MOVER_END,
 };
 
 enum mover_outcome {
     MOVER_DONE,
-    MOVER_INCOMPLETE,  /* Some names could not move; notes have named them. */
-    MOVER_REFUSED,     /* The goal doesn't fit the group. */
-    MOVER_NOT_FOUND,   /* There is no such group, cell, name or pin. */
-    MOVER_UNREACHABLE, /* A cell that is needed was silent for `timeout_ms`. */
-    MOVER_CONTENDED,   /* Other movers were in the way for `timeout_ms`. */
+    MOVER_INCOMPLETE, /* Some names couldn't be migrated; MOVER_NOTE actions have reported which. */
+    MOVER_REFUSED,    /* The goal is invalid, or impossible in the group's present state. */
+    MOVER_NOT_FOUND,  /* The goal names a group, cell or top-level name that doesn't exist. */
+    MOVER_UNREACHABLE, /* A required cell didn't answer for the goal's `timeout_ms`. */
+    MOVER_CONTENDED,   /* Other movers kept interfering for the goal's `timeout_ms`. */
     MOVER_NO_MEMORY,
 };
 
-/* Borrowed until the next call of mover_next() or mover_receive(). */
+/* What the caller of mover_next() must do next.  The action and its strings are valid until the
+ * next call of mover_next() or mover_receive(). */
 struct mover_action {
     enum mover_action_kind kind;
-    struct bytes endpoints;   /* SEND, COPY_ACLS: of the cell. */
-    struct bytes cell;        /* SEND, COPY_ACLS: its name; empty if that isn't known yet. */
-    uint64_t id;              /* SEND, COPY_ACLS: its id; 0 if that isn't known yet. */
-    struct group_order order; /* SEND.  group_is_query() tells the method. */
-    struct bytes source;      /* COPY_ACLS: the endpoints of the cell whose ACLs are right. */
+    struct bytes endpoints; /* MOVER_SEND, MOVER_COPY_ACLS: the endpoints of the receiving cell. */
+    struct bytes cell;      /* The name of the receiving cell; empty if it isn't known yet. */
+    uint64_t id;            /* The id of the receiving cell; 0 if it isn't known yet. */
+    /* MOVER_SEND: the order.  Send it with the method group.query if group_is_query() is true for
+     * its step, else with group.order. */
+    struct group_order order;
+    struct bytes source; /* MOVER_COPY_ACLS: the endpoints of the cell to copy from. */
     uint64_t source_id;
-    bool joining;      /* COPY_ACLS: the cell is no member yet; delete nothing of it. */
-    uint64_t until_ms; /* WAIT. */
-    enum mover_outcome outcome; /* END. */
-    const char *text;           /* NOTE; END unless DONE.  One line, without its newline. */
+    /* MOVER_COPY_ACLS: the receiving cell isn't a member yet, so its own access lists must not be
+     * overwritten or deleted. */
+    bool joining;
+    uint64_t until_ms;          /* MOVER_WAIT: the time at which to call mover_next() again. */
+    enum mover_outcome outcome; /* MOVER_END: whether the goal was reached, or why not. */
+    /* MOVER_NOTE: a progress message.  MOVER_END: the error message, unless the outcome is
+     * MOVER_DONE.  One line, without a newline. */
+    const char *text;
 };
 
 struct mover;
 
-/* NULL: out of memory. */
+/* Creates a mover for this goal.  Returns NULL if out of memory. */
 struct mover *mover_create(const struct mover_goal *goal);
 
-/* `random` is fresh for each call; secrets of tickets are made of it.  After MOVER_SEND, call
- * mover_receive() first.  After MOVER_END, every call returns MOVER_END again. */
+/* Advances the mover, and returns the action that the caller must perform.  Pass a fresh `random`
+ * number each time, because the secrets of migration tickets are made from it.  After MOVER_SEND,
+ * call mover_receive() before calling this again.  After MOVER_END, every call returns
+ * MOVER_END. */
 const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t random);
 
-/* The answer to the last MOVER_SEND, borrowed for the call.  NULL: none came in time, and the
- * order may still be executed, even much later.  A report to an earlier order must be dropped.
- */
+/* Passes the cell's answer to the last MOVER_SEND to the mover, which copies it.  Pass NULL if no
+ * answer came in time; the mover allows for the order being executed later.  The caller must
+ * discard late answers to earlier orders. */
 void mover_receive(struct mover *m, uint64_t now_ms, const struct group_report *report);
 
 struct mover_totals {
-    uint64_t moved, skipped;   /* Names. */
-    uint64_t changes;          /* Of the map. */
-    uint64_t longest_pause_ms; /* From sending a FREEZE to the answer to its TAKE. */
+    uint64_t moved, skipped; /* Top-level names that were migrated, and that couldn't be. */
+    uint64_t changes;        /* The number of completed map changes. */
+    /* The longest pause of a directory's writes: from sending FREEZE until TAKE was answered. */
+    uint64_t longest_pause_ms;
 };
 
 struct mover_totals mover_totals(const struct mover *m);
 
-/* ------------------------------------------- what MOVER_SHOW has found, after MOVER_DONE */
+/* ------------------------------------------------ the results of MOVER_SHOW */
 
 enum mover_presence {
     MOVER_UNASKED,
     MOVER_PRESENT,
     MOVER_SILENT,
-    MOVER_REPLACED, /* A cell with another id answers at its endpoints. */
-    MOVER_FOREIGN,  /* It has the map of another group. */
+    MOVER_REPLACED, /* A cell with a different id answers at this cell's endpoints. */
+    MOVER_FOREIGN,  /* The cell answers, but has the map of a different group. */
 };
 
 struct mover_cell {
     uint64_t id;
     struct bytes name, endpoints;
     enum mover_presence presence;
-    struct group_report report; /* The last one, unless it is silent.  Without `data`. */
-    uint64_t misplaced;         /* How many of its names the map places elsewhere. */
-    bool has_name;              /* It has the goal's `name`. */
+    /* The cell's latest report, without its `data`.  Not valid if the cell hasn't answered. */
+    struct group_report report;
+    /* How many of this cell's top-level names the map assigns to another cell. */
+    uint64_t misplaced;
+    bool has_name; /* This cell has the top-level name that the goal asks about. */
 };
 
-/* The newest map in force in any cell, and that of a change under way.  NULL: there is none. */
+/* Return the newest map that is in force in any cell, and the next map of an unfinished map change,
+ * respectively.  Each returns NULL if there is no such map. */
 const struct group_map *mover_map_in_force(const struct mover *m);
 const struct group_map *mover_map_sealed(const struct mover *m);
 
-/* Never NULL for a cell of those maps. */
+/* Returns what the mover knows about the cell with this id.  Never NULL for a cell that is listed
+ * in mover_map_in_force() or mover_map_sealed(). */
 const struct mover_cell *mover_cell(const struct mover *m, uint64_t id);
 
 void mover_destroy(struct mover *m);

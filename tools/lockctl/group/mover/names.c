@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * names.c -- lists of top-level names, and how they are read from the cells.
+ * names.c -- reads the top-level names of the cells, page by page, into a sortable list for the
+ * mover (the state machine that plans migrations and map changes).
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -35,8 +36,7 @@ bool copy_list_add(struct copy_list *list, struct copy copy)
         page->used = 0;
         list->pages = page;
     }
-    copy.name.data =
-        memcpy(list->pages->bytes + list->pages->used, copy.name.data, copy.name.size);
+    copy.name.data = memcpy(list->pages->bytes + list->pages->used, copy.name.data, copy.name.size);
     list->pages->used += copy.name.size;
     list->copies[list->count++] = copy;
     return true;
@@ -47,7 +47,8 @@ static int compare_names(const void *a, const void *b)
     return bytes_compare(((const struct copy *)a)->name, ((const struct copy *)b)->name);
 }
 
-/* The order is total, so it doesn't depend on the implementation of qsort(). */
+/* Sorts by name, then by rank, then by cell.  No two copies compare equal, so the result doesn't
+ * depend on the implementation of qsort(). */
 static int compare_copies(const void *first, const void *second)
 {
     const struct copy *a = first, *b = second;
@@ -86,7 +87,7 @@ void copy_list_clear(struct copy_list *list)
     *list = (struct copy_list){0};
 }
 
-/* ----------------------------------------------------------------- reading */
+/* --------------------------------------------- reading names from the cells */
 
 static void on_page(struct mover *m);
 
@@ -106,7 +107,8 @@ static void list_next_cell(struct mover *m)
     if (m->listing.next == m->listing.count) {
         m->listing.then(m);
     } else {
-        /* A name comes after each of its prefixes. */
+        /* The cell lists the names after a given one.  To find `only`, start after its longest
+         * proper prefix, which sorts before it. */
         ask_for_page(m, bytes_of(only.data, only.size == 0 ? 0 : only.size - 1));
     }
 }
@@ -145,8 +147,7 @@ static void on_page(struct mover *m)
                       SHOWN(peer->cell.name));
             return;
         }
-        if ((only.size == 0 || bytes_equal(copy.name, only)) &&
-            !copy_list_add(&m->names, copy)) {
+        if ((only.size == 0 || bytes_equal(copy.name, only)) && !copy_list_add(&m->names, copy)) {
             mover_out_of_memory(m);
             return;
         }

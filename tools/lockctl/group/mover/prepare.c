@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * prepare.c -- all that must hold before a change of the map seals its first cell.
+ * prepare.c -- establishes the preconditions of a change of a group's shard map: all cells answer,
+ * the leases of lost cells have expired, no names clash, and the ACLs are equal.
  *
- * A sealed cell creates no top-level names, so a change that can't end must not begin.
+ * The change begins by sealing the cells, which stops them from creating top-level names.  So the
+ * mover must not begin a change that it can't finish.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
 #include <inttypes.h>
 
 enum {
-    CHANGES_MAX =
-        16, /* A goal needs a few.  More mean that another mover has a contrary one. */
+    /* The most map changes that one mover makes.  A goal needs only a few, so more indicate that
+     * another mover with a conflicting goal keeps undoing them. */
+    CHANGES_MAX = 16,
+    /* A cell restored from a backup keeps its locks closed for a minute.  The mover polls it at
+     * this interval, and gives up after CLOSED_MS_MAX. */
     CLOSED_POLL_MS = 500,
     CLOSED_MS_MAX = 5 * 60 * 1000,
     WAIT_NOTE_MS = 10000,
@@ -28,8 +33,9 @@ static void add_peer(struct mover *m, struct peer *peer)
     }
 }
 
-/* The old members come first, in the order of the map, so that the first decides between two
- * movers.  A joining cell is sealed only after the members know of it. */
+/* Lists the cells to seal in `change.peers`.  The existing members come first, in map order, so
+ * that competing movers meet at the same cell and only one gets past it.  A joining cell is sealed
+ * only after all members have the map that lists it. */
 static void choose_peers(struct mover *m)
 {
     const struct group_map *maps[] = {&m->in_force.map, &m->change.target.map};
@@ -46,7 +52,8 @@ static void choose_peers(struct mover *m)
     }
 }
 
-/* Each of these returns true if it has ended the step. */
+/* The next three checks return true if they have made the mover wait or fail; the calling step must
+ * then return. */
 
 static bool handle_absent_cell(struct mover *m)
 {
@@ -71,7 +78,7 @@ static bool wait_for_closed_locks(struct mover *m)
         const uint64_t waited_ms = m->now_ms - m->remembered.closed_ms;
         if (waited_ms >= CLOSED_MS_MAX) {
             mover_end(m, MOVER_REFUSED,
-                      "the locks of %.*s stay closed; see 'lockctl status' for that cell",
+                      "the locks of %.*s are still closed; see 'lockctl status' for that cell",
                       SHOWN(cell->name));
             return true;
         }
@@ -100,8 +107,10 @@ static void count_down(struct mover *m)
     mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
 }
 
-/* A restored member waits for its predecessor's leases itself.  Of a cell that is in no group
- * only the operator says that it is restored. */
+/* Waits once for the leases of lost cells to expire.  A member restored from a backup needs no such
+ * wait, because it keeps its locks closed for that long.  The exception is a replacement whose
+ * backup predates the group: only the operator's word says that it was restored, so the mover
+ * waits. */
 static bool wait_for_lost_leases(struct mover *m)
 {
     bool lost = m->remembered.cell_lost;
@@ -117,7 +126,9 @@ static bool wait_for_lost_leases(struct mover *m)
     return true;
 }
 
-/* A cell gets the ACLs before it serves anything.  All get them before the root changes. */
+/* Copies the group's ACLs where needed, and then changes the map.  A new cell must have them before
+ * it serves anything.  If the root cell, whose ACLs are authoritative, is leaving, all cells must
+ * have them first. */
 static void align_acls_and_change(struct mover *m)
 {
     const struct group_map *old = &m->in_force.map, *target = &m->change.target.map;
@@ -155,8 +166,8 @@ void mover_prepare_change(struct mover *m)
 {
     if (m->totals.changes >= CHANGES_MAX) {
         mover_end(m, MOVER_CONTENDED,
-                  "another 'lockctl group' keeps changing the map back; let it end, and repeat "
-                  "the command");
+                  "another 'lockctl group' keeps changing the map back; wait for it to finish, "
+                  "then repeat the command");
         return;
     }
     choose_peers(m);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * settle.c -- ends the moves that the survey has found under way.
+ * settle.c -- completes or cancels the migrations that the mover finds in progress when it reads
+ * the cells' state.
  *
- * Their mover may be dead, and nothing tells.  If it lives, it finds its move thawed or
- * finished.  A move whose other cell is silent or gone stays as it is, unless one cell can end
- * it alone.  Each cell is visited once, so a mover that goes on working doesn't hold this one.
+ * The mover that started such a migration may be dead, and there is no way to tell.  If it is
+ * alive, it finds its migration cancelled or completed, which is harmless.  A migration whose other
+ * cell is unavailable is left as it is, unless one cell can end it alone.  Each cell is visited
+ * only once per pass, so another mover that keeps starting migrations can't hold this one up.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -18,7 +20,8 @@ void mover_settle(struct mover *m)
     next_outgoing(m);
 }
 
-/* NULL: all have been visited, and the next walk begins at the first. */
+/* Advances `settle.peer` to the next live cell, and returns that cell's report.  After the last
+ * cell, returns NULL and rewinds for the next pass. */
 static const struct group_report *next_report(struct mover *m)
 {
     while (m->settle.next < m->peers_count) {
@@ -31,7 +34,7 @@ static const struct group_report *next_report(struct mover *m)
     return NULL;
 }
 
-/* ---------------------------------------------------------------- outgoing */
+/* ------------------------------------------------------ outgoing migrations */
 
 static void on_taken(struct mover *m)
 {
@@ -74,7 +77,7 @@ static void next_outgoing(struct mover *m)
     next_incoming(m);
 }
 
-/* ---------------------------------------------------------------- incoming */
+/* ------------------------------------------------------ incoming migrations */
 
 static void drop(struct mover *m, bool even_if_full)
 {
@@ -84,12 +87,15 @@ static void drop(struct mover *m, bool even_if_full)
     mover_send(m, m->settle.peer, order, next_incoming);
 }
 
-/* This report is newer than the one that showed the parcel, and numbers aren't used again. */
+/* Handles the source cell's fresh report about a migration that the destination has as incoming.
+ * If the source no longer has that migration number, the migration is over for good, because
+ * numbers are never reused.  So the destination may drop the payload even if it is complete. */
 static void on_source_seen(struct mover *m)
 {
     const struct group_migration *outgoing = &m->report.outgoing;
     if (m->report.cell != m->settle.migration.peer) {
-        mover_retry(m, "another cell answers in place of %.*s", SHOWN(m->asked->cell.name));
+        mover_retry(m, "a different cell answers at the endpoints of %.*s",
+                    SHOWN(m->asked->cell.name));
     } else if (outgoing->phase != GROUP_IDLE && outgoing->number == m->settle.migration.number) {
         next_incoming(m);
     } else {
@@ -114,7 +120,7 @@ static void next_incoming(struct mover *m)
     next_announcer(m);
 }
 
-/* ----------------------------------------------------------- announcements */
+/* ----------------------------------------------------- announced migrations */
 
 static void next_announcer(struct mover *m)
 {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * survey.c -- the start of a round: finds the cells of the group, and its newest maps.
+ * survey.c -- the first phase of each of the mover's rounds: discovers the cells of the group, and
+ * reads their state and their newest shard maps.
  *
- * Any cell's map may be out of date, so the survey asks every cell of the newest maps that it
- * has seen so far.  It asks a cell once.  Only when a later step needs a silent cell does it
- * wait, so a cell that is down hinders nothing that can be done without it.
+ * Any cell's map may be out of date, so the survey asks every cell in the newest maps that it has
+ * seen so far.  It asks each cell once, and waits for an unresponsive cell only when a later step
+ * needs that cell.  So a cell that is down blocks nothing that can be done without it.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -21,8 +22,8 @@ static struct bytes copy_into(uint8_t *room, size_t capacity, struct bytes bytes
     return bytes_of(room, size);
 }
 
-/* The peer gets this name and these endpoints.  If it was missed at others, it is asked again.
- */
+/* Adds the cell to `m->peers`, or updates its name and endpoints there.  A cell that couldn't be
+ * reached at its previous endpoints will be asked again.  Returns false if the table is full. */
 static bool learn_cell(struct mover *m, const struct group_cell *cell)
 {
     struct peer *peer = mover_peer(m, cell->id);
@@ -42,7 +43,8 @@ static bool learn_cell(struct mover *m, const struct group_cell *cell)
     return true;
 }
 
-/* The newest word on a cell: the goal's, the sealed map's, or that of the map in force. */
+/* Returns the most recent description (name and endpoints) of `cell`: from the goal, else from the
+ * next map of an unfinished change, else from the map in force, else `cell` itself. */
 static const struct group_cell *describe(const struct mover *m, const struct group_cell *cell)
 {
     if (cell->id == m->goal_cell.id) {
@@ -70,7 +72,7 @@ void mover_survey(struct mover *m)
     m->window.from = m->window.to = NULL;
     copy_list_clear(&m->names);
 
-    /* The entry's id comes with its answer. */
+    /* Start with the cell at the goal's `entry` endpoints, whose id is unknown until it answers. */
     m->peers[0] = (struct peer){.cell.endpoints = m->goal.entry, .needed = true};
     m->peers_count = 1;
     mover_send(m, &m->peers[0], (struct group_order){.step = GROUP_LOOK}, on_look);
@@ -114,7 +116,8 @@ static void ask_next(struct mover *m)
                 return;
             }
         }
-        /* The goal's cells come last: their maps count only if they fit the group's. */
+        /* Add the goal's own cells only after the members have been asked, and loop once more for
+         * them.  Their maps are trusted only if they match the group found so far. */
         if (!learn_cells(m, &m->goal_cell, 1) ||
             !learn_cells(m, m->goal.restored_cells, m->goal.restored_count)) {
             mover_retry(m, "the map keeps changing");
@@ -128,7 +131,8 @@ static void conclude(struct mover *m, enum mover_presence presence)
 {
     const struct group_report *looked = &m->looked;
     m->asked->cell.presence = presence;
-    /* Only the survey counts epochs: a seal that shows later has a map that wasn't read. */
+    /* Take `highest_epoch` only from the survey's reports.  A higher epoch in a later report
+     * belongs to a map that this mover hasn't read, and so must not supersede. */
     if (presence == MOVER_PRESENT) {
         const uint64_t epoch =
             looked->epoch > looked->sealed_epoch ? looked->epoch : looked->sealed_epoch;
@@ -173,7 +177,9 @@ static bool shares_a_cell(const struct group_map *a, const struct group_map *b)
     return false;
 }
 
-/* Two groups may have the same name.  All ids in the map of a restored cell may be gone. */
+/* Returns true if `map`, which the cell just asked has sent, belongs to the group found so far.
+ * Two groups may have the same name, so the maps must also share a cell id.  A cell restored from a
+ * backup is exempt, because all ids in its old map may have been replaced. */
 static bool is_of_this_group(const struct mover *m, const struct group_map *map)
 {
     const struct group_map *known = mover_newest_map(m);
@@ -205,7 +211,9 @@ static void on_map(struct mover *m)
         conclude(m, MOVER_FOREIGN);
         return;
     }
-    /* A change that was opened only in part may have left a cell of the older map sealed. */
+    /* This cell is sealed, and has an older map than the group's newest: a map change was
+     * interrupted halfway.  Ask the cells of that older map too, since they may also be left
+     * sealed. */
     if (m->looked.seal != 0 && m->parsed.epoch < m->in_force.map.epoch &&
         !learn_cells(m, m->parsed.cells, m->parsed.cells_count)) {
         mover_retry(m, "the map keeps changing");
@@ -225,7 +233,7 @@ static void on_map(struct mover *m)
     }
 }
 
-/* ------------------------------------------------------- what it has found */
+/* ----------------------------------------------------- the survey's results */
 
 const struct group_map *mover_map_in_force(const struct mover *m)
 {

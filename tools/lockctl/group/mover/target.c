@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * target.c -- the map that the goal requires next, and the goals that are refused.
+ * target.c -- computes the "target", the shard map that the mover's goal requires next, and refuses
+ * goals that are invalid or impossible.
  *
- * The target is the newest map with the goal applied to it.  That may be the map of a change
- * that was interrupted, so the next change finishes that one too.
+ * The target is the newest known map with the goal applied to it.  The newest map may be that of an
+ * interrupted change, in which case the next change completes that one too.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Ends the mover.  Its value is false. */
+/* These macros end the mover with an error message, and evaluate to false. */
 #define REFUSE(m, ...) (mover_end(m, MOVER_REFUSED, __VA_ARGS__), false)
 #define UNKNOWN(m, ...) (mover_end(m, MOVER_NOT_FOUND, __VA_ARGS__), false)
 
-/* ---------------------------------------------------------- the goal alone */
+/* ------------------------------------------------------ validating the goal */
 
 static bool has_any(struct bytes text, const char *bytes, size_t count)
 {
@@ -29,15 +30,16 @@ static bool has_any(struct bytes text, const char *bytes, size_t count)
 static bool check_name(struct mover *m, const char *kind, struct bytes name)
 {
     if (group_is_word(name, "local")) {
-        return REFUSE(
-            m, "a %s can't be named \"local\" here, since /ls/local is the whole group", kind);
+        return REFUSE(m, "a %s can't be named \"local\" here, since /ls/local is the whole group",
+                      kind);
     }
     if (group_is_word(name, ".") || group_is_word(name, "..")) {
-        return REFUSE(m, "a %s can't be named . or .., since no name may have such a part",
+        return REFUSE(m, "a %s can't be named . or .., since no path may have such a component",
                       kind);
     }
     return group_name_valid(name) ||
-           REFUSE(m, "the name of a %s has 1 to %d printable characters, and no space or slash",
+           REFUSE(m,
+                  "the name of a %s must have 1 to %d printable characters, and no space or slash",
                   kind, GROUP_NAME_MAX);
 }
 
@@ -46,23 +48,24 @@ static bool check_cell(struct mover *m, const struct group_cell *cell)
     assert(cell->id != 0);
     if (cell->endpoints.size == 0 || cell->endpoints.size > GROUP_ENDPOINTS_MAX ||
         has_any(cell->endpoints, "\n", sizeof "\n")) {
-        return REFUSE(m, "a cell's endpoints are one line of at most %d bytes",
+        return REFUSE(m, "a cell's endpoints must be one line of at most %d bytes",
                       GROUP_ENDPOINTS_MAX);
     }
     if (cell->weight > GROUP_WEIGHT_MAX) {
-        return REFUSE(m, "a weight is at most %d", GROUP_WEIGHT_MAX);
+        return REFUSE(m, "the weight must be at most %d", GROUP_WEIGHT_MAX);
     }
     return check_name(m, "cell", cell->name);
 }
 
 static bool check_top(struct mover *m, struct bytes name)
 {
+    /* sizeof includes the string's NUL, so a NUL byte in the name is refused too. */
     if (name.size == 0 || name.size > GROUP_TOP_MAX || has_any(name, "/\n", sizeof "/\n")) {
-        return REFUSE(m, "only a top-level name has a cell, and all below it is there too");
+        return REFUSE(m, "only a top-level name can be assigned to a cell; everything below it is "
+                         "in the same cell");
     }
     return group_is_sharded(name) || m->goal.kind == MOVER_SHOW ||
-           REFUSE(m, "every cell has a copy of %.*s, so it can't be moved or pinned",
-                  SHOWN(name));
+           REFUSE(m, "every cell has a copy of %.*s, so it can't be moved or pinned", SHOWN(name));
 }
 
 void mover_check_goal(struct mover *m)
@@ -71,9 +74,9 @@ void mover_check_goal(struct mover *m)
     const enum mover_goal_kind kind = goal->kind;
     if (kind == MOVER_CREATE || kind == MOVER_ADD) {
         m->goal_cell = (struct group_cell){.name = goal->cell,
-                                       .id = goal->id,
-                                       .weight = goal->has_weight ? goal->weight : 1,
-                                       .endpoints = goal->endpoints};
+                                           .id = goal->id,
+                                           .weight = goal->has_weight ? goal->weight : 1,
+                                           .endpoints = goal->endpoints};
     }
     const bool has_top = kind == MOVER_PIN || kind == MOVER_UNPIN || kind == MOVER_MOVE ||
                          (kind == MOVER_SHOW && goal->name.size > 0);
@@ -125,7 +128,8 @@ static bool has_weight(const struct group_map *map)
     return false;
 }
 
-/* The cell goes whatever the weights are. */
+/* Removes the cell from the map.  If that leaves only cells of weight 0, gives the first one weight
+ * 1, so that the map stays valid. */
 static void drop_cell(struct group_map *map, const struct group_cell *cell)
 {
     remove_cell(map, cell);
@@ -158,20 +162,20 @@ static void print_map(const struct group_map *map, struct writer *w)
     write_u8(w, '\n');
 }
 
-/* ---------------------------------------------------------------- the aims */
+/* --------------------------------------------- applying the goal to the map */
 
 static bool apply_create(struct mover *m, struct group_map *map)
 {
     if (map->cells_count > 0 && !bytes_equal(map->name, m->goal.group_name)) {
-        return REFUSE(m, "the cell %.*s belongs to the group %.*s already",
+        return REFUSE(m, "the cell %.*s already belongs to the group %.*s",
                       SHOWN(m->goal_cell.name), SHOWN(map->name));
     }
     if (bytes_equal(m->goal.group_name, m->goal_cell.name)) {
-        return REFUSE(m, "the group needs another name than its cell %.*s",
+        return REFUSE(m, "the group needs a different name from its cell %.*s",
                       SHOWN(m->goal_cell.name));
     }
     if (m->peers[0].cell.id != m->goal_cell.id) {
-        return REFUSE(m, "another cell than %.*s answers at %.*s", SHOWN(m->goal_cell.name),
+        return REFUSE(m, "a cell other than %.*s answers at %.*s", SHOWN(m->goal_cell.name),
                       SHOWN(m->goal.entry));
     }
     if (map->cells_count == 0) {
@@ -179,11 +183,12 @@ static bool apply_create(struct mover *m, struct group_map *map)
         map->cells[map->cells_count++] = m->goal_cell;
     }
     return group_cell_by_id(map, m->goal_cell.id) != NULL ||
-           REFUSE(m, "the group %.*s exists; 'lockctl group add' brings the cell into it",
+           REFUSE(m, "the group %.*s already exists; 'lockctl group add' adds the cell to it",
                   SHOWN(map->name));
 }
 
-/* The restored cell `to` takes the place of `cell`. */
+/* Replaces the map's entry `cell` with the id and endpoints of `to`, a cell restored from its
+ * backup.  Refuses if the original cell still answers. */
 static bool readmit(struct mover *m, struct group_cell *cell, const struct group_cell *to)
 {
     if (mover_peer(m, cell->id)->cell.presence == MOVER_PRESENT) {
@@ -206,12 +211,12 @@ static bool join(struct mover *m, struct group_map *map, const struct peer *peer
         (member != NULL && member->id != m->goal_cell.id)) {
         return REFUSE(
             m,
-            "the group has another cell named %.*s; a new cell needs another name, and one "
-            "that was restored from a backup from before %.*s joined needs --restored",
+            "the group has another cell named %.*s; a new cell needs a different name, and one "
+            "that was restored from a backup made before %.*s joined needs --restored",
             SHOWN(name), SHOWN(name));
     }
     if (bytes_equal(name, map->name)) {
-        return REFUSE(m, "the cell needs another name than the group %.*s", SHOWN(name));
+        return REFUSE(m, "the cell needs a different name from the group %.*s", SHOWN(name));
     }
     if (membership == GROUP_MEMBER && member == NULL && !mover_is_left_sealed(peer)) {
         return REFUSE(m,
@@ -242,7 +247,8 @@ static bool apply_add(struct mover *m, struct group_map *map)
     const enum group_membership membership = peer->cell.report.membership;
     const bool restored =
         membership == GROUP_RESTORED || (membership == GROUP_ALONE && m->goal.restored);
-    /* The cell was lost while an unfinished change was to remove it. */
+    /* If an unfinished map change was removing the cell when it failed, the newest map lacks it.
+     * Put its entry back, so that the restored cell can replace it. */
     const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->goal_cell.name);
     if (cell == NULL && restored && leaver != NULL && leaver->id != m->goal_cell.id &&
         map->cells_count < GROUP_CELLS_MAX) {
@@ -260,7 +266,9 @@ static bool apply_add(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* A cell that the change of an earlier mover was to remove is only in the map in force. */
+/* Declares the cell `name` lost, and removes it from `map`.  Refuses if the cell still answers.
+ * The map in force is searched too, because an unfinished change may already have removed the cell
+ * from the newest map. */
 static bool declare_lost(struct mover *m, struct group_map *map, struct bytes name)
 {
     const struct group_map *maps[] = {&m->in_force.map, map};
@@ -268,8 +276,7 @@ static bool declare_lost(struct mover *m, struct group_map *map, struct bytes na
         const struct group_cell *cell = group_cell_by_name(maps[i], name);
         struct peer *peer = cell == NULL ? NULL : mover_peer(m, cell->id);
         if (peer != NULL && peer->cell.presence == MOVER_PRESENT) {
-            return REFUSE(m,
-                          "the cell %.*s answers, so it isn't lost; remove it without --lost",
+            return REFUSE(m, "the cell %.*s answers, so it isn't lost; remove it without --lost",
                           SHOWN(name));
         }
         if (peer != NULL) {
@@ -303,7 +310,8 @@ static bool has_pin(const struct group_map *map, const struct group_cell *cell)
     return false;
 }
 
-/* First the cell gets no names, then it is emptied, and then it leaves. */
+/* Applies the next stage of removing a cell.  First the cell loses its weight and pins, so that its
+ * names migrate away.  Once it is empty, a later map change removes it from the map. */
 static bool apply_remove(struct mover *m, struct group_map *map)
 {
     struct group_cell *cell = cell_named(map, m->goal.cell);
@@ -364,15 +372,15 @@ static bool apply_goal(struct mover *m, struct group_map *map)
     return kind == MOVER_ADD ? apply_add(m, map) : kind != MOVER_PIN || apply_pin(m, map);
 }
 
-/* ---------------------------------------------------------- the other cells */
+/* --------------------------------------------------- cells that have failed */
 
 static bool is_restored(const struct mover_cell *cell, enum mover_presence presence)
 {
     return cell->presence == presence && cell->report.membership == GROUP_RESTORED;
 }
 
-/* Adds the restored cells that answer at a member's endpoints to the goal, and surveys them.
- * False: there was one. */
+/* Looks for a cell restored from a backup that answers at a member's endpoints, and that the mover
+ * hasn't read yet.  If there is one, resumes the survey to read it, and returns false. */
 static bool find_restored(struct mover *m, const struct group_map *map)
 {
     for (const struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
@@ -398,8 +406,8 @@ static bool is_readmitted_too(const struct mover *m, const struct group_cell *ce
     return is_restored(mover_cell(m, cell->id), MOVER_REPLACED);
 }
 
-/* A cell that an unfinished change was to remove is only in the map in force.  If it was restored
- * since, it returns to the map, so that it is readmitted with the others. */
+/* Puts cells back into `map` that an unfinished map change was removing, and that have since been
+ * restored from a backup.  They can then be readmitted together with the other restored cells. */
 static void keep_restored_leavers(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;
@@ -411,7 +419,8 @@ static void keep_restored_leavers(struct mover *m, struct group_map *map)
     }
 }
 
-/* No change is possible while a cell is missing, so all that have failed go into one. */
+/* Removes all lost cells from `map`, and readmits all restored ones.  A map change needs every
+ * listed cell to answer, so all failures must be handled in a single change. */
 static bool apply_failures(struct mover *m, struct group_map *map)
 {
     for (uint32_t i = 0; i < m->goal.lost_count; i++) {
@@ -425,15 +434,15 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     }
     for (struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
         for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
-            /* The entry has no name unless a map or the goal has its id. */
+            /* The cell that the mover contacted first has no known name unless a map or the goal
+             * lists its id.  Identify it by the member at whose endpoints it answers. */
             const bool at_same_endpoints = is_restored(mover_cell(m, c->id), MOVER_REPLACED) &&
-                                      mover_cell(m, c->id)->report.cell == p->cell.id &&
-                                      p->cell.name.size == 0;
+                                           mover_cell(m, c->id)->report.cell == p->cell.id &&
+                                           p->cell.name.size == 0;
             const struct group_cell restored = {.id = p->cell.id,
                                                 .endpoints = at_same_endpoints ? c->endpoints
                                                                                : p->cell.endpoints};
-            if (is_restored(&p->cell, MOVER_PRESENT) &&
-                group_cell_by_id(map, p->cell.id) == NULL &&
+            if (is_restored(&p->cell, MOVER_PRESENT) && group_cell_by_id(map, p->cell.id) == NULL &&
                 !is_restored(mover_cell(m, c->id), MOVER_PRESENT) &&
                 (at_same_endpoints || bytes_equal(p->cell.name, c->name)) &&
                 !readmit(m, c, &restored)) {
@@ -443,18 +452,18 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     }
     for (uint32_t i = 0; i < m->goal.restored_count; i++) {
         const struct group_cell *c = &m->goal.restored_cells[i];
-        if (c->id != m->peers[0].cell.id &&
-            group_cell_by_id(map, c->id) == NULL) {
-            return REFUSE(
-                m, "%.*s is no restored member of the group; add new cells one at a time",
-                SHOWN(c->name));
+        if (c->id != m->peers[0].cell.id && group_cell_by_id(map, c->id) == NULL) {
+            return REFUSE(m,
+                          "%.*s isn't a restored member of the group; add new cells one at a time",
+                          SHOWN(c->name));
         }
     }
     return true;
 }
 
-/* A member that the map doesn't name is lost if another cell has its name.  Else it is to
- * leave, which it can't while it has names. */
+/* Handles the current members whose ids `map` lacks.  If another cell has taken a member's name,
+ * the member is lost.  Otherwise it is leaving the group, and is put back with weight 0 if it still
+ * has top-level names. */
 static bool keep_or_lose_members(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;
@@ -478,7 +487,8 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Only a member that has survived is certain to know all cells. */
+/* Refuses to readmit restored cells unless a surviving member answers, or the operator has
+ * confirmed that there is none.  Only a survivor's map is certain to list all cells. */
 static bool check_survivor(struct mover *m, const struct group_map *map)
 {
     bool readmits = false, has_survivor = m->goal.no_survivor;
@@ -494,7 +504,7 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
                      "there is none, add --no-survivor");
 }
 
-/* -------------------------------------------------------------- the target */
+/* ----------------------------------------------------- computing the target */
 
 bool mover_make_target(struct mover *m)
 {
@@ -537,7 +547,7 @@ bool mover_make_target(struct mover *m)
            REFUSE(m, "the next map would be malformed");
 }
 
-/* All lines after the epoch. */
+/* Returns the map's text without its first two lines, the group's name and the epoch. */
 static struct bytes cells_and_pins(const struct held_map *held)
 {
     struct bytes rest = bytes_of(held->text, held->size);

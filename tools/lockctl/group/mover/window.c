@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * window.c -- moves many names, one pair of cells after the other.
+ * window.c -- migrates many directories in batches, one pair of source and destination cells at a
+ * time.
  *
- * A holder learns of an announcement with its next KeepAlive, which may take seconds.  So a
- * window of names is announced at once.  Each turn fills the window, and moves the names whose
- * holders are bound.  A name that must wait keeps its slot, and holds up no other.
+ * Before a directory can migrate, its lock holders must bind their sessions to the destination.
+ * They learn of the announced migration only with their next KeepAlive, which may take seconds.  So
+ * the mover announces a sliding window of directories at once.  Each pass ("turn") refills the
+ * window, and migrates the directories whose holders are bound.  A directory that must wait keeps
+ * its slot in the window without delaying the others.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -14,10 +17,16 @@
 #include <stdlib.h>
 
 enum {
-    THAWS_MAX = 8, /* Of one directory, before it is skipped. */
-    BUSY_MAX = 8,  /* Refusals in a row, before the other move is settled. */
-    BUSY_MS = 100, /* The longest wait after one. */
-    POLL_MS = 20,  /* After a turn in which nothing has moved; it grows. */
+    /* How many cancelled attempts to migrate one directory the mover makes before it skips the
+     * directory. */
+    THAWS_MAX = 8,
+    /* How many consecutive refusals due to another mover are tolerated before this mover starts
+     * over and ends the other one's migration. */
+    BUSY_MAX = 8,
+    BUSY_MS = 100, /* The longest random wait after a refusal due to another mover. */
+    /* The wait after a pass in which no directory migrated.  It grows by this much with each such
+     * pass. */
+    POLL_MS = 20,
     POLL_MS_MAX = 250,
     RENEW_MS = GROUP_ANNOUNCE_MS / 3,
     PROGRESS_NOTE_MS = 2000,
@@ -54,14 +63,15 @@ void mover_migrate_all(struct mover *m)
     begin_turn(m);
 }
 
-/* ----------------------------------------------------------------- a slot */
+/* ---------------------------------------------- one directory of the window */
 
 static struct window_slot *current(struct mover *m)
 {
     return &m->window.slots[m->window.next];
 }
 
-/* The slot stays empty until the next turn. */
+/* Takes the current directory out of the window, and reports progress.  Its slot is refilled in the
+ * next pass. */
 static void free_slot(struct mover *m)
 {
     current(m)->copy = NULL;
@@ -73,7 +83,7 @@ static void free_slot(struct mover *m)
     }
 }
 
-/* Goes on with the next slot. */
+/* Continues the pass with the next directory in the window. */
 static void next_slot(struct mover *m)
 {
     m->window.next++;
@@ -100,8 +110,7 @@ MOVER_PRINTF(2) static void skip(struct mover *m, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(reason, sizeof reason, format, arguments);
     va_end(arguments);
-    mover_note(m, "%.*s stays in %.*s: %s", SHOWN(copy->name), SHOWN(copy->at->cell.name),
-               reason);
+    mover_note(m, "%.*s stays in %.*s: %s", SHOWN(copy->name), SHOWN(copy->at->cell.name), reason);
     if (!copy_list_add(&m->remembered.skipped, (struct copy){.name = copy->name})) {
         mover_out_of_memory(m);
         return;
@@ -111,7 +120,9 @@ MOVER_PRINTF(2) static void skip(struct mover *m, const char *format, ...)
     withdraw(m);
 }
 
-/* `label` is empty if the cell hasn't named the holder. */
+/* Handles a directory with a lock holder that hasn't bound its session to the destination yet:
+ * leaves it for a later pass, or skips it after the goal's `bind_ms`.  `label` identifies the
+ * holder's session, and is empty if the cell didn't report it. */
 static void await_holder(struct mover *m, struct bytes label)
 {
     struct window_slot *slot = current(m);
@@ -121,8 +132,8 @@ static void await_holder(struct mover *m, struct bytes label)
     const uint64_t waited_ms = m->now_ms - slot->unbound_ms;
     if (waited_ms >= m->goal.bind_ms) {
         skip(m,
-             "its holder%s%.*s has opened no session at %.*s within %.3g s; that client can't "
-             "reach the cell, or its library is older than groups",
+             "its holder%s%.*s hasn't opened a session at %.*s within %.3g s; that client can't "
+             "reach the cell, or its library is too old to support groups",
              space, SHOWN(label), SHOWN(to), m->goal.bind_ms / 1000.0);
         return;
     }
@@ -147,25 +158,23 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
     if (verdict == GROUP_UNBOUND) {
         await_holder(m, label);
     } else if (verdict == GROUP_MISSING) {
-        /* It was deleted, or another mover has moved it. */
+        /* The directory was deleted, or another mover has already migrated it. */
         mover_progress(m);
         withdraw(m);
     } else if (verdict == GROUP_TOO_LARGE) {
-        skip(
-            m,
-            "it has more than %d nodes or %d MiB, which is too large to move; split it, or pin "
-            "it to its cell",
-            GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20);
+        skip(m,
+             "it has more than %d nodes or %d MiB, which is too large to move; split it, or pin "
+             "it to its cell",
+             GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20);
     } else if (verdict == GROUP_NO_ROOM || verdict == GROUP_OTHER_PRINCIPAL ||
                verdict == GROUP_MALFORMED) {
-        skip(m, "%.*s refuses it: %s", SHOWN(m->window.to->cell.name),
-             group_verdict_text(verdict));
+        skip(m, "%.*s refuses it: %s", SHOWN(m->window.to->cell.name), group_verdict_text(verdict));
     } else if ((verdict == GROUP_BUSY || verdict == GROUP_OUTDATED) && from->seal == 0 &&
                from->epoch == m->in_force.map.epoch && m->window.busy++ < BUSY_MAX) {
-        /* Another mover has a move under way, or has withdrawn the announcements. */
+        /* Another mover is migrating a directory (GROUP_BUSY), or has withdrawn this mover's
+         * announcements (GROUP_OUTDATED), which must then be sent again. */
         for (uint32_t i = 0; i < m->window.count; i++) {
-            m->window.slots[i].announced =
-                m->window.slots[i].announced && verdict == GROUP_BUSY;
+            m->window.slots[i].announced = m->window.slots[i].announced && verdict == GROUP_BUSY;
         }
         mover_wait(m, 1 + m->random % BUSY_MS, begin_turn);
     } else if (!mover_await_twophase(m, verdict, migrate_again)) {
@@ -188,14 +197,13 @@ static void on_attempt_ended(struct mover *m)
     } else if (++current(m)->thaws < THAWS_MAX) {
         next_slot(m);
     } else if (m->migration.took_ms >= m->goal.freeze_ms) {
-        skip(m, "its move takes longer than the %" PRIu32 " ms of --max-pause",
-             m->goal.freeze_ms);
+        skip(m, "its move takes longer than the %" PRIu32 " ms of --max-pause", m->goal.freeze_ms);
     } else {
-        skip(m, "it has changed during each of %d attempts to move it", THAWS_MAX);
+        skip(m, "it changed during each of %d attempts to move it", THAWS_MAX);
     }
 }
 
-/* ----------------------------------------------------------------- a turn */
+/* ------------------------------------------------- one pass over the window */
 
 static void end_turn(struct mover *m)
 {
@@ -246,7 +254,8 @@ static void on_announced(struct mover *m)
 
 static void announce_next(struct mover *m)
 {
-    /* A cell withdraws all announcements if it gets nothing but queries. */
+    /* Resend the announcements periodically, because a cell withdraws them all after
+     * GROUP_ANNOUNCE_MS without a sign of the mover. */
     const bool renew = m->now_ms - m->window.announced_ms >= RENEW_MS;
     while (m->window.next < m->window.count && current(m)->announced && !renew) {
         m->window.next++;
