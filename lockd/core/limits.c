@@ -9,7 +9,6 @@
 #include "lockd/core/limits.h"
 
 #include "lease/types.h"
-#include "lockd/core/chain.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/list.h"
 
@@ -99,7 +98,7 @@ static void begin(struct limits *l, struct account *a, struct bytes principal,
     memcpy(a->principal, principal.data, principal.size);
     memcpy(a->per_second, per_second, sizeof a->per_second);
     list_init(&a->used);
-    CHAIN_ADD(chain_of(l, principal), a, next, link);
+    LIST_THIN_PUSH_FRONT(chain_of(l, principal), a, next, link);
 }
 
 static bool is_full(const struct account *a, uint64_t now_ns)
@@ -114,7 +113,7 @@ static struct account *open_account(struct limits *l, struct bytes principal, ui
     struct account *a = LIST_ELEMENT(l->used.prev, struct account, used);
     if (l->active_count == LIMITS_ACTIVE_MAX || (!list_empty(&l->used) && is_full(a, now_ns))) {
         list_remove(&a->used);
-        CHAIN_REMOVE(a, next, link);
+        LIST_THIN_REMOVE(a, next, link);
     } else {
         a = &l->active[l->active_count++];
     }

@@ -5,16 +5,16 @@
 #include "lockd/os/handshake_thread.h"
 
 #include "lockd/os/wakeup.h"
+#include "paxos/base/list.h"
 
 #include <assert.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 struct handshake_step {
-    struct handshake_step *next, *prev;
+    struct list at;
     void *owner; /* NULL: it was abandoned.  Only the loop uses this. */
     struct tls_stream *stream;
     size_t received_size, content_size;
@@ -31,7 +31,7 @@ struct handshake_thread {
 
     pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t changed;
-    struct handshake_step *begun, *ended;
+    struct list begun, ended;
     bool stop;
 };
 
@@ -49,16 +49,16 @@ static void *run(void *argument)
     pthread_setname_np(pthread_self(), "lockd-tls");
     pthread_mutex_lock(&s->lock);
     while (!s->stop) {
-        struct handshake_step *step = s->begun;
+        struct handshake_step *step = LIST_FRONT(&s->begun, struct handshake_step, at);
         if (step == NULL) {
             pthread_cond_wait(&s->changed, &s->lock);
             continue;
         }
-        DL_DELETE(s->begun, step);
+        list_remove(&step->at);
         pthread_mutex_unlock(&s->lock);
         run_step(step);
         pthread_mutex_lock(&s->lock);
-        DL_APPEND(s->ended, step);
+        list_push_back(&s->ended, &step->at);
         wakeup_signal(&s->wakeup);
     }
     pthread_mutex_unlock(&s->lock);
@@ -89,13 +89,12 @@ static void free_step(struct handshake_thread *s, struct handshake_step *step)
 static void on_ended(void *context)
 {
     struct handshake_thread *s = context;
+    struct list ended;
+    list_init(&ended);
     pthread_mutex_lock(&s->lock);
-    struct handshake_step *ended = s->ended;
-    s->ended = NULL;
+    list_splice(&ended, &s->ended);
     pthread_mutex_unlock(&s->lock);
-    while (ended != NULL) {
-        struct handshake_step *step = ended;
-        DL_DELETE(ended, step);
+    LIST_FOR_EACH(step, &ended, struct handshake_step, at) {
         if (step->owner != NULL) { /* This may abandon later steps. */
             s->done(step->owner, step->bytes + step->received_size, step->content_size);
         }
@@ -111,6 +110,8 @@ struct handshake_thread *handshake_thread_new(struct ev_loop *loop, handshake_do
     }
     s->loop = loop;
     s->done = done;
+    list_init(&s->begun);
+    list_init(&s->ended);
     s->wakeup.on_wake = on_ended;
     s->wakeup.context = s;
     if (!wakeup_open(&s->wakeup)) {
@@ -123,12 +124,10 @@ struct handshake_thread *handshake_thread_new(struct ev_loop *loop, handshake_do
     return s;
 }
 
-static void free_all(struct handshake_thread *s, struct handshake_step *steps)
+static void free_all(struct handshake_thread *s, const struct list *steps)
 {
-    while (steps != NULL) {
-        struct handshake_step *step = steps;
+    LIST_FOR_EACH(step, steps, struct handshake_step, at) {
         assert(step->owner == NULL);
-        DL_DELETE(steps, step);
         free_step(s, step);
     }
 }
@@ -145,8 +144,8 @@ void handshake_thread_free(struct handshake_thread *s)
         pthread_mutex_unlock(&s->lock);
         pthread_join(s->thread, NULL);
     }
-    free_all(s, s->begun);
-    free_all(s, s->ended);
+    free_all(s, &s->begun);
+    free_all(s, &s->ended);
     wakeup_stop(&s->wakeup, s->loop);
     wakeup_close(&s->wakeup);
     pthread_cond_destroy(&s->changed);
@@ -171,10 +170,10 @@ struct handshake_step *handshake_begin(struct handshake_thread *s, struct tls_st
     }
     pthread_mutex_lock(&s->lock);
     if (waits) {
-        DL_APPEND(s->begun, step);
+        list_push_back(&s->begun, &step->at);
         pthread_cond_signal(&s->changed);
     } else {
-        DL_APPEND(s->ended, step);
+        list_push_back(&s->ended, &step->at);
         wakeup_signal(&s->wakeup);
     }
     pthread_mutex_unlock(&s->lock);

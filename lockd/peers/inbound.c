@@ -9,6 +9,7 @@
 #include "lockd/os/recent.h"
 #include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/list.h"
 #include "paxos/codec.h"
 
 #include <assert.h>
@@ -17,10 +18,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <utlist.h>
 
 struct inbound {
-    struct inbound *next, *prev;
+    struct list at;
     struct inbounds *all;
     ev_io io;
     ev_timer deadline; /* For the hello. */
@@ -37,7 +37,7 @@ struct inbound {
 struct inbounds {
     struct ev_loop *loop;
     struct inbound_handler handler;
-    struct inbound *list;
+    struct list list;
     uint32_t count;
     struct recent refused;
     char cell[STORE_CELL_MAX];
@@ -116,7 +116,7 @@ static void free_inbound(struct inbound *in)
     struct inbounds *all = in->all;
     const paxos_id peer = in->peer;
     assert(in->fd < 0);
-    DL_DELETE(all->list, in);
+    list_remove(&in->at);
     all->count--;
     if (in->step != NULL) {
         handshake_abandon(in->step);
@@ -134,10 +134,7 @@ static void free_inbound(struct inbound *in)
  * open here. */
 static void end_older(struct inbounds *all, const struct inbound *newest)
 {
-    struct inbound *in = NULL;
-    struct inbound *next = NULL;
-    DL_FOREACH_SAFE(all->list, in, next)
-    {
+    LIST_FOR_EACH(in, &all->list, struct inbound, at) {
         if (in != newest && in->peer == newest->peer) {
             end_inbound(in, TRACE_INFO, "it has connected again");
             in->peer = 0; /* The replica is still connected, so handler.ended() isn't called. */
@@ -427,6 +424,7 @@ struct inbounds *inbounds_new(struct ev_loop *loop, const struct inbound_handler
         free(sealed);
         return NULL;
     }
+    list_init(&all->list);
     all->sealed = sealed;
     all->loop = loop;
     all->handler = *handler;
@@ -442,10 +440,7 @@ void inbounds_demand_tls(struct inbounds *all)
 
 void inbounds_revoke(struct inbounds *all, const struct tls_context *context)
 {
-    struct inbound *in = NULL;
-    struct inbound *next = NULL;
-    DL_FOREACH_SAFE(all->list, in, next)
-    {
+    LIST_FOR_EACH(in, &all->list, struct inbound, at) {
         if (in->tls != NULL && in->step == NULL && tls_stream_state(in->tls) == TLS_READY &&
             tls_stream_is_revoked(in->tls, context)) {
             end_inbound(in, TRACE_WARN, "its certificate was revoked");
@@ -459,10 +454,7 @@ void inbounds_free(struct inbounds *all)
     if (all == NULL) {
         return;
     }
-    struct inbound *in = NULL;
-    struct inbound *next = NULL;
-    DL_FOREACH_SAFE(all->list, in, next)
-    {
+    LIST_FOR_EACH(in, &all->list, struct inbound, at) {
         end_inbound(in, TRACE_DEBUG, "shutdown");
         in->peer = 0;
         free_inbound(in);
@@ -475,9 +467,7 @@ void inbounds_free(struct inbounds *all)
 /* Idle connections without a hello must not keep the members out. */
 static void end_oldest_unidentified(struct inbounds *all)
 {
-    struct inbound *in = NULL;
-    DL_FOREACH(all->list, in)
-    {
+    LIST_FOR_EACH(in, &all->list, struct inbound, at) {
         if (in->peer == 0) {
             end_inbound(in, TRACE_WARN, "it sent no hello, and other connections are waiting");
             free_inbound(in);
@@ -512,6 +502,6 @@ void inbounds_accept(struct inbounds *all, int fd, const struct address *from)
     in->deadline.data = in;
     ev_io_start(all->loop, &in->io);
     ev_timer_start(all->loop, &in->deadline);
-    DL_APPEND(all->list, in);
+    list_push_back(&all->list, &in->at);
     all->count++;
 }

@@ -127,10 +127,10 @@ static void read_as_daemon(void)
     const int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     assert(fd >= 0);
     conns_accept(conns, ++connected, &(struct conn_accepted){.fd = fd, .principal = "local"});
-    while (conns->table != NULL) {
+    for (struct conn *c; (c = conn_find(conns, connected)) != NULL;) {
         /* Answers only when the daemon has stopped reading, to test that it resumes. */
-        if (ev_is_active(&conns->table->reader)) {
-            conn_on_readable(loop, &conns->table->reader, EV_READ);
+        if (ev_is_active(&c->reader)) {
+            conn_on_readable(loop, &c->reader, EV_READ);
         } else {
             answer_all();
         }

@@ -4,12 +4,13 @@
  */
 #include "inbox.h"
 
+#include "paxos/base/list.h"
+
 #include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/queue.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -17,7 +18,7 @@
 enum { LINES_MAX = 1000 };
 
 struct note {
-    TAILQ_ENTRY(note) at;
+    struct list at;
     struct inbox *inbox;
     bool waits;    /* It is in the inbox. */
     bool one_time; /* Taking it frees it. */
@@ -27,7 +28,7 @@ struct note {
 struct inbox {
     pthread_mutex_t mutex;
     sem_t arrived;
-    TAILQ_HEAD(notes, note) notes;
+    struct list notes;
     unsigned owners; /* Python, and each note. */
     unsigned lines;  /* Log lines that wait. */
     bool left;       /* Python has freed it, and fetches nothing more. */
@@ -42,7 +43,7 @@ struct inbox *inbox_new(void)
     if (inbox != NULL) {
         pthread_mutex_init(&inbox->mutex, NULL);
         sem_init(&inbox->arrived, /* pshared= */ 0, 0);
-        TAILQ_INIT(&inbox->notes);
+        list_init(&inbox->notes);
         inbox->owners = 1;
         inbox->pid = getpid();
     }
@@ -105,7 +106,7 @@ void note_free(struct note *note)
     struct inbox *inbox = note->inbox;
     pthread_mutex_lock(&inbox->mutex);
     if (note->waits) {
-        TAILQ_REMOVE(&inbox->notes, note, at);
+        list_remove(&note->at);
     }
     news_clear(&note->news);
     free(note);
@@ -152,7 +153,7 @@ bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
     /* Freeing a note that waits leaves its count behind. */
     while (note == NULL && await(&inbox->arrived, timeout_ms, &until)) {
         pthread_mutex_lock(&inbox->mutex);
-        note = TAILQ_FIRST(&inbox->notes);
+        note = LIST_FRONT(&inbox->notes, struct note, at);
         if (note == NULL) {
             pthread_mutex_unlock(&inbox->mutex);
         }
@@ -160,7 +161,7 @@ bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
     if (note == NULL) {
         return false;
     }
-    TAILQ_REMOVE(&inbox->notes, note, at);
+    list_remove(&note->at);
     note->waits = false;
     *ret_news = note->news;
     note->news.answer = NULL;
@@ -183,7 +184,7 @@ static void leave_note(struct note *note, enum news_kind kind)
     note->news.kind = kind;
     if (!note->waits && !note->inbox->left) {
         note->waits = true;
-        TAILQ_INSERT_TAIL(&note->inbox->notes, note, at);
+        list_push_back(&note->inbox->notes, &note->at);
         sem_post(&note->inbox->arrived);
     }
 }

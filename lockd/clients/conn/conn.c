@@ -17,7 +17,6 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
-#include <utlist.h>
 
 /* ----------------------------------------------------------- one connection */
 
@@ -33,7 +32,7 @@ void conn_hold(struct conn *c)
     if (!c->held) {
         c->held = true;
         ev_io_stop(c->all->loop, &c->reader);
-        DL_APPEND2(c->all->held, c, held_prev, held_next);
+        list_push_back(&c->all->held, &c->held_at);
     }
 }
 
@@ -49,7 +48,7 @@ static void unhold(struct conn *c)
     if (c->held) {
         c->all->deferred_count -= c->deferred;
         c->held = c->deferred = false;
-        DL_DELETE2(c->all->held, c, held_prev, held_next);
+        list_unlink(&c->held_at);
     }
 }
 
@@ -77,7 +76,7 @@ void conn_mark_requested(struct conn *c)
 {
     if (c->no_request) {
         c->no_request = false;
-        DL_DELETE2(c->all->without_request, c, no_request_prev, no_request_next);
+        list_unlink(&c->no_request_at);
     }
 }
 
@@ -103,17 +102,17 @@ void conn_kill(struct conn *c, const char *reason)
     tags_release_all(all->tags, &c->tags);
     conn_drop_input(c);
     HASH_DEL(all->table, c);
-    LL_PREPEND2(all->dead, c, dirty_next);
+    list_unlink(&c->open_at);
+    list_push_back(&all->dead, &c->dirty_at);
     all->handler.forget(all->handler.context, c->number);
 }
 
 static void free_closed(struct conns *all)
 {
-    while (all->dead != NULL) {
-        struct conn *c = all->dead;
-        all->dead = c->dirty_next;
+    LIST_FOR_EACH(c, &all->dead, struct conn, dirty_at) {
         free(c);
     }
+    list_init(&all->dead);
 }
 
 /* ---------------------------------------------------------------- deadlines */
@@ -151,10 +150,7 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
     (void)events;
     struct conns *all = timer->data;
     const uint64_t now_ms = clock_boottime_ms();
-    struct conn *c = NULL;
-    struct conn *next = NULL;
-    HASH_ITER(hh, all->table, c, next)
-    {
+    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         const char *reason = reason_to_close(c, now_ms);
         if (reason != NULL) {
             conn_kill(c, reason);
@@ -200,6 +196,13 @@ struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint3
     all->buffered_max = config->buffered_max / workers;
     all->handler = *handler;
     all->turn = 1;
+    list_init(&all->open);
+    list_init(&all->dirty);
+    list_init(&all->held);
+    list_init(&all->dead);
+    list_init(&all->without_request);
+    list_init(&all->shaking);
+    list_init(&all->awaited);
     all->tags = tags_new();
     all->read_buffer = malloc(CONN_READ_SIZE);
     all->slices = malloc((size_t)SOCKETS_MAX * CONN_SLICE);
@@ -236,10 +239,7 @@ void conns_free(struct conns *all)
     if (all == NULL) {
         return;
     }
-    struct conn *c = NULL;
-    struct conn *next = NULL;
-    HASH_ITER(hh, all->table, c, next)
-    {
+    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         conn_kill(c, "shutdown");
     }
     free_closed(all);
@@ -331,8 +331,8 @@ void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag)
  * every connection has had a request. */
 static bool make_room(struct conns *all)
 {
-    while (all->without_request != NULL) {
-        struct conn *c = all->without_request;
+    while (!list_empty(&all->without_request)) {
+        struct conn *c = LIST_FRONT(&all->without_request, struct conn, no_request_at);
         if (!c->held && c->state == CONN_OPEN) {
             conn_read(c);
         }
@@ -382,10 +382,11 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     c->reader.data = c;
     c->writer.data = c;
     HASH_ADD(hh, all->table, number, sizeof c->number, c);
+    list_push_back(&all->open, &c->open_at);
     c->no_request = true;
     c->stranger = c->principal[0] == '\0';
     c->reply_bytes = CONN_REPLY_ASSUMED;
-    DL_APPEND2(all->without_request, c, no_request_prev, no_request_next);
+    list_push_back(&all->without_request, &c->no_request_at);
     ev_io_start(all->loop, &c->reader);
     trace_event(TRACE_DEBUG, "client.connected", trace_number("client", c->number),
                 trace_text("from", name), trace_text("principal", c->principal));
@@ -416,14 +417,11 @@ bool conns_resume(struct conns *all)
 {
     all->requests = false;
     conns_shake_hands(all);
-    struct conn *c = NULL;
-    struct conn *next = NULL;
     /* At least one continues in each turn, even if connections with little input have used it
      * up. */
     bool any = all->resumed > 0;
-    const uint64_t now_ms = all->held != NULL ? clock_boottime_ms() : 0;
-    DL_FOREACH_SAFE2(all->held, c, next, held_next)
-    {
+    const uint64_t now_ms = list_empty(&all->held) ? 0 : clock_boottime_ms();
+    LIST_FOR_EACH(c, &all->held, struct conn, held_at) {
         if (any && (conns_turn_is_over(all) || has_resumed_enough(all))) {
             break;
         }
@@ -452,7 +450,7 @@ bool conns_resume(struct conns *all)
 
 bool conns_has_deferred(const struct conns *all)
 {
-    for (const struct conn *c = all->held; c != NULL; c = c->held_next) {
+    LIST_FOR_EACH(c, &all->held, struct conn, held_at) {
         if (conn_takes_requests(c)) {
             return true;
         }
@@ -471,7 +469,7 @@ void conns_flush(struct conns *all)
 
 bool conns_drained(const struct conns *all)
 {
-    for (const struct conn *c = all->table; c != NULL; c = c->hh.next) {
+    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         if (conn_unsent(c) > 0) {
             return false;
         }

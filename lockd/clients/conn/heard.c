@@ -32,8 +32,10 @@ void conn_unmark(struct conn *c)
 
 static void mark_deferred(struct conns *all)
 {
-    for (struct conn *c = all->deferred_count > 0 ? all->held : NULL; c != NULL;
-         c = c->held_next) {
+    if (all->deferred_count == 0) {
+        return;
+    }
+    LIST_FOR_EACH(c, &all->held, struct conn, held_at) {
         if (c->deferred) {
             c->marked = true;
             c->mark_left = CONN_MARK_REQUESTS;

@@ -29,6 +29,7 @@
 #include "lockd/os/sockets.h"
 #include "lockd/clients/conn/conn.h"
 #include "lockd/clients/tags.h"
+#include "paxos/base/list.h"
 
 #include <sys/uio.h>
 #include <uthash.h>
@@ -60,10 +61,13 @@ struct conn {
     uint32_t port;
     struct conns *all;
     UT_hash_handle hh;
-    struct conn *dirty_next, *dirty_prev;           /* In conns.dirty: has output to send. */
-    struct conn *held_next, *held_prev;             /* In conns.held: isn't read for now. */
-    struct conn *no_request_next, *no_request_prev; /* In conns.without_request. */
-    struct conn *shaking_next, *shaking_prev; /* In conns.shaking or conns.awaited. */
+    /* These nodes are removed with list_unlink(), because handling one connection may close the
+     * one that a loop visits next. */
+    struct list open_at;       /* In conns.open. */
+    struct list dirty_at;      /* In conns.dirty: has output to send.  DEAD: in conns.dead. */
+    struct list held_at;       /* In conns.held: isn't read for now. */
+    struct list no_request_at; /* In conns.without_request. */
+    struct list shaking_at;    /* In conns.shaking or conns.awaited. */
     ev_io reader;
     ev_io writer; /* Active only while the socket accepts no more. */
     int fd;
@@ -112,11 +116,12 @@ struct conns {
     struct conns_handler handler;
     ev_timer sweep;
     struct conn *table; /* uthash by number. */
-    struct conn *dirty, *held, *dead;
-    struct conn *without_request; /* Oldest first. */
+    struct list open; /* The connections of `table`, oldest first. */
+    struct list dirty, held, dead;
+    struct list without_request; /* Oldest first. */
     /* Handshakes: with input that waits for its turn; and those that wait for their clients,
      * oldest first. */
-    struct conn *shaking, *awaited;
+    struct list shaking, awaited;
     uint32_t awaited_count;
     struct recent refused; /* Failed handshakes. */
     struct tls_context *revoking[CONN_PORTS_MAX]; /* See conns_revoke(); or NULL. */

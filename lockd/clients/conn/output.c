@@ -21,7 +21,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
-#include <utlist.h>
 
 /* ------------------------------------------------------------- shared bytes */
 
@@ -102,7 +101,7 @@ void conn_mark_dirty(struct conn *c)
 {
     if (!c->dirty && c->state != CONN_DEAD) {
         c->dirty = true;
-        DL_APPEND2(c->all->dirty, c, dirty_prev, dirty_next);
+        list_push_back(&c->all->dirty, &c->dirty_at);
     }
 }
 
@@ -110,7 +109,7 @@ static void unmark_dirty(struct conn *c)
 {
     if (c->dirty) {
         c->dirty = false;
-        DL_DELETE2(c->all->dirty, c, dirty_prev, dirty_next);
+        list_unlink(&c->dirty_at);
     }
 }
 
@@ -278,8 +277,9 @@ static void send_some(struct conns *all)
     struct conn *senders[SOCKETS_MAX];
     struct socket_call calls[SOCKETS_MAX];
     uint32_t count = 0;
-    for (size_t used = 0; all->dirty != NULL && count < SOCKETS_MAX && used < CONN_VECTORS;) {
-        struct conn *c = all->dirty;
+    for (size_t used = 0;
+         !list_empty(&all->dirty) && count < SOCKETS_MAX && used < CONN_VECTORS;) {
+        struct conn *c = LIST_FRONT(&all->dirty, struct conn, dirty_at);
         unmark_dirty(c);
         if (c->out.failed) {
             conn_kill(c, "out of memory");
@@ -309,7 +309,7 @@ static void send_some(struct conns *all)
 
 void conns_send(struct conns *all)
 {
-    while (all->dirty != NULL) {
+    while (!list_empty(&all->dirty)) {
         send_some(all);
     }
 }

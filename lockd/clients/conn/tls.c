@@ -24,7 +24,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <utlist.h>
 
 enum {
     SEAL_MAX = CONN_READ_SIZE, /* Bytes of output that are encrypted at once. */
@@ -36,12 +35,10 @@ enum {
 static void leave_queue(struct conn *c)
 {
     struct conns *all = c->all;
-    if (c->queued) {
-        DL_DELETE2(all->shaking, c, shaking_prev, shaking_next);
-    } else if (c->awaited) {
-        DL_DELETE2(all->awaited, c, shaking_prev, shaking_next);
-        all->awaited_count--;
+    if (c->queued || c->awaited) {
+        list_unlink(&c->shaking_at);
     }
+    all->awaited_count -= c->awaited;
     c->queued = c->awaited = false;
 }
 
@@ -53,9 +50,9 @@ void conn_tls_queue(struct conn *c)
     ev_io_stop(all->loop, &c->reader);
     c->queued = true;
     if (c->tls != NULL) {
-        DL_PREPEND2(all->shaking, c, shaking_prev, shaking_next);
+        list_push_front(&all->shaking, &c->shaking_at);
     } else {
-        DL_APPEND2(all->shaking, c, shaking_prev, shaking_next);
+        list_push_back(&all->shaking, &c->shaking_at);
     }
 }
 
@@ -64,7 +61,7 @@ static void await_client(struct conn *c)
     struct conns *all = c->all;
     c->awaited = true;
     all->awaited_count++;
-    DL_APPEND2(all->awaited, c, shaking_prev, shaking_next);
+    list_push_back(&all->awaited, &c->shaking_at);
     ev_io_start(all->loop, &c->reader);
 }
 
@@ -73,12 +70,17 @@ static bool has_stalled(const struct conn *c, uint64_t now_ms)
     return now_ms - c->active_ms >= CONN_STALLED_MS;
 }
 
+static struct conn *first_in(const struct list *queue)
+{
+    return LIST_FRONT(queue, struct conn, shaking_at);
+}
+
 /* Can the first handshake of the queue continue?  A new one needs a slot. */
 static bool can_continue(const struct conns *all, uint64_t now_ms)
 {
-    return all->shaking != NULL &&
-           (all->shaking->tls != NULL || all->awaited_count < CONN_HANDSHAKES_MAX ||
-            has_stalled(all->awaited, now_ms));
+    return !list_empty(&all->shaking) &&
+           (first_in(&all->shaking)->tls != NULL || all->awaited_count < CONN_HANDSHAKES_MAX ||
+            has_stalled(first_in(&all->awaited), now_ms));
 }
 
 /* --------------------------------------------------------------- handshakes */
@@ -151,12 +153,9 @@ static bool is_revoked(const struct conn *c)
 
 void conns_revoke(struct conns *all, uint32_t port, struct tls_context *context)
 {
-    struct conn *c = NULL;
-    struct conn *next = NULL;
     tls_context_release(all->revoking[port]);
     all->revoking[port] = context;
-    HASH_ITER(hh, all->table, c, next)
-    {
+    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         if (c->port == port && c->tls != NULL && c->state != CONN_SHAKING && is_revoked(c)) {
             conn_kill(c, "its certificate has been revoked");
         }
@@ -278,12 +277,13 @@ static void on_step(void *owner, const void *content, size_t size)
 
 void conns_shake_hands(struct conns *all)
 {
-    const uint64_t now_ms = all->shaking == NULL ? 0 : clock_boottime_ms();
+    const uint64_t now_ms = list_empty(&all->shaking) ? 0 : clock_boottime_ms();
     while (can_continue(all, now_ms) &&
            handshake_steps_pending(all->handshake_thread) < STEPS_MAX) {
-        struct conn *c = all->shaking;
+        struct conn *c = first_in(&all->shaking);
         if (c->tls == NULL && all->awaited_count >= CONN_HANDSHAKES_MAX) {
-            conn_kill(all->awaited, "its handshake has stalled, and other clients are waiting");
+            conn_kill(first_in(&all->awaited),
+                      "its handshake has stalled, and other clients are waiting");
         }
         leave_queue(c);
         continue_handshake(c, now_ms);

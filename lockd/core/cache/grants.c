@@ -81,11 +81,11 @@
 #include "lockd/core/cache/cache.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/chain.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
 #include "lockd/core/sessions.h"
 
+#include "paxos/base/list.h"
 #include "paxos/base/pure.h"
 
 /* --------------------------------------------------------------------- grants */
@@ -144,7 +144,7 @@ static void join_directory(struct service *s, struct cached_name *name)
         directory->awaited_absent_names += name->awaited;
         name->directory = directory;
     }
-    CHAIN_ADD(&directory->absent, name, absent_next, absent_link);
+    LIST_THIN_PUSH_FRONT(&directory->absent, name, absent_next, absent_link);
 }
 
 static bool has_room(const struct service *s, const struct client_cache *c, struct bytes path)

@@ -16,9 +16,9 @@
 #include "lockd/core/cache/cache.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/chain.h"
 #include "lockd/core/core.h"
 
+#include "paxos/base/list.h"
 #include "paxos/base/pure.h"
 
 /* ------------------------------------------------------------------ buckets */
@@ -163,7 +163,7 @@ struct client_cache *client_cache_new(struct service *s, uint64_t session)
     table_insert(s, &all->caches_by_session, &c->by_session, hash_of_cache);
     client_index_resize(s, &all->clients, all->caches_by_session.buckets);
 
-    CHAIN_ADD(&all->all, c, all_next, all_link);
+    LIST_THIN_PUSH_FRONT(&all->all, c, all_next, all_link);
     all->all_count++;
     return c;
 }
@@ -206,7 +206,7 @@ void client_cache_free(struct service *s, struct client_cache *c)
     if (c->current) {
         client_cache_replace(s, c);
     }
-    CHAIN_REMOVE(c, all_next, all_link);
+    LIST_THIN_REMOVE(c, all_next, all_link);
     s->caches->all_count--;
     table_free(s, c, 1, sizeof *c);
 }
@@ -233,8 +233,8 @@ void cache_entry_new(struct service *s, struct client_cache *c, struct cached_na
     struct cache_entry *entry = table_new(s, 1, sizeof *entry);
     *entry = (struct cache_entry){.cache = c, .name = name};
     table_insert(s, &all->entries, &entry->by_both, hash_of_entry);
-    CHAIN_ADD(&name->entries, entry, name_next, name_link);
-    CHAIN_ADD(&c->entries, entry, cache_next, cache_link);
+    LIST_THIN_PUSH_FRONT(&name->entries, entry, name_next, name_link);
+    LIST_THIN_PUSH_FRONT(&c->entries, entry, cache_next, cache_link);
     name->uses++;
     c->count++;
     all->count++;
@@ -243,10 +243,10 @@ void cache_entry_new(struct service *s, struct client_cache *c, struct cached_na
 static void remove_from_indexes(struct service *s, struct cache_entry *entry)
 {
     table_remove(s, &s->caches->entries, &entry->by_both, hash_of_entry);
-    CHAIN_REMOVE(entry, name_next, name_link);
-    CHAIN_REMOVE(entry, cache_next, cache_link);
+    LIST_THIN_REMOVE(entry, name_next, name_link);
+    LIST_THIN_REMOVE(entry, cache_next, cache_link);
     if (entry->name->entries == NULL && entry->name->absent_link != NULL) {
-        CHAIN_REMOVE(entry->name, absent_next, absent_link);
+        LIST_THIN_REMOVE(entry->name, absent_next, absent_link);
     }
 }
 

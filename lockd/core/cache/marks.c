@@ -19,9 +19,9 @@
  */
 #include "lockd/core/cache/cache.h"
 
-#include "lockd/core/chain.h"
 #include "lockd/core/core.h"
 
+#include "paxos/base/list.h"
 #include "paxos/base/pure.h"
 
 bool caches_have_unmarked_commands(const struct service *s)
@@ -41,7 +41,7 @@ static struct mark *mark_name(struct service *s, struct intent *intent,
     }
     mark = table_new(s, 1, sizeof *mark);
     *mark = (struct mark){.intent = intent, .name = name, .next = intent->marks};
-    CHAIN_ADD(&name->marks, mark, name_next, name_link);
+    LIST_THIN_PUSH_FRONT(&name->marks, mark, name_next, name_link);
     intent->marks = mark;
     name->uses++;
     s->caches->marks_count++;
@@ -54,7 +54,7 @@ void intent_unmark(struct service *s, struct intent *intent)
         struct mark *mark = intent->marks;
         struct cached_name *name = mark->name;
         intent->marks = mark->next;
-        CHAIN_REMOVE(mark, name_next, name_link);
+        LIST_THIN_REMOVE(mark, name_next, name_link);
         name->existence -= mark->existence;
         name->sight -= mark->sight;
         table_free(s, mark, 1, sizeof *mark);

@@ -18,9 +18,9 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/chain.h"
 #include "lockd/core/core.h"
 
+#include "paxos/base/list.h"
 #include "paxos/base/pure.h"
 
 static_assert(sizeof(struct watch) <= 96 && sizeof(struct interest) <= 64,
@@ -124,12 +124,12 @@ struct interest *interest_find(const struct service *s, const struct watcher *c,
 static void interest_link(struct interest **list, struct interest *interest,
                           enum walk_kind kind)
 {
-    CHAIN_ADD(list, interest, in[kind].next, in[kind].link);
+    LIST_THIN_PUSH_FRONT(list, interest, in[kind].next, in[kind].link);
 }
 
 static void interest_unlink(struct interest *interest, enum walk_kind kind)
 {
-    CHAIN_REMOVE(interest, in[kind].next, in[kind].link);
+    LIST_THIN_REMOVE(interest, in[kind].next, in[kind].link);
 }
 
 static struct interest *interest_make(struct service *s, struct watcher *c,
@@ -213,8 +213,8 @@ struct watch *watch_make(struct service *s, struct watcher *c, uint64_t id,
     *w = (struct watch){.interest = interest_make(s, c, target_make(s, path, (uint8_t)scope)),
                         .id = id};
     index_insert(s, &s->watches->by_id, &w->by_id, hash_of_watch);
-    CHAIN_ADD(&w->interest->watches, w, next, link);
-    CHAIN_ADD(&c->watches, w, client_next, client_link);
+    LIST_THIN_PUSH_FRONT(&w->interest->watches, w, next, link);
+    LIST_THIN_PUSH_FRONT(&c->watches, w, client_next, client_link);
     c->count++;
     return w;
 }
@@ -226,8 +226,8 @@ void watch_free(struct service *s, struct watch *w)
         c->next_watch = c->chore != CHORE_NONE ? w->client_next : NULL;
     }
     table_remove(s, &s->watches->by_id, &w->by_id, hash_of_watch);
-    CHAIN_REMOVE(w, next, link);
-    CHAIN_REMOVE(w, client_next, client_link);
+    LIST_THIN_REMOVE(w, next, link);
+    LIST_THIN_REMOVE(w, client_next, client_link);
     c->count--;
     if (w->interest->watches == NULL) {
         interest_free(s, w->interest);

@@ -6,6 +6,7 @@
  */
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/tree/archive_target.h"
+#include "paxos/base/list.h"
 #include "tools/lockctl/tree/folder.h"
 #include "tools/lockctl/tree/walk.h"
 
@@ -16,11 +17,10 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <utlist.h>
 
 /* A node on its way to the folder or archive. */
 struct piece {
-    struct piece *prev, *next;
+    struct list at;
     struct call call; /* Only for a file. */
     struct lockd_stat stat;
     size_t size; /* Of the content, when it was requested. */
@@ -37,7 +37,7 @@ struct export_run {
     int folder; /* Below 0: the target is an archive. */
     struct archive_target *archive;
     char why[ARCHIVE_WHY_MAX]; /* The archive can't be written. */
-    struct piece *pieces;
+    struct list pieces;
     size_t waiting;
     size_t bytes; /* On their way from the cell. */
     uint64_t found, written, unchanged, directories, ephemeral;
@@ -126,9 +126,9 @@ static void write_piece(struct export_run *e, const struct piece *p, const void 
 
 /* ---------------------------------------------------------------------- pieces */
 
-static void free_piece(struct export_run *e, struct piece *p)
+static void free_piece(struct piece *p)
 {
-    DL_DELETE(e->pieces, p);
+    list_remove(&p->at);
     call_clear(&p->call);
     free(p->path);
     free(p->name);
@@ -144,7 +144,7 @@ static void add_piece(struct export_run *e, const char *node, const char *path,
     p->stat.kind = kind;
     p->name = batch_join(e->walk.root, node);
     p->path = batch_join("", path);
-    DL_APPEND(e->pieces, p);
+    list_push_back(&e->pieces, &p->at);
     e->waiting++;
     p->size = (size_t)p->stat.size;
     e->bytes += p->size;
@@ -179,7 +179,7 @@ static void add_directory_content(struct export_run *e, const char *node,
 /* Writes the oldest piece. */
 static void take_piece(struct export_run *e)
 {
-    struct piece *p = e->pieces;
+    struct piece *p = LIST_FRONT(&e->pieces, struct piece, at);
     if (p->stat.kind == LOCKD_DIRECTORY) {
         write_piece(e, p, /* content= */ NULL, /* size= */ 0);
     } else {
@@ -197,7 +197,7 @@ static void take_piece(struct export_run *e)
     batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
     e->waiting--;
     e->bytes -= p->size;
-    free_piece(e, p);
+    free_piece(p);
 }
 
 /* Takes a node of the tree. */
@@ -255,7 +255,7 @@ static void export_tree(struct export_run *e)
             take_piece(e);
         }
     }
-    while (e->pieces != NULL && !e->batch.stopped) {
+    while (!list_empty(&e->pieces) && !e->batch.stopped) {
         take_piece(e);
     }
 }
@@ -290,6 +290,7 @@ static enum exit_code run(struct export_run *e, const char *name)
     struct lockd_answer *answer = NULL;
     const enum lockd_rc rc = lockd_list(e->ctl->client, name, /* after= */ NULL, /* limit= */ 1,
                                         /* options= */ NULL, (int)e->ctl->timeout_ms, &answer);
+    list_init(&e->pieces);
     calls_begin(&e->calls, e->ctl);
     walk_begin(&e->walk, &e->calls, &e->batch, name, /* options= */ NULL);
     /* Access lists belong to a cell, and can lock out the users of another one. */
@@ -312,8 +313,8 @@ static enum exit_code run(struct export_run *e, const char *name)
     }
     calls_end(&e->calls);
     walk_end(&e->walk);
-    while (e->pieces != NULL) {
-        free_piece(e, e->pieces);
+    LIST_FOR_EACH(p, &e->pieces, struct piece, at) {
+        free_piece(p);
     }
     return code;
 }

@@ -9,6 +9,7 @@
  * Writes belong to a session, so a fail-over doesn't interrupt them.
  */
 #include "paxos/base/hash.h"
+#include "paxos/base/list.h"
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/acl_list.h"
 #include "tools/lockctl/tree/calls.h"
@@ -21,13 +22,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <utlist.h>
 
 enum { TXN_BYTES_MAX = 384 * 1024 /* Of content, which grows in JSON. */ };
 
 /* A request for an entry. */
 struct step {
-    struct step *prev, *next;
+    struct list at;
     struct call call;
     struct import_entry *entry;
     size_t size; /* Of the content that it sends. */
@@ -41,7 +41,7 @@ struct import_run {
     struct import_list list;
     struct lockd_session *session;
     const char *target;
-    struct step *steps;
+    struct list steps;
     size_t running;
     size_t bytes;        /* On their way to the cell. */
     enum lockd_rc found; /* Of a stat of the target.  LOCKD_E_DENIED: it may exist or not. */
@@ -75,15 +75,15 @@ static struct step *begin_step(struct import_run *i, struct import_entry *entry)
     struct step *s = batch_allocate(sizeof *s);
     s->entry = entry;
     s->name = node_name(i, entry);
-    DL_APPEND(i->steps, s);
+    list_push_back(&i->steps, &s->at);
     i->running++;
     call_init(&s->call, &i->calls);
     return s;
 }
 
-static void free_step(struct import_run *i, struct step *s)
+static void free_step(struct step *s)
 {
-    DL_DELETE(i->steps, s);
+    list_remove(&s->at);
     call_clear(&s->call);
     free(s->name);
     free(s);
@@ -92,12 +92,12 @@ static void free_step(struct import_run *i, struct step *s)
 /* Waits for the oldest request. */
 static void take_step(struct import_run *i, step_taken *taken)
 {
-    struct step *s = i->steps;
+    struct step *s = LIST_FRONT(&i->steps, struct step, at);
     call_wait(&s->call);
     taken(i, s);
     i->running--;
     i->bytes -= s->size;
-    free_step(i, s);
+    free_step(s);
     batch_progress(&i->batch, i->done, i->list.count);
 }
 
@@ -111,7 +111,7 @@ static void make_room(struct import_run *i, step_taken *taken)
 
 static void take_all(struct import_run *i, step_taken *taken)
 {
-    while (i->steps != NULL && !i->batch.stopped) {
+    while (!list_empty(&i->steps) && !i->batch.stopped) {
         take_step(i, taken);
     }
 }
@@ -467,6 +467,7 @@ static void print_counts(const struct import_run *i)
 
 static enum exit_code run(struct import_run *i, const char *source)
 {
+    list_init(&i->steps);
     batch_begin(&i->batch, i->ctl);
     calls_begin(&i->calls, i->ctl);
     import_list_take(&i->list, &i->batch, source, i->target);
@@ -485,8 +486,8 @@ static enum exit_code run(struct import_run *i, const char *source)
         print_counts(i);
     }
     calls_end(&i->calls);
-    while (i->steps != NULL) {
-        free_step(i, i->steps);
+    LIST_FOR_EACH(s, &i->steps, struct step, at) {
+        free_step(s);
     }
     import_list_free(&i->list);
     return code;

@@ -7,6 +7,7 @@
  * is deleted, and stays if anything in it does.  The requests belong to a session, so a
  * fail-over doesn't interrupt them.
  */
+#include "paxos/base/list.h"
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/once.h"
 #include "tools/lockctl/tree/walk.h"
@@ -15,10 +16,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <utlist.h>
 
 struct directory {
-    struct directory *prev, *next;
+    struct list at;
     struct directory *parent; /* NULL: this is the root of the tree. */
     size_t left;              /* Known nodes in it that are not deleted. */
     bool read;                /* All nodes in it are known. */
@@ -27,7 +27,7 @@ struct directory {
 
 /* The request to delete a node. */
 struct deletion {
-    struct deletion *prev, *next;
+    struct list at;
     struct call call;
     struct directory *parent;    /* Where the node is. */
     struct directory *directory; /* The node itself; NULL: it is a file. */
@@ -41,25 +41,25 @@ struct removal {
     struct batch batch;
     struct walk walk;
     struct lockd_session *session;
-    struct directory *directories; /* That are not deleted yet. */
+    struct list directories;       /* That are not deleted yet. */
     struct directory *directory;   /* Where the walk is. */
-    struct deletion *deletions;    /* In the order in which they were sent. */
+    struct list deletions;         /* In the order in which they were sent. */
     size_t running;
     uint64_t found, deleted, revision;
 };
 
-static void free_directory(struct removal *r, struct directory *d)
+static void free_directory(struct directory *d)
 {
     if (d != NULL) {
-        DL_DELETE(r->directories, d);
+        list_remove(&d->at);
         free(d->name);
         free(d);
     }
 }
 
-static void free_deletion(struct removal *r, struct deletion *d)
+static void free_deletion(struct deletion *d)
 {
-    DL_DELETE(r->deletions, d);
+    list_remove(&d->at);
     call_clear(&d->call);
     free(d->name);
     free(d);
@@ -81,7 +81,7 @@ static void begin_deletion(struct removal *r, char *name, struct directory *pare
     d->name = name;
     d->parent = parent;
     d->directory = directory;
-    DL_APPEND(r->deletions, d);
+    list_push_back(&r->deletions, &d->at);
     r->running++;
     call_init(&d->call, &r->calls);
     const struct lockd_op op = deletion_of(r->ctl, name);
@@ -110,7 +110,7 @@ static void report_kept(struct removal *r, const struct deletion *d)
 /* Waits for the oldest request. */
 static void take_outcome(struct removal *r)
 {
-    struct deletion *d = r->deletions;
+    struct deletion *d = LIST_FRONT(&r->deletions, struct deletion, at);
     call_wait(&d->call);
     r->running--;
     /* A node that is missing was deleted by another client, or was ephemeral. */
@@ -118,7 +118,7 @@ static void take_outcome(struct removal *r)
         report_kept(r, d);
     } else {
         r->deleted++;
-        free_directory(r, d->directory);
+        free_directory(d->directory);
         if (d->parent != NULL) {
             d->parent->left--;
             finish_directory(r, d->parent);
@@ -128,7 +128,7 @@ static void take_outcome(struct removal *r)
         r->revision = d->call.answer->revision;
     }
     batch_progress(&r->batch, r->deleted, r->found);
-    free_deletion(r, d);
+    free_deletion(d);
 }
 
 static struct directory *enter_directory(struct removal *r, struct directory *parent,
@@ -137,7 +137,7 @@ static struct directory *enter_directory(struct removal *r, struct directory *pa
     struct directory *d = batch_allocate(sizeof *d);
     d->parent = parent;
     d->name = batch_join(r->walk.root, path);
-    DL_APPEND(r->directories, d);
+    list_push_back(&r->directories, &d->at);
     return d;
 }
 
@@ -278,7 +278,7 @@ static void delete_node(struct removal *r, const char *name)
         begin_deletion(r, batch_join(name, ""), /* parent= */ NULL, /* directory= */ NULL);
     }
     lockd_answer_free(answer);
-    while (r->deletions != NULL && !r->batch.stopped) {
+    while (!list_empty(&r->deletions) && !r->batch.stopped) {
         take_outcome(r);
     }
     if (r->session != NULL && !r->batch.stopped) {
@@ -302,6 +302,8 @@ static void print_removal(const struct removal *r, const char *name)
 static enum exit_code remove_tree(struct lockctl *ctl, const char *name, bool force)
 {
     struct removal r = {.ctl = ctl, .force = force};
+    list_init(&r.directories);
+    list_init(&r.deletions);
     calls_begin(&r.calls, ctl);
     batch_begin(&r.batch, ctl);
     delete_node(&r, name);
@@ -309,11 +311,11 @@ static enum exit_code remove_tree(struct lockctl *ctl, const char *name, bool fo
     print_removal(&r, name);
     calls_end(&r.calls);
     walk_end(&r.walk);
-    while (r.deletions != NULL) {
-        free_deletion(&r, r.deletions);
+    LIST_FOR_EACH(d, &r.deletions, struct deletion, at) {
+        free_deletion(d);
     }
-    while (r.directories != NULL) {
-        free_directory(&r, r.directories);
+    LIST_FOR_EACH(d, &r.directories, struct directory, at) {
+        free_directory(d);
     }
     return code;
 }

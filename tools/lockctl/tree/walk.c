@@ -13,7 +13,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 enum {
     RUNNING_MAX = 32,
@@ -72,16 +71,19 @@ void walk_begin(struct walk *w, struct calls *calls, struct batch *batch, const 
                 const struct lockd_read_options *options)
 {
     *w = (struct walk){.calls = calls, .batch = batch, .root = root, .options = options};
+    list_init(&w->items);
+    list_init(&w->lists);
     struct walk_item *item = new_item(w, WALK_LIST, "", "");
-    DL_APPEND(w->items, item);
-    DL_APPEND2(w->lists, item, prev_list, next_list);
+    list_push_back(&w->items, &item->at);
+    list_push_back(&w->lists, &item->list_at);
 }
 
 void walk_end(struct walk *w)
 {
-    while (w->items != NULL) {
-        struct walk_item *item = w->items;
-        DL_DELETE(w->items, item);
+    if (w->root == NULL) {
+        return;
+    }
+    LIST_FOR_EACH(item, &w->items, struct walk_item, at) {
         free_item(w, item);
     }
     free_item(w, w->taken);
@@ -116,11 +118,11 @@ static void insert_nodes(struct walk *w, struct walk_item *item,
         }
         node->entry = *entry;
         node->entry.name = node->path;
-        DL_PREPEND_ELEM(w->items, item, node);
+        list_push_back(&item->at, &node->at);
         if (entry->stat.kind == LOCKD_DIRECTORY) {
             struct walk_item *list = new_item(w, WALK_LIST, node->path, "");
-            DL_PREPEND_ELEM(w->items, item, list);
-            DL_PREPEND_ELEM2(w->lists, item, list, prev_list, next_list);
+            list_push_back(&item->at, &list->at);
+            list_push_back(&item->list_at, &list->list_at);
         }
     }
 }
@@ -159,23 +161,33 @@ static void finish_list(struct walk *w, struct walk_item *item)
     call_clear(&item->call);
     if (!more) {
         item->kind = WALK_END;
-        DL_DELETE2(w->lists, item, prev_list, next_list);
+        list_remove(&item->list_at);
     }
+}
+
+static struct walk_item *first_list(const struct walk *w)
+{
+    return LIST_FRONT(&w->lists, struct walk_item, list_at);
+}
+
+static struct walk_item *first_item(const struct walk *w)
+{
+    return LIST_FRONT(&w->items, struct walk_item, at);
 }
 
 /* Takes all lists that have come, and begins others.  The first one is never held up. */
 static void read_ahead(struct walk *w)
 {
-    struct walk_item *item = w->lists;
+    struct walk_item *item = first_list(w);
     while (item != NULL && !w->batch->stopped) {
-        const bool first = item == w->lists;
-        struct walk_item *next = item->next_list;
+        const bool first = item == first_list(w);
+        struct walk_item *next = LIST_AFTER(&w->lists, &item->list_at, struct walk_item, list_at);
         if (!first && w->held >= HELD_MAX) {
             return;
         }
         if (item->begun && item->call.done) {
             finish_list(w, item);
-            next = w->lists; /* It may have added lists before `next`. */
+            next = first_list(w); /* It may have added lists before `next`. */
         } else if (!item->begun && (first || w->running < RUNNING_MAX)) {
             begin_list(w, item);
         } else if (!item->begun) {
@@ -189,15 +201,17 @@ const struct walk_item *walk_next(struct walk *w)
 {
     free_item(w, w->taken);
     w->taken = NULL;
-    while (w->items != NULL && w->items->kind == WALK_LIST && !w->batch->stopped) {
+    struct walk_item *item = first_item(w);
+    while (item != NULL && item->kind == WALK_LIST && !w->batch->stopped) {
         read_ahead(w);
-        if (w->items->kind == WALK_LIST && w->items->begun) {
-            call_wait(&w->items->call);
+        item = first_item(w);
+        if (item->kind == WALK_LIST && item->begun) {
+            call_wait(&item->call);
         }
     }
-    if (w->items != NULL && !w->batch->stopped) {
-        w->taken = w->items;
-        DL_DELETE(w->items, w->taken);
+    if (item != NULL && !w->batch->stopped) {
+        w->taken = item;
+        list_remove(&w->taken->at);
     }
     return w->taken;
 }

@@ -12,6 +12,7 @@
 #ifndef TOOLS_LOCKCTL_TREE_WALK_H
 #define TOOLS_LOCKCTL_TREE_WALK_H
 
+#include "paxos/base/list.h"
 #include "tools/lockctl/tree/batch.h"
 #include "tools/lockctl/tree/calls.h"
 
@@ -26,8 +27,8 @@ struct walk_item {
     struct lockd_entry entry; /* WALK_NODE: its name is `path`. */
     bool unread;              /* WALK_END: the rest of the directory could not be read. */
     /* In walk.c: */
-    struct walk_item *prev, *next;           /* In the order above. */
-    struct walk_item *prev_list, *next_list; /* The next directories to read. */
+    struct list at;      /* In walk.items, in the order above. */
+    struct list list_at; /* In walk.lists, the next directories to read. */
     struct call call;
     bool begun;
     char *after; /* The last name that was read. */
@@ -41,7 +42,8 @@ struct walk {
     const struct lockd_read_options *options;
     const char *omitted; /* Set it to leave out a node and what is below it; NULL: none. */
     bool has_omitted;    /* There is such a node. */
-    struct walk_item *items, *lists, *taken;
+    struct list items, lists;
+    struct walk_item *taken;
     size_t held; /* Items in memory. */
     size_t running;
     bool root_read; /* At least its first names. */
@@ -56,7 +58,7 @@ void walk_begin(struct walk *w, struct calls *calls, struct batch *batch, const 
  * not be read is reported to `batch`, like a root that can't be read. */
 const struct walk_item *walk_next(struct walk *w);
 
-/* Call it after calls_end(), as calls may still run. */
+/* Call it after calls_end(), as calls may still run.  Takes a zeroed walk that never began. */
 void walk_end(struct walk *w);
 
 /* Is this full name the root of the cell, or below its directory acl? */

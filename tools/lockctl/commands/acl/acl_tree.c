@@ -19,13 +19,13 @@
  */
 #include "tools/lockctl/commands/acl/acl_tree.h"
 
+#include "paxos/base/list.h"
 #include "tools/lockctl/tree/walk.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 enum {
     ATTEMPTS_MAX = 4, /* To set a node that other clients change. */
@@ -35,7 +35,7 @@ enum {
 enum step { STEP_GET, STEP_SET, STEP_LIST };
 
 struct task {
-    struct task *prev, *next; /* In one of the lists of the run. */
+    struct list at; /* In one of the lists of the run. */
     struct call call;
     enum step step;
     char *name;
@@ -62,9 +62,9 @@ struct run {
     struct acl_tree *tree;
     struct calls calls;
     struct lockd_session *session;
-    struct task *waiting; /* A stack, so that only a few pages are in memory. */
-    struct task *running; /* In the order in which they were sent. */
-    struct task *parked;  /* Late directories that wait for their nodes. */
+    struct list waiting; /* A stack, so that only a few pages are in memory. */
+    struct list running; /* In the order in which they were sent. */
+    struct list parked;  /* Late directories that wait for their nodes. */
     size_t running_count;
     uint64_t found;
     enum { READ_UNKNOWN, READ_KEPT, READ_LOST } read; /* This client's, on a changed node. */
@@ -75,7 +75,7 @@ struct run {
 static void push(struct run *r, struct task *t, enum step step)
 {
     t->step = step;
-    DL_PREPEND(r->waiting, t);
+    list_push_front(&r->waiting, &t->at);
 }
 
 /* Takes ownership of `name`. */
@@ -104,11 +104,10 @@ static void free_task(struct task *t)
     free(t);
 }
 
-static void free_tasks(struct task *first)
+static void free_tasks(const struct list *tasks)
 {
-    for (struct task *next; first != NULL; first = next) {
-        next = first->next;
-        free_task(first);
+    LIST_FOR_EACH(t, tasks, struct task, at) {
+        free_task(t);
     }
 }
 
@@ -118,7 +117,7 @@ static void release(struct run *r, struct task *directory)
     if (--directory->left > 0) {
         return;
     }
-    DL_DELETE(r->parked, directory);
+    list_remove(&directory->at);
     const bool again = directory->found_new && ++directory->listings < LISTINGS_MAX;
     push(r, directory, again ? STEP_LIST : STEP_SET);
 }
@@ -308,7 +307,7 @@ static void take_page(struct run *r, struct task *t)
         fail(r, t);
     }
     if (!more && t->late) {
-        DL_APPEND(r->parked, t);
+        list_push_back(&r->parked, &t->at);
         release(r, t);
     } else if (!more) {
         finish(r, t);
@@ -319,10 +318,10 @@ static void take_page(struct run *r, struct task *t)
 
 static void send_waiting(struct run *r)
 {
-    while (r->waiting != NULL && r->running_count < CALLS_MAX) {
-        struct task *t = r->waiting;
-        DL_DELETE(r->waiting, t);
-        DL_APPEND(r->running, t);
+    while (!list_empty(&r->waiting) && r->running_count < CALLS_MAX) {
+        struct task *t = LIST_FRONT(&r->waiting, struct task, at);
+        list_remove(&t->at);
+        list_push_back(&r->running, &t->at);
         r->running_count++;
         call_clear(&t->call);
         call_init(&t->call, &r->calls);
@@ -332,9 +331,9 @@ static void send_waiting(struct run *r)
 
 static void take_oldest(struct run *r)
 {
-    struct task *t = r->running;
+    struct task *t = LIST_FRONT(&r->running, struct task, at);
     call_wait(&t->call);
-    DL_DELETE(r->running, t);
+    list_remove(&t->at);
     r->running_count--;
     if (t->step == STEP_GET) {
         take_names(r, t);
@@ -375,9 +374,12 @@ static void begin(struct run *r, const char *name)
 void acl_tree_run(struct acl_tree *tree, const char *name)
 {
     struct run r = {.tree = tree, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
+    list_init(&r.waiting);
+    list_init(&r.running);
+    list_init(&r.parked);
     calls_begin(&r.calls, tree->ctl);
     begin(&r, name);
-    while ((r.waiting != NULL || r.running != NULL) && !tree->batch.stopped) {
+    while ((!list_empty(&r.waiting) || !list_empty(&r.running)) && !tree->batch.stopped) {
         send_waiting(&r);
         take_oldest(&r);
     }
@@ -389,9 +391,9 @@ void acl_tree_run(struct acl_tree *tree, const char *name)
         tree->ctl->session = NULL;
     }
     calls_end(&r.calls);
-    free_tasks(r.waiting);
-    free_tasks(r.running);
-    free_tasks(r.parked);
+    free_tasks(&r.waiting);
+    free_tasks(&r.running);
+    free_tasks(&r.parked);
 }
 
 /* ---------------------------------------------------------------------- set -r */
