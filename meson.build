@@ -35,7 +35,6 @@ ev = cc.find_library('ev', has_headers: 'ev.h')
 sqlite = dependency('sqlite3', version: '>=3.37')
 xxhash = dependency('libxxhash', version: '>=0.8') # Older ones compute other checksums.
 uring = dependency('liburing', version: '>=2.3', required: get_option('io_uring'))
-cc.has_header('uthash.h', required: true)
 argp = cc.has_function('argp_parse') ? [] : cc.find_library('argp', has_headers: 'argp.h') # musl
 microhttpd = dependency('libmicrohttpd', version: '>=0.9.75')
 # lockctl loads these libraries only when it needs them.

@@ -51,28 +51,26 @@ static bool has_id(const struct hash_link *link, const void *id)
            *(const uint64_t *)id;
 }
 
-static void release_buckets(struct lease_state *l, struct hash_link **first, size_t buckets)
+static void *allocate_buckets(void *l, size_t size)
 {
-    memory_release(l, first, buckets * sizeof *first);
+    return memset(memory_allocate(l, size), 0, size);
+}
+
+static void release_buckets(void *l, void *first, size_t size)
+{
+    memory_release(l, first, size);
 }
 
 static void add_by_id(struct lease_state *l, struct session *session)
 {
-    struct hash_table *all = &l->sessions;
-    if (hash_table_full(all)) {
-        const size_t old = all->buckets;
-        const size_t buckets = old == 0 ? (size_t)BUCKETS_FIRST : 2 * old;
-        struct hash_link **first = memory_allocate(l, buckets * sizeof *first);
-        memset(first, 0, buckets * sizeof *first);
-        first = hash_table_rehash(all, first, buckets, hash_of_session, /* context= */ NULL);
-        release_buckets(l, first, old);
-    }
-    hash_table_add(all, &session->by_id, hash_of_id(session->record.key.id));
+    const struct hash_allocator allocator = {allocate_buckets, release_buckets, l};
+    (void)hash_table_reserve(&l->sessions, BUCKETS_FIRST, hash_of_session, allocator);
+    hash_table_add(&l->sessions, &session->by_id, hash_of_id(session->record.key.id));
 }
 
 void sessions_release(struct lease_state *l)
 {
-    release_buckets(l, l->sessions.first, l->sessions.buckets);
+    release_buckets(l, l->sessions.first, l->sessions.buckets * sizeof *l->sessions.first);
 }
 
 static int compare_id(const void *id, const struct tree_link *link)

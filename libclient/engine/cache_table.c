@@ -6,6 +6,8 @@
  */
 #include "libclient/engine/cache_table.h"
 
+#include "paxos/base/hash_table_malloc.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -98,26 +100,13 @@ static uint64_t hash_of_link(const void *context, const struct hash_link *link)
     return HASH_ELEMENT(link, const struct cached_name, by_name)->hash;
 }
 
-/* Grows the table if it is full.  False: there is no table, and no memory for one. */
-static bool reserve(struct cache_table *table)
-{
-    if (!hash_table_full(&table->names)) {
-        return true;
-    }
-    const size_t count =
-        table->names.buckets == 0 ? (size_t)BUCKETS_FIRST : 2 * table->names.buckets;
-    struct hash_link **first = calloc(count, sizeof *first);
-    if (first == NULL) {
-        return table->names.buckets > 0; /* The chains get longer instead. */
-    }
-    free(hash_table_rehash(&table->names, first, count, hash_of_link, /* context= */ NULL));
-    return true;
-}
-
 /* NULL: out of memory. */
 static struct cached_name *add_name(struct cache_table *table, struct wire_text name)
 {
-    struct cached_name *n = reserve(table) ? calloc(1, sizeof *n + name.size) : NULL;
+    if (!hash_table_reserve(&table->names, BUCKETS_FIRST, hash_of_link, HASH_MALLOC)) {
+        return NULL;
+    }
+    struct cached_name *n = calloc(1, sizeof *n + name.size);
     if (n == NULL) {
         return NULL;
     }

@@ -5,6 +5,7 @@
 #include "libclient/engine/deletion.h"
 
 #include "libclient/group/internal.h"
+#include "paxos/base/hash_table_malloc.h"
 
 #include <stdlib.h>
 
@@ -58,19 +59,6 @@ static bool has_path(const struct hash_link *link, const void *path)
     return bytes_equal(bytes_of(name->path, name->size), *(const struct bytes *)path);
 }
 
-/* False: there is no table, and no memory for one. */
-static bool reserve(struct hash_table *names)
-{
-    if (hash_table_full(names)) {
-        const size_t count = names->buckets == 0 ? (size_t)BUCKETS_FIRST : 2 * names->buckets;
-        struct hash_link **first = calloc(count, sizeof *first);
-        if (first != NULL) {
-            free(hash_table_rehash(names, first, count, hash_of_link, /* context= */ NULL));
-        }
-    }
-    return names->buckets > 0;
-}
-
 /* Finds or makes it.  NULL: out of memory. */
 static struct lock_name *name_for(struct lockd_session *s, struct wire_text text)
 {
@@ -80,7 +68,10 @@ static struct lock_name *name_for(struct lockd_session *s, struct wire_text text
     if (link != NULL) {
         return HASH_ELEMENT(link, struct lock_name, link);
     }
-    struct lock_name *name = reserve(&s->lock_names) ? malloc(sizeof *name + path.size) : NULL;
+    if (!hash_table_reserve(&s->lock_names, BUCKETS_FIRST, hash_of_link, HASH_MALLOC)) {
+        return NULL;
+    }
+    struct lock_name *name = malloc(sizeof *name + path.size);
     if (name != NULL) {
         *name = (struct lock_name){.session = s, .hash = hash, .size = path.size};
         if (path.size > 0) {

@@ -22,6 +22,8 @@
  */
 #include "libclient/group/internal.h"
 
+#include "paxos/base/hash_table_malloc.h"
+
 #include <stdlib.h>
 
 enum { BUCKETS_FIRST = 16 };
@@ -59,24 +61,6 @@ static bool is_same(const struct hash_link *link, const void *key)
     return fifo->hash == wanted->hash && fifo->session == wanted->session;
 }
 
-/* Grows the hash table if it is full.  Returns false only if there is no table yet and no
- * memory for one. */
-static bool reserve(struct hash_table *name_fifos)
-{
-    if (!hash_table_full(name_fifos)) {
-        return true;
-    }
-    const size_t count =
-        name_fifos->buckets == 0 ? (size_t)BUCKETS_FIRST : 2 * name_fifos->buckets;
-    struct hash_link **first = calloc(count, sizeof *first);
-    if (first == NULL) {
-        /* Without memory, the old table still works, with longer chains. */
-        return name_fifos->buckets > 0;
-    }
-    free(hash_table_rehash(name_fifos, first, count, hash_of_link, /* context= */ NULL));
-    return true;
-}
-
 static struct name_fifo key_of(struct lockd_session *session, uint64_t top_hash)
 {
     return (struct name_fifo){.session = session,
@@ -98,7 +82,9 @@ static bool add_entry(struct call *c, struct wire_text name)
         key_of(program_session(c->session), group_hash(group_top_of(name)));
     struct name_fifo *fifo = find(name_fifos, &key);
     if (fifo == NULL) {
-        fifo = reserve(name_fifos) ? malloc(sizeof *fifo) : NULL;
+        const bool has_room =
+            hash_table_reserve(name_fifos, BUCKETS_FIRST, hash_of_link, HASH_MALLOC);
+        fifo = has_room ? malloc(sizeof *fifo) : NULL;
         if (fifo == NULL) {
             return false;
         }

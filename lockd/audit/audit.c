@@ -13,7 +13,7 @@
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
 #include "paxos/base/hash.h"
-#include "paxos/base/hash_table.h"
+#include "paxos/base/hash_table_malloc.h"
 #include "paxos/base/list.h"
 
 #include <assert.h>
@@ -115,17 +115,11 @@ static bool is_request(const struct hash_link *link, const void *key)
 /* False: out of memory. */
 static bool add_to(struct hash_table *t, struct hash_link *link, hash_function *hash)
 {
-    if (hash_table_full(t)) {
-        const size_t buckets = t->buckets == 0 ? BUCKETS_FIRST : 2 * t->buckets;
-        struct hash_link **first = calloc(buckets, sizeof(struct hash_link *));
-        if (first != NULL) {
-            free(hash_table_rehash(t, first, buckets, hash, NULL));
-        }
+    const bool has_room = hash_table_reserve(t, BUCKETS_FIRST, hash, HASH_MALLOC);
+    if (has_room) {
+        hash_table_add(t, link, hash(/* context= */ NULL, link));
     }
-    if (t->buckets > 0) {
-        hash_table_add(t, link, hash(NULL, link));
-    }
-    return t->buckets > 0;
+    return has_room;
 }
 
 static struct client *find_client(const struct audit *a, uint64_t number)

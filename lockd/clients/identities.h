@@ -7,10 +7,9 @@
 #ifndef LOCKD_CLIENTS_IDENTITIES_H
 #define LOCKD_CLIENTS_IDENTITIES_H
 
-#include <uthash.h>
-
 #include "lockd/os/certificates.h"
 #include "lockd/core/service.h"
+#include "paxos/base/hash_table.h"
 
 struct identity {
     uint64_t client;
@@ -20,11 +19,11 @@ struct identity {
      * client then acts as the principal of its port. */
     char principal[LEASE_PRINCIPAL_MAX + 1];
     char replica[CERTIFICATES_URI_MAX]; /* As in struct certified. */
-    UT_hash_handle hh;
+    struct hash_link by_client;
 };
 
 struct identities {
-    struct identity *table;
+    struct hash_table table;
 };
 
 /* False: the client acts as the principal of its port.  Takes NULL. */

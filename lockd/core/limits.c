@@ -10,13 +10,14 @@
 
 #include "lease/types.h"
 #include "paxos/base/hash.h"
+#include "paxos/base/hash_table.h"
 #include "paxos/base/list.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
-    CHAINS = 4096,
+    BUCKETS = 4096, /* Of the hash table of accounts. */
     SLOTS_PER_BUCKET = 8, /* A client can have one of so many places in the table. */
     MEAN_DIVISOR = 16,    /* A request changes the mean by this part of the difference. */
 };
@@ -25,8 +26,8 @@ enum {
 #define BURST_NS (1000 * MS_NS) /* What a full bucket holds. */
 
 struct account {
-    struct account *next, **link; /* In limits.chains. */
-    struct list used;             /* In limits.used, unless it has a rule of its own. */
+    struct hash_link by_principal;
+    struct list used; /* In limits.used, unless it has a rule of its own. */
     uint64_t per_second[LIMITS_KINDS];
     uint64_t full_ns[LIMITS_KINDS];
     uint64_t upkeep_ns[LIMITS_KINDS]; /* The same for upkeep alone, at half of the rate. */
@@ -62,7 +63,8 @@ struct period {
 };
 
 struct limits {
-    struct account *chains[CHAINS];
+    struct hash_table accounts; /* Of a fixed size. */
+    struct hash_link *buckets[BUCKETS];
     struct list used; /* The account that was used last comes first. */
     struct account ruled[LIMITS_RULES_MAX];
     uint32_t ruled_count;
@@ -76,18 +78,17 @@ struct limits {
 
 /* ----------------------------------------------------------------- accounts */
 
-static struct account **chain_of(struct limits *l, struct bytes principal)
+static bool has_principal(const struct hash_link *link, const void *principal)
 {
-    return &l->chains[hash64(principal.data, principal.size) % CHAINS];
+    const struct account *a = HASH_ELEMENT(link, const struct account, by_principal);
+    return bytes_equal(bytes_of(a->principal, a->size), *(const struct bytes *)principal);
 }
 
 static struct account *find(struct limits *l, struct bytes principal)
 {
-    struct account *a = *chain_of(l, principal);
-    while (a != NULL && !bytes_equal(bytes_of(a->principal, a->size), principal)) {
-        a = a->next;
-    }
-    return a;
+    struct hash_link *link = hash_table_find(
+        &l->accounts, hash64(principal.data, principal.size), has_principal, &principal);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct account, by_principal);
 }
 
 static void begin(struct limits *l, struct account *a, struct bytes principal,
@@ -98,7 +99,7 @@ static void begin(struct limits *l, struct account *a, struct bytes principal,
     memcpy(a->principal, principal.data, principal.size);
     memcpy(a->per_second, per_second, sizeof a->per_second);
     list_init(&a->used);
-    LIST_THIN_PUSH_FRONT(chain_of(l, principal), a, next, link);
+    hash_table_add(&l->accounts, &a->by_principal, hash64(a->principal, a->size));
 }
 
 static bool is_full(const struct account *a, uint64_t now_ns)
@@ -113,7 +114,7 @@ static struct account *open_account(struct limits *l, struct bytes principal, ui
     struct account *a = LIST_ELEMENT(l->used.prev, struct account, used);
     if (l->active_count == LIMITS_ACTIVE_MAX || (!list_empty(&l->used) && is_full(a, now_ns))) {
         list_remove(&a->used);
-        LIST_THIN_REMOVE(a, next, link);
+        hash_table_remove(&l->accounts, &a->by_principal, hash64(a->principal, a->size));
     } else {
         a = &l->active[l->active_count++];
     }
@@ -148,6 +149,7 @@ struct limits *limits_init(void *memory, const struct limits_rule *rules, uint32
 {
     struct limits *l = memory;
     assert(count <= LIMITS_RULES_MAX);
+    l->accounts = (struct hash_table){.first = l->buckets, .buckets = BUCKETS};
     list_init(&l->used);
     for (uint32_t i = 0; i < count; i++) {
         if (bytes_equal(rules[i].principal, bytes_of("*", 1))) {

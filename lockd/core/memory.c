@@ -60,19 +60,30 @@ void module_free(struct service *s, void *module, size_t size)
 
 /* --------------------------------------------------------------- hash tables */
 
+static void *allocate_buckets(void *s, size_t size)
+{
+    return module_new(s, size);
+}
+
+static void release_buckets(void *s, void *first, size_t size)
+{
+    table_free(s, first, 1, size);
+}
+
+static struct hash_allocator allocator_of(struct service *s)
+{
+    return (struct hash_allocator){allocate_buckets, release_buckets, s};
+}
+
 void table_resize(struct service *s, struct hash_table *t, size_t buckets, hash_function *hash)
 {
-    const size_t before = t->buckets;
-    struct hash_link **first = module_new(s, buckets * sizeof *first);
-    table_free(s, hash_table_rehash(t, first, buckets, hash, s), before, sizeof *first);
+    hash_table_resize(t, buckets, hash, allocator_of(s));
 }
 
 void table_insert(struct service *s, struct hash_table *t, struct hash_link *link,
                   hash_function *hash)
 {
-    if (hash_table_full(t)) {
-        table_resize(s, t, t->buckets == 0 ? BUCKETS_FIRST : 2 * t->buckets, hash);
-    }
+    (void)hash_table_reserve(t, BUCKETS_FIRST, hash, allocator_of(s));
     hash_table_add(t, link, hash(s, link));
 }
 

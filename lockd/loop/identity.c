@@ -134,13 +134,12 @@ bool loop_identify(struct loop *l, uint64_t client, uint64_t tag,
 
 void loop_revoke(struct loop *l, const struct service_output *out)
 {
-    struct identity *identity = NULL;
-    struct identity *next = NULL;
     if (out->revoked_count == 0) {
         return;
     }
-    HASH_ITER(hh, clients_identities(l->clients)->table, identity, next)
-    {
+    struct hash_walk walk = {.table = &clients_identities(l->clients)->table};
+    for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
+        struct identity *identity = HASH_ELEMENT(link, struct identity, by_client);
         struct service_reply reply;
         bool affected = out->revoked_count > SERVICE_REVOKED_MAX;
         for (uint32_t i = 0; i < out->revoked_count && !affected; i++) {

@@ -2,10 +2,9 @@
  *
  * hash_table.h -- a hash table with chaining.
  *
- * Elements embed their links.  The owner allocates the buckets: when hash_table_full() returns
- * true, it passes a larger array to hash_table_rehash() and frees the old one.  If clients
- * choose the keys, the hash function must be seeded, so that no client can fill a single
- * bucket.
+ * Elements embed their links.  Call hash_table_reserve() before hash_table_add(), unless the
+ * table has a fixed array of buckets.  If clients choose the keys, the hash function must be
+ * seeded, so that no client can fill a single bucket.
  */
 #ifndef PAXOS_BASE_HASH_TABLE_H
 #define PAXOS_BASE_HASH_TABLE_H
@@ -35,6 +34,13 @@ typedef uint64_t hash_function(const void *context, const struct hash_link *link
 
 /* Returns whether the element has this key. */
 typedef bool hash_is(const struct hash_link *link, const void *key);
+
+/* The source of a table's array of buckets.  hash_table_malloc.h has one that uses libc. */
+struct hash_allocator {
+    void *(*allocate)(void *context, size_t size); /* Zeroed memory; NULL: there is none. */
+    void (*release)(void *context, void *memory, size_t size); /* `memory` may be NULL. */
+    void *context; /* Also passed to the hash function. */
+};
 
 /* The first element of the bucket for this hash; NULL: none. */
 static inline struct hash_link *hash_table_bucket(const struct hash_table *t, uint64_t hash)
@@ -97,19 +103,34 @@ static inline struct hash_link *hash_table_next(struct hash_walk *walk)
     return link;
 }
 
-/* Moves all elements into the new array `first`.  Its buckets must be zero, and their number a
- * power of two.  Returns the old array for the owner to free. */
-static inline struct hash_link **hash_table_rehash(struct hash_table *t,
-                                                   struct hash_link **first, size_t buckets,
-                                                   hash_function *hash, const void *context)
+/* Moves all elements into a new array of `buckets`, a power of two.  Without memory for the array,
+ * the table stays as it is. */
+static inline void hash_table_resize(struct hash_table *t, size_t buckets, hash_function *hash,
+                                     struct hash_allocator allocator)
 {
+    struct hash_link **first = allocator.allocate(allocator.context, buckets * sizeof *first);
+    if (first == NULL) {
+        return;
+    }
     const struct hash_table old = *t;
     *t = (struct hash_table){.first = first, .buckets = buckets};
     struct hash_walk walk = {.table = &old};
     for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
-        hash_table_add(t, link, hash(context, link));
+        hash_table_add(t, link, hash(allocator.context, link));
     }
-    return old.first;
+    allocator.release(allocator.context, old.first, old.buckets * sizeof *first);
+}
+
+/* Makes room for one more element: a new table gets `buckets_first` buckets, a power of two, and
+ * a full one twice as many as it has.  Without memory, the chains of a full table just get longer.
+ * False: the table has no buckets at all, so nothing can be added. */
+static inline bool hash_table_reserve(struct hash_table *t, size_t buckets_first,
+                                      hash_function *hash, struct hash_allocator allocator)
+{
+    if (hash_table_full(t)) {
+        hash_table_resize(t, t->buckets == 0 ? buckets_first : 2 * t->buckets, hash, allocator);
+    }
+    return t->buckets > 0;
 }
 
 #endif

@@ -5,6 +5,7 @@
 #ifndef TOOLS_CHECK_LOCKCHECK_H
 #define TOOLS_CHECK_LOCKCHECK_H
 
+#include "paxos/base/hash_table.h"
 #include "tools/check/application.h"
 
 #include <stdio.h>
@@ -13,8 +14,7 @@ struct recording {
     struct application_op *ops; /* A write that depends on a lock has two. */
     uint32_t count, capacity;
     uint32_t calls;
-    struct word *words; /* Names and values, each stored once. */
-    uint32_t words_count;
+    struct hash_table words; /* Names and values, each stored once. */
 };
 
 /* Reads all lines.  False: `ret_error` names the invalid line and the reason. */

@@ -7,6 +7,8 @@
  */
 #include "tools/check/lockcheck.h"
 
+#include "paxos/base/hash.h"
+#include "paxos/base/hash_table_malloc.h"
 #include "tools/check/alloc.h"
 
 #include <errno.h>
@@ -15,11 +17,12 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
-#include <uthash.h>
+
+enum { BUCKETS_FIRST = 64 };
 
 /* A string of the record, stored once.  Equal strings have equal numbers. */
 struct word {
-    UT_hash_handle hh;
+    struct hash_link by_text;
     uint32_t number; /* From 1. */
     char text[];
 };
@@ -49,17 +52,32 @@ __attribute__((format(printf, 2, 3))) static void refuse(struct line *line, cons
     va_end(arguments);
 }
 
+static uint64_t hash_of_word(const void *context, const struct hash_link *link)
+{
+    (void)context;
+    const char *text = HASH_ELEMENT(link, const struct word, by_text)->text;
+    return hash64(text, strlen(text));
+}
+
+static bool has_text(const struct hash_link *link, const void *text)
+{
+    return strcmp(HASH_ELEMENT(link, const struct word, by_text)->text, text) == 0;
+}
+
 static const struct word *word_of(struct recording *recording, const char *text)
 {
-    struct word *word = NULL;
-    HASH_FIND_STR(recording->words, text, word);
-    if (word == NULL) {
-        const size_t size = strlen(text) + 1;
-        word = alloc_or_abort(malloc(sizeof *word + size));
-        memcpy(word->text, text, size);
-        word->number = ++recording->words_count;
-        HASH_ADD_STR(recording->words, text, word);
+    struct hash_table *words = &recording->words;
+    const size_t size = strlen(text);
+    const uint64_t hash = hash64(text, size);
+    struct hash_link *link = hash_table_find(words, hash, has_text, text);
+    if (link != NULL) {
+        return HASH_ELEMENT(link, struct word, by_text);
     }
+    const bool has_room = hash_table_reserve(words, BUCKETS_FIRST, hash_of_word, HASH_MALLOC);
+    struct word *word = alloc_or_abort(has_room ? malloc(sizeof *word + size + 1) : NULL);
+    memcpy(word->text, text, size + 1);
+    hash_table_add(words, &word->by_text, hash);
+    word->number = (uint32_t)words->count;
     return word;
 }
 
@@ -364,13 +382,11 @@ bool recording_read(struct recording *recording, FILE *file, char *ret_error, si
 
 void recording_free(struct recording *recording)
 {
-    struct word *word = NULL;
-    struct word *next = NULL;
-    HASH_ITER(hh, recording->words, word, next)
-    {
-        HASH_DEL(recording->words, word);
-        free(word);
+    struct hash_walk walk = {.table = &recording->words};
+    for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
+        free(HASH_ELEMENT(link, struct word, by_text));
     }
+    free(recording->words.first);
     for (uint32_t i = 0; i < recording->count; i++) {
         free((void *)recording->ops[i].parts);
     }

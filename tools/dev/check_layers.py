@@ -48,6 +48,9 @@ DAEMON = ("lockd/os/*", "lockd/config/config.h", "lockd/config/address.h")
 HELPERS = ("paxos/base/*", "libclient/shared/address/host_port.h")
 NO_HELPERS = ("libclient/lockd*.h", "docs/examples/*", "paxos/*", "lease/*", "lockd/core/*")
 
+# No file may include these: paxos/base has the tree's hash table, lists, min_of() and max_of().
+REPLACED = {"uthash.h", "utlist.h", "sys/queue.h", "sys/param.h"}
+
 # Only these files use OpenSSL.
 OPENSSL = ("libclient/shared/tls/*", "tools/lockctl/commands/cert/*",
            "tools/lockctl/commands/setup/issue.c", "tests/*")
@@ -56,6 +59,7 @@ OPENSSL = ("libclient/shared/tls/*", "tools/lockctl/commands/cert/*",
 TABLE = (
     # The pure core.
     ("paxos/base/hash.c", ["paxos/base/*"], Only(FIVE | {"xxhash.h"})),
+    ("paxos/base/hash_table_malloc.h", ["paxos/base/*"], Only({"stdlib.h"})),
     ("paxos/base/*", ["paxos/base/*"], Only(FIVE)),
     ("paxos/describe.c", ["paxos/*"], Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h"})),
     ("paxos/*", ["paxos/*"], Only(FIVE)),
@@ -246,7 +250,7 @@ def sources(root):
             name = path.relative_to(root).as_posix()
             beside = f"{path.parent.relative_to(root)}/" if matches(name, BESIDE) else ""
             found[name] = [
-                (sign == '"', beside + header if sign == '"' else header)
+                (sign == '"', beside + header if sign == '"' and "/" not in header else header)
                 for sign, header in INCLUDE.findall(text)
             ]
     return found
@@ -263,7 +267,7 @@ def judge(root, path, includes, row):
             yield f"{path}: may not include \"{header}\""
         elif header.startswith("openssl/") and not matches(path, OPENSSL):
             yield f"{path}: may not include <{header}>"
-        elif not is_ours and not system.allows(header):
+        elif not is_ours and (header in REPLACED or not system.allows(header)):
             yield f"{path}: may not include <{header}>"
 
 

@@ -7,7 +7,7 @@
 # Packages for a build, further ones for building and running the tests, and for Debian packages.
 # Without those in the last line of the first, a build leaves out the Python package.
 BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
-    libev-dev libsqlite3-dev libjansson-dev libssl-dev libxxhash-dev liburing-dev uthash-dev
+    libev-dev libsqlite3-dev libjansson-dev libssl-dev libxxhash-dev liburing-dev
     libmicrohttpd-dev libarchive-dev liblzma-dev zlib1g-dev
     python3-cffi libpython3-dev)
 # The tests of tools/test.sh without --all need only these, none of which has a service or a timer.

@@ -19,7 +19,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
 readonly SOURCES=(libev jansson cmocka liburing libmicrohttpd sqlite3 openssl)
 readonly LIBRARIES=(libc6-dev libev-dev libsqlite3-dev libjansson-dev libssl-dev libxxhash-dev
-    liburing-dev uthash-dev libmicrohttpd-dev libarchive-dev liblzma-dev zlib1g-dev libcmocka-dev)
+    liburing-dev libmicrohttpd-dev libarchive-dev liblzma-dev zlib1g-dev libcmocka-dev)
 readonly PROGRAMS=(lockd/lockd tools/lock{ctl,bench,check,dump} tests/sim/locksim)
 readonly PROCESS_TESTS=(lock tls txn)
 

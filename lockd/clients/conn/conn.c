@@ -8,6 +8,8 @@
 #include "lockd/os/memory.h"
 #include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/hash.h"
+#include "paxos/base/hash_table_malloc.h"
 #include "paxos/base/min_max.h"
 
 #include <netinet/in.h>
@@ -18,13 +20,26 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+enum { BUCKETS_FIRST = 64 };
+
 /* ----------------------------------------------------------- one connection */
+
+static uint64_t hash_of_conn(const void *context, const struct hash_link *link)
+{
+    (void)context;
+    return hash64(&HASH_ELEMENT(link, const struct conn, by_number)->number, sizeof(uint64_t));
+}
+
+static bool has_number(const struct hash_link *link, const void *number)
+{
+    return HASH_ELEMENT(link, const struct conn, by_number)->number == *(const uint64_t *)number;
+}
 
 struct conn *conn_find(const struct conns *all, uint64_t client)
 {
-    struct conn *c = NULL;
-    HASH_FIND(hh, all->table, &client, sizeof client, c);
-    return c;
+    struct hash_link *link =
+        hash_table_find(&all->table, hash64(&client, sizeof client), has_number, &client);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct conn, by_number);
 }
 
 void conn_hold(struct conn *c)
@@ -101,7 +116,7 @@ void conn_kill(struct conn *c, const char *reason)
     c->state = CONN_DEAD;
     tags_release_all(all->tags, &c->tags);
     conn_drop_input(c);
-    HASH_DEL(all->table, c);
+    hash_table_remove(&all->table, &c->by_number, hash64(&c->number, sizeof c->number));
     list_unlink(&c->open_at);
     list_push_back(&all->dead, &c->dirty_at);
     all->handler.forget(all->handler.context, c->number);
@@ -256,6 +271,7 @@ void conns_free(struct conns *all)
     wire_memory_free(&all->memory);
     tags_free(all->tags);
     sockets_free(all->sockets);
+    free(all->table.first);
     free(all->slices);
     free(all->read_buffer);
     free(all->content);
@@ -360,7 +376,8 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     struct conn *c = NULL;
     /* An administrator can still connect to the local socket of a full replica. */
     const uint32_t spare = accepted->from.storage.ss_family == AF_UNIX ? CONN_LOCAL_SPARE : 0;
-    if ((HASH_COUNT(all->table) >= all->clients_max + spare && !make_room(all)) ||
+    if ((all->table.count >= all->clients_max + spare && !make_room(all)) ||
+        !hash_table_reserve(&all->table, BUCKETS_FIRST, hash_of_conn, HASH_MALLOC) ||
         (c = calloc(1, sizeof *c)) == NULL) {
         refuse_client(accepted, name, all->clients_max);
         tls_context_release(accepted->tls);
@@ -381,7 +398,7 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     ev_io_init(&c->writer, conn_on_writable, fd, EV_WRITE);
     c->reader.data = c;
     c->writer.data = c;
-    HASH_ADD(hh, all->table, number, sizeof c->number, c);
+    hash_table_add(&all->table, &c->by_number, hash64(&client, sizeof client));
     list_push_back(&all->open, &c->open_at);
     c->no_request = true;
     c->stranger = c->principal[0] == '\0';

@@ -29,10 +29,10 @@
 #include "lockd/os/sockets.h"
 #include "lockd/clients/conn/conn.h"
 #include "lockd/clients/tags.h"
+#include "paxos/base/hash_table.h"
 #include "paxos/base/list.h"
 
 #include <sys/uio.h>
-#include <uthash.h>
 
 enum {
     CONN_VECTORS = 1024,   /* Buffers in one call for sending: IOV_MAX of Linux. */
@@ -60,7 +60,7 @@ struct conn {
     const char *principal; /* Of its port, which outlives it. */
     uint32_t port;
     struct conns *all;
-    UT_hash_handle hh;
+    struct hash_link by_number;
     /* These nodes are removed with list_unlink(), because handling one connection may close the
      * one that a loop visits next. */
     struct list open_at;       /* In conns.open. */
@@ -115,7 +115,7 @@ struct conns {
     const struct config *config;
     struct conns_handler handler;
     ev_timer sweep;
-    struct conn *table; /* uthash by number. */
+    struct hash_table table; /* Connections by number, which clients don't choose. */
     struct list open; /* The connections of `table`, oldest first. */
     struct list dirty, held, dead;
     struct list without_request; /* Oldest first. */

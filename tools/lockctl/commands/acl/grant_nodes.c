@@ -4,18 +4,40 @@
  */
 #include "tools/lockctl/commands/acl/grant_nodes.h"
 
+#include "paxos/base/hash.h"
+#include "paxos/base/hash_table_malloc.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <uthash.h>
+
+enum { BUCKETS_FIRST = 8 };
 
 /* A list that a node inside has, other than the directory's old and new one. */
 struct other_list {
-    UT_hash_handle hh;
+    struct hash_link by_name;
     bool linked; /* link_grant() has seen it. */
     bool includes_grant;
     char name[];
 };
+
+static uint64_t hash_of_other_list(const void *context, const struct hash_link *link)
+{
+    (void)context;
+    const char *name = HASH_ELEMENT(link, const struct other_list, by_name)->name;
+    return hash64(name, strlen(name));
+}
+
+static bool has_name(const struct hash_link *link, const void *name)
+{
+    return strcmp(HASH_ELEMENT(link, const struct other_list, by_name)->name, name) == 0;
+}
+
+static void *allocate_buckets(void *context, size_t size)
+{
+    (void)context;
+    return batch_allocate(size);
+}
 
 static bool is_below(const char *path, const char *directory)
 {
@@ -49,15 +71,19 @@ static bool is_granted(struct grant *g, struct acl_tree *tree, enum right right,
                        const char *node, const char *name, bool replaces)
 {
     const struct grant_list *own = &g->lists[right];
-    struct other_list *other = NULL;
-    HASH_FIND_STR(g->others[right], name, other);
+    struct hash_table *others = &g->others[right];
+    const uint64_t hash = hash64(name, strlen(name));
+    struct hash_link *link = hash_table_find(others, hash, has_name, name);
+    struct other_list *other = link == NULL ? NULL : HASH_ELEMENT(link, struct other_list, by_name);
     if (other != NULL && (other->linked || !replaces)) {
         return other->includes_grant;
     }
     if (other == NULL) {
         other = batch_allocate(sizeof *other + strlen(name) + 1);
         strcpy(other->name, name);
-        HASH_ADD_STR(g->others[right], name, other);
+        const struct hash_allocator allocator = {allocate_buckets, hash_malloc_release, NULL};
+        (void)hash_table_reserve(others, BUCKETS_FIRST, hash_of_other_list, allocator);
+        hash_table_add(others, &other->by_name, hash);
     }
     const enum exit_code code =
         replaces && strchr(name, ':') != NULL ? link_grant(g, own, name) : EXIT_DONE;
@@ -108,11 +134,11 @@ bool grant_decide(struct acl_tree *tree, const char *name, const struct lockd_ac
 void grant_forget_others(struct grant *g)
 {
     for (enum right right = READ; right < RIGHTS; right++) {
-        struct other_list *other = g->others[right];
-        HASH_CLEAR(hh, g->others[right]);
-        for (struct other_list *next; other != NULL; other = next) {
-            next = other->hh.next;
-            free(other);
+        struct hash_walk walk = {.table = &g->others[right]};
+        for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
+            free(HASH_ELEMENT(link, struct other_list, by_name));
         }
+        free(g->others[right].first);
+        g->others[right] = (struct hash_table){.buckets = 0};
     }
 }

@@ -5,6 +5,7 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_ACL_GRANT_NODES_H
 #define TOOLS_LOCKCTL_COMMANDS_ACL_GRANT_NODES_H
 
+#include "paxos/base/hash_table.h"
 #include "tools/lockctl/commands/acl/acl_tree.h"
 #include "tools/lockctl/commands/acl/grant_list.h"
 
@@ -24,7 +25,7 @@ struct grant {
     bool revives; /* The lists have grantees from before the directory was deleted or closed. */
     char administrators[ACL_NAME_MAX + 1];
     struct grant_list lists[RIGHTS];
-    struct other_list *others[RIGHTS];
+    struct hash_table others[RIGHTS];
     uint64_t kept; /* Nodes that the grantees don't get. */
 };
 
