@@ -4,3 +4,11 @@ test_env = environment({'CMOCKA_MESSAGE_OUTPUT': 'TAP'})
 foreach folder : ['lint', 'unit', 'fuzz', 'transcripts', 'sim', 'bench', 'process', 'python']
   subdir(folder)
 endforeach
+
+# This unit test links lockctl in the way that the fuzz targets do.
+test('libclient/shared/address/host_port',
+     executable('test_host_port', 'unit/libclient/shared/address/test_host_port.c',
+                objects: shell_lib.extract_objects('config/address.c', 'http/host.c'),
+                include_directories: root, dependencies: fuzz_lockctl,
+                override_options: 'optimization=0'),
+     suite: 'unit', env: test_env, protocol: 'tap', timeout: 120)

@@ -9,7 +9,8 @@ draw_samples_exe = executable('draw_samples', 'lockd/http/draw_samples.c',
 # optimised: with sanitizers, that would take four times as long to compile.
 engine_libs = [client_engine_lib, wire_lib]
 foreach unit : [
-  ['paxos', paxos_lib, ['ballot', 'codec', 'heap_walk', 'memory', 'nearest', 'retired']],
+  ['paxos', paxos_lib,
+   ['ballot', 'codec', 'containers', 'heap_walk', 'memory', 'nearest', 'retired']],
   ['lease', lease_lib,
    ['acl', 'acl_index', 'acl_model', 'acl_names', 'command', 'group_change', 'group_map',
     'group_migration', 'group_order', 'history', 'keeper', 'lock', 'lock_model',
