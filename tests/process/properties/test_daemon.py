@@ -235,7 +235,7 @@ def run_seed(seed, name, trial, *rows):
 
 @case("the random requests have every method")
 def _():
-    operations = (ROOT / "paxos" / "base" / "operation.h").read_text()
+    operations = (ROOT / "lease" / "api" / "operation.h").read_text()
     assert set(PARAMETERS) == set(re.findall(r'X\(OP_\w+, "([a-z_.]+)"', operations))
 
 

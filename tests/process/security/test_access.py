@@ -88,7 +88,7 @@ OF_ROOT = (
 OF_ALL = {"client.identify", "cell.status", "cell.overview", "session.open", "session.keepalive",
           "session.close", "lock.release", "lock.cancel", "node.close", "watch.remove",
           "cache.begin", "cache.ack", "session.bind", "session.list", "group.take"}
-OPERATIONS = pathlib.Path(__file__).resolve().parents[3] / "paxos" / "base" / "operation.h"
+OPERATIONS = pathlib.Path(__file__).resolve().parents[3] / "lease" / "api" / "operation.h"
 
 # The test makes these requests in a session.
 IN_SESSION = ("node.put", "node.create", "node.delete", "node.set_acl", "node.open",

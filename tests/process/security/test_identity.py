@@ -18,7 +18,7 @@ from harness.protection import ADMIN, HOST, USER
 from harness.rpc import Closed, Connection, RpcError
 from harness.tap import PATIENCE, case, main, wait_for
 
-OPERATIONS = pathlib.Path(__file__).resolve().parents[3] / "paxos" / "base" / "operation.h"
+OPERATIONS = pathlib.Path(__file__).resolve().parents[3] / "lease" / "api" / "operation.h"
 UNKNOWN = "the cell doesn't have this credential"
 
 
