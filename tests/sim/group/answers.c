@@ -5,8 +5,9 @@
  */
 #include "tests/sim/group/users.h"
 
-/* The version that was current when the call began.  If a transaction was decided before, that
- * is the version which it makes, even if its cell has yet to make it. */
+/* Returns the index of the version that was current when the call began.  If a transaction had
+ * been decided by then, that is the version that the transaction writes, even if its cell
+ * hasn't applied it yet. */
 static uint32_t first_during(const struct op *op, const struct node *n)
 {
     uint32_t at = n->versions_count - 1;
@@ -38,13 +39,14 @@ static bool matches(const struct version *v, const struct lockd_answer *answer)
             bytes_equal(bytes_of(answer->content, answer->content_size), v->content));
 }
 
-/* Finds the version of the answer, from this one on, and notes that the client knows it. */
+/* Returns whether the answer matches a version with index `from` or later, and records that the
+ * client has seen that version. */
 static bool find_version(const struct op *op, const struct lockd_answer *answer, uint32_t from)
 {
     struct node *n = op->node;
     uint32_t *known = &n->known[op->user->index];
     for (uint32_t i = from; i < n->versions_count; i++) {
-        if (!n->versions[i].fleeting && matches(&n->versions[i], answer)) {
+        if (!n->versions[i].intermediate && matches(&n->versions[i], answer)) {
             *known = i > *known ? i : *known;
             return true;
         }
@@ -64,7 +66,7 @@ void answers_check_read(struct op *op, const struct lockd_answer *answer)
     sometimes_if(op->sequential && node_now(op->node)->superseded_us != 0, read_before_twophase);
     sometimes_if(answer->cached && cells_map(op->user->group) != NULL, cached_in_group);
     /* The loss of a cell may have destroyed the client's own write. */
-    if (op->known > 0 && op->node->halved) {
+    if (op->known > 0 && op->node->lost_write) {
         op->known--;
     }
     if (!find_version(op, answer, op->sequential ? op->known : first_during(op, op->node))) {

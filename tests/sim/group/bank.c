@@ -8,8 +8,8 @@
 
 enum {
     ACCOUNTS = 2 * TOP_DIRECTORIES + 1,
-    HOT_ACCOUNTS = 2, /* The first ones. */
-    PARTIES_MAX = 4,
+    HOT_ACCOUNTS = 2, /* The first accounts are the hot ones. */
+    TRANSFER_ACCOUNTS_MAX = 4,
     AMOUNT_MAX = 99,
 };
 
@@ -50,8 +50,9 @@ static void print_balance(const struct op *op, int64_t balance, char content[CON
 
 /* ------------------------------------------------------------------- calls */
 
-/* The client has read the account just now, at any level. */
-static void add_party(struct txn *t, struct node *n, int64_t amount)
+/* Adds one account to a transfer, as if the client had just read it: a condition on its
+ * content, and the write of its new balance. */
+static void add_account(struct txn *t, struct node *n, int64_t amount)
 {
     struct group *g = t->op->user->group;
     const struct version *v = node_now(n);
@@ -71,7 +72,7 @@ static void add_party(struct txn *t, struct node *n, int64_t amount)
     txn_add_step(t, &t->otherwise, OP_NODE_GET, n);
 }
 
-static bool is_party(const struct txn *t, const struct node *n)
+static bool has_account(const struct txn *t, const struct node *n)
 {
     bool found = false;
     for (uint32_t i = 0; i < t->then.count; i++) {
@@ -84,17 +85,18 @@ static void transfer(struct user *u, struct seat *seat)
 {
     struct group *g = u->group;
     struct txn *t = txn_new(u, seat, "transfer");
-    const uint64_t parties = draw_percent(g, 70) ? 2 : draw_between(g, 3, PARTIES_MAX);
+    const uint64_t accounts =
+        draw_percent(g, 70) ? 2 : draw_between(g, 3, TRANSFER_ACCOUNTS_MAX);
     int64_t sum = 0;
-    for (uint64_t i = 1; i <= parties; i++) {
+    for (uint64_t i = 1; i <= accounts; i++) {
         struct node *n = bank_any_account(g);
-        while (is_party(t, n)) {
+        while (has_account(t, n)) {
             n = account_at(g, draw_below(g, ACCOUNTS));
         }
-        const int64_t amount = i == parties          ? -sum
+        const int64_t amount = i == accounts         ? -sum
                                : draw_percent(g, 15) ? -balance_of(node_now(n)->content)
                                                      : (int64_t)draw_between(g, 1, AMOUNT_MAX);
-        add_party(t, n, amount);
+        add_account(t, n, amount);
         sum += amount;
     }
     txn_add_lock(t);
@@ -111,7 +113,8 @@ static void audit(struct user *u, struct seat *seat)
     txn_begin(t);
 }
 
-/* A plain write that keeps the balance, and fails the transfers that have read the account. */
+/* Starts a plain write that keeps the balance, and so makes the transfers fail that have read
+ * the account. */
 static void rewrite(struct user *u, struct seat *seat)
 {
     char name[NAME_SIZE];
@@ -139,7 +142,8 @@ void bank_act(struct user *u, struct seat *seat)
     (kind < 7 ? transfer : kind < 9 ? audit : rewrite)(u, draw_percent(g, 80) ? seat : NULL);
 }
 
-/* `a` is the client.  It has one call of the storm under way at a time; `b` is the last. */
+/* Event: client `a` starts its next call of the storm, if its previous call, with the id `b`,
+ * has ended. */
 static void on_storm(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
@@ -150,7 +154,7 @@ static void on_storm(struct world *w, const struct event *event)
     }
     if (u->engine != NULL && u->stopped_until_us <= w->now_us &&
         (event->b == 0 || g->users->ops[event->b - 1]->over)) {
-        const bool has_session = holds_tend_session(u, &u->seats[0]);
+        const bool has_session = holds_maintain_session(u, &u->seats[0]);
         if (has_session && draw_percent(g, 15)) {
             files_get(u, &u->seats[0], WORK_READS, bank_any_account(g));
         } else if (has_session) {
@@ -193,7 +197,7 @@ void bank_check_audit(const struct txn *t, const struct lockd_answer *answer)
             balance_of(bytes_of(answer->results[i]->content, answer->results[i]->content_size));
     }
     if (sum != t->total) {
-        op_fail(t->op, "sum", "finds another sum of the accounts");
+        op_fail(t->op, "sum", "finds a different sum of the accounts");
     }
 }
 

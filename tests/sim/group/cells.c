@@ -64,7 +64,7 @@ struct lease_state *cell_load_state(struct cell *c, const struct disk *d)
 
 /* ----------------------------------------------------------------- entries */
 
-/* NULL: there is none. */
+/* Returns the cell with this id, or NULL. */
 static struct cell *cell_with_id(struct group *g, uint64_t id)
 {
     struct cell *found = NULL;
@@ -172,7 +172,7 @@ static void configure(struct world *w, struct service_config *config)
     config->queue_commands_max = QUEUE_COMMANDS;
 }
 
-/* -------------------------------------------------------------------- life */
+/* ------------------------------------------------------------- start and stop */
 
 void cells_init(struct group *g)
 {

@@ -19,7 +19,7 @@ static struct wire_request request_of(enum operation method, const char *name)
                                  .if_instance = WIRE_ANY};
 }
 
-/* Returns its generation; 0: it is missing. */
+/* Reads the cell's copy of the ACL.  Returns its generation, or 0 if it doesn't exist. */
 static uint64_t read_copy(const struct cell *c, struct bytes *ret_content)
 {
     struct lease_stat stat;
@@ -69,7 +69,8 @@ static void on_written(struct op *op, const struct lockd_answer *answer)
     }
 }
 
-/* The ACL lists no principal, so naming it denies all writes. */
+/* Toggles the write ACL of the protected file.  The ACL lists no principal, so setting it
+ * denies all writes. */
 static void protect(struct user *u, struct seat *seat)
 {
     char name[NAME_SIZE];
@@ -96,7 +97,7 @@ void copies_act(struct user *u, struct seat *seat)
     struct op *op = op_new(u, seat, is_first ? "mkdir acl" : "put " COPIED, /* n= */ NULL);
     struct wire_request request = is_first ? request_of(OP_NODE_CREATE, "/ls/local/acl")
                                            : request_of(OP_NODE_PUT, "/ls/local/" COPIED);
-    op->settled = false; /* Its outcome is unknown if the root cell is removed meanwhile. */
+    op->settled = false; /* The outcome is unknown if the root cell is removed meanwhile. */
     if (!is_first) {
         request.content = text_of_string(op->content);
         op->ended = on_written;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The faults of a group, besides those that each cell's own nemesis injects.  A move takes only
- * milliseconds, so many faults are aimed: they follow right after a cell has executed an order,
- * or has sent or applied a step of a span.
+ * The faults of a group, besides those that each cell's own nemesis injects.  A migration takes
+ * only milliseconds, so many faults are aimed: they come right after a cell has executed a
+ * mover's order, or has sent or applied a step of two-phase commit.
  */
 #include "tests/sim/cell/net.h"
 #include "tests/sim/clients/operator.h"
@@ -13,25 +13,26 @@
 enum {
     FAULT_US_MAX = 8000000,
     BACKUP_PERCENT = 3,
-    MEDDLE_PERCENT = 10,
+    INTERFERE_PERCENT = 10,
     ENDING_PERCENT = 15,
-    HALVING_PERCENT = 1, /* Of the COMMITs, so many are lost together with a cell. */
-    /* After a fault, a stalled message or a failed dial may take so long. */
+    /* The percentage of COMMIT messages that are lost together with a cell. */
+    LOST_COMMIT_PERCENT = 1,
+    /* How long a stalled message or a failed connection attempt may last after a fault. */
     LINGERS_US = 1000000,
 };
 
-/* Short faults are as frequent as long ones. */
+/* Returns a random duration of a fault.  Short faults are as frequent as long ones. */
 static uint64_t any_duration_us(struct group *g)
 {
     return draw_below(g, FAULT_US_MAX >> draw_below(g, 5));
 }
 
-/* The duration of a fault of a cell or link. */
-static uint64_t hurt_us(struct group *g)
+/* Returns a random duration for a fault of a cell or link, and records when its effects end. */
+static uint64_t begin_fault_us(struct group *g)
 {
     const uint64_t for_us = any_duration_us(g),
                    until_us = g->world.now_us + for_us + LINGERS_US;
-    g->hurt_until_us = until_us > g->hurt_until_us ? until_us : g->hurt_until_us;
+    g->faults_until_us = until_us > g->faults_until_us ? until_us : g->faults_until_us;
     return for_us;
 }
 
@@ -40,7 +41,7 @@ static void strike_link(const struct cell *c, const struct cell *peer)
     struct group *g = c->group;
     const enum relay_trouble trouble =
         draw_percent(g, 40) ? RELAY_CUT : (enum relay_trouble)draw_below(g, RELAY_TROUBLES);
-    const uint64_t directions = draw_between(g, 1, 3), for_us = hurt_us(g);
+    const uint64_t directions = draw_between(g, 1, 3), for_us = begin_fault_us(g);
     if ((directions & 1) != 0) {
         relays_trouble(c, peer, trouble, for_us);
     }
@@ -53,7 +54,7 @@ static void strike_cell(struct cell *c, struct replica *r)
 {
     struct group *g = c->group;
     struct world *w = &c->world;
-    const uint64_t for_us = hurt_us(g);
+    const uint64_t for_us = begin_fault_us(g);
     const uint64_t kind = draw_below(g, 10);
     if (kind < 4 && replica_is_up(r)) {
         replica_crash(w, r, /* dark= */ draw_percent(g, 30));
@@ -85,7 +86,7 @@ static void strike_user(struct group *g, uint32_t user, const struct cell *c)
     }
 }
 
-/* `a` is the cell. */
+/* Event: injects a random fault that concerns cell `a`. */
 static void on_strike(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
@@ -122,21 +123,21 @@ void faults_aim(struct cell *c, const struct group_order *order)
 {
     struct group *g = c->group;
     c->backup_due |= draw_percent(g, BACKUP_PERCENT);
-    if (order->step == GROUP_FREEZE && draw_percent(g, g->plan.rush_percent)) {
-        users_rush(g, order->name);
+    if (order->step == GROUP_FREEZE && draw_percent(g, g->plan.burst_percent)) {
+        users_burst(g, order->name);
     }
-    if (order->step == GROUP_SEAL && draw_percent(g, g->plan.rush_percent / 2)) {
-        users_rush(g,
-                   bytes_of_string(g->ledger->tops[draw_between(g, TOP_SMALL, TOP_FILE)].name));
+    if (order->step == GROUP_SEAL && draw_percent(g, g->plan.burst_percent / 2)) {
+        users_burst(
+            g, bytes_of_string(g->ledger->tops[draw_between(g, TOP_SMALL, TOP_FILE)].name));
     }
     if (order->step == GROUP_FREEZE && draw_percent(g, 2 * g->plan.aimed_percent)) {
-        movers_intrude(g);
+        movers_start_rival(g);
     }
     if (g->plan.ends_sessions && (order->step == GROUP_FREEZE || order->step == GROUP_FULL) &&
         draw_percent(g, ENDING_PERCENT)) {
         ending_strike(&c->world);
     }
-    /* These begin the steps in which a fault is hardest to recover from. */
+    /* A fault is hardest to recover from right after these orders. */
     const bool critical = order->step == GROUP_FULL || order->step == GROUP_GIVE;
     if (draw_percent(g, g->plan.aimed_percent * (critical ? 3 : 1))) {
         const uint64_t victim = draw_percent(g, 50) ? c->index : draw_below(g, g->plan.cells);
@@ -145,7 +146,8 @@ void faults_aim(struct cell *c, const struct group_order *order)
     }
 }
 
-/* `a` and `b` are two cells of a span. */
+/* Event: injects a random fault into a cross-cell transaction.  `a` and `b` are two of its
+ * cells. */
 static void on_twophase_strike(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
@@ -167,11 +169,11 @@ static void on_twophase_strike(struct world *w, const struct event *event)
     } else if (kind >= 15 && kind < 17) {
         restore_lose(c);
     } else if (kind >= 17) {
-        movers_intrude(g);
+        movers_start_rival(g);
     }
 }
 
-/* `a` is the cell. */
+/* Event: cell `a` is lost. */
 static void on_loss(struct world *w, const struct event *event)
 {
     restore_lose(&group_of(w)->cells[event->a]);
@@ -184,36 +186,37 @@ void faults_aim_at_twophase(struct cell *c, struct cell *peer, enum twophase_ste
     if (g->plan.measuring) {
         return;
     }
-    if (is_applied && step != TWOPHASE_FORGET && draw_percent(g, MEDDLE_PERCENT)) {
-        users_meddle(g);
+    if (is_applied && step != TWOPHASE_FORGET && draw_percent(g, INTERFERE_PERCENT)) {
+        users_interfere(g);
     }
     c->backup_due |= is_applied && g->plan.losses > 0 && draw_percent(g, BACKUP_PERCENT);
-    if (step == TWOPHASE_COMMIT && !is_applied && g->losses < g->plan.losses && !g->world.healed &&
-        draw_percent(g, HALVING_PERCENT)) {
-        relays_trouble(c, peer, RELAY_CUT, hurt_us(g));
+    if (step == TWOPHASE_COMMIT && !is_applied && g->losses < g->plan.losses &&
+        !g->world.healed && draw_percent(g, LOST_COMMIT_PERCENT)) {
+        relays_trouble(c, peer, RELAY_CUT, begin_fault_us(g));
         group_after(
             g, 0,
             (struct event){.run = on_loss, .a = draw_percent(g, 70) ? c->index : peer->index});
     }
-    /* While one fault lasts, steps are repeated often. */
+    /* Steps are repeated often while a fault lasts, so each is then less likely to trigger
+     * another. */
     const uint32_t percent =
-        g->plan.aimed_step_percent / (g->hurt_until_us > g->world.now_us ? 4 : 1);
+        g->plan.aimed_step_percent / (g->faults_until_us > g->world.now_us ? 4 : 1);
     if (g->world.healed || (g->plan.aimed_steps >> step & 1) == 0 ||
         !draw_percent(g, percent)) {
         return;
     }
     peer = peer != NULL && peer != c ? peer : &g->cells[draw_below(g, g->plan.cells)];
     if (g->plan.link_faults && draw_percent(g, 40)) {
-        strike_link(c, peer); /* At once, so that it hits this very message. */
+        strike_link(c, peer); /* Immediately, so that the fault hits this very message. */
     }
     group_after(g, draw_percent(g, 50) ? 0 : draw_below(g, 2 * (uint64_t)g->plan.delay_us_max),
                 (struct event){.run = on_twophase_strike, .a = c->index, .b = peer->index});
 }
 
-bool faults_last(struct group *g)
+bool faults_active(struct group *g)
 {
     const struct group_map *map = cells_map(g);
-    bool found = g->hurt_until_us > g->world.now_us;
+    bool found = g->faults_until_us > g->world.now_us;
     for (struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         if (c->fate == CELL_ALIVE) {
             found |= (c->world.plan.faults != 0 && !g->world.healed) ||
@@ -244,7 +247,7 @@ void faults_end(struct group *g)
 {
     world_trace(&g->world, WORLD_ITSELF, "nemesis", "faults end");
     g->world.healed = true;
-    g->hurt_until_us = g->world.now_us + LINGERS_US;
+    g->faults_until_us = g->world.now_us + LINGERS_US;
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         struct world *w = &g->cells[i].world;
         w->healed = true;

@@ -4,7 +4,7 @@
  */
 #include "tests/sim/group/txns.h"
 
-enum { BURST_MAX = 6, OPEN_TXNS_MAX = 3, BALLAST_BYTES = 150 * 1024 };
+enum { BURST_MAX = 6, OPEN_TXNS_MAX = 3, LARGE_FILE_BYTES = 150 * 1024 };
 
 struct node *files_child(struct group *g, const struct node *directory, const char *name)
 {
@@ -79,7 +79,8 @@ static struct op *new_write(struct user *u, struct seat *seat, const char *what,
     return op;
 }
 
-/* Lets the write depend on a lock of the same directory that the session has held. */
+/* If a random lock of the session is held and under the same top-level name, makes it the
+ * write's guard. */
 static void guard(struct op *op, const struct seat *seat, struct wire_request *request,
                   char name[NAME_SIZE])
 {
@@ -108,9 +109,9 @@ static void put(struct user *u, struct seat *seat, struct node *n, uint64_t ttl_
     begin(op, &request);
 }
 
-static void put_ballast(struct user *u, struct seat *seat, struct node *n)
+static void put_large_file(struct user *u, struct seat *seat, struct node *n)
 {
-    static char content[BALLAST_BYTES];
+    static char content[LARGE_FILE_BYTES];
     char name[NAME_SIZE];
     struct op *op = new_write(u, seat, "put", n);
     struct wire_request request = request_of(op, OP_NODE_PUT, n, name);
@@ -130,7 +131,8 @@ void files_make_directory(struct user *u, struct seat *seat, struct node *n)
     begin(op, &request);
 }
 
-/* Later nodes have higher numbers, in whichever cell they are made. */
+/* Checks that a node with a sequence number has a higher number than all earlier ones,
+ * whichever cell created them. */
 static void on_numbered(struct op *op, const struct lockd_answer *answer)
 {
     if (answer->rc != LOCKD_OK) {
@@ -264,7 +266,7 @@ static void on_locks_listed(struct op *op, const struct lockd_answer *answer)
     op->user->next_lock = answer->more ? answer->next : 0;
 }
 
-/* Each call takes the next page. */
+/* Requests the client's next page of the list of all locks. */
 static void list_locks(struct user *u)
 {
     struct op *op = op_new(u, /* seat= */ NULL, "list all locks", /* n= */ NULL);
@@ -280,11 +282,11 @@ void files_act(struct user *u, struct seat *seat, enum work workload)
 {
     struct group *g = u->group;
     struct top *t = &g->ledger->tops[draw_below(g, TOP_DIRECTORIES)];
-    struct node *ballast = child_of(g, g->ledger->tops, draw_percent(g, 50) ? "big1" : "big2");
+    struct node *large = child_of(g, g->ledger->tops, draw_percent(g, 50) ? "big1" : "big2");
     if (!node_now(t->nodes[0])->exists) {
         files_make_directory(u, seat, t->nodes[0]);
-    } else if (g->plan.ballast && !node_now(ballast)->exists && u->open_ops == 0) {
-        put_ballast(u, seat, ballast);
+    } else if (g->plan.large_files && !node_now(large)->exists && u->open_ops == 0) {
+        put_large_file(u, seat, large);
     } else if (workload == WORK_WRITES) {
         for (uint64_t i = draw_percent(g, 30) ? draw_between(g, 2, BURST_MAX) : 1; i > 0; i--) {
             put(u, seat, files_any(g), /* ttl_ms= */ 0);

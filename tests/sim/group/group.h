@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * group.h -- the parts of a simulated group.
+ * group.h -- the components of a simulated group of cells.
  *
- *     run.c       what a seed draws, and its phases
+ *     run.c       the random plan of a seed, and the phases of a run
  *     cells.c     an inner world for each cell, and a copy of the cell's newest state
- *     restore.c   backups, and cells that are lost
+ *     restore.c   backups, and the loss and restore of cells
  *     tcp.c       connections to the real gateways
  *     relays.c    the messages between the masters of different cells
- *     movers.c    operators, who run the real mover
- *     faults.c    faults of cells, links, clients and movers, some aimed at a step
+ *     movers.c    operators, who run the real mover (the code that drives migrations)
+ *     faults.c    faults of cells, links, clients and movers, some timed to a protocol step
  *     users.h     client processes on the real engine, and their calls
- *     ledger.h    the one namespace that the cells must amount to
+ *     ledger.h    the reference model: the one namespace that the cells together must equal
  *     txns.h      transactions, in one cell or in several
  *     scaling.c   the measurement of throughput
- *     rounds.c    the measurements of transactions between cells
+ *     rounds.c    the measurements of cross-cell transactions
  */
 #ifndef TESTS_SIM_GROUP_GROUP_H
 #define TESTS_SIM_GROUP_GROUP_H
@@ -38,24 +38,28 @@ enum {
     USERS_MAX = 32,
     MOVERS_MAX = 3,
     SESSION_MS_MAX = 6000, /* The longest lease that a client requests. */
-    CLOSED_MS = 8000,      /* For a restore: longer than any lease. */
+    CLOSED_MS = 8000, /* How long a restored cell grants no locks; longer than any lease. */
 };
 
+/* The parameters of one run: the group's size, the workloads and the faults. */
 struct group_plan {
     uint32_t cells, users;
-    uint32_t delay_us_min, delay_us_max; /* Of all networks. */
+    uint32_t delay_us_min, delay_us_max; /* The range of message delays, in all networks. */
     uint32_t request_us;  /* Time for which a request keeps a replica's processor busy. */
-    uint32_t names;       /* Top-level names that a measurement writes. */
-    uint32_t outstanding; /* Writes of each of its clients. */
+    uint32_t names;       /* How many top-level names a measurement writes. */
+    uint32_t outstanding; /* The pending writes of each client in a measurement. */
     uint32_t think_us_max;
-    uint32_t operate_us_max; /* Between two commands of an operator. */
+    uint32_t operate_us_max; /* The longest pause between two commands of an operator. */
     uint32_t operators;
-    uint32_t rush_percent; /* Of the moves, so many meet a client that is very busy. */
-    uint32_t hot_percent;  /* Of the accounts that clients choose, so many are the hot ones. */
+    /* The percentage of migrations during which a client sends a burst of requests to the
+     * migrating name. */
+    uint32_t burst_percent;
+    /* The percentage of account choices that go to the two hot accounts. */
+    uint32_t hot_percent;
     uint32_t storms;       /* How often all clients compete for the hot accounts. */
-    uint32_t workloads;    /* Set of enum work, by bit. */
-    bool ballast;          /* One directory is too large for one piece. */
-    bool measuring;        /* There is no ledger. */
+    uint32_t workloads;    /* Mask of the enabled workloads (enum work). */
+    bool large_files; /* One directory is so large that its migration needs several pieces. */
+    bool measuring;   /* The run measures performance, and skips the ledger's checks. */
 
     bool mover_faults; /* Movers are killed and stopped; orders are lost, late and repeated. */
     bool user_faults;  /* Clients are killed, stopped and cut off; connections break. */
@@ -64,17 +68,20 @@ struct group_plan {
     bool ends_sessions; /* An operator ends sessions. */
     uint32_t losses;   /* How many cells may be lost. */
     uint32_t fault_every_us;
-    uint32_t aimed_percent;  /* Of the orders that a cell executes, so many trigger a fault. */
-    uint32_t break_ppm;      /* Of replies, so many are lost with their connection. */
-    uint32_t starve_ppm;     /* While a client processes so many, an allocation fails. */
-    uint32_t copied_percent; /* Of the messages between cells, so many arrive again later. */
-    uint32_t aimed_steps;    /* Set of the steps of a span that trigger faults, by bit ... */
-    uint32_t aimed_step_percent; /* ... in so many cases. */
+    /* The percentage of executed orders of a mover that trigger a fault. */
+    uint32_t aimed_percent;
+    uint32_t break_ppm; /* Replies per million that stall or are lost with their connection. */
+    /* Replies per million during whose processing one of the client's allocations fails. */
+    uint32_t starve_ppm;
+    /* The percentage of messages between cells that are delivered again later. */
+    uint32_t copied_percent;
+    uint32_t aimed_steps; /* Mask of the steps of two-phase commit that can trigger a fault. */
+    uint32_t aimed_step_percent; /* The percentage of those steps that do trigger one. */
 };
 
 enum cell_fate {
     CELL_ALIVE,
-    CELL_LOST,     /* Until it is restored, or for ever. */
+    CELL_LOST,     /* Its data is lost; it may be restored later. */
     CELL_GIVEN_UP, /* Lost, and removed from the map. */
 };
 
@@ -85,19 +92,22 @@ struct cell {
     char name[8];
     char endpoints[CELL_REPLICAS_MAX * 8];
     char addresses[CELL_REPLICAS_MAX][8];
-    uint64_t id; /* 0 until it is founded. */
+    uint64_t id; /* 0 until the cell is founded. */
     enum cell_fate fate;
-    bool outside;       /* It is no member of the newest map. */
-    uint64_t joined_us; /* When that last ended. */
+    bool outside;       /* The cell isn't a member in the newest map. */
+    uint64_t joined_us; /* When the cell last became a member. */
 
-    struct lease_state *state;  /* After the newest slot that any replica has applied. */
-    struct group_report report; /* Of that state, without `data`. */
+    /* A copy of the cell's state after the newest slot that any replica has applied. */
+    struct lease_state *state;
+    struct group_report report; /* The group report of `state`, without `data`. */
     uint8_t report_bytes[LEASE_GROUP_REPORT_MAX];
-    uint64_t *digests; /* By slot. */
+    uint64_t *digests; /* The digest of the state after each slot. */
     uint64_t digests_capacity;
 
-    struct disk backup; /* Only rows and their position; slot 0: there is none. */
-    bool backup_due;    /* At the end of the next slot. */
+    /* The latest backup: only the rows and their log position.  Slot 0 means that there is
+     * none. */
+    struct disk backup;
+    bool backup_due; /* Take a backup at the end of the next slot. */
 };
 
 struct group {
@@ -109,11 +119,12 @@ struct group {
     struct movers *movers;
     struct users *users;
     struct ledger *ledger;
-    uint32_t losses;        /* So far. */
-    uint32_t masters;       /* Of all cells together. */
-    uint64_t hurt_until_us; /* When the last fault of faults.c ends for cells and links. */
+    uint32_t losses;  /* How many cells have been lost so far. */
+    uint32_t masters; /* How many masterships have begun, in all cells together. */
+    /* When the last fault that faults.c has injected into a cell or link ends. */
+    uint64_t faults_until_us;
     bool repaired;          /* A mover has finished after the faults. */
-    bool settled;           /* There are no faults, and no effects of earlier ones. */
+    bool settled;           /* No fault is active, and earlier faults have no more effects. */
 };
 
 static inline struct group *group_of(struct world *w)
@@ -153,7 +164,8 @@ static inline void group_after(struct group *g, uint64_t delay_us, struct event 
 
 /* ------------------------------------------------------------------- run.c */
 
-/* `set` fills in the plans of the group and of its cells.  `live` runs the group. */
+/* One scenario: `set` fills in the plans of the group and of its cells, and `live` runs the
+ * group. */
 struct group_play {
     void (*set)(struct group *g, void *context);
     void (*live)(struct group *g, void *context);
@@ -165,38 +177,39 @@ void group_play(uint64_t seed, bool tracing, const struct group_play *play,
 
 void group_run_for(struct group *g, uint64_t for_us);
 
-/* Runs events until `missing` returns NULL.  After `within_s`, fails with the text it returns.
- */
+/* Runs the simulation until `missing` returns NULL.  If that takes more than `within_s`
+ * seconds, fails with the text that `missing` returns. */
 void group_run_until(struct group *g, const char *(*missing)(struct group *g),
                      uint32_t within_s);
 
 /* ----------------------------------------------------------------- cells.c */
 
-void cells_init(struct group *g); /* Then the cells' plans can be set. */
+void cells_init(struct group *g); /* Call before setting the cells' plans. */
 void cells_start(struct group *g);
 void cells_stop(struct group *g);
 
-/* As world_step(), for the outer world and all inner ones. */
+/* Like world_step(), but for the outer world and all cells' worlds together. */
 bool cells_step(struct group *g, uint64_t until_us);
 
-/* An empty state with the cell's limits. */
+/* Returns a new, empty state with the cell's limits. */
 struct lease_state *cell_new_state(const struct cell *c);
 
-/* The cell continues from this state, which it then owns. */
+/* Replaces the copy of the cell's state.  The cell takes ownership of `state`. */
 void cell_set_state(struct cell *c, struct lease_state *state);
 
-/* Loads the rows of a disk.  The caller owns the state. */
+/* Returns a new state that is loaded from the rows of a disk.  The caller owns the state. */
 struct lease_state *cell_load_state(struct cell *c, const struct disk *d);
 
 void cell_crash_all(struct cell *c);
 
-/* The cell of an address, or of a list of them; and the replica's index, unless NULL. */
+/* Returns the cell to which an address or a list of addresses belongs.  Also stores the
+ * replica's index, unless `ret_replica` is NULL. */
 struct cell *cell_at(struct group *g, struct bytes address, uint32_t *ret_replica);
 
-/* The newest map that is in force in a living cell; NULL: there is none. */
+/* Returns the newest map that is in force in any living cell, or NULL if there is none. */
 const struct group_map *cells_map(const struct group *g);
 
-/* A random living member; the first cell if there is none. */
+/* Returns a random living member of the group, or the first cell if there is none. */
 struct cell *cells_any_member(struct group *g);
 
 /* Checks the invariants of all states, and that all replicas could restart from their rows. */
@@ -204,36 +217,41 @@ void cells_check(struct group *g);
 
 /* --------------------------------------------------------------- restore.c */
 
-/* Call at the end of each slot. */
+/* Call at the end of each slot.  Takes the cell's backup if one is due. */
 void restore_slot_done(struct cell *c);
 
-/* Loses the cell, if the group can do without it now.  Most are restored later. */
+/* Destroys the cell's data, if the group can survive that now.  Most lost cells are restored
+ * later. */
 void restore_lose(struct cell *c);
 
 /* ------------------------------------------------------------------- tcp.c */
 
-/* The client's side of a connection.  `who` and `what` are the client's own numbers. */
+/* The callbacks of a connection's client side.  `who` and `what` are numbers that the client
+ * has passed to tcp_dial(). */
 struct tcp_client {
-    /* Nothing arrives before this time, because the client is stopped or cut off; else 0. */
+    /* Returns the time before which no data arrives in this direction, because the client is
+     * stopped or cut off.  A past time means that data flows. */
     uint64_t (*blocked_until_us)(struct group *g, uint32_t who, uint32_t cell, bool to_client);
     void (*connected)(struct group *g, uint32_t who, uint64_t what);
     void (*received)(struct group *g, uint32_t who, uint64_t what, struct wire_text data);
     void (*lost)(struct group *g, uint32_t who, uint64_t what, const char *why);
     const char *principal;
-    unsigned actor; /* For the trace; `who` is added. */
+    unsigned actor; /* The actor in trace lines; `who` is added to it. */
 };
 
 void tcp_start(struct group *g);
 void tcp_stop(struct group *g);
 
-/* Returns the connection's number, from 1. */
+/* Starts connecting to a replica.  Returns the connection's number, which is at least 1. */
 uint64_t tcp_dial(struct group *g, const struct tcp_client *client, uint32_t who, uint64_t what,
                   const struct cell *c, uint32_t replica);
 
-/* May also be called before the connection is made.  The data arrives `late_us` late. */
+/* Sends data, which arrives `late_us` later than usual.  May be called before the connection is
+ * established. */
 void tcp_send(struct group *g, uint64_t connection, struct wire_text data, uint64_t late_us);
 
-/* The client gets no more callbacks.  What it has sent still arrives. */
+/* Closes a connection.  The client gets no more callbacks, but the data that it has sent still
+ * arrives. */
 void tcp_close(struct group *g, uint64_t connection);
 
 void tcp_reply(struct world *w, struct replica *r, const struct service_reply *reply);
@@ -247,7 +265,8 @@ void relays_start(struct group *g);
 void relays_stop(struct group *g);
 void relays_send(struct world *w, struct replica *r, const struct service_relay *relay);
 
-/* Affects one direction only. */
+/* Cuts, degrades or reorders the link from one cell to another for a while, in that direction
+ * only. */
 void relays_trouble(const struct cell *from, const struct cell *to, enum relay_trouble trouble,
                     uint64_t for_us);
 
@@ -256,19 +275,23 @@ void relays_trouble(const struct cell *from, const struct cell *to, enum relay_t
 void movers_start(struct group *g);
 void movers_stop(struct group *g);
 
-/* Operators run one command after the other, until the faults end. */
+/* Starts the operators, who run one `lockctl group` command after the other until the faults
+ * end. */
 void movers_operate(struct group *g);
 
-/* Runs one mover to its end, and fails unless it succeeds.  `cell` is for the aims that need
- * one. */
-void movers_achieve(struct group *g, enum mover_goal_kind aim, const struct cell *cell);
-void movers_move(struct group *g, const char *top, const struct cell *to); /* The same. */
+/* Runs one mover to its end, and fails the run unless the mover succeeds.  `cell` is for the
+ * goals that need one. */
+void movers_run_goal(struct group *g, enum mover_goal_kind kind, const struct cell *cell);
+/* Like movers_run_goal(), for migrating one top-level name. */
+void movers_move(struct group *g, const char *top, const struct cell *to);
 
-/* Makes the group if there is none, and readmits or removes a lost cell. */
+/* Creates the group if there is none; otherwise readmits a restored cell or removes a lost
+ * one. */
 void movers_repair(struct group *g);
 
 const char *movers_running(struct group *g);
-void movers_intrude(struct group *g); /* The last of several operators begins at once. */
+/* If there are several operators, makes the last one start a command immediately. */
+void movers_start_rival(struct group *g);
 void movers_kill_one(struct group *g);
 void movers_stop_one(struct group *g, uint64_t for_us);
 
@@ -280,15 +303,17 @@ void movers_send(struct group *g, struct cell *c, const struct wire_request *req
 void faults_start(struct group *g);
 void faults_end(struct group *g);
 
-/* Call when a cell has executed an order. */
+/* Call when a cell has executed a mover's order.  May inject a fault or a burst of requests
+ * right after it. */
 void faults_aim(struct cell *c, const struct group_order *order);
 
-/* Call when a cell sends a step of a span, or has applied one.  `peer` is another cell of the
- * span; NULL: it isn't known. */
+/* Call when a cell sends a step of two-phase commit, or has applied one.  May inject a fault.
+ * `peer` is another cell of the transaction, or NULL if unknown. */
 void faults_aim_at_twophase(struct cell *c, struct cell *peer, enum twophase_step step,
                             bool is_applied);
 
-/* May a cell lack a majority or a master now, or a link between cells not work? */
-bool faults_last(struct group *g);
+/* Returns whether a cell may currently lack a majority or a master, or a link between cells may
+ * be broken. */
+bool faults_active(struct group *g);
 
 #endif

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * groups.h -- simulates a group of cells, whose map changes and whose directories move.
+ * groups.h -- simulates a group of cells, whose map changes and whose directories migrate.
  *
- * This is the interface of group/; group.h lists its parts.
+ * This is the interface of group/; group.h lists its files.
  *
  * The checks, by the names that a failure reports:
  *
  *     owner        at most one cell serves a top-level name, and no other has it
- *     moved        only a client's command changes a node; a move preserves all of it
+ *     moved        only a client's command changes a node; a migration preserves all of it
  *     once         an acknowledged write took effect once, and a failed one never
  *     order        a session's writes to one top-level name take effect in order
  *     condition    a write takes effect only if its generation, instance and lock are as stated
@@ -19,7 +19,7 @@
  *     quota        no directory grows beyond its quota
  *     read         an answer was true at some time during its call
  *     cache        what a client may answer from its cache is current
- *     list         a list of the root has each lasting name once
+ *     list         a list of the root has each permanent name once
  *     token        the tokens and instances of a name never fall
  *     exclusion    no two holders conflict, in the cells or as the clients assume, and no
  *                  reserved lock is granted
@@ -33,8 +33,8 @@
  *     restore      a restore loses only what the lost cell alone had
  *     pause        without faults, no directory is paused for a second
  *     calls        each call ends in time, and with an outcome that is possible
- *     liveness     after the faults a mover finishes, each name is in its place, and no claim,
- *                  session or parcel is left behind
+ *     liveness     after the faults a mover finishes, each name is in its default cell, and
+ *                  no claim, session or migration is left behind
  *     digest       replicas have equal states at equal slots
  */
 #ifndef TESTS_SIM_GROUP_GROUPS_H
@@ -42,14 +42,15 @@
 
 #include "tests/sim/world/run.h"
 
-/* As run_seed(). */
+/* Like run_seed(), but simulates a group of cells. */
 void group_run_seed(uint64_t seed, const struct run_options *options,
                     struct run_result *ret_result);
 
 /* Prints the throughput of groups of several sizes.  Returns an exit status. */
 int scaling_run(bool tracing);
 
-/* Prints the latency of transactions between cells, alone and under contention.  The same. */
+/* Prints the latency of cross-cell transactions, alone and under contention.  Returns an exit
+ * status. */
 int rounds_run(bool tracing);
 
 #endif

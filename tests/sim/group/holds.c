@@ -9,7 +9,8 @@ enum {
     DELAY_MS_MAX = 3000,
     GRACE_MS_MAX = 12000,
     KEEP_US_MAX = 16000000,
-    LATELY_US = 20000000, /* A mover may be stopped for so long. */
+    /* How long a closed session counts as recent; a mover may be stopped this long. */
+    LATELY_US = 20000000,
     RELIED_MAX = USERS_MAX * USER_SEATS * SEAT_HOLDS,
 };
 
@@ -20,10 +21,10 @@ static void on_changed(void *context, struct lockd_session *session, enum lockd_
     const struct op *opening = context;
     struct user *u = opening->user;
     const struct group_plan *plan = &u->group->plan;
-    const bool unhurt = !plan->user_faults && !plan->cell_faults && plan->losses == 0;
+    const bool fault_free = !plan->user_faults && !plan->cell_faults && plan->losses == 0;
     world_trace(&u->group->world, WORLD_CLIENT + u->index, "session", "%s %s",
                 engine_session_id(session), lockd_state_text(state));
-    if ((opening->settled || unhurt) && state == LOCKD_EXPIRED && opening->over &&
+    if ((opening->settled || fault_free) && state == LOCKD_EXPIRED && opening->over &&
         opening->rc == LOCKD_OK && !opening->seat->closing) {
         op_fail(opening, "healthy", "has opened a session that expires without any fault");
     }
@@ -64,7 +65,7 @@ bool holds_closed_lately(const struct group *g, uint32_t process)
     return found;
 }
 
-bool holds_desert(struct group *g, const struct node *n)
+bool holds_close_holders(struct group *g, const struct node *n)
 {
     bool found = false;
     for (struct user *u = g->users->all; u < g->users->all + g->plan.users; u++) {
@@ -82,12 +83,13 @@ bool holds_desert(struct group *g, const struct node *n)
     return found;
 }
 
-/* True: the seat has no session now. */
+/* Frees the seat's session if it has ended and the program no longer relies on its locks.
+ * Returns whether the seat is empty. */
 static bool free_if_ended(struct user *u, struct seat *seat)
 {
     bool is_relied_on = false;
     for (const struct hold *h = seat->holds; h < seat->holds + SEAT_HOLDS; h++) {
-        is_relied_on |= h->promised_ms > user_now_ms(u) && !h->ending;
+        is_relied_on |= h->relied_until_ms > user_now_ms(u) && !h->ending;
     }
     if (seat->session != NULL && engine_session_state(seat->session) >= LOCKD_EXPIRED &&
         !is_relied_on) {
@@ -97,13 +99,14 @@ static bool free_if_ended(struct user *u, struct seat *seat)
     return seat->session == NULL;
 }
 
-bool holds_tend_session(struct user *u, struct seat *seat)
+bool holds_maintain_session(struct user *u, struct seat *seat)
 {
     if (free_if_ended(u, seat)) {
         open_session(u, seat);
         return false;
     }
-    /* A lease that was renewed after the faults has ended all doubt. */
+    /* Once the lease has been renewed after the faults, they can no longer affect the
+     * session. */
     seat->settled |= u->group->settled && engine_session_state(seat->session) == LOCKD_SAFE &&
                      engine_session_valid_until_ms(seat->session) > user_now_ms(u);
     if (seat->closing || engine_session_state(seat->session) == LOCKD_OPENING ||
@@ -224,7 +227,7 @@ static void open_handle(struct user *u, struct seat *seat, struct hold *h)
 static void end_hold(struct user *u, struct seat *seat, struct hold *h)
 {
     if (draw_percent(u->group, 20)) {
-        free_hold(u, h); /* The library ends it in the background. */
+        free_hold(u, h); /* The library releases or closes it in the background. */
         return;
     }
     struct op *op = new_hold_call(u, seat, h, h->lock != NULL ? "release" : "close");
@@ -235,11 +238,12 @@ static void end_hold(struct user *u, struct seat *seat, struct hold *h)
                 : engine_close_handle(h->handle, user_now_ms(u), op->timeout_ms, op_done, op));
 }
 
-bool holds_doom(struct op *op)
+bool holds_choose_for_delete(struct op *op)
 {
     for (struct hold *h = op->seat->holds; h < op->seat->holds + SEAT_HOLDS; h++) {
         if (h->lock != NULL && h->op == NULL && !h->elects && engine_lock_held(h->lock)) {
-            h->promised_ms = 0; /* From now on it relies on what the library says. */
+            /* From now on, the program relies only on the validity that the library reports. */
+            h->relied_until_ms = 0;
             h->op = op;
             op->hold = h;
             return true;
@@ -251,7 +255,8 @@ bool holds_doom(struct op *op)
 void holds_deleted(struct op *op)
 {
     if (op->hold->op == op && op->seat->first_op == op->first_op) {
-        op->hold->op = NULL; /* The lock is checked until it is released, as any other. */
+        /* The lock is still checked, like any other, until it is released. */
+        op->hold->op = NULL;
     }
 }
 
@@ -350,13 +355,14 @@ static void check_exclusion(struct group *g, const struct hold *const *relied, u
         }
         if ((relied[i]->exclusive && others > 0) ||
             (others >= PLACES && strstr(relied[i]->node->path, "places") != NULL)) {
-            world_fail(&g->world, "exclusion", "%u clients assume to hold `%s'", others + 1,
-                       relied[i]->node->path);
+            world_fail(&g->world, "exclusion", "%u clients assume that they hold `%s'",
+                       others + 1, relied[i]->node->path);
         }
     }
 }
 
-/* True: the client relies on the lock now. */
+/* Checks that a lock or ephemeral node exists if its client relies on it.  Returns whether the
+ * client currently relies on a lock. */
 static bool check_hold(const struct user *u, const struct seat *seat, struct hold *h)
 {
     if (h->ephemeral && !h->ending) {
@@ -365,16 +371,16 @@ static bool check_hold(const struct user *u, const struct seat *seat, struct hol
     if (h->lock == NULL || h->ending) {
         return false;
     }
-    if (engine_lock_valid_until_ms(h->lock) > h->promised_ms) {
-        h->promised_ms = engine_lock_valid_until_ms(h->lock);
+    if (engine_lock_valid_until_ms(h->lock) > h->relied_until_ms) {
+        h->relied_until_ms = engine_lock_valid_until_ms(h->lock);
         h->token = engine_lock_token(h->lock);
     }
-    if (h->promised_ms <= user_now_ms(u)) {
+    if (h->relied_until_ms <= user_now_ms(u)) {
         return false;
     }
     if (!node_is_held_by(h->node, h->token, u->process)) {
         world_fail(&u->group->world, "belief",
-                   "client %u assumes to hold `%s' with token %" PRIu64 ", but doesn't",
+                   "client %u assumes that it holds `%s' with token %" PRIu64 ", but doesn't",
                    u->index, h->node->path, h->token);
     }
     return true;
@@ -391,7 +397,7 @@ void holds_check(struct group *g)
             const bool relies = s->session != NULL && !s->closing && !u->clock.frozen;
             for (uint32_t i = 0; i < SEAT_HOLDS; i++) {
                 if (!relies) {
-                    s->holds[i].promised_ms = 0;
+                    s->holds[i].relied_until_ms = 0;
                 } else if (check_hold(u, s, &s->holds[i])) {
                     relied[count++] = &s->holds[i];
                 }
@@ -401,7 +407,7 @@ void holds_check(struct group *g)
     check_exclusion(g, relied, count);
 }
 
-/* ----------------------------------------------------------------- the end */
+/* ----------------------------------------------------------- the end of a run */
 
 static void for_each_session(struct group *g, void (*act)(struct user *u, struct seat *seat))
 {
@@ -417,7 +423,8 @@ static void for_each_session(struct group *g, void (*act)(struct user *u, struct
     }
 }
 
-/* Waiters stay, so each of them must be granted its lock in the end. */
+/* Releases the session's locks and closes its handles.  Waiting acquires stay, so each must be
+ * granted its lock eventually. */
 static void end_holds(struct user *u, struct seat *seat)
 {
     for (struct hold *h = seat->holds; h < seat->holds + SEAT_HOLDS; h++) {

@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The ledger's nodes: compares them with the cells after each command, and records their
+ * versions.
+ */
 #include "tests/sim/group/ledger.h"
 
 #include "tests/sim/group/txns.h"
@@ -21,7 +25,8 @@ static struct node *add_node(struct top *t, struct bytes path)
 void ledger_start(struct group *g)
 {
     static const char letters[TOPS + 1] = "dddsflea";
-    const unsigned suffix = (unsigned)draw_below(g, 256); /* For other places in each seed. */
+    /* A random suffix gives the names different default cells in each seed. */
+    const unsigned suffix = (unsigned)draw_below(g, 256);
     g->ledger = sim_allocate(sizeof *g->ledger);
     *g->ledger = (struct ledger){.total = 0};
     for (uint32_t i = 0; i < TOPS; i++) {
@@ -106,20 +111,20 @@ _Noreturn static void fail_node(const struct applied *a, const char *check,
                a->cell->name, lease_command_describe(a->command, text, sizeof text));
 }
 
-/* NULL: they are the same version. */
+/* Describes how two versions of a node differ.  Returns NULL if they are equal. */
 static const char *difference(const struct version *old, const struct version *now)
 {
     const struct lease_stat *x = &old->stat, *y = &now->stat;
     return old->exists != now->exists                           ? "appears or disappears"
-           : x->instance != y->instance                         ? "gets another instance"
-           : x->content_generation != y->content_generation     ? "gets another generation"
-           : !bytes_equal(old->content, now->content)           ? "gets other content"
-           : x->kind != y->kind || x->ephemeral != y->ephemeral ? "gets another kind"
-           : x->acl_generation != y->acl_generation             ? "gets another ACL generation"
-           : x->revision != y->revision                         ? "gets another revision"
-           : x->modified_wall_ms != y->modified_wall_ms         ? "gets another time of change"
-           : old->ttl_ms != now->ttl_ms                         ? "gets another ttl"
-                                                                : NULL;
+           : x->instance != y->instance                         ? "gets a different instance"
+           : x->content_generation != y->content_generation     ? "gets a different generation"
+           : !bytes_equal(old->content, now->content)           ? "gets different content"
+           : x->kind != y->kind || x->ephemeral != y->ephemeral ? "gets a different kind"
+           : x->acl_generation != y->acl_generation     ? "gets a different ACL generation"
+           : x->revision != y->revision                 ? "gets a different revision"
+           : x->modified_wall_ms != y->modified_wall_ms ? "gets a different time of change"
+           : old->ttl_ms != now->ttl_ms                 ? "gets a different ttl"
+                                                        : NULL;
 }
 
 static bool may_change(const struct lease_command *c, const struct node *n)
@@ -135,7 +140,9 @@ static void check_deleted(const struct applied *a, const struct node *n)
     const uint64_t age_us = a->cell->world.now_us - old->at_us;
     const bool requested = a->command->type == LEASE_CMD_DELETE && may_change(a->command, n);
     if (requested || old->stat.ephemeral) {
-        return; /* Clients check the ephemeral nodes that they rely on. */
+        /* An ephemeral node may vanish at any time; holds.c checks those that clients rely
+         * on. */
+        return;
     }
     if (old->ttl_ms == 0) {
         fail_node(a, "moved", n, "disappears");
@@ -157,14 +164,15 @@ static void check_written(const struct applied *a, struct node *n, const struct 
     }
     if (old->exists && (now->stat.instance != old->stat.instance ||
                         now->stat.content_generation != old->stat.content_generation + 1)) {
-        fail_node(a, "moved", n, "gets another instance, or skips a generation");
+        fail_node(a, "moved", n, "gets a different instance, or skips a generation");
     }
     if (now->content.size > 0) {
         op_took_effect(a->cell, now->content, n);
     }
 }
 
-/* A restore raises generations, but invents no content. */
+/* Checks that a restored node has content that it once had.  Generations aren't compared,
+ * because a restore raises them. */
 static void check_restored(const struct applied *a, const struct node *n,
                            const struct version *now)
 {
@@ -182,7 +190,8 @@ static void check_restored(const struct applied *a, const struct node *n,
     sometimes_if(!bytes_equal(node_now(n)->content, now->content), restore_loses_writes);
 }
 
-/* What may change without a new version, but not by a move. */
+/* Checks the quota and the lock generation, which may change without a new version, but not
+ * through a migration. */
 static void compare_rest(const struct applied *a, struct node *n, const struct version *now,
                          const struct lease_more *more, bool restored)
 {
@@ -190,13 +199,13 @@ static void compare_rest(const struct applied *a, struct node *n, const struct v
     const uint64_t used_nodes = more->has_quota ? more->quota.used_nodes : 0;
     if (a->order != NULL && !restored && now->exists) {
         if (quota_nodes != n->quota_nodes) {
-            fail_node(a, "moved", n, "gets another quota");
+            fail_node(a, "moved", n, "gets a different quota");
         }
-        /* check_grant() judges the grants of a seal. */
+        /* A seal may grant a lock; check_grant() checks that grant. */
         const bool is_granted =
             a->order->step == GROUP_SEAL && now->stat.lock_generation > n->lock_generation;
         if (now->stat.lock_generation != n->lock_generation && !is_granted) {
-            fail_node(a, "moved", n, "gets another lock generation");
+            fail_node(a, "moved", n, "gets a different lock generation");
         }
     }
     n->quota_us = n->quota_nodes != quota_nodes ? a->cell->world.now_us : n->quota_us;
@@ -256,7 +265,8 @@ static void compare_node(const struct applied *a, struct node *n, bool restored)
     n->seen = true;
 }
 
-/* The directories of this simulation have no subdirectories but `sub`. */
+/* Compares the children of a directory with the cell.  It needn't recurse, because the only
+ * subdirectory in this simulation is `sub`, which the caller passes separately. */
 static void compare_children(const struct applied *a, const char *directory, bool restored)
 {
     static struct lease_child children[CHILDREN_MAX];

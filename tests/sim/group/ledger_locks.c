@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ledger's locks.  A holder has another session after a move, so the ledger identifies it
- * by its process, handle and token.
+ * The ledger's locks.  A holder has a different session after a migration, so the ledger
+ * identifies a holder by its process, handle and token.
  */
 #include "tests/sim/group/txns.h"
 
 enum { CLAIMS_MAX = 256 };
 
-/* Labels are "p" and the number of the process. */
+/* Returns the number of the process from a session's label, which is "p" and that number. */
 static uint32_t process_of(struct bytes label)
 {
     uint64_t number = 0;
@@ -71,7 +71,8 @@ static void check_grant(const struct applied *a, const struct node *n,
         delayed += h->closed_until_us > w->now_us;
         exclusive |= lasts(h) && h->mode == LEASE_EXCLUSIVE;
     }
-    /* A seal ends the reservations of a lost home, which may have kept a waiter waiting. */
+    /* Of a mover's orders, only a seal may grant a lock: it ends the reservations of a lost
+     * coordinator, which may have blocked a waiter. */
     if (a->order != NULL && a->order->step != GROUP_SEAL) {
         world_fail(w, "moved", "`%s' has another holder after an order to %s", n->path,
                    a->cell->name);

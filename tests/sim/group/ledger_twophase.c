@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Follows each span from its first reservation to the end of its decision.
+ * Tracks each cross-cell transaction from its first reservation to the end of its decision.
  *
  * A share that a decision names must be executed when its reservation ends, and no other share
  * may change anything.  There are two exceptions.  A lost cell loses its shares, and the
- * decisions of a lost home are binding only if its backup has them.
+ * decisions of a lost coordinator count only if its backup has them.
  */
 #include "tests/sim/group/txns.h"
 
 enum {
     SHARE_NODES_MAX = TXN_TESTS_MAX + 4 * TXN_STEPS_MAX,
     POLL_US = 100000,
-    /* While all cells and links work, no reservation or decision lasts so long. */
+    /* While all cells and links work, no reservation or decision may last this long. */
     AGE_US_MAX = 4000000,
 };
 
-/* A reservation. */
+/* One cell's share of a cross-cell transaction, which the cell has reserved. */
 struct share {
-    struct share *next;      /* Of the span. */
-    struct share *next_live; /* Among those that cells have now. */
+    struct share *next;      /* The next share of the same transaction. */
+    struct share *next_live; /* The next share in the list of current reservations. */
     struct cross_txn *cross_txn;
     struct cell *cell;
     uint64_t cell_id, number;
@@ -26,27 +26,28 @@ struct share {
     uint32_t tops;
     const struct node *nodes[SHARE_NODES_MAX];
     uint32_t nodes_count;
-    struct bytes results[2]; /* Owned.  Of a participant's vote, by `succeeded`. */
+    /* The results in a participant's vote, indexed by `succeeded`; owned. */
+    struct bytes results[2];
     bool live, lost;
-    bool due; /* The decision names it. */
+    bool due; /* The decision to commit names this share, so it must be executed. */
     bool seen;
 };
 
 struct cross_txn {
     struct cross_txn *earlier;
     struct twophase_id id;
-    struct txn *txn; /* NULL: no share has shown it yet. */
+    struct txn *txn; /* NULL until a share has revealed the call's id. */
     struct share *shares;
     uint64_t since_us;
-    const struct cell *coordinator; /* NULL: it isn't committed. */
+    const struct cell *coordinator; /* NULL until the transaction is committed. */
     uint64_t decided_us, decided_slot;
-    bool excused; /* Its decision was lost with the home. */
+    bool decision_lost; /* The decision was lost with the coordinator. */
 };
 
 struct twophase {
     struct cross_txn *latest;
     struct share *live;
-    uint64_t healthy_us; /* Since when all cells and links work. */
+    uint64_t healthy_us; /* Since when all cells and links have been working. */
 };
 
 static struct cross_txn *cross_txn_of(struct twophase *all, struct twophase_id id,
@@ -68,7 +69,7 @@ _Noreturn static void fail_twophase(struct group *g, const struct cross_txn *s,
                                     const char *check, const char *what)
 {
     world_fail(&g->world, check,
-               "span %" PRIx64 ".%" PRIu64 ".%" PRIu64 " of call %" PRIu64 " %s",
+               "transaction %" PRIx64 ".%" PRIu64 ".%" PRIu64 " of call %" PRIu64 " %s",
                s->id.coordinator, s->id.epoch, s->id.number,
                s->txn == NULL ? 0 : s->txn->op->id, what);
 }
@@ -84,15 +85,16 @@ static void add_name(struct share *share, struct bytes path)
     const struct node *n =
         ledger_node(g, path.data[path.size - 1] == '.' ? group_top(path) : path);
     share->tops |= ledger_top_bit(g, n);
-    if (path.data[path.size - 1] != '.') { /* Else it only shows the call's id. */
+    /* A name that ends with a dot only carries the call's id. */
+    if (path.data[path.size - 1] != '.') {
         assert(share->nodes_count < SHARE_NODES_MAX);
         share->nodes[share->nodes_count++] = n;
     }
 }
 
-static void add_names(struct share *share, struct bytes parts)
+static void add_names(struct share *share, struct bytes body)
 {
-    const struct lease_command command = {.type = LEASE_CMD_TXN, .txn_body = parts};
+    const struct lease_command command = {.type = LEASE_CMD_TXN, .txn_body = body};
     struct lease_txn_reader rest = lease_txn_reader_of(&command);
     for (uint32_t i = 0; i < rest.conditions; i++) {
         struct lease_condition condition;
@@ -129,7 +131,7 @@ static struct share *add_share(const struct applied *a, const struct lease_reser
                             .since_us = g->world.now_us,
                             .live = true};
     s->shares = all->live = share;
-    s->txn = s->txn != NULL ? s->txn : txn_of_parts(g, r->share);
+    s->txn = s->txn != NULL ? s->txn : txn_of_body(g, r->share);
     add_names(share, r->share);
     if (!r->is_coordinator && twophase_vote_decode(a->result->vote, &vote)) {
         share->results[false] = copy_of(vote.otherwise.results);
@@ -137,7 +139,7 @@ static struct share *add_share(const struct applied *a, const struct lease_reser
     }
     sometimes_if(s->coordinator != NULL, twophase_prepared_again);
     world_trace(&g->world, WORLD_ITSELF, "ledger",
-                "%s reserves %" PRIu64 " for span %" PRIu64 ".%" PRIu64 " of call %" PRIu64,
+                "%s reserves %" PRIu64 " for twophase %" PRIu64 ".%" PRIu64 " of call %" PRIu64,
                 c->name, r->number, s->id.epoch, s->id.number,
                 s->txn == NULL ? 0 : s->txn->op->id);
     return share;
@@ -156,7 +158,8 @@ static void find_reservations(const struct applied *a)
     }
 }
 
-/* What a participant does must be what its vote has announced, but for revisions. */
+/* Checks that a participant's results at the commit equal those in its vote, except for
+ * revisions. */
 static void check_prediction(const struct applied *a, const struct share *share)
 {
     if (a->step->step != TWOPHASE_COMMIT) {
@@ -180,7 +183,7 @@ static void check_prediction(const struct applied *a, const struct share *share)
     }
     if (!same) {
         fail_twophase(a->cell->group, share->cross_txn, "atomic",
-                      "has other results than its vote had");
+                      "has different results than its vote had");
     }
 }
 
@@ -193,7 +196,7 @@ static void end_share(const struct applied *a, const struct share *share)
     if (!share->due) {
         return;
     }
-    if (aborts && !s->excused) {
+    if (aborts && !s->decision_lost) {
         fail_twophase(a->cell->group, s, "atomic", "is committed, but a cell aborts it");
     }
     if (aborts) {
@@ -207,7 +210,8 @@ static void end_share(const struct applied *a, const struct share *share)
     }
 }
 
-/* Ends the shares of the cell that weren't seen.  `a` NULL: the cell is lost. */
+/* Ends the shares whose reservations the cell no longer has.  `a` is NULL if the cell is
+ * lost. */
 static void end_shares(const struct cell *c, const struct applied *a)
 {
     for (struct share **at = &c->group->ledger->twophase->live; *at != NULL;) {
@@ -255,7 +259,8 @@ static struct share *share_of(struct group *g, const struct cross_txn *s,
     return share;
 }
 
-/* The top-level names of the shares that are reserved, or were until their cell was lost. */
+/* Returns the mask of the top-level names in the transaction's reserved shares or, with `lost`,
+ * in the shares that were lost with their cells. */
 static uint32_t tops_of(const struct cross_txn *s, bool lost)
 {
     uint32_t tops = 0;
@@ -300,7 +305,8 @@ static void commit(const struct applied *a, struct cross_txn *s, struct bytes re
     sometimes_if(replica_master(&a->cell->world) == NULL, twophase_decided_in_failover);
 }
 
-/* All votes of a refused span must have been true at one time, like those of any other. */
+/* Checks a refused transaction against the model: its votes must all have been true at one
+ * time, just like those of a committed one. */
 static void refuse(struct cross_txn *s, const struct twophase_decision *decision)
 {
     if (s->txn != NULL && decision->results.size > 0) {
@@ -325,7 +331,7 @@ static void decide(const struct applied *a)
     if (a->result->rc == LEASE_OK) {
         commit(a, s, decision.results);
     } else if (ends && decision.rc == LEASE_OK) {
-        sometimes(twophase_deserted);
+        sometimes(twophase_client_gone);
     } else if (ends && decision.rc != LEASE_PAUSED && a->result->rc == decision.rc) {
         refuse(s, &decision);
     }
@@ -334,7 +340,7 @@ static void decide(const struct applied *a)
 static void apply_txn(const struct applied *a)
 {
     const struct lease_result *result = a->result;
-    struct txn *t = txn_of_parts(a->cell->group, a->command->txn_body);
+    struct txn *t = txn_of_body(a->cell->group, a->command->txn_body);
     const bool is_retry = result->slot != a->at->slot || result->position != a->at->position;
     if (t == NULL || is_retry || result->results.size == 0) {
         return;
@@ -367,7 +373,7 @@ void shares_cell_lost(const struct cell *c)
 {
     end_shares(c, /* a= */ NULL);
     for (struct cross_txn *s = c->group->ledger->twophase->latest; s != NULL; s = s->earlier) {
-        s->excused |= s->coordinator == c;
+        s->decision_lost |= s->coordinator == c;
     }
 }
 
@@ -377,7 +383,7 @@ void shares_cell_restored(const struct cell *c)
     for (struct cross_txn *s = c->group->ledger->twophase->latest; s != NULL; s = s->earlier) {
         if (s->coordinator == c) {
             s->decided_slot = s->decided_slot <= slot ? s->decided_slot : UINT64_MAX;
-            s->excused = s->decided_slot == UINT64_MAX;
+            s->decision_lost = s->decided_slot == UINT64_MAX;
         }
     }
 }
@@ -399,7 +405,7 @@ static void on_poll(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
     struct twophase *all = g->ledger->twophase;
-    all->healthy_us = faults_last(g) ? w->now_us : all->healthy_us;
+    all->healthy_us = faults_active(g) ? w->now_us : all->healthy_us;
     for (const struct share *share = all->live; share != NULL; share = share->next_live) {
         check_age(g, share->cross_txn, share->since_us, "keeps a reservation for seconds");
     }
@@ -424,7 +430,7 @@ const char *shares_left(struct group *g)
     return NULL;
 }
 
-/* -------------------------------------------------------------------- life */
+/* ------------------------------------------------------------- start and stop */
 
 void shares_start(struct group *g)
 {

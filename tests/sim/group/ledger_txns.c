@@ -18,7 +18,7 @@ static bool writes(const struct txn_step *step)
     return step->method != OP_NODE_GET;
 }
 
-/* The node as the first `count` steps leave it. */
+/* Returns the node's version after the transaction's first `count` operations. */
 static const struct version *version_after(const struct txn *t, uint32_t count,
                                            const struct node *n)
 {
@@ -45,8 +45,9 @@ static bool lacks_directory(const struct txn *t, uint32_t count, const struct no
 
 /* -------------------------------------------------------------- conditions */
 
-/* A lock that the program has given up may still be held, by a part that has left its session.
- */
+/* Returns whether the program still holds the lock that a condition names.  A lock that the
+ * program has given up may still be held by a per-cell session that has left the group
+ * session. */
 static bool is_kept(const struct txn *t, const struct txn_test *test)
 {
     const struct seat *seat = t->op->seat;
@@ -124,7 +125,7 @@ static void judge_rights(const struct txn *t, const struct txn_list *list)
 
 /* ------------------------------------------------------------------- steps */
 
-/* The refusal that the versions of the nodes require. */
+/* Returns the error that the nodes' versions require for operation `at`, or LEASE_OK. */
 static enum lease_rc refusal_of(const struct txn *t, uint32_t at, const struct txn_step *s)
 {
     if (!writes(s)) {
@@ -163,7 +164,7 @@ static bool may_end_with(const struct txn *t, uint32_t at, enum lease_rc rc, uin
     }
     const enum lease_rc due = refusal_of(t, at, s);
     if (due != LEASE_OK) {
-        /* A missing node and a missing directory have several codes. */
+        /* Several error codes can report a missing node or directory. */
         return rc == due ||
                (due == LEASE_NO_NODE &&
                 (rc == LEASE_NO_PARENT || (s->conditional && rc == LEASE_CONFLICT)));
@@ -192,7 +193,8 @@ static struct node *numbered_node(const struct txn *t, const struct node *n, uin
     return ledger_node(t->op->user->group, bytes_of_string(path));
 }
 
-/* Notes what the step leaves.  Only the cell can choose a new instance, so `given` has that. */
+/* Records the model's result of operation `at`.  Only the cell can choose a new instance, so
+ * that comes from the cell's result, `given`. */
 static void take_step(struct txn *t, uint32_t at, const struct lease_stat *given)
 {
     const struct txn_step *s = &txn_executed(t)->steps[at];
@@ -217,7 +219,7 @@ static void take_step(struct txn *t, uint32_t at, const struct lease_stat *given
     r->after.stat.instance = r->created ? given->instance : r->after.stat.instance;
     r->after.stat.content_generation += !s->directory;
     r->after.stat.size = r->after.content.size;
-    r->after.stat.checksum = given->checksum; /* The ledger compares it with the node's. */
+    r->after.stat.checksum = given->checksum; /* Checked later against the node. */
     r->after.stat.revision = given->revision;
 }
 
@@ -231,7 +233,7 @@ static void judge_result(const struct txn *t, uint32_t at, const struct lease_op
         r->created != given->created ||
         (!writes(&txn_executed(t)->steps[at]) &&
          !bytes_equal(r->after.content, given->content))) {
-        op_fail(t->op, "serial", "gets another result than it has at the time of its decision");
+        op_fail(t->op, "serial", "gets a different result than it has when it is decided");
     }
 }
 
@@ -264,7 +266,7 @@ void txn_judge(struct txn *t, const struct txn_outcome *outcome)
     }
     t->succeeded = given.succeeded;
     t->refused = given.refused;
-    t->refused_place = given.index;
+    t->refused_index = given.index;
     if (outcome->rc == LEASE_DENIED || (!commits && t->lost_tops != 0)) {
         return;
     }
@@ -310,7 +312,8 @@ static bool is_written_again(const struct txn *t, uint32_t at)
     return found;
 }
 
-/* Compares the last write of a node with the cell, and completes its version. */
+/* Compares a transaction's last write of a node with the cell's state, and completes the
+ * version `v` from that state. */
 static void check_executed(const struct applied *a, const struct txn *t, const struct node *n,
                            struct version *v)
 {
@@ -319,7 +322,8 @@ static void check_executed(const struct applied *a, const struct txn *t, const s
     const bool exists =
         lease_get(a->cell->state, bytes_of_string(n->path), &stat, &content) == LEASE_OK;
     if (!exists && v->stat.ephemeral) {
-        sometimes(twophase_keeps_ephemeral); /* It was abandoned while it was reserved. */
+        /* The ephemeral node was abandoned while it was reserved. */
+        sometimes(twophase_keeps_ephemeral);
         return;
     }
     if (exists != v->exists ||
@@ -327,7 +331,7 @@ static void check_executed(const struct applied *a, const struct txn *t, const s
                     stat.content_generation != v->stat.content_generation ||
                     !bytes_equal(content, v->content)))) {
         char text[128];
-        snprintf(text, sizeof text, "is committed, but %s leaves `%s' in another state",
+        snprintf(text, sizeof text, "is committed, but %s leaves `%s' in a different state",
                  a->cell->name, n->path);
         op_fail(t->op, "atomic", text);
     }
@@ -348,23 +352,24 @@ void txn_take_effect(const struct applied *a, struct txn *t, uint32_t tops)
             op_fail(t->op, "token", "gives an instance that isn't higher than all before");
         }
         v.superseded_us = 0;
-        v.fleeting = is_written_again(t, i);
-        if (!v.fleeting) {
+        v.intermediate = is_written_again(t, i);
+        if (!v.intermediate) {
             check_executed(a, t, n, &v);
         }
-        if (!v.fleeting && v.exists && !v.stat.ephemeral) {
+        if (!v.intermediate && v.exists && !v.stat.ephemeral) {
             if (revision != 0 && v.stat.revision != revision) {
                 op_fail(t->op, "atomic", "has several revisions in one cell");
             }
             revision = v.stat.revision;
         }
         ledger_add_version(a, n, v);
-        /* A holder that has failed since the vote counts as having deleted its node before. */
+        /* If the holder has failed since the vote, the delete counts as having happened first,
+         * so no lock-delay applies. */
         sometimes_if(!v.exists && n->locked, txn_deletes_own_lock);
         for (uint32_t j = n->holdings_over; !v.exists && j < n->holdings_count; j++) {
             n->holdings[j].closed_until_us = 0;
         }
-        if (!v.exists && !v.fleeting) {
+        if (!v.exists && !v.intermediate) {
             ledger_compare_lock(a, n, /* restored= */ false);
         }
     }
@@ -377,8 +382,8 @@ void txn_drop(struct txn *t, uint32_t tops)
     for (uint32_t i = 0; i < list->count; i++) {
         struct node *n = t->results[i].node;
         if (writes(&list->steps[i]) && (ledger_top_bit(g, n) & tops) != 0) {
-            sometimes(restore_halves_twophase);
-            n->halved = true;
+            sometimes(restore_loses_share);
+            n->lost_write = true;
             g->ledger->total -= list->steps[i].amount;
             if ((ledger_top_bit(g, n) & t->lost_tops) == 0) {
                 n->versions[n->versions_count - 1].superseded_us = 0;

@@ -1,43 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Operators, and the processes of `lockctl group` that they run.  A process drives the real
- * mover, and sends each order over a connection of its own.
+ * Operators, and the processes of `lockctl group` that they run.  A process runs the real
+ * mover, the state machine that drives migrations and changes of the map, and sends each of its
+ * orders to a cell over a new connection.
  */
 #include "tests/sim/group/group.h"
 #include "tests/sim/group/users.h"
 
 enum {
-    ANSWER_US = 2000000, /* Then the mover is told that none came. */
+    ANSWER_US = 2000000, /* After this time, the mover is told that its order got no answer. */
     RETRY_US = 50000,
     LATE_US_MAX = 12000000,
-    LATE_PERCENT = 2, /* Of orders. */
+    LATE_PERCENT = 2, /* The percentage of orders that are delayed. */
     REPEATED_PERCENT = 6,
-    AGAIN_PERCENT = 40,     /* The next command names the same directory. */
-    LATE_UNDO_PERCENT = 50, /* Of THAW and DROP: so many arrive some steps of a move late. */
-    PATIENCE_MS = 5000,
+    /* The percentage of commands that name the same directory as the previous one. */
+    AGAIN_PERCENT = 40,
+    /* The percentage of THAW and DROP orders that arrive several steps of a migration late. */
+    LATE_UNDO_PERCENT = 50,
+    GOAL_TIMEOUT_MS = 5000,
     BIND_MS = 8000,
-    COPY_STEPS = 2, /* The directory of the ACLs, and the file. */
-    ACHIEVED_WITHIN_S = 120,
+    /* Copying the ACLs takes one step for the directory and one for the file. */
+    COPY_STEPS = 2,
+    GOAL_WITHIN_S = 120,
     REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
-    ACTIONS_MAX = 1000, /* Without a wait. */
+    ACTIONS_MAX = 1000, /* The limit of a mover's actions without a wait. */
 };
 
 struct mover_process {
-    struct mover *mover; /* NULL: none runs. */
+    struct mover *mover; /* NULL while no mover is running. */
     struct mover_goal goal;
-    uint64_t step;       /* Grows with each action; events of earlier ones are ignored. */
-    uint64_t connection; /* Of the order that awaits its report; 0: none. */
+    /* Incremented with each action, so that events of earlier actions can be ignored. */
+    uint64_t step;
+    uint64_t connection; /* The connection of the order that awaits its report, or 0. */
     enum operation method;
     struct cell *copy_from, *copy_to;
-    uint32_t copy_steps; /* That are left. */
+    uint32_t copy_steps; /* The remaining steps of copying the ACLs. */
     uint64_t stopped_until_us;
-    enum mover_outcome outcome; /* Of the last one. */
+    enum mover_outcome outcome; /* The outcome of the last mover. */
     char text[400];
 };
 
 struct movers {
     struct mover_process all[MOVERS_MAX];
-    const struct top *last_top; /* Of the last command that named one. */
+    const struct top *last_top; /* The top-level name in the last command that had one. */
     struct wire_buffer line;
     struct wire_memory memory;
     uint8_t order[GROUP_MESSAGE_MAX];
@@ -69,7 +74,8 @@ static void hang_up(struct group *g, struct mover_process *p)
     p->step++;
 }
 
-/* `a` is the process, `b` its step. */
+/* Event: a mover's wait has ended, or its order got no answer.  `a` is the process, and `b` its
+ * step. */
 static void on_timer(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
@@ -131,7 +137,7 @@ static const struct tcp_client client = {.blocked_until_us = blocked_until_us,
                                          .principal = LEASE_ROOT,
                                          .actor = WORLD_MOVER};
 
-/* Returns the connection. */
+/* Sends a request to the cell over a new connection, and returns that connection. */
 static uint64_t send_request(struct group *g, uint32_t who, struct cell *c,
                              struct wire_request request, uint64_t late_us)
 {
@@ -227,7 +233,7 @@ static void finish(struct group *g, uint32_t who, const struct mover_action *act
     end(g, p);
 }
 
-/* `a` is the process, `b` its step. */
+/* Event: performs the next step of copying the ACLs.  `a` is the process, and `b` its step. */
 static void on_copy(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
@@ -275,18 +281,19 @@ static void proceed(struct group *g, uint32_t who)
 
 static void launch(struct group *g, uint32_t who, struct mover_goal goal)
 {
-    static const char *const aims[] = {"show", "create", "add",  "remove",
-                                       "pin",  "unpin",  "move", "rebalance"};
+    static const char *const kinds[] = {"show", "create", "add",  "remove",
+                                        "pin",  "unpin",  "move", "rebalance"};
     struct mover_process *p = &g->movers->all[who];
     const struct bytes name = goal.kind == MOVER_CREATE ? goal.group_name : goal.name;
     world_trace(&g->world, WORLD_MOVER + who, "begins", "%s%s %.*s %.*s, weight %d",
-                aims[goal.kind], goal.lost ? " --lost" : "", (int)name.size,
+                kinds[goal.kind], goal.lost ? " --lost" : "", (int)name.size,
                 name.size == 0 ? "" : (const char *)name.data, (int)goal.cell.size,
                 goal.cell.size == 0 ? "" : (const char *)goal.cell.data,
                 goal.has_weight ? (int)goal.weight : -1);
     sometimes_if(movers_running(g) != NULL, movers_overlap);
     p->goal = goal;
-    p->goal.no_survivor = true; /* The operator enters by a survivor if there is one. */
+    /* The simulated operator always gives a surviving cell's endpoints, if there is one. */
+    p->goal.no_survivor = true;
     p->mover = mover_create(&p->goal);
     assert(p->mover != NULL);
     proceed(g, who);
@@ -296,7 +303,7 @@ static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, con
 {
     struct mover_goal goal = {.kind = kind,
                               .entry = bytes_of_string(cells_any_member(g)->endpoints),
-                              .timeout_ms = PATIENCE_MS,
+                              .timeout_ms = GOAL_TIMEOUT_MS,
                               .bind_ms = BIND_MS};
     if (kind == MOVER_CREATE) {
         goal.group_name = bytes_of_string(GROUP_NAME);
@@ -324,35 +331,36 @@ const char *movers_running(struct group *g)
     return NULL;
 }
 
-static void achieve(struct group *g, struct mover_goal goal)
+static void run_goal(struct group *g, struct mover_goal goal)
 {
     const struct mover_process *p = &g->movers->all[0];
     launch(g, /* who= */ 0, goal);
-    group_run_until(g, movers_running, ACHIEVED_WITHIN_S);
+    group_run_until(g, movers_running, GOAL_WITHIN_S);
     const bool was_removed = p->goal.lost && p->outcome == MOVER_NOT_FOUND;
     if (p->outcome != MOVER_DONE && !was_removed) {
         world_fail(&g->world, "liveness", "after the faults, a mover fails: %s", p->text);
     }
 }
 
-void movers_achieve(struct group *g, enum mover_goal_kind kind, const struct cell *cell)
+void movers_run_goal(struct group *g, enum mover_goal_kind kind, const struct cell *cell)
 {
-    achieve(g, goal_of(g, kind, cell));
+    run_goal(g, goal_of(g, kind, cell));
 }
 
 void movers_move(struct group *g, const char *top, const struct cell *to)
 {
     struct mover_goal goal = goal_of(g, MOVER_MOVE, to);
     goal.name = bytes_of_string(top);
-    achieve(g, goal);
+    run_goal(g, goal);
 }
 
 /* --------------------------------------------------------------- operators */
 
-/* False: nothing needs repair, or a restore is still to come. */
-static bool find_repair(struct group *g, enum mover_goal_kind *ret_aim, struct cell **ret_cell)
+/* Finds the command that creates the group, readmits a restored cell or removes a lost one.
+ * Returns false if nothing needs repair, or a restore is still to come. */
+static bool find_repair(struct group *g, enum mover_goal_kind *ret_kind, struct cell **ret_cell)
 {
-    *ret_aim = MOVER_CREATE;
+    *ret_kind = MOVER_CREATE;
     *ret_cell = &g->cells[0];
     if (cells_map(g) == NULL) {
         return true;
@@ -361,7 +369,7 @@ static bool find_repair(struct group *g, enum mover_goal_kind *ret_aim, struct c
         struct cell *c = &g->cells[i];
         if (c->fate == CELL_ALIVE ? c->report.membership == GROUP_RESTORED
                                   : c->fate == CELL_LOST && c->backup.applied_slot == 0) {
-            *ret_aim = c->fate == CELL_ALIVE ? MOVER_ADD : MOVER_REMOVE;
+            *ret_kind = c->fate == CELL_ALIVE ? MOVER_ADD : MOVER_REMOVE;
             *ret_cell = c;
             return true;
         }
@@ -374,17 +382,18 @@ void movers_repair(struct group *g)
     enum mover_goal_kind kind;
     struct cell *c;
     if (find_repair(g, &kind, &c)) {
-        movers_achieve(g, kind, c);
+        movers_run_goal(g, kind, c);
     }
 }
 
 static struct mover_goal any_goal(struct group *g)
 {
-    static const enum mover_goal_kind aims[] = {
-        MOVER_MOVE, MOVER_MOVE, MOVER_MOVE,  MOVER_MOVE,      MOVER_MOVE, MOVER_MOVE,  MOVER_MOVE,
-        MOVER_PIN,  MOVER_PIN,  MOVER_UNPIN, MOVER_REBALANCE, MOVER_ADD,  MOVER_REMOVE};
+    static const enum mover_goal_kind kinds[] = {
+        MOVER_MOVE,      MOVER_MOVE, MOVER_MOVE,  MOVER_MOVE, MOVER_MOVE,
+        MOVER_MOVE,      MOVER_MOVE, MOVER_PIN,   MOVER_PIN,  MOVER_UNPIN,
+        MOVER_REBALANCE, MOVER_ADD,  MOVER_REMOVE};
     struct cell *c = &g->cells[draw_below(g, g->plan.cells)];
-    enum mover_goal_kind kind = aims[draw_below(g, sizeof aims / sizeof *aims)];
+    enum mover_goal_kind kind = kinds[draw_below(g, sizeof kinds / sizeof *kinds)];
     if (c->fate != CELL_ALIVE || c->id == 0) {
         kind = MOVER_REBALANCE;
     } else if (group_cell_by_id(cells_map(g), c->id) == NULL) {
@@ -402,7 +411,8 @@ static struct mover_goal any_goal(struct group *g)
     return goal;
 }
 
-/* `a` is the operator.  `b` is 1 for a command out of turn. */
+/* Event: operator `a` starts a command.  `b` is 1 for an extra command outside the operator's
+ * schedule. */
 static void on_operate(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
@@ -415,13 +425,13 @@ static void on_operate(struct world *w, const struct event *event)
         launch(g, (uint32_t)event->a,
                find_repair(g, &kind, &c) ? goal_of(g, kind, c) : any_goal(g));
     }
-    /* Further operators are less busy, or no change would ever finish. */
+    /* Each further operator runs commands less often; otherwise no change would ever finish. */
     if (event->b == 0) {
         group_after(g, draw_below(g, g->plan.operate_us_max * (1 + 4 * event->a)), *event);
     }
 }
 
-void movers_intrude(struct group *g)
+void movers_start_rival(struct group *g)
 {
     if (g->plan.operators > 1) {
         group_after(g, 0,
@@ -437,7 +447,7 @@ void movers_operate(struct group *g)
     }
 }
 
-/* NULL: none runs. */
+/* Returns a random mover process that is running and not stopped, or NULL. */
 static struct mover_process *any_running(struct group *g)
 {
     const uint64_t first = draw_below(g, MOVERS_MAX);

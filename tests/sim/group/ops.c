@@ -73,10 +73,10 @@ static void check_conditions(const struct op *op, const struct node *n)
     const struct lease_stat *old = &node_now(n)->stat;
     if (n == op->node && op->if_generation != WIRE_ANY &&
         old->content_generation != op->if_generation) {
-        op_fail(op, "condition", "writes over another generation");
+        op_fail(op, "condition", "overwrites a different generation");
     }
     if (op->if_instance != WIRE_ANY && old->instance != op->if_instance) {
-        op_fail(op, "condition", "writes another instance");
+        op_fail(op, "condition", "writes a different instance");
     }
     if (op->guard != NULL && !node_was_held(op->guard, op->token, WORLD_NEVER)) {
         op_fail(op, "condition", "writes although its lock isn't held");

@@ -2,9 +2,10 @@
  *
  * Carries the messages between the masters of different cells.
  *
- * Each replica sends to the one that it takes for the other cell's master.  That may be a stale
- * master, or one that is stopped and gets the message seconds later.  A refusal or a dead
- * process makes the sender try another replica, and after some tries report the failure.
+ * Each replica sends to the replica that it assumes to be the other cell's master.  That may be
+ * a stale master, or one that is stopped and gets the message seconds later.  A refusal or a
+ * dead process makes the sender try another replica, and report the failure after several
+ * tries.
  */
 #include "tests/sim/group/group.h"
 
@@ -16,44 +17,45 @@ enum {
     SHUFFLED_US_MAX = 600000,
     LOSSY_PERCENT = 35,
     STALE_PERCENT = 50,
-    NOTICED_PERCENT = 30, /* Of the messages that a cut link loses. */
+    NOTICED_PERCENT = 30, /* The percentage of lost messages whose sender notices the loss. */
 };
 
-/* One direction between two cells. */
+/* The link from one cell to another. */
 struct route {
     enum relay_trouble trouble;
     uint64_t troubled_until_us;
     uint64_t last_at_us;
-    uint32_t masters[CELL_REPLICAS_MAX]; /* The index that each sending replica assumes. */
+    /* For each sending replica, the index of the replica that it assumes to be master. */
+    uint32_t masters[CELL_REPLICAS_MAX];
 };
 
 struct relays {
     struct route routes[CELLS_MAX][CELLS_MAX];
 };
 
-/* The data of an event. */
-struct letter {
+/* A message in transit between two cells. */
+struct envelope {
     struct cell *from, *to;
-    uint32_t sender, receiver; /* Indices of replicas. */
-    uint64_t run_id;           /* Of the sender. */
-    uint64_t cell;             /* The id that the sender has named. */
+    uint32_t sender, receiver; /* Indexes of replicas. */
+    uint64_t run_id;           /* Identifies the sender's process. */
+    uint64_t cell;             /* The id of the cell that the sender has addressed. */
     uint32_t tries;
-    bool is_copy; /* The sender learns nothing of its fate. */
+    bool is_copy; /* The sender isn't told if this message is refused or lost. */
     size_t size;
     uint8_t message[];
 };
 
-static struct route *route_of(const struct letter *l)
+static struct route *route_of(const struct envelope *l)
 {
     return &l->from->group->relays->routes[l->from->index][l->to->index];
 }
 
-static struct letter *copy_letter(const struct letter *l)
+static struct envelope *copy_envelope(const struct envelope *l)
 {
     return memcpy(sim_allocate(sizeof *l + l->size), l, sizeof *l + l->size);
 }
 
-static bool is_troubled(const struct letter *l, enum relay_trouble trouble)
+static bool is_troubled(const struct envelope *l, enum relay_trouble trouble)
 {
     const struct route *route = route_of(l);
     return route->trouble == trouble && !l->from->world.healed &&
@@ -65,12 +67,13 @@ static uint64_t any_delay_us(struct group *g)
     return draw_between(g, g->plan.delay_us_min, g->plan.delay_us_max);
 }
 
-static void trace(const struct letter *l, struct world *w, uint32_t replica, const char *what)
+static void trace(const struct envelope *l, struct world *w, uint32_t replica, const char *what)
 {
     struct twophase_message m;
     if (w->tracing && twophase_message_decode(bytes_of(l->message, l->size), &m)) {
         world_trace(w, replica + 1, what,
-                    "%c%u -> %c%u  %s span %" PRIu64 ".%" PRIu64 ", reservation %" PRIu64 "%s",
+                    "%c%u -> %c%u  %s twophase %" PRIu64 ".%" PRIu64 ", reservation %" PRIu64
+                    "%s",
                     l->from->world.letter, l->sender + 1, l->to->world.letter, l->receiver + 1,
                     twophase_step_text(m.step), m.id.epoch, m.id.number, m.reservation,
                     l->is_copy ? " (copy)" : "");
@@ -79,12 +82,12 @@ static void trace(const struct letter *l, struct world *w, uint32_t replica, con
 
 /* -------------------------------------------------------------- the sender */
 
-static void post(struct letter *l);
+static void post(struct envelope *l);
 
-/* The sender learns that its message wasn't accepted.  `a` is 1 if the link is cut. */
+/* Event: the sender learns that its message wasn't accepted.  `a` is 1 if the link is cut. */
 static void on_returned(struct world *w, const struct event *event)
 {
-    struct letter *l = event->data;
+    struct envelope *l = event->data;
     struct replica *r = w->replicas[l->sender];
     if (r->run_id == l->run_id && replica_postpone(w, r, event)) {
         return;
@@ -111,7 +114,7 @@ static void on_returned(struct world *w, const struct event *event)
     replica_relay_failed(w, r, cell);
 }
 
-static void send_back(struct letter *l, uint64_t delay_us, bool is_cut)
+static void send_back(struct envelope *l, uint64_t delay_us, bool is_cut)
 {
     struct world *w = &l->from->world;
     if (l->is_copy) {
@@ -126,7 +129,7 @@ static void send_back(struct letter *l, uint64_t delay_us, bool is_cut)
 
 static void on_arrived(struct world *w, const struct event *event)
 {
-    struct letter *l = event->data;
+    struct envelope *l = event->data;
     struct group *g = group_of(w);
     struct replica *r = w->replicas[l->receiver];
     if (!replica_is_up(r)) {
@@ -134,8 +137,8 @@ static void on_arrived(struct world *w, const struct event *event)
         return;
     }
     if (r->state == REPLICA_PAUSED && !l->is_copy) {
-        /* The sender's wait for the answer ends, and the message stays in the socket. */
-        send_back(copy_letter(l), DIAL_TIMEOUT_US, /* is_cut= */ true);
+        /* The sender times out, but the message stays in the paused receiver's socket. */
+        send_back(copy_envelope(l), DIAL_TIMEOUT_US, /* is_cut= */ true);
         l->is_copy = true;
     }
     if (replica_postpone(w, r, event)) {
@@ -161,16 +164,16 @@ static void on_arrived(struct world *w, const struct event *event)
 
 /* ---------------------------------------------------------------- the link */
 
-/* The first thing that a stopped master does when it continues. */
+/* Event: resumes a stopped master, which processes this message before anything else. */
 static void on_arrived_first(struct world *w, const struct event *event)
 {
-    const struct letter *l = event->data;
+    const struct envelope *l = event->data;
     replica_resume_with(w, w->replicas[l->receiver],
                         &(struct event){.run = on_arrived, .data = event->data});
 }
 
-/* A replica that is deposed, but doesn't know it yet, gets the message too. */
-static void post_to_stale_master(const struct letter *l)
+/* Sometimes also delivers the message to a deposed master that still assumes that it leads. */
+static void post_to_stale_master(const struct envelope *l)
 {
     struct world *w = &l->to->world;
     const struct replica *master = replica_master(w);
@@ -178,7 +181,7 @@ static void post_to_stale_master(const struct letter *l)
         const struct replica *r = w->replicas[i];
         if (r != master && replica_is_up(r) && r->status.serving &&
             draw_percent(l->to->group, STALE_PERCENT)) {
-            struct letter *copy = copy_letter(l);
+            struct envelope *copy = copy_envelope(l);
             copy->is_copy = true;
             copy->receiver = i;
             world_at(w, w->now_us + any_delay_us(l->to->group),
@@ -187,10 +190,10 @@ static void post_to_stale_master(const struct letter *l)
     }
 }
 
-static void post_copy(const struct letter *l)
+static void post_copy(const struct envelope *l)
 {
     struct group *g = l->from->group;
-    struct letter *copy = copy_letter(l);
+    struct envelope *copy = copy_envelope(l);
     copy->is_copy = true;
     if (draw_percent(g, 30)) {
         copy->receiver = (uint32_t)draw_below(g, l->to->world.plan.replicas);
@@ -201,7 +204,7 @@ static void post_copy(const struct letter *l)
              (struct event){.run = on_arrived, .data = copy});
 }
 
-static void post(struct letter *l)
+static void post(struct envelope *l)
 {
     struct group *g = l->from->group;
     struct route *route = route_of(l);
@@ -238,8 +241,8 @@ void relays_send(struct world *w, struct replica *r, const struct service_relay 
     if (named == NULL) {
         return; /* The map has changed in the same turn. */
     }
-    struct letter *l = sim_allocate(sizeof *l + relay->message.size);
-    *l = (struct letter){.from = c,
+    struct envelope *l = sim_allocate(sizeof *l + relay->message.size);
+    *l = (struct envelope){.from = c,
                          .to = cell_at(c->group, named->endpoints, /* ret_replica= */ NULL),
                          .sender = r->index,
                          .run_id = r->run_id,

@@ -10,7 +10,9 @@
 enum {
     REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     RESTORED_PERCENT = 70,
-    RECOVERED_PERCENT = 40, /* From the newest state instead of the backup. */
+    /* The percentage of restores that use the cell's newest state instead of an older
+     * backup. */
+    RECOVERED_PERCENT = 40,
     RESTORE_US_MIN = 500000,
     RESTORE_US_MAX = 4000000,
 };
@@ -36,11 +38,13 @@ void restore_slot_done(struct cell *c)
         c->backup_due = false;
         disk_copy_free(&c->backup);
         store_state(c->state, &c->backup);
-        lease_free(cell_load_state(c, &c->backup)); /* Rows of any step of a move must load. */
+        /* Checks that a backup can be loaded at any step of a migration. */
+        lease_free(cell_load_state(c, &c->backup));
     }
 }
 
-/* All replicas get the same rows, which spares the operator's `member add`. */
+/* Gives all replicas of a restored cell the same rows, which saves simulating the operator's
+ * `member add`. */
 static void make_stores(struct cell *c, uint64_t round)
 {
     struct world *w = &c->world;
@@ -82,8 +86,9 @@ static void on_restore(struct world *w, const struct event *event)
     ledger_cell_restored(c);
 }
 
-/* Another member must be left.  Several cells are missing at a time only if all are restored.
- * The later ones need the newest map then, or a mover that enters there would miss a member. */
+/* Returns whether the group can survive the loss of this cell now.  Another member must remain.
+ * Several cells may be missing at once only if all will be restored, and those lost later must
+ * have the newest map; otherwise a mover that starts from one of them would miss a member. */
 static bool can_lose(const struct cell *c, bool restored, bool *ret_is_later)
 {
     const struct group *g = c->group;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Measures transactions between cells in virtual time, without faults.
+ * Measures cross-cell transactions in virtual time, without faults.
  *
  * A sync takes a hundred times as long as a message.  So the latency of a call, divided by the
  * time of a sync, is the number of rounds of consensus that it waits for.
@@ -14,12 +14,14 @@
 enum {
     DELAY_US = 100,
     SYNC_US = 10000,
-    /* After every other call; the others follow each other at once.  No call meets the sync of
-     * the tables, which comes a second after a change. */
+    /* The pause after every second call; the other calls follow immediately.  No call then
+     * coincides with the checkpoint, which comes a second after a change. */
     PAUSE_US = 1500000,
     WARM_UP_CALLS = 2,
     CALLS = 10,
-    HOPS_MAX = 12, /* Messages in a row, of the client, between cells and within them. */
+    /* The limit of consecutive messages for one call: of the client, between cells and within
+     * cells. */
+    HOPS_MAX = 12,
 
     STORM_CELLS = 3,
     STORM_CLIENTS = 16,
@@ -53,7 +55,7 @@ static void make_group(struct group *g)
 {
     group_run_for(g, 2 * WORLD_SECOND);
     for (uint32_t i = 0; i < g->plan.cells; i++) {
-        movers_achieve(g, i == 0 ? MOVER_CREATE : MOVER_ADD, &g->cells[i]);
+        movers_run_goal(g, i == 0 ? MOVER_CREATE : MOVER_ADD, &g->cells[i]);
     }
 }
 
@@ -77,13 +79,13 @@ static void on_answer(void *context, const struct lockd_answer *answer)
     if (answer->rc != LOCKD_OK) {
         world_fail(&m->group->world, "healthy", "a call fails: %s", lockd_strerror(answer->rc));
     }
-    if (m->answered++ > WARM_UP_CALLS) { /* The first answer is that of the session. */
+    if (m->answered++ > WARM_UP_CALLS) { /* The first answer is for opening the session. */
         m->shortest_us = took_us < m->shortest_us ? took_us : m->shortest_us;
         m->longest_us = took_us > m->longest_us ? took_us : m->longest_us;
     }
 }
 
-/* Writes one top-level name in each cell, and at least two. */
+/* Starts a transaction that writes one top-level name in each cell, and at least two names. */
 static void commit(struct measurement *m, struct user *u)
 {
     static struct wire_request puts[CELLS_MAX];
@@ -171,7 +173,8 @@ static void set_storm(struct group *g, void *context)
     set_cells(g, STORM_DELAY_US);
 }
 
-/* True: no call of this kind has waited too long. */
+/* Prints the count and the longest latency of one kind of call.  Returns whether none has
+ * waited too long. */
 static bool print_calls(const struct group *g, const char *what)
 {
     uint64_t count = 0, longest_us = 0;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The plan of a seed, and its phases.  For two thirds of the time operators change the group
- * while faults strike.  Then the faults end, and one mover must put everything in its place
- * while the clients go on.  At the end the clients give up all that they hold.
+ * The plan of a seed, and the phases of its run.  For two thirds of the time, operators change
+ * the group while faults are injected.  Then the faults end, and one mover must migrate every
+ * name to its default cell while the clients continue.  At the end the clients release
+ * everything that they hold.
  */
 #include "tests/sim/group/groups.h"
 
@@ -11,18 +12,20 @@
 
 enum {
     POLL_US = 50000,
-    FAULTS_LINGER_S = 13, /* For late orders, restores, closed locks and grace periods. */
-    RECONNECTED_S = 4,    /* After a repair. */
-    SETTLED_S = 4,        /* All calls must succeed. */
+    /* How long faults may have effects after they end: late orders, restores, closed locks and
+     * grace periods. */
+    FAULTS_LINGER_S = 13,
+    RECONNECTED_S = 4, /* The time for clients to reconnect after a repair. */
+    SETTLED_S = 4,     /* The length of the phase in which all calls must succeed. */
     WITHIN_S = 120,
-    STORM_DELAYS_MAX = 300, /* A storm lasts for at most so many delays of the network. */
+    STORM_DELAYS_MAX = 300, /* The longest duration of a storm, in network delays. */
 };
 
 /* -------------------------------------------------------------------- plan */
 
 static void draw_cell(struct group *g, struct plan *plan, struct rng *rng, bool has_nemesis)
 {
-    /* Those that need no clients of a single cell's world. */
+    /* The faults that work without the clients of the single-cell simulation. */
     static const enum fault faults[] = {FAULT_CUT,   FAULT_CLOG,      FAULT_RESET, FAULT_GRAPH,
                                         FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_FREEZE,
                                         FAULT_STALL, FAULT_HAND_OVER, FAULT_COUP};
@@ -79,10 +82,10 @@ static void draw(struct group *g, void *context)
                                 .think_us_max = (uint32_t)draw_between(g, 100000, 600000),
                                 .operate_us_max = (uint32_t)draw_between(g, 200000, 2000000),
                                 .operators = 1,
-                                .rush_percent =
+                                .burst_percent =
                                     draw_percent(g, 40) ? 0 : (uint32_t)draw_below(g, 40),
                                 .workloads = 1U << WORK_WRITES,
-                                .ballast = draw_percent(g, 2)};
+                                .large_files = draw_percent(g, 2)};
     for (uint32_t i = 0; i < WORKLOADS; i++) {
         plan->workloads |= draw_percent(g, i == WORK_LOCKS  ? 85
                                            : i == WORK_ACLS ? 20
@@ -98,7 +101,7 @@ static void draw(struct group *g, void *context)
         draw_faults(g);
     }
     cells_init(g);
-    /* Without one, faults.c knows when each fault ends. */
+    /* Some runs have no nemesis, because only then does faults.c know when each fault ends. */
     const bool has_nemesis = plan->cell_faults && draw_percent(g, 65);
     for (uint32_t i = 0; i < plan->cells; i++) {
         draw_cell(g, &g->cells[i].world.plan, &g->cells[i].world.chance, has_nemesis);
@@ -119,7 +122,7 @@ static void describe(const struct group_plan *plan, char *text, size_t size)
         plan->mover_faults ? " movers" : "", plan->user_faults ? " clients" : "",
         plan->cell_faults ? " cells" : "", plan->link_faults ? " links" : "",
         plan->ends_sessions ? " endings" : "", plan->losses > 0 ? " losses" : "",
-        plan->ballast ? " large files" : "");
+        plan->large_files ? " large files" : "");
     for (uint32_t i = 0; i < WORKLOADS && length < size; i++) {
         if ((plan->workloads >> i & 1) != 0) {
             length += (size_t)snprintf(text + length, size - length, " %s", workloads[i]);
@@ -165,7 +168,7 @@ static void recover(struct group *g)
     group_run_until(g, locks_closed, WITHIN_S);
     group_run_until(g, movers_running, WITHIN_S);
     movers_repair(g);
-    movers_achieve(g, MOVER_REBALANCE, /* cell= */ NULL);
+    movers_run_goal(g, MOVER_REBALANCE, /* cell= */ NULL);
     group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
     g->settled = g->repaired = true;
     group_run_for(g, SETTLED_S * WORLD_SECOND);
@@ -176,9 +179,10 @@ static void conclude(struct group *g)
     g->users->calm = true;
     group_run_until(g, watchers_behind, WITHIN_S / 4);
     group_run_until(g, holds_give_up, WITHIN_S / 2);
-    /* A name that was missing during the last rebalance may have been created out of place. */
-    movers_achieve(g, MOVER_REBALANCE, /* cell= */ NULL);
-    group_run_until(g, ledger_out_of_place, /* within_s= */ 0);
+    /* A name that didn't exist during the last rebalance may since have been created outside
+     * its default cell. */
+    movers_run_goal(g, MOVER_REBALANCE, /* cell= */ NULL);
+    group_run_until(g, ledger_find_misplaced, /* within_s= */ 0);
     group_run_until(g, watchers_behind, WITHIN_S / 4);
     group_run_until(g, holds_close_sessions, WITHIN_S / 4);
     group_run_until(g, shares_left, WITHIN_S / 4);
@@ -196,7 +200,7 @@ static void on_storm(struct world *w, const struct event *event)
 static void live(struct group *g, void *context)
 {
     const struct run_options *options = context;
-    group_run_for(g, 2 * WORLD_SECOND); /* The cells are founded. */
+    group_run_for(g, 2 * WORLD_SECOND); /* Time for the cells to be founded. */
     g->settled = options->profile == PROFILE_CALM;
     users_work(g);
     movers_operate(g);

@@ -18,15 +18,15 @@ enum {
     DELAY_US = 100,
     SYNC_US = 500,
     CLIENTS = 16,
-    OUTSTANDING = 32, /* Of each client. */
+    OUTSTANDING = 32, /* The pending writes of each client. */
     NAMES = 8192,
     WARM_UP_MS = 300,
     MEASURED_MS = 700,
-    PERCENT_MIN = 90, /* Of N times the throughput of one cell. */
+    PERCENT_MIN = 90, /* N cells must reach this percentage of N times one cell's throughput. */
 
     BUSY_OUTSTANDING = 200,
     BUSY_NAMES = 250,
-    BUSY_MOVED = 2, /* So many names move there and back. */
+    BUSY_MOVED = 2, /* This many names migrate there and back. */
     BUSY_MS = 50,
 };
 
@@ -98,7 +98,7 @@ static void start_writing(struct group *g)
 {
     group_run_for(g, 2 * WORLD_SECOND);
     for (uint32_t i = 0; i < g->plan.cells; i++) {
-        movers_achieve(g, i == 0 ? MOVER_CREATE : MOVER_ADD, &g->cells[i]);
+        movers_run_goal(g, i == 0 ? MOVER_CREATE : MOVER_ADD, &g->cells[i]);
     }
     for (struct user *u = g->users->all; u < g->users->all + g->plan.users; u++) {
         const struct lockd_session_options options = {.size = sizeof options};

@@ -9,14 +9,15 @@
 
 enum { STALL_US_MAX = 3000000, TRACED_MAX = 900 };
 
-/* One direction.  Events say up to which byte data has arrived. */
+/* One direction of a connection.  Each delivery event has the offset up to which the bytes have
+ * arrived. */
 struct stream {
     struct wire_buffer bytes;
     size_t taken;
     uint64_t last_at_us;
 };
 
-/* The id of a request without a reply. */
+/* The JSON-RPC id of a request that hasn't been answered yet. */
 struct unanswered {
     uint64_t tag;
     size_t size;
@@ -30,7 +31,7 @@ struct connection {
     uint64_t number;
     struct cell *cell;
     struct replica *replica;
-    uint64_t run_id; /* Of the replica's process; 0: not connected. */
+    uint64_t run_id; /* Identifies the replica's process; 0 until connected. */
     bool client_closed, replica_closed;
     bool broken; /* Nothing more reaches the client. */
     struct stream up, down;
@@ -39,7 +40,7 @@ struct connection {
 };
 
 struct tcp {
-    struct connection **all; /* By number - 1. */
+    struct connection **all; /* All connections, indexed by number - 1. */
     uint64_t count;
     uint64_t last_tag;
     struct gateway *gateways[CELLS_MAX][CELL_REPLICAS_MAX];
@@ -61,7 +62,8 @@ static uint64_t arrival_us(struct group *g, struct stream *s, uint64_t late_us)
     return s->last_at_us;
 }
 
-/* True: the event runs again later. */
+/* Returns whether the connection is blocked in this direction.  If so, reschedules the event
+ * for the end of the block. */
 static bool is_blocked(struct world *w, const struct connection *c, const struct event *event,
                        bool to_client)
 {
@@ -113,7 +115,8 @@ static void on_down(struct world *w, const struct event *event)
     }
 }
 
-/* The line begins at `from`. */
+/* Sends the line that starts at offset `from` of the connection's output to the client, or
+ * loses it. */
 static void send_down(struct group *g, struct connection *c, size_t from)
 {
     struct wire_buffer *b = &c->down.bytes;
@@ -230,7 +233,8 @@ static void on_up(struct world *w, const struct event *event)
     }
 }
 
-/* A replica works on one request after the other, and on each for `request_us`. */
+/* Returns when the replica finishes a request that arrives at `at_us`.  A replica processes one
+ * request at a time, each for `request_us`. */
 static uint64_t after_work_us(struct group *g, const struct connection *c, uint64_t at_us)
 {
     uint64_t *busy_until_us = &g->tcp->busy_until_us[c->cell->index][c->replica->index];
@@ -253,7 +257,7 @@ void tcp_send(struct group *g, uint64_t connection, struct wire_text data, uint6
     }
 }
 
-/* ----------------------------------------------------------- begin and end */
+/* -------------------------------------------- opening and closing connections */
 
 static void on_dialled(struct world *w, const struct event *event)
 {

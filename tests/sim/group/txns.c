@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Transactions over the nodes that all other workloads use, too.
+ * Random transactions on the same nodes that the other workloads use.
  */
 #include "tests/sim/group/txns.h"
 
@@ -47,7 +47,8 @@ struct txn_step *txn_add_step(struct txn *t, struct txn_list *list, enum operati
     return step;
 }
 
-/* Mostly one of the client's own locks, else the latest holding of any client. */
+/* Returns a condition that a lock is held: usually one of the client's own locks, otherwise the
+ * latest holding of any client. */
 static struct txn_test any_holding(const struct txn *t)
 {
     const struct seat *seat = t->op->seat;
@@ -79,7 +80,7 @@ void txn_add_lock(struct txn *t)
     if (held.node == NULL || draw_percent(g, 50)) {
         return;
     }
-    /* A guard would let a delete end the lock of a hold that relies on it. */
+    /* With a guard, the delete could end a lock that a client still relies on. */
     const bool ends_lock = step->method == OP_NODE_DELETE && step->node == held.node;
     if (step->method != OP_NODE_GET && !ends_lock && draw_percent(g, 50)) {
         step->guard = held;
@@ -112,7 +113,7 @@ static void check_refusal(const struct txn *t, const struct lockd_answer *answer
     const bool is_then = strcmp(answer->refused_part, "then") == 0;
     const struct txn_list *list = is_then ? &t->then : &t->otherwise;
     if (strcmp(answer->refused_part, "if") == 0 || answer->refused_place >= list->count) {
-        op_fail(t->op, "serial", "is refused for a part that can't be refused");
+        op_fail(t->op, "serial", "is refused for an operation that can't be refused");
     }
     const struct node *n = list->steps[answer->refused_place].node;
     if (answer->rc == LOCKD_E_DENIED) {
@@ -121,8 +122,8 @@ static void check_refusal(const struct txn *t, const struct lockd_answer *answer
             op_fail(t->op, "serial", "is denied a right that it had during the whole call");
         }
     } else if (t->refused != (is_then ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE) ||
-               t->refused_place != answer->refused_place) {
-        op_fail(t->op, "serial", "is refused for another part than its cells have decided");
+               t->refused_index != answer->refused_place) {
+        op_fail(t->op, "serial", "is refused for a different operation than its cells decided");
     }
 }
 
@@ -144,19 +145,19 @@ static void on_answer(struct op *op, const struct lockd_answer *answer)
         sometimes_if(t->written_tops != 0, guard_in_other_name);
         if (t->written_tops != 0 &&
             answer->stat.generation != t->results[0].after.stat.content_generation) {
-            op_fail(op, "serial", "reports another result than its operation had");
+            op_fail(op, "serial", "reports a different result than its operation had");
         }
         return;
     }
     if (answer->succeeded != t->succeeded || answer->results_count != list->count) {
-        op_fail(op, "serial", "reports another list than was executed");
+        op_fail(op, "serial", "reports a different list than was executed");
     }
     if (t->audits && t->lost_tops == 0) {
         bank_check_audit(t, answer);
     }
     for (uint32_t i = 0; i < list->count && t->lost_tops == 0; i++) {
         if (!is_result(&list->steps[i], &t->results[i], answer->results[i], op->user)) {
-            op_fail(op, "serial", "reports another result than its operation had");
+            op_fail(op, "serial", "reports a different result than its operation had");
         }
         struct node *n = t->results[i].node;
         if (n != NULL && n->known[op->user->index] < t->results[i].version) {
@@ -165,7 +166,7 @@ static void on_answer(struct op *op, const struct lockd_answer *answer)
     }
 }
 
-/* --------------------------------------------------------------- beginning */
+/* ----------------------------------------------------- starting a transaction */
 
 struct names {
     char all[NAMES_MAX][NAME_SIZE];
@@ -188,8 +189,8 @@ static struct wire_guard guard_of(const struct txn *t, const struct txn_test *te
                                .token = test->by_session ? 0 : test->number};
 }
 
-/* The name of a step that only shows the call's id.  It lies in the first directory that the
- * transaction uses. */
+/* Returns a nonexistent name that only carries the call's id.  The name is under the
+ * transaction's first top-level name. */
 static struct wire_text id_name_of(const struct txn *t, struct names *names)
 {
     const struct user *u = t->op->user;
@@ -273,8 +274,9 @@ void txn_begin(struct txn *t)
                                          .then_count = t->then.count,
                                          .otherwise = otherwise,
                                          .otherwise_count = t->otherwise.count};
-    /* A cell that has just entered a group refuses a guarded write that others follow, and a
-     * transaction that has waited for caches meanwhile. */
+    /* A cell that has just joined a group may refuse two kinds of request as a bad name: a
+     * guarded write with later writes behind it, and a transaction that was waiting for cache
+     * invalidations meanwhile. */
     t->in_group = cells_map(op->user->group) != NULL;
     op->may_be_bad = t->plain ? op->user->predates_group
                               : !t->in_group && group_works(op->user->group, WORK_CACHES);
@@ -286,9 +288,9 @@ void txn_begin(struct txn *t)
                                  t->plain ? then : &request, op->timeout_ms, op_done, op));
 }
 
-struct txn *txn_of_parts(struct group *g, struct bytes parts)
+struct txn *txn_of_body(struct group *g, struct bytes body)
 {
-    const struct lease_command command = {.type = LEASE_CMD_TXN, .txn_body = parts};
+    const struct lease_command command = {.type = LEASE_CMD_TXN, .txn_body = body};
     struct lease_txn_reader rest = lease_txn_reader_of(&command);
     for (uint32_t i = 0; i < rest.conditions; i++) {
         struct lease_condition condition;
@@ -311,7 +313,7 @@ struct txn *txn_of_parts(struct group *g, struct bytes parts)
 
 /* ----------------------------------------------------- random transactions */
 
-/* A file that other workloads write, lock, abandon or let expire. */
+/* Returns a random file that other workloads write, lock, abandon or let expire. */
 static struct node *any_subject(struct group *g)
 {
     static const char *const names[] = {"lock", "ttl", "ephemeral"};
@@ -321,7 +323,7 @@ static struct node *any_subject(struct group *g)
                       : g->ledger->tops[draw_between(g, TOP_LOCK, TOP_EPHEMERAL)].nodes[0];
 }
 
-/* Most hold when the call begins. */
+/* Adds a random condition.  Most are true when the call begins. */
 static void add_any_test(struct txn *t)
 {
     struct group *g = t->op->user->group;
@@ -346,7 +348,7 @@ static void add_any_test(struct txn *t)
     txn_add_test(t, test);
 }
 
-/* Creates a directory with its file, or deletes both. */
+/* Adds operations that create a directory with its file, or delete both. */
 static void add_directory(struct txn *t, struct txn_list *list)
 {
     struct group *g = t->op->user->group;
@@ -366,7 +368,8 @@ static void add_directory(struct txn *t, struct txn_list *list)
     txn_add_step(t, list, OP_NODE_DELETE, directory);
 }
 
-/* The condition keeps it from becoming a lasting file. */
+/* Adds a write or read of an ephemeral node, with a condition that keeps the write from
+ * creating a permanent file. */
 static void add_ephemeral(struct txn *t)
 {
     struct node *n = files_node(t->op->user->group, "ephemeral");
@@ -408,7 +411,8 @@ static void add_any_step(struct txn *t, struct txn_list *list)
     }
 }
 
-/* The library makes a transaction of a write whose lock has another top-level name. */
+/* Starts a single guarded write.  If the lock is under a different top-level name, the library
+ * turns the write into a transaction. */
 static void put_guarded(struct txn *t)
 {
     const struct txn_test held = any_holding(t);
@@ -444,7 +448,7 @@ void txns_act(struct user *u, struct seat *seat)
     }
     g->users->focus = focus;
     txn_add_lock(t);
-    if (t->op->seat != NULL && draw_percent(g, 15) && holds_doom(t->op)) {
+    if (t->op->seat != NULL && draw_percent(g, 15) && holds_choose_for_delete(t->op)) {
         txn_add_step(t, &t->then, OP_NODE_DELETE, t->op->hold->node);
     }
     txn_begin(t);

@@ -1,23 +1,28 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The simulated client processes: starts, stops and kills them, drives their engines, and
+ * chooses their next actions.
+ */
 #include "tests/sim/group/txns.h"
 
 #include "tests/sim/agents/callbacks.h"
 #include "tests/sim/faults/fail_alloc.h"
 
 enum {
-    SETTLE_MAX = 100000, /* Requests and events of an engine without time passing. */
+    /* The limit of an engine's requests and events without time passing. */
+    SETTLE_MAX = 100000,
     OPEN_OPS_MAX = 40,
-    RUSH_ACTIONS = 60,
-    MEDDLING_ACTIONS = 2,
+    BURST_ACTIONS = 60,
+    INTERFERING_ACTIONS = 2,
     RECENT_OPS = 30,
-    DESERTED_PERCENT = 40,
-    DESERTED_READS = 4,
-    IMPATIENT_PERCENT = 5,
-    FROZEN_PERCENT = 25, /* Of stops: the clock stands still, too. */
-    STARVED_AT_MAX = 5,  /* Which allocation fails, at most. */
+    ABANDONED_PERCENT = 40,
+    ABANDONED_READS = 4,
+    RESTART_PERCENT = 5,
+    FROZEN_PERCENT = 25, /* The percentage of stops in which the client's clock stops too. */
+    STARVED_AT_MAX = 5,  /* The failing allocation is one of the first this many. */
 };
 
-/* 0 is the engine itself, and its siblings follow. */
+/* Returns one of the client's engines: 0 is the entry engine, and its subengines follow. */
 static struct engine *engine_at(const struct user *u, uint64_t at)
 {
     return at == 0 ? u->engine : engine_subengine(u->engine, (uint32_t)at - 1);
@@ -117,7 +122,7 @@ static bool carry_out_request(struct user *u)
     return false;
 }
 
-/* `a` is the client, `b` its process. */
+/* Event: the timer of client `a` expires.  `b` is the process that set it. */
 static void on_tick(struct world *w, const struct event *event)
 {
     struct user *u = &group_of(w)->users->all[event->a];
@@ -170,21 +175,23 @@ void user_settle(struct user *u)
 void user_start(struct group *g, uint32_t user)
 {
     struct user *u = &g->users->all[user];
-    const struct cell *home = cells_any_member(g);
+    const struct cell *entry_cell = cells_any_member(g);
     char label[16];
     u->process = ++g->users->processes;
-    u->home = home->index;
+    u->entry_cell = entry_cell->index;
     u->predates_group = cells_map(g) == NULL;
-    u->prefix =
-        home->report.membership == GROUP_MEMBER && draw_percent(g, 50) ? GROUP_NAME : "local";
+    u->prefix = entry_cell->report.membership == GROUP_MEMBER && draw_percent(g, 50)
+                    ? GROUP_NAME
+                    : "local";
     u->timer_us = WORLD_NEVER;
     snprintf(label, sizeof label, "p%u", u->process);
-    const struct engine_config config = {.endpoints = home->endpoints,
+    const struct engine_config config = {.endpoints = entry_cell->endpoints,
                                          .label = label,
                                          .drift_ppm = PLAN_DRIFT_PPM,
                                          .connect_ms = 1000,
                                          .seed = rng_next(&g->world.chance)};
-    world_trace(&g->world, WORLD_CLIENT + user, "starts", "as %s at %s", label, home->name);
+    world_trace(&g->world, WORLD_CLIENT + user, "starts", "as %s at %s", label,
+                entry_cell->name);
     const enum lockd_rc rc = engine_new(&config, &u->engine);
     assert(rc == LOCKD_OK);
     for (const struct top *t = g->ledger->tops; t < g->ledger->tops + TOPS; t++) {
@@ -223,8 +230,8 @@ void user_close(struct group *g, uint32_t user)
     }
 }
 
-/* `a` is the client.  Its machine runs again, just before the process handles what it missed.
- */
+/* Event: the paused machine of client `a` resumes, just before the process handles what it has
+ * missed. */
 static void on_thaw(struct world *w, const struct event *event)
 {
     struct user *u = &group_of(w)->users->all[event->a];
@@ -285,7 +292,7 @@ static void act(struct user *u)
     } while (!group_works(g, workload));
     if (workload >= WORK_WATCHES) {
         watchers_act(u, workload);
-    } else if (!holds_tend_session(u, seat)) {
+    } else if (!holds_maintain_session(u, seat)) {
         return;
     } else if (workload >= WORK_LOCKS) {
         holds_act(u, seat, workload);
@@ -303,10 +310,11 @@ static void on_think(struct world *w, const struct event *event)
     if (g->users->calm) {
         return;
     }
-    if (u->engine != NULL && g->cells[u->home].fate != CELL_ALIVE &&
-        g->cells[u->home].backup.applied_slot == 0 &&
-        (w->healed || draw_percent(g, IMPATIENT_PERCENT))) {
-        user_kill(g, u->index); /* It gets the endpoints of a cell that exists. */
+    if (u->engine != NULL && g->cells[u->entry_cell].fate != CELL_ALIVE &&
+        g->cells[u->entry_cell].backup.applied_slot == 0 &&
+        (w->healed || draw_percent(g, RESTART_PERCENT))) {
+        /* The client restarts with the endpoints of a cell that exists. */
+        user_kill(g, u->index);
     }
     if (u->stopped_until_us <= w->now_us) {
         if (u->engine == NULL) {
@@ -318,8 +326,9 @@ static void on_think(struct world *w, const struct event *event)
     group_after(g, draw_below(g, g->plan.think_us_max), *event);
 }
 
-/* `a` is the client and the name, `b` the number of actions left. */
-static void on_rush(struct world *w, const struct event *event)
+/* Event: the next action of a burst.  `a` encodes the client and the top-level name, and `b` is
+ * the number of actions left. */
+static void on_burst(struct world *w, const struct event *event)
 {
     struct group *g = group_of(w);
     struct user *u = &g->users->all[event->a / TOPS];
@@ -332,21 +341,21 @@ static void on_rush(struct world *w, const struct event *event)
     g->users->focus = NULL;
     user_settle(u);
     group_after(g, draw_below(g, g->plan.delay_us_max),
-                (struct event){.run = on_rush, .a = event->a, .b = event->b - 1});
+                (struct event){.run = on_burst, .a = event->a, .b = event->b - 1});
 }
 
-void users_rush(struct group *g, struct bytes top)
+void users_burst(struct group *g, struct bytes top)
 {
     const uint64_t at = (uint64_t)(ledger_node(g, top)->top - g->ledger->tops);
     group_after(g, 0,
-                (struct event){.run = on_rush,
+                (struct event){.run = on_burst,
                                .a = draw_below(g, g->plan.users) * TOPS + at,
-                               .b = RUSH_ACTIONS});
+                               .b = BURST_ACTIONS});
 }
 
-/* `a` is the call of a transaction.  `b` is 1 after the node of its last condition was given
- * up. */
-static void on_meddle(struct world *w, const struct event *event)
+/* Event: a client accesses a node of the pending transaction whose call has the id `a`.  `b` is
+ * 1 if the sessions that held the node of its last condition have been closed. */
+static void on_interfere(struct world *w, const struct event *event)
 {
     static const enum work levels[] = {WORK_READS, WORK_READS, WORK_CACHES, WORK_SEQUENTIAL};
     struct group *g = group_of(w);
@@ -361,27 +370,27 @@ static void on_meddle(struct world *w, const struct event *event)
     if (event->b == 1) {
         n = t->tests[t->tests_count - 1].node;
         level = WORK_CACHES;
-    } else if (t->tests_count > 0 && draw_percent(g, DESERTED_PERCENT) &&
-               holds_desert(g, t->tests[t->tests_count - 1].node)) {
-        for (uint64_t i = 1; i <= DESERTED_READS; i++) {
+    } else if (t->tests_count > 0 && draw_percent(g, ABANDONED_PERCENT) &&
+               holds_close_holders(g, t->tests[t->tests_count - 1].node)) {
+        for (uint64_t i = 1; i <= ABANDONED_READS; i++) {
             group_after(g, i * g->plan.delay_us_max,
-                        (struct event){.run = on_meddle, .a = event->a, .b = 1});
+                        (struct event){.run = on_interfere, .a = event->a, .b = 1});
         }
     }
-    if (holds_tend_session(u, &u->seats[0])) {
+    if (holds_maintain_session(u, &u->seats[0])) {
         files_get(u, &u->seats[0], level, n);
     }
     user_settle(u);
     if (draw_percent(g, 20)) {
         group_after(g, 0,
-                    (struct event){.run = on_rush,
+                    (struct event){.run = on_burst,
                                    .a = (uint64_t)u->index * TOPS +
                                         (uint64_t)(n->top - g->ledger->tops),
-                                   .b = MEDDLING_ACTIONS});
+                                   .b = INTERFERING_ACTIONS});
     }
 }
 
-/* NULL: none of the recent calls is an open transaction. */
+/* Returns a recent call that is a pending transaction, or NULL. */
 static const struct op *open_txn(const struct users *all)
 {
     for (uint64_t i = all->ops_count; i > 0 && i + RECENT_OPS > all->ops_count; i--) {
@@ -392,12 +401,12 @@ static const struct op *open_txn(const struct users *all)
     return NULL;
 }
 
-void users_meddle(struct group *g)
+void users_interfere(struct group *g)
 {
     const struct op *op = open_txn(g->users);
     if (op != NULL) {
         group_after(g, draw_below(g, g->plan.delay_us_max),
-                    (struct event){.run = on_meddle, .a = op->id});
+                    (struct event){.run = on_interfere, .a = op->id});
     }
 }
 

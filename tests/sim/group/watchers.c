@@ -21,10 +21,11 @@ static bool in_scope(const struct watcher *w, const struct node *n)
     return w->subtree ? n->top == w->node->top : n == w->node;
 }
 
-/* No kind of event covers the creation of the watched directory itself. */
+/* Returns whether the watch still has to report version `at` of the node.  No event reports the
+ * creation of the watched directory itself. */
 static bool is_due(const struct watcher *w, const struct node *n, uint32_t at)
 {
-    return at > n->told[w->index] && n->versions[at].at_us > w->complete_us &&
+    return at > n->reported[w->index] && n->versions[at].at_us > w->complete_us &&
            (n != w->node || n->versions[at].stat.kind != LEASE_DIRECTORY);
 }
 
@@ -38,7 +39,9 @@ static bool describes(const struct lockd_event *event, const struct node *n, uin
            v->stat.content_generation == event->generation;
 }
 
-/* A restore can bring back a deleted instance.  Its next deletion then has the same event. */
+/* Returns whether a deletion event matches a later version better than version `at`, which
+ * precedes the last gap.  A restore can bring back a deleted instance, whose next deletion has
+ * an identical event. */
 static bool is_repeated_after_gap(const struct watcher *w, const struct lockd_event *event,
                                   const struct node *n, uint32_t at)
 {
@@ -67,15 +70,15 @@ static void on_told(void *context, struct lockd_watch *watch, const struct lockd
         return;
     }
     struct node *n = user_node(w->user, event->name);
-    uint32_t at = n->told[w->index] + 1;
+    uint32_t at = n->reported[w->index] + 1;
     while (at < n->versions_count &&
            (n->versions[at].at_us < w->since_us || !describes(event, n, at) ||
             is_repeated_after_gap(w, event, n, at))) {
         at++;
     }
     if (event->change == LOCKD_DELETED && event->failed && n->top->lost_us > w->since_us) {
-        w->complete_us =
-            g->world.now_us; /* It may have expired before its cell was readmitted. */
+        /* The node may have expired before its restored cell was readmitted. */
+        w->complete_us = g->world.now_us;
         return;
     }
     if (!in_scope(w, n) || at >= n->versions_count) {
@@ -87,7 +90,7 @@ static void on_told(void *context, struct lockd_watch *watch, const struct lockd
     }
     sometimes_if(n->top->moved_us > w->since_us && n->versions[at].at_us > n->top->moved_us,
                  watch_follows);
-    n->told[w->index] = at;
+    n->reported[w->index] = at;
 }
 
 static void free_watch(struct watcher *w)
@@ -100,7 +103,7 @@ static void free_watch(struct watcher *w)
 
 static void on_watch_set(struct op *op, const struct lockd_answer *answer)
 {
-    struct watcher *w = &op->user->watchers[op->known];
+    struct watcher *w = &op->user->watchers[op->watcher_index];
     if (answer->rc != LOCKD_OK) {
         free_watch(w);
         return;
@@ -123,7 +126,7 @@ static void set_watch(struct user *u, uint32_t at)
                           .complete_us = WORLD_NEVER};
     assert(w->index < WATCHES_MAX);
     for (uint32_t i = 0; i < w->node->top->nodes_count; i++) {
-        w->node->top->nodes[i]->told[w->index] = 0;
+        w->node->top->nodes[i]->reported[w->index] = 0;
     }
     const struct lockd_watch_options options = {
         .size = sizeof options,
@@ -132,7 +135,7 @@ static void set_watch(struct user *u, uint32_t at)
         .told = on_told,
         .context = w};
     struct op *op = op_new(u, /* seat= */ NULL, "watch", w->node);
-    op->known = at;
+    op->watcher_index = at;
     op->ended = on_watch_set;
     user_name(u, w->node, name);
     op_begun(op, engine_watch(u->engine, user_now_ms(u), name, &options, op->timeout_ms,
@@ -184,7 +187,7 @@ static void observe(struct user *u)
     (void)engine_observe(u->engine, user_now_ms(u), name, on_observed, u, &u->observer);
 }
 
-/* --------------------------------------------------------------------- all */
+/* --------------------------------------------- watches and observers together */
 
 void watchers_act(struct user *u, enum work workload)
 {
@@ -201,7 +204,7 @@ void watchers_act(struct user *u, enum work workload)
     }
 }
 
-/* NULL: there is none. */
+/* Returns a node whose latest change the watch hasn't reported yet, or NULL. */
 static const struct node *unreported(const struct watcher *w)
 {
     for (uint32_t i = 0; w->is_set && i < w->node->top->nodes_count; i++) {

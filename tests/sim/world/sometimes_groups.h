@@ -9,11 +9,11 @@
     X(group_made_in_place, "a cell with data becomes a group")                                     \
     X(cell_removed, "a cell leaves its group")                                                     \
     X(cell_rejoins, "a cell that has left is added again")                                         \
-    X(root_changes, "another cell becomes the root")                                               \
-    X(seal_voided, "a change of the map takes the place of an unfinished one")                     \
+    X(root_changes, "a different cell becomes the root")                                           \
+    X(seal_voided, "a change of the map replaces an unfinished one")                               \
     X(name_moved, "a top-level name moves")                                                        \
     X(name_returns, "... to a cell that had it before")                                            \
-    X(parcel_in_pieces, "... in several pieces")                                                   \
+    X(migration_in_pieces, "... in several pieces")                                                \
     X(holder_moved, "... with the holder of a lock")                                               \
     X(holder_moved_twice, "... which has moved before")                                            \
     X(holder_fails_at_take, "... whose session at the new cell has ended")                         \
@@ -22,13 +22,13 @@
     X(ephemeral_moved, "... with an ephemeral node")                                               \
     X(timer_moved, "... with a file that expires")                                                 \
     X(quota_moved, "... with a quota")                                                             \
-    X(ticket_by_client, "a client delivers the ticket of a move")                                  \
+    X(ticket_by_client, "a client delivers the ticket of a migration")                             \
     X(thaw_by_master, "the master thaws a directory")                                              \
     X(thaw_by_mover, "a mover thaws a directory")                                                  \
     X(thaw_by_change, "a change of a frozen directory thaws it")                                   \
     X(failover_while_frozen, "a master begins while a directory is frozen")                        \
     X(failover_while_sealed, "a master begins while its cell is sealed")                           \
-    X(full_parcel_dropped, "a complete parcel is dropped")                                         \
+    X(full_migration_dropped, "a fully received migration is dropped")                             \
     X(order_outdated, "an order is refused as outdated")                                           \
     X(write_paused, "a command is paused")                                                         \
     X(write_redirected, "a command is refused because its name has moved")                         \
@@ -44,34 +44,34 @@
     X(cell_given_up, "a lost cell is removed")                                                     \
     X(restore_loses_writes, "a name comes back in an earlier state")                               \
     X(stale_copy_deleted, "a restored cell deletes its copy of a name that has moved")             \
-    X(parcel_adopted, "a parcel whose other cell is lost is unpacked")                             \
+    X(migration_adopted, "a migration completes although its other cell is lost")                  \
     X(txn_in_one_cell, "a transaction over several top-level names stays in one cell")             \
     X(txn_deletes_own_lock, "a transaction deletes a node whose lock its session holds")           \
     X(guard_in_other_name, "a write depends on a lock below another top-level name")               \
     X(txn_denied, "a transaction is denied")                                                       \
     X(txn_over_quota, "a transaction is refused by a quota")                                       \
-    X(twophase_committed, "a transaction between cells is committed")                              \
+    X(twophase_committed, "a cross-cell transaction is committed")                                 \
     X(twophase_of_three, "... in three cells or more")                                             \
     X(twophase_executes_else, "... with its second list")                                          \
     X(twophase_audits, "... and reads all accounts")                                               \
     X(twophase_without_session, "... without a session")                                           \
-    X(twophase_while_sealed, "... while its home is sealed")                                       \
-    X(twophase_decided_in_failover, "... while its home has no master")                            \
+    X(twophase_while_sealed, "... while its coordinator is sealed")                                \
+    X(twophase_decided_in_failover, "... while its coordinator has no master")                     \
     X(twophase_outlives_client, "... and executed after its client has died")                      \
     X(twophase_outlives_holder, "... after the holder of its lock has gone")                       \
     X(twophase_keeps_ephemeral, "... and writes an ephemeral node that was abandoned meanwhile")   \
-    X(twophase_committed_by_restored, "... and executed after its home was restored")              \
+    X(twophase_committed_by_restored, "... and executed after the coordinator was restored")       \
     X(twophase_prepared_again, "... and reserved again by a late message")                         \
-    X(twophase_refused, "a transaction between cells is refused by an operation")                  \
-    X(twophase_deserted, "a decision to commit aborts, because the client has gone")               \
+    X(twophase_refused, "a cross-cell transaction is refused by an operation")                     \
+    X(twophase_client_gone, "a decision to commit aborts, because the client has gone")            \
     X(twophase_aborted, "a participant gives up a reservation")                                    \
     X(twophase_asked_for, "a participant requests a decision")                                     \
     X(twophase_waits_for_cell, "a reservation or decision outlasts seconds of faults")             \
-    X(restore_halves_twophase, "the loss of a cell destroys a share of a committed transaction")   \
+    X(restore_loses_share, "the loss of a cell destroys a share of a committed transaction")       \
     X(ending_thaws, "an operator ends a session, and that thaws its directory")                    \
     X(failover_while_reserved, "a master begins with a reservation")                               \
     X(failover_with_decision, "a master begins with a decision")                                   \
-    X(order_meets_reservation, "a move or a change of the map waits for a transaction")            \
+    X(order_meets_reservation, "a migration or a map change waits for a transaction")              \
     X(waiter_kept_by_twophase, "a free lock is not granted, because it is reserved")               \
     X(read_waits_for_twophase, "a read after a decision waits for its execution")                  \
     X(read_before_twophase, "a sequential read returns the state before a decided transaction")    \

@@ -14,8 +14,8 @@ static bool has(const struct cell *c, const struct top *t)
     return lease_get(c->state, bytes_of_string(t->name), &stat, &content) == LEASE_OK;
 }
 
-/* The first cell serves all names until the group is made.  Other cells without a map get no
- * requests. */
+/* Returns whether the cell serves the top-level name.  Until the group is created, the first
+ * cell serves all names, and the other cells get no requests. */
 static bool serves(const struct cell *c, const struct top *t)
 {
     if (c->fate != CELL_ALIVE || (c->report.membership == GROUP_ALONE && c->index != 0)) {
@@ -36,7 +36,7 @@ static void check_one_owner(struct cell *c, const struct top *t)
     }
 }
 
-/* ------------------------------------------------------------------- moves */
+/* ----------------------------------------------------------------- migrations */
 
 static void count_arrival(struct cell *c, struct top *t)
 {
@@ -77,9 +77,9 @@ static void count_order(const struct applied *a)
     sometimes_if(a->result->verdict == GROUP_OUTDATED, order_outdated);
     sometimes_if(thawed && order->step == GROUP_THAW && !by_mover, thaw_by_master);
     sometimes_if(thawed && order->step == GROUP_THAW && by_mover, thaw_by_mover);
-    sometimes_if(emptied && order->step == GROUP_DROP, full_parcel_dropped);
+    sometimes_if(emptied && order->step == GROUP_DROP, full_migration_dropped);
     sometimes_if(emptied && order->step == GROUP_TAKE && !by_mover, ticket_by_client);
-    sometimes_if(now->outgoing.pieces > 1, parcel_in_pieces);
+    sometimes_if(now->outgoing.pieces > 1, migration_in_pieces);
     sometimes_if(before->seal != 0 && now->seal != 0 && now->seal != before->seal, seal_voided);
     sometimes_if(order->step == GROUP_ASSIGN && now->names_count < before->names_count,
                  stale_copy_deleted);
@@ -90,7 +90,7 @@ static void count_order(const struct applied *a)
         sometimes_if(before->membership == GROUP_MEMBER && !joins, cell_removed);
         sometimes_if(before->membership == GROUP_FORMER && joins, cell_rejoins);
         sometimes_if(before->membership == GROUP_RESTORED && joins, cell_readmitted);
-        sometimes_if(now->names_count > before->names_count, parcel_adopted);
+        sometimes_if(now->names_count > before->names_count, migration_adopted);
         sometimes_if(joins && a->cell->index != 0 &&
                          lease_group_map(a->cell->state)->cells[0].id == a->cell->id,
                      root_changes);
@@ -113,13 +113,14 @@ static void check_pause(const struct cell *c, struct top *t)
     t->paused_us = 0;
 }
 
-/* The cell serves the name. */
+/* Updates the ledger for a top-level name that the command's cell serves. */
 static void follow(const struct applied *a, struct top *t)
 {
     struct cell *c = a->cell;
     const bool opens = a->order != NULL && a->order->step == GROUP_OPEN;
     const bool returns = opens && t->may_return && !node_now(t->nodes[0])->exists && has(c, t);
-    /* A parcel that is taken is the newest state, whichever cell is lost. */
+    /* A migration's payload is the name's newest state, whichever cell is lost, so taking it is
+     * no restore. */
     const bool taken = a->order != NULL && a->order->step == GROUP_TAKE;
     const bool restored = (t->in_doubt && !taken) || returns;
     if (t->in_doubt && t->must_return && !has(c, t) && node_now(t->nodes[0])->exists &&
@@ -138,7 +139,7 @@ static void follow(const struct applied *a, struct top *t)
     ledger_compare(a, t, restored);
 }
 
-static bool is_parcel_of(const struct group_migration *move, const struct top *t)
+static bool is_migration_of(const struct group_migration *move, const struct top *t)
 {
     return move->phase == GROUP_COMMITTED && group_is_word(move->name, t->name);
 }
@@ -147,8 +148,9 @@ static bool has_copy(const struct group *g, const struct top *t)
 {
     bool found = false;
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        found |= c->fate == CELL_ALIVE && (has(c, t) || is_parcel_of(&c->report.outgoing, t) ||
-                                           is_parcel_of(&c->report.incoming, t));
+        found |=
+            c->fate == CELL_ALIVE && (has(c, t) || is_migration_of(&c->report.outgoing, t) ||
+                                      is_migration_of(&c->report.incoming, t));
     }
     return found;
 }
@@ -157,7 +159,7 @@ static bool is_given_to_lost(const struct applied *a, const struct top *t)
 {
     const struct group *g = a->cell->group;
     const struct group_migration *move = &a->cell->report.outgoing;
-    bool lost = a->before->outgoing.phase == GROUP_PENDING && is_parcel_of(move, t);
+    bool lost = a->before->outgoing.phase == GROUP_PENDING && is_migration_of(move, t);
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         lost = lost && (c->fate != CELL_ALIVE || c->id != move->peer);
     }
@@ -171,7 +173,8 @@ void ledger_applied(const struct applied *a)
     const struct bytes named = a->command->type == LEASE_CMD_TWOPHASE_START
                                    ? bytes_of("", 0)
                                    : group_top(a->command->path);
-    /* A seal ends the reservations of a lost home, which may have kept an expired file. */
+    /* A seal ends the reservations of a lost coordinator, which may have kept an expired file
+     * from being deleted. */
     const bool may_delete = a->order == NULL || a->order->step == GROUP_SEAL;
     count_order(a);
     shares_applied(a);
@@ -179,7 +182,8 @@ void ledger_applied(const struct applied *a)
         if (named.size > 0 && !group_is_word(named, t->name) && t->paused_us == 0) {
             continue;
         }
-        /* A copy may expire, and an order may have been on its way when the cell was lost. */
+        /* The surviving copy may be gone: it can expire, or be dropped by an order that was in
+         * flight when the cell was lost. */
         if (t->must_return &&
             (a->order == NULL || a->order->step == GROUP_ACK || a->order->step == GROUP_DROP)) {
             t->must_return = has_copy(g, t);
@@ -194,7 +198,8 @@ void ledger_applied(const struct applied *a)
             t->in_doubt = t->must_return = t->may_return = true;
         } else if (t->cell == c->index && !t->in_doubt && may_delete &&
                    node_now(t->nodes[0])->exists && t->paused_us == 0 && !has(c, t)) {
-            ledger_compare(a, t, /* restored= */ false); /* It was deleted in a sealed cell. */
+            /* The name was deleted in a sealed cell, which then stopped serving it. */
+            ledger_compare(a, t, /* restored= */ false);
         }
     }
     holds_check(g);
@@ -208,18 +213,18 @@ void ledger_cell_lost(struct cell *c)
     struct group *g = c->group;
     shares_cell_lost(c);
     for (struct top *t = g->ledger->tops; t < g->ledger->tops + TOPS; t++) {
-        bool served = false, in_parcel = false;
+        bool served = false, in_migration = false;
         for (const struct cell *other = g->cells; other < g->cells + g->plan.cells; other++) {
             const struct group_report *r = &other->report;
             served |= serves(other, t);
-            in_parcel |= other->fate == CELL_ALIVE &&
-                         ((is_parcel_of(&r->outgoing, t) && r->outgoing.peer == c->id) ||
-                          (is_parcel_of(&r->incoming, t) && r->incoming.peer == c->id));
+            in_migration |= other->fate == CELL_ALIVE &&
+                            ((is_migration_of(&r->outgoing, t) && r->outgoing.peer == c->id) ||
+                             (is_migration_of(&r->incoming, t) && r->incoming.peer == c->id));
         }
-        t->may_return |= in_parcel;
-        if (!served && (t->cell == c->index || in_parcel)) {
+        t->may_return |= in_migration;
+        if (!served && (t->cell == c->index || in_migration)) {
             t->in_doubt = true;
-            t->must_return = in_parcel;
+            t->must_return = in_migration;
         }
     }
 }
@@ -228,15 +233,15 @@ void ledger_cell_restored(struct cell *c)
 {
     shares_cell_restored(c);
     for (struct top *t = c->group->ledger->tops; t < c->group->ledger->tops + TOPS; t++) {
-        t->may_return |= has(c, t) || is_parcel_of(&c->report.outgoing, t) ||
-                         is_parcel_of(&c->report.incoming, t);
+        t->may_return |= has(c, t) || is_migration_of(&c->report.outgoing, t) ||
+                         is_migration_of(&c->report.incoming, t);
         t->must_return |= t->in_doubt && has(c, t);
     }
 }
 
-/* ----------------------------------------------------------------- the end */
+/* ---------------------------------------------- the check at the end of a run */
 
-const char *ledger_out_of_place(struct group *g)
+const char *ledger_find_misplaced(struct group *g)
 {
     static char text[128];
     const struct group_map *map = cells_map(g);
@@ -245,7 +250,7 @@ const char *ledger_out_of_place(struct group *g)
         if (group_cell_by_name(map, bytes_of_string(c->name)) != NULL &&
             (c->fate != CELL_ALIVE || r->epoch != map->epoch || r->seal != 0 ||
              r->outgoing.phase != GROUP_IDLE || r->incoming.phase != GROUP_IDLE)) {
-            snprintf(text, sizeof text, "%s has an old map, a seal or a parcel", c->name);
+            snprintf(text, sizeof text, "%s has an old map, a seal or a migration", c->name);
             return text;
         }
     }
@@ -253,7 +258,8 @@ const char *ledger_out_of_place(struct group *g)
         const struct cell *c = &g->cells[t->cell];
         if (!serves(c, t) ||
             (has(c, t) && group_default_cell(map, bytes_of_string(t->name))->id != c->id)) {
-            snprintf(text, sizeof text, "`%s' is not served, or not in its place", t->name);
+            snprintf(text, sizeof text, "`%s' is not served, or not by its default cell",
+                     t->name);
             return text;
         }
     }
