@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cells.h -- runs an engine and its siblings against three cells that answer by themselves.
+ * cells.h -- runs an entry engine and its subengines against three cells that answer
+ * automatically.
  *
  * The cells answer cell.status and reads of the map.  All other requests go to the test's
  * function, which changes a prepared reply.
@@ -25,13 +26,13 @@ typedef void cells_serve(struct cells *g, int cell, const struct wire_request *r
 struct fake_cell {
     bool down;
     uint64_t revision;
-    struct engine *engine; /* Is connected to it; NULL: none. */
+    struct engine *engine; /* The engine connected to this cell, or NULL. */
     uint64_t link;
-    struct wire_buffer out; /* For the client. */
+    struct wire_buffer out; /* The bytes to send to the client. */
 };
 
 struct cells {
-    struct engine *entry_engine; /* Its endpoint is that of EAST. */
+    struct engine *entry_engine; /* Configured with EAST's endpoint. */
     uint64_t now_ms;
     const char *map;
     uint64_t epoch;
@@ -121,7 +122,7 @@ static inline void cells_read(struct cells *g, int cell, struct wire_text output
     }
 }
 
-/* False: the engine has nothing to do. */
+/* Carries out the engine's next request.  Returns false if it has none. */
 static inline bool cells_drive(struct cells *g, struct engine *e)
 {
     const struct engine_request request = *engine_request(e);

@@ -28,10 +28,10 @@ struct cell {
     uint64_t id;
     bool down;
     bool refuses_sessions;
-    uint64_t lease_ms; /* What it grants. */
-    uint64_t bind;     /* For replies to KeepAlives. */
-    uint64_t expired;  /* Id of a session that it no longer has. */
-    uint64_t session;  /* Id of the one opened last. */
+    uint64_t lease_ms; /* The lease that the cell grants. */
+    uint64_t bind;     /* The cell to which replies to KeepAlives ask to bind. */
+    uint64_t expired;  /* The id of a session that the cell no longer has. */
+    uint64_t session;  /* The id of the session opened last. */
     size_t keepalives;
     struct kept kept[KEPT_MAX];
     size_t kept_count, taken;
@@ -41,7 +41,7 @@ struct cells {
     struct engine *entry_engine;
     struct cell of[CELLS];
     uint64_t now_ms;
-    uint64_t epoch; /* Of the map; 0: EAST is in no group. */
+    uint64_t epoch; /* The map's epoch; 0 while EAST isn't in a group. */
     char map[512];
 };
 
@@ -117,7 +117,7 @@ static inline void serve_status(struct cells *g, struct cell *c, const struct wi
     reply(&c->w, r, (struct wire_reply){.status = &status});
 }
 
-/* False: the request is for the test. */
+/* Answers a routine request.  Returns false if the request is left for the test. */
 static inline bool serve(struct cells *g, struct cell *c, const struct wire_request *r)
 {
     struct wire_reply answer = {.lease_ms = c->lease_ms, .has_position = true, .epoch = 65537};
@@ -147,7 +147,7 @@ static inline bool serve(struct cells *g, struct cell *c, const struct wire_requ
     return true;
 }
 
-/* False: the client has sent nothing more. */
+/* Processes the client's next request to this cell.  Returns false if there is none. */
 static inline bool receive(struct cells *g, struct cell *c)
 {
     struct world *w = &c->w;
@@ -173,7 +173,8 @@ static inline struct engine *engine_at(const struct cells *g, uint32_t i)
     return i == 0 ? g->entry_engine : engine_subengine(g->entry_engine, i - 1);
 }
 
-/* Makes or refuses the connection that the engine requests.  False: it requests none. */
+/* Accepts or refuses the connection that the engine requests.  Returns false if it requests
+ * none. */
 static inline bool accept_link(struct cells *g, struct engine *e)
 {
     const struct engine_request request = *engine_request(e);
@@ -245,7 +246,7 @@ static inline void cut(struct cells *g, enum cell_index i, bool down)
     settle(g);
 }
 
-/* The next request that the cell has kept. */
+/* Returns the next request that the cell has kept for the test, and asserts its method. */
 static inline const struct wire_request *got(struct cells *g, enum cell_index i,
                                              enum operation method)
 {
@@ -260,7 +261,7 @@ static inline const struct wire_request *got(struct cells *g, enum cell_index i,
     return r;
 }
 
-/* The same, after waiting up to ten seconds for it. */
+/* Like got(), but waits up to ten seconds for the request. */
 static inline const struct wire_request *awaited(struct cells *g, enum cell_index i,
                                                  enum operation method)
 {

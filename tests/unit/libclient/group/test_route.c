@@ -18,9 +18,9 @@ static void test_first_call_waits_for_the_map(void **state)
 static void test_transaction_goes_by_its_names(void **state)
 {
     struct cells *g = *state;
-    const struct wire_request part = named(OP_NODE_PUT, "/ls/local/n/f");
+    const struct wire_request operation = named(OP_NODE_PUT, "/ls/local/n/f");
     submit(g, NULL,
-           (struct wire_request){.method = OP_NODE_TXN, .then = &part, .then_count = 1}, NULL);
+           (struct wire_request){.method = OP_NODE_TXN, .then = &operation, .then_count = 1}, NULL);
     got(g, NORTH, OP_NODE_TXN);
 }
 
@@ -47,7 +47,7 @@ static void test_moved_is_a_new_request_after_the_ticket(void **state)
     assert_int_equal(got(g, EAST, OP_NODE_PUT)->ack_floor, 1);
 }
 
-static void test_circle_backs_off(void **state)
+static void test_redirect_loop_backs_off(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -91,7 +91,8 @@ static void test_paused_until_the_deadline(void **state)
     for (uint64_t number = 1; o.times == 0; pass(g, 1)) {
         if (east->taken < east->kept_count) {
             const struct wire_request *r = got(g, EAST, OP_NODE_PUT);
-            assert_int_equal(r->ack_floor, number - 1); /* So other directories go on. */
+            /* Acknowledged, so commands to other directories aren't blocked. */
+            assert_int_equal(r->ack_floor, number - 1);
             assert_int_equal(r->request, number++);
             answer_paused(g, EAST, r, /* bind= */ 0);
         }
@@ -110,7 +111,9 @@ static void test_order_across_a_pause_and_a_move(void **state)
         write_to(g, s, names[i], NULL);
     }
     const struct wire_request *first = got(g, EAST, OP_NODE_PUT);
-    assert_quiet(g); /* The directory might arrive between two of them. */
+    /* The commands are sent one at a time, because the directory might arrive between two of
+     * them. */
+    assert_quiet(g);
     answer_ok(g, EAST, first);
     const struct wire_request *second = got(g, EAST, OP_NODE_PUT);
     const struct wire_request *third = got(g, EAST, OP_NODE_PUT);
@@ -128,7 +131,8 @@ static void test_order_across_a_pause_and_a_move(void **state)
     assert_quiet(g);
 }
 
-/* The cell pauses the first write behind the second's old number, and the lane the second. */
+/* The cell pauses the first write behind the second's old request number, while the client's
+ * FIFO blocks the second behind the first.  The client must break this deadlock. */
 static void test_returning_command_is_not_blocked(void **state)
 {
     struct cells *g = *state;
@@ -150,7 +154,7 @@ static void test_returning_command_is_not_blocked(void **state)
     assert_outcome(&first, LOCKD_OK);
 }
 
-static void test_waiter_queues_anew_with_its_deadline(void **state)
+static void test_waiter_queues_again_with_its_deadline(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -251,7 +255,8 @@ static void test_close_ends_calls_at_all_cells(void **state)
     assert_outcome(&read, LOCKD_E_CLOSED);
 }
 
-/* The client may have another principal there, and uses no TLS. */
+/* The map must not lead the client to a local socket, where it may have a different principal
+ * and uses no TLS. */
 static void test_map_leads_to_no_local_socket(void **state)
 {
     struct cells *g = *state;
@@ -268,12 +273,12 @@ int main(void)
         GROUP_TEST(test_first_call_waits_for_the_map),
         GROUP_TEST(test_transaction_goes_by_its_names),
         GROUP_TEST(test_moved_is_a_new_request_after_the_ticket),
-        GROUP_TEST(test_circle_backs_off),
+        GROUP_TEST(test_redirect_loop_backs_off),
         GROUP_TEST(test_unanswered_command_stays_with_its_cell),
         GROUP_TEST(test_paused_until_the_deadline),
         GROUP_TEST(test_order_across_a_pause_and_a_move),
         GROUP_TEST(test_returning_command_is_not_blocked),
-        GROUP_TEST(test_waiter_queues_anew_with_its_deadline),
+        GROUP_TEST(test_waiter_queues_again_with_its_deadline),
         GROUP_TEST(test_restored_cell_is_found_at_new_endpoints),
         GROUP_TEST(test_hint_to_a_dead_cell_is_dropped),
         GROUP_TEST(test_sequential_reads),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_session.c -- a session in a group: its parts, bindings, and where its locks are.
+ * test_session.c -- a group session: its per-cell sessions, its bindings, and the locations of
+ * its locks.
  */
 #include "tests/unit/libclient/group/fixture.h"
 
@@ -8,7 +9,7 @@
 
 enum { FOR_GOOD_MS = 70000 }; /* Longer than a lease and the grace period. */
 
-/* Lets `from` request a binding to `to`.  Returns session.bind. */
+/* Makes the cell `from` request a binding to `to`.  Returns the client's session.bind. */
 static const struct wire_request *request_binding(struct cells *g, enum cell_index from,
                                                   enum cell_index to)
 {
@@ -42,7 +43,7 @@ static void assert_never_left_safe(struct cells *g)
     assert_int_equal(g->of[EAST].w.states[0], LOCKD_SAFE);
 }
 
-static void test_parts_share_the_handle_numbers(void **state)
+static void test_cell_sessions_share_the_handle_numbers(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -71,7 +72,7 @@ static void test_cell_becomes_a_group_under_a_holder(void **state)
     assert_int_equal(engine_session_state(s), LOCKD_EXPIRED);
 }
 
-static void test_home_may_be_down(void **state)
+static void test_entry_cell_may_be_down(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *idle = session_in(g, /* cache= */ false);
@@ -84,7 +85,7 @@ static void test_home_may_be_down(void **state)
     hold_at(g, NORTH, s, "/ls/local/n/l");
 }
 
-static void test_idle_part_is_replaced(void **state)
+static void test_idle_cell_session_is_replaced(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -103,7 +104,7 @@ static void test_idle_part_is_replaced(void **state)
     assert_never_left_safe(g);
 }
 
-static void test_operator_ends_all_parts_by_an_idle_one(void **state)
+static void test_operator_ends_all_cell_sessions_by_an_idle_one(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -119,7 +120,7 @@ static void test_operator_ends_all_parts_by_an_idle_one(void **state)
     assert_false(engine_lock_held(lock));
 }
 
-static void test_refused_part_fails_its_calls(void **state)
+static void test_refused_cell_session_fails_its_calls(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -130,7 +131,7 @@ static void test_refused_part_fails_its_calls(void **state)
     assert_never_left_safe(g);
 }
 
-static void test_part_with_a_lock_decides(void **state)
+static void test_cell_session_with_a_lock_decides_the_lease(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -173,8 +174,8 @@ static void test_paused_acquire_binds(void **state)
     assert_false(engine_lock_held(lock));
 }
 
-/* WEST could free the lock before the time until which the program relies on it. */
-static void test_binding_renews_an_older_partner(void **state)
+/* With its older lease, WEST could free the lock while the program still relies on it. */
+static void test_binding_renews_an_older_destination_session(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -250,7 +251,8 @@ static void test_old_cell_stops_before_the_binding_ends(void **state)
     assert_true(engine_lock_valid_until_ms(lock) > g->now_ms);
 }
 
-/* The session may have expired at EAST before the move, while another shares the token. */
+/* The session may have expired at EAST before the migration, and another shared holder may have
+ * the same token. */
 static void test_lock_of_another_session_proves_nothing(void **state)
 {
     struct cells *g = *state;
@@ -266,7 +268,7 @@ static void test_lock_of_another_session_proves_nothing(void **state)
     assert_true(engine_lock_valid_until_ms(lock) > g->now_ms);
 }
 
-static void test_unreachable_partner_leaves_half_a_lease(void **state)
+static void test_unreachable_destination_leaves_half_a_lease(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -279,7 +281,7 @@ static void test_unreachable_partner_leaves_half_a_lease(void **state)
     }
 }
 
-static void test_dead_partner_costs_no_lock(void **state)
+static void test_expired_destination_session_costs_no_lock(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -288,7 +290,8 @@ static void test_dead_partner_costs_no_lock(void **state)
     cut(g, WEST, /* down= */ true);
     confirm_unbinding(g, EAST);
     const struct wire_request *early = got(g, EAST, OP_LOCK_LIST);
-    show_holder(g, EAST, early, g->of[EAST].session); /* Began before the binding had ended. */
+    /* This lookup began before the binding ended. */
+    show_holder(g, EAST, early, g->of[EAST].session);
     show_holder(g, EAST, awaited(g, EAST, OP_LOCK_LIST), g->of[EAST].session);
     pass(g, FOR_GOOD_MS);
     assert_never_left_safe(g);
@@ -359,7 +362,7 @@ static void test_node_of_another_opener_proves_nothing(void **state)
     assert_int_equal(engine_session_state(s), LOCKD_JEOPARDY);
 }
 
-static void test_part_at_a_removed_cell_is_closed(void **state)
+static void test_session_at_a_removed_cell_is_closed(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -371,7 +374,7 @@ static void test_part_at_a_removed_cell_is_closed(void **state)
     answer_ok(g, EAST, got(g, EAST, OP_NODE_PUT));
     const struct wire_request *closing = awaited(g, WEST, OP_SESSION_CLOSE);
 
-    /* The cell is back before the part has ended, and the home goes down. */
+    /* The cell rejoins before its per-cell session has ended, and the entry cell goes down. */
     publish_map(g, "east");
     submit(g, NULL, named(OP_NODE_STAT, "/ls/local/w"), NULL);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_STAT), WEST);
@@ -384,8 +387,9 @@ static void test_part_at_a_removed_cell_is_closed(void **state)
     assert_never_left_safe(g);
 }
 
-/* The part may live on at EAST, from where a move would take the lock to its partner. */
-static void test_unfinished_release_of_a_bound_part(void **state)
+/* The per-cell session may live on at EAST, and a migration would pass its lock to the
+ * destination session. */
+static void test_unfinished_release_of_a_bound_session(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -397,7 +401,7 @@ static void test_unfinished_release_of_a_bound_part(void **state)
     assert_int_equal(engine_session_state(s), LOCKD_EXPIRED);
 }
 
-static void test_release_that_an_ended_part_may_have_executed(void **state)
+static void test_release_that_an_ended_cell_session_may_have_executed(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -416,7 +420,7 @@ static void test_release_that_an_ended_part_may_have_executed(void **state)
     assert_false(engine_lock_held(lock));
 }
 
-static void test_close_closes_every_part(void **state)
+static void test_close_closes_every_cell_session(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -446,7 +450,7 @@ static void test_close_reports_that_an_operator_came_first(void **state)
     assert_true(engine_session_was_ended(s));
 }
 
-static void test_each_part_has_a_cache(void **state)
+static void test_each_cell_session_has_a_cache(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ true);
@@ -469,32 +473,32 @@ static void test_each_part_has_a_cache(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        GROUP_TEST(test_parts_share_the_handle_numbers),
+        GROUP_TEST(test_cell_sessions_share_the_handle_numbers),
         GROUP_TEST(test_cell_becomes_a_group_under_a_holder),
-        GROUP_TEST(test_home_may_be_down),
-        GROUP_TEST(test_idle_part_is_replaced),
-        GROUP_TEST(test_operator_ends_all_parts_by_an_idle_one),
-        GROUP_TEST(test_refused_part_fails_its_calls),
-        GROUP_TEST(test_part_with_a_lock_decides),
+        GROUP_TEST(test_entry_cell_may_be_down),
+        GROUP_TEST(test_idle_cell_session_is_replaced),
+        GROUP_TEST(test_operator_ends_all_cell_sessions_by_an_idle_one),
+        GROUP_TEST(test_refused_cell_session_fails_its_calls),
+        GROUP_TEST(test_cell_session_with_a_lock_decides_the_lease),
         GROUP_TEST(test_binding_counts_before_its_reply),
         GROUP_TEST(test_paused_acquire_binds),
-        GROUP_TEST(test_binding_renews_an_older_partner),
+        GROUP_TEST(test_binding_renews_an_older_destination_session),
         GROUP_TEST(test_binding_waits_for_a_shorter_lease),
         GROUP_TEST(test_lock_follows_its_directory),
         GROUP_TEST(test_old_cell_stops_before_the_binding_ends),
         GROUP_TEST(test_lock_of_another_session_proves_nothing),
-        GROUP_TEST(test_unreachable_partner_leaves_half_a_lease),
-        GROUP_TEST(test_dead_partner_costs_no_lock),
+        GROUP_TEST(test_unreachable_destination_leaves_half_a_lease),
+        GROUP_TEST(test_expired_destination_session_costs_no_lock),
         GROUP_TEST(test_second_move_before_the_first_is_noticed),
         GROUP_TEST(test_grant_that_arrives_after_the_move),
         GROUP_TEST(test_opener_follows_its_directory),
         GROUP_TEST(test_node_of_another_opener_proves_nothing),
-        GROUP_TEST(test_part_at_a_removed_cell_is_closed),
-        GROUP_TEST(test_unfinished_release_of_a_bound_part),
-        GROUP_TEST(test_release_that_an_ended_part_may_have_executed),
-        GROUP_TEST(test_close_closes_every_part),
+        GROUP_TEST(test_session_at_a_removed_cell_is_closed),
+        GROUP_TEST(test_unfinished_release_of_a_bound_session),
+        GROUP_TEST(test_release_that_an_ended_cell_session_may_have_executed),
+        GROUP_TEST(test_close_closes_every_cell_session),
         GROUP_TEST(test_close_reports_that_an_operator_came_first),
-        GROUP_TEST(test_each_part_has_a_cache),
+        GROUP_TEST(test_each_cell_session_has_a_cache),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

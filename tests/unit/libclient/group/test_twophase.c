@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_twophase.c -- transactions between cells: the home, the lanes, retries, and what the
- * client does until the other cells have applied one.
+ * test_twophase.c -- cross-cell transactions: the choice of the coordinator, their order among
+ * a session's commands, retries, and what the client does until the participants have applied
+ * them.
  *
  * EAST has the lowest id, and NORTH the highest.
  */
@@ -56,17 +57,17 @@ static void read_sequential(struct cells *g, const char *name)
     submit(g, NULL, read, NULL);
 }
 
-static void assert_detail(const struct outcome *o, enum lockd_rc rc, const char *part)
+static void assert_detail(const struct outcome *o, enum lockd_rc rc, const char *text)
 {
     assert_outcome(o, rc);
-    if (strstr(o->detail, part) == NULL) {
-        fail_msg("\"%s\" lacks \"%s\"", o->detail, part);
+    if (strstr(o->detail, text) == NULL) {
+        fail_msg("\"%s\" lacks \"%s\"", o->detail, text);
     }
 }
 
-/* ---------------------------------------------------------------------- home */
+/* ---------------------------------------------------------------- coordinator */
 
-static void test_home_is_the_cell_with_the_lowest_id(void **state)
+static void test_coordinator_is_the_cell_with_the_lowest_id(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -108,7 +109,7 @@ static void test_other_transactions_have_no_new_parameters(void **state)
     assert_detail(&o, LOCKD_E_INVALID, "the cell east runs an older lockd");
 }
 
-static void test_moved_is_about_the_home(void **state)
+static void test_moved_is_about_the_coordinator(void **state)
 {
     struct cells *g = *state;
     write_both(g, NULL, W, E, NULL);
@@ -118,7 +119,7 @@ static void test_moved_is_about_the_home(void **state)
     got(g, NORTH, OP_NODE_PUT);
 }
 
-static void test_unanswered_transaction_keeps_its_home(void **state)
+static void test_unanswered_transaction_keeps_its_coordinator(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -191,9 +192,9 @@ static void test_only_given_finds_its_own_name(void **state)
     cells_free(g);
 }
 
-/* --------------------------------------------------------------------- lanes */
+/* ------------------------------------------------------------- per-name FIFOs */
 
-static void test_transaction_is_a_barrier(void **state)
+static void test_transaction_is_ordered_among_commands(void **state)
 {
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
@@ -222,7 +223,7 @@ static void test_transaction_is_a_barrier(void **state)
     assert_quiet(g);
     commit(g, EAST, r);
     got(g, EAST, OP_NODE_PUT);
-    assert_quiet(g); /* The transaction has confirmed no lane. */
+    assert_quiet(g); /* A transaction's reply allows no pipelining. */
 }
 
 static void test_transactions_in_a_circle_run_in_turn(void **state)
@@ -234,17 +235,17 @@ static void test_transactions_in_a_circle_run_in_turn(void **state)
     write_both(g, s, N, W, NULL);
     write_both(g, s, N, E, NULL);
     write_both(g, s, W, E, &last);
-    static const enum cell_index homes[] = {EAST, WEST, EAST, EAST};
+    static const enum cell_index coordinators[] = {EAST, WEST, EAST, EAST};
     for (size_t i = 0; i < 4; i++) {
-        const struct wire_request *r = got(g, homes[i], OP_NODE_TXN);
+        const struct wire_request *r = got(g, coordinators[i], OP_NODE_TXN);
         assert_quiet(g);
-        commit(g, homes[i], r);
+        commit(g, coordinators[i], r);
     }
     assert_outcome(&last, LOCKD_OK);
     assert_quiet(g);
 }
 
-static void test_deadline_in_the_lanes_frees_them(void **state)
+static void test_timeout_unblocks_the_name_fifos(void **state)
 {
     struct cells *g = *state;
     struct outcome o = {.times = 0};
@@ -262,7 +263,7 @@ static void test_deadline_in_the_lanes_frees_them(void **state)
 }
 
 /* The calls are made before the client has connected. */
-static void test_calls_from_before_the_group_get_their_lanes(void **state)
+static void test_calls_from_before_the_group_join_name_fifos(void **state)
 {
     struct cells *g = *state;
     g->of[EAST].down = true;
@@ -283,7 +284,7 @@ static void test_calls_from_before_the_group_get_their_lanes(void **state)
 
 /* ------------------------------------------------------------------- retries */
 
-static void test_pauses_are_the_masters_with_jitter(void **state)
+static void test_backoff_is_the_masters_with_jitter(void **state)
 {
     struct cells *g = *state;
     uint64_t least_ms = UINT64_MAX, most_ms = 0;
@@ -350,16 +351,17 @@ static void test_deadline_reports_what_is_known(void **state)
 
 /* ------------------------------------------------------------ after a commit */
 
-/* Returns the check that the read has caused. */
+/* Asserts that a sequential read is sent as a linearizable one.  Returns the barrier read that
+ * it has caused. */
 static const struct wire_request *assert_read_is_upgraded(struct cells *g, const char *name)
 {
     read_sequential(g, name);
-    const struct wire_request *check = awaited(g, WEST, OP_NODE_STAT);
-    assert_int_equal(check->level, WIRE_LINEARIZABLE);
+    const struct wire_request *barrier = awaited(g, WEST, OP_NODE_STAT);
+    assert_int_equal(barrier->level, WIRE_LINEARIZABLE);
     const struct wire_request *r = got(g, WEST, OP_NODE_GET);
     assert_int_equal(r->level, WIRE_LINEARIZABLE);
     reply_ok_at(&g->of[WEST].w, r, 20);
-    return check;
+    return barrier;
 }
 
 static void test_sequential_reads_see_own_writes(void **state)
@@ -375,19 +377,19 @@ static void test_sequential_reads_see_own_writes(void **state)
     assert_int_equal(got(g, EAST, OP_NODE_GET)->min_revision, 10);
 
     /* The answer to a read of another name proves nothing. */
-    const struct wire_request *check = assert_read_is_upgraded(g, W);
-    assert_text(check->name, "/ls/local/w/d");
+    const struct wire_request *barrier = assert_read_is_upgraded(g, W);
+    assert_text(barrier->name, "/ls/local/w/d");
     read_sequential(g, "/ls/local/w/d/one");
     assert_int_equal(got(g, WEST, OP_NODE_GET)->level, WIRE_LINEARIZABLE);
 
-    /* Nor does a check that is older than a write. */
+    /* A barrier that began before a write proves nothing either. */
     write_both(g, NULL, E, "/ls/local/w/d2", NULL);
     commit(g, EAST, got(g, EAST, OP_NODE_TXN));
-    reply_ok_at(&g->of[WEST].w, check, 20);
-    check = assert_read_is_upgraded(g, W);
-    assert_text(check->name, "/ls/local/w");
+    reply_ok_at(&g->of[WEST].w, barrier, 20);
+    barrier = assert_read_is_upgraded(g, W);
+    assert_text(barrier->name, "/ls/local/w");
 
-    reply(&g->of[WEST].w, check,
+    reply(&g->of[WEST].w, barrier,
           (struct wire_reply){.error = WIRE_NO_NODE, .has_position = true, .revision = 30});
     read_sequential(g, W);
     const struct wire_request *r = got(g, WEST, OP_NODE_GET);
@@ -447,14 +449,14 @@ static void test_later_write_waits_until_it_is_applied(void **state)
     assert_detail(&late, LOCKD_E_UNAVAILABLE, "the cell west has reserved names near");
 
     write_to(g, s, "/ls/local/w/ready", NULL);
-    const struct wire_request *check =
+    const struct wire_request *barrier =
         awaited(g, WEST, OP_NODE_STAT); /* The first timed out. */
     assert_quiet(g);
-    answer_ok(g, WEST, check);
+    answer_ok(g, WEST, barrier);
     assert_text(got(g, WEST, OP_NODE_PUT)->name, "/ls/local/w/ready");
 }
 
-static void test_old_writes_are_checked_without_a_need(void **state)
+static void test_old_writes_get_a_barrier_unasked(void **state)
 {
     struct cells *g = *state;
     size_t checks = 0;
@@ -507,7 +509,7 @@ static void test_write_with_a_distant_lock_is_a_transaction(void **state)
 }
 
 /* The cell enters a group while the writes are on their way. */
-static void test_refused_write_comes_again_as_a_transaction(void **state)
+static void test_refused_write_is_retried_as_a_transaction(void **state)
 {
     struct cells *g = *state;
     struct outcome overtaken = {.times = 0}, last = {.times = 0};
@@ -530,25 +532,25 @@ static void test_refused_write_comes_again_as_a_transaction(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        GROUP_TEST(test_home_is_the_cell_with_the_lowest_id),
+        GROUP_TEST(test_coordinator_is_the_cell_with_the_lowest_id),
         GROUP_TEST(test_other_transactions_have_no_new_parameters),
-        GROUP_TEST(test_moved_is_about_the_home),
-        GROUP_TEST(test_unanswered_transaction_keeps_its_home),
+        GROUP_TEST(test_moved_is_about_the_coordinator),
+        GROUP_TEST(test_unanswered_transaction_keeps_its_coordinator),
         GROUP_TEST(test_sessions_go_with_what_depends_on_them),
         GROUP_TEST(test_only_given_finds_its_own_name),
-        GROUP_TEST(test_transaction_is_a_barrier),
+        GROUP_TEST(test_transaction_is_ordered_among_commands),
         GROUP_TEST(test_transactions_in_a_circle_run_in_turn),
-        GROUP_TEST(test_deadline_in_the_lanes_frees_them),
-        GROUP_TEST(test_calls_from_before_the_group_get_their_lanes),
-        GROUP_TEST(test_pauses_are_the_masters_with_jitter),
+        GROUP_TEST(test_timeout_unblocks_the_name_fifos),
+        GROUP_TEST(test_calls_from_before_the_group_join_name_fifos),
+        GROUP_TEST(test_backoff_is_the_masters_with_jitter),
         GROUP_TEST(test_deadline_reports_what_is_known),
         GROUP_TEST(test_sequential_reads_see_own_writes),
         GROUP_TEST(test_sequential_reads_see_what_a_transaction_has_read),
         GROUP_TEST(test_list_of_the_root_sees_own_writes),
         GROUP_TEST(test_later_write_waits_until_it_is_applied),
-        GROUP_TEST(test_old_writes_are_checked_without_a_need),
+        GROUP_TEST(test_old_writes_get_a_barrier_unasked),
         GROUP_TEST(test_write_with_a_distant_lock_is_a_transaction),
-        GROUP_TEST(test_refused_write_comes_again_as_a_transaction),
+        GROUP_TEST(test_refused_write_is_retried_as_a_transaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

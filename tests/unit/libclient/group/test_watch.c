@@ -10,8 +10,8 @@
 static struct cells g;
 static struct story {
     int owner;
-    bool circles;          /* Cells answer a stat, and still refuse the watch. */
-    uint64_t watch[CELLS]; /* The last one that was set. */
+    bool circles;          /* Cells answer a stat of the name, but still refuse the watch. */
+    uint64_t watch[CELLS]; /* The id of the last watch set at each cell. */
     uint64_t from[CELLS];
     int adds;
     struct wire_stat stat;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_spread.c -- calls that concern all cells: the root's list, the list of all locks,
- * and writes of access lists.
+ * test_all_cells.c -- calls that involve all cells: listing the root directory, listing all
+ * locks, and writing ACLs.
  */
 #include "tests/unit/libclient/group/cells.h"
 
@@ -9,16 +9,16 @@ enum { NAMES_MAX = 8, TEXT_MAX = 128 };
 
 static struct cells g;
 static struct story {
-    const char *names[CELLS][NAMES_MAX]; /* In order. */
+    const char *names[CELLS][NAMES_MAX]; /* Each cell's names, sorted. */
     uint64_t moves[CELLS];
     const char *given[CELLS];
-    bool restless; /* The counts of moves change all the time. */
+    bool always_migrating; /* The counts of migrations change with every reply. */
     int lists[CELLS];
     void (*before)(int cell, const struct wire_request *r);
-    /* The file acl/a has one letter. */
+    /* The content of each cell's file acl/a, which is one letter. */
     char letter[CELLS];
     uint64_t generation[CELLS];
-    bool secret; /* The client may not read it. */
+    bool secret; /* The client may not read acl/a. */
 } story;
 
 static struct page {
@@ -46,13 +46,13 @@ static void serve_list(int cell, const struct wire_request *r, struct wire_reply
                 (struct wire_child){.name = text_from(*name), .stat = reply->stat};
         }
     }
-    story.moves[cell] += story.restless ? 1 : 0;
+    story.moves[cell] += story.always_migrating ? 1 : 0;
     story.lists[cell]++;
     reply->moves = story.moves[cell];
     reply->given = text_from(story.given[cell] != NULL ? story.given[cell] : "");
 }
 
-/* Each name has a lock, and each page one of them. */
+/* Answers lock.list.  Each name has a lock, and each page has one lock. */
 static void serve_locks(int cell, const struct wire_request *r, struct wire_reply *reply)
 {
     static struct wire_lock lock;
@@ -72,7 +72,7 @@ static void set_letter(int cell, char letter)
     story.generation[cell]++;
 }
 
-/* A transaction has one put, or two of which one must fail. */
+/* Answers node.txn.  A transaction has one put, or two of which one must fail. */
 static void serve_txn(int cell, const struct wire_request *r, struct wire_reply *reply)
 {
     static const struct wire_result result;
@@ -241,7 +241,7 @@ static void a_name_that_is_under_way_is_listed(void **state)
 static void a_list_ends_although_names_keep_moving(void **state)
 {
     (void)state;
-    story.restless = true;
+    story.always_migrating = true;
     assert_int_equal(list_page(0), LOCKD_OK);
     assert_string_equal(page.names, "a acl b c e f ");
 }
@@ -337,7 +337,8 @@ static void a_cell_that_is_down_delays_no_other_copy(void **state)
     assert_non_null(strstr(page.outcome.detail, "lockctl group move"));
 }
 
-/* A mover could overwrite it with the root cell's copy, and all copies would then be equal. */
+/* `lockctl group` could overwrite the write with the new root cell's copy, and all copies would
+ * then be equal. */
 static void a_write_to_a_former_root_cell_has_an_unknown_outcome(void **state)
 {
     (void)state;
