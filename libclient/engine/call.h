@@ -100,12 +100,12 @@ struct call {
         struct lockd_watch *searching_watch;
         struct unapplied_record *barrier_for;
     };
-    uint32_t fanout_tag;     /* Tells the requests of one fan-out apart. */
-    uint32_t lock_list_cell; /* For a list of all locks: the cursor's index of a cell. */
+    uint32_t fanout_tag;             /* Tells the requests of one fan-out apart. */
+    uint32_t lock_list_cell;         /* For a list of all locks: the cell in its cursor. */
     struct call *partner;            /* Links a command and its cancellation. */
     struct deletion *deletion;       /* Owned.  NULL: it has no session, or deletes nothing. */
-    /* For a session's command in a group: one FIFO entry for each of its top-level names. */
-    /* Points to `only_fifo_entry` or an owned array; may be NULL. */
+    /* For a session's command in a group: one FIFO entry for each of its top-level names.
+     * Points to `only_fifo_entry` or to an owned array.  NULL for other calls. */
     struct name_fifo_entry *fifo_entries;
     uint32_t fifo_entries_count;
     struct name_fifo_entry only_fifo_entry;
@@ -124,8 +124,8 @@ struct call {
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
     uint64_t refused_at;  /* In the background: the slot of its last refusal; 0: none. */
     uint32_t retries;
-    uint32_t refusals; /* Pauses after `moved` or `paused`. */
-    uint32_t hops;     /* `moved` since it was last paused by a cell. */
+    uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */
+    uint32_t hops;     /* The number of `moved` redirects since the last `paused`. */
     bool blocked;      /* While PAUSED: it waits for the group's map or in a per-name FIFO. */
     bool maybe_executed;
     bool fixed_cell; /* In a group: the call stays with its engine's cell, whatever it names. */

@@ -19,7 +19,7 @@ struct copied_change {
     /* The written content; `data` is NULL for a directory that was created without content. */
     struct wire_text content;
     uint64_t ttl_ms;               /* The time to live that the request specified. */
-    uint64_t instance, generation; /* The original node's numbers after the command. */
+    uint64_t instance, generation; /* The original node's instance and version after the command. */
     /* The ACL name that the command set for each right; `data` is NULL for a right that it left
      * alone. */
     struct wire_text acl[WIRE_RIGHTS];

@@ -21,7 +21,7 @@ enum { WHY_MAX = 112 };
 
 /* The state of copying one command's changes to all other cells. */
 struct copies {
-    struct fanout fanout; /* Used only to wait for the group's map. */
+    struct fanout fanout; /* Waits for the group's map before the copiers start. */
     struct copier_task task;
     struct answer *answer;
     uint64_t epoch;

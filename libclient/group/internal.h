@@ -15,7 +15,7 @@ enum {
     GROUP_HINTS = 4096,
 };
 
-static_assert(ENGINE_SUBENGINES_MAX < 64, "a set of cells has a bit for each engine");
+static_assert(ENGINE_SUBENGINES_MAX < 64, "a mask of cells has a bit for each engine");
 
 /* A routing hint: the cell that stores a top-level name, as learned from a `moved` redirect or
  * from a lock's location.  A hint takes precedence over the map. */

@@ -22,7 +22,7 @@ enum {
     /* The number of short backoffs.  Together they last longer than a migration may freeze a
      * directory. */
     SHORT_PAUSES = 40,
-    /* The backoff after the short ones are used up. */
+    /* The backoff once a call has been refused more than SHORT_PAUSES times. */
     PAUSE_MS_LONG = 500,
     /* Time allowed for the reply to the last attempt before a deadline, in addition to two
      * round trips. */

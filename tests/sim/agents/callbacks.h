@@ -7,7 +7,8 @@
 
 #include "libclient/engine/engine.h"
 
-/* Takes the engine's next event, and calls its callback.  False: there is none. */
+/* Takes the engine's next event, and calls its callback.  Returns false if there is no
+ * event. */
 static inline bool callbacks_run_next(struct engine *engine)
 {
     struct engine_event event;

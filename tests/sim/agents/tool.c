@@ -15,7 +15,7 @@
 
 enum { THINK_US_MAX = 600000, TIMEOUT_MS_MAX = 4000, EXIT_PERCENT = 25, LATE_MS = 2 };
 
-/* The tool draws from these; a repeated value is more likely. */
+/* The endpoints that a run of the tool may get; a repeated value is more likely. */
 static const enum { LOCAL_SOCKET, ONE_PORT, ALL_PORTS } reaches[] = {LOCAL_SOCKET, ONE_PORT,
                                                                      ALL_PORTS, ALL_PORTS};
 static const enum { STATUS, END, LIST_ONE, LIST_LOCK, LIST_PRINCIPAL, LIST_PAGE, LIST_ALL }

@@ -2,7 +2,7 @@
  *
  * Agents' writes with options, and transactions.
  *
- * All of them concern "q", nodes below it and a lock with places, which no other client writes.
+ * All of them concern "q", nodes below it and a semaphore, which no other client writes.
  * Many depend on a lock that the agent or another one has held. Each content names the call
  * that writes it, so the audit finds out where a call took effect. It also compares every
  * result with that of the model.
@@ -15,11 +15,11 @@
 #include "tests/sim/world/sometimes.h"
 
 enum {
-    OPERATIONS_MAX = 4, /* Of each list of a transaction. */
+    OPERATIONS_MAX = 4, /* The limit of operations in each branch of a transaction. */
     CONDITIONS_MAX = 2,
     TEXTS_MAX = 48,
     TEXT_SIZE = 64,
-    LONG_LIFE_SEEDS = 4, /* In one seed of so many, files may live for half a minute. */
+    LONG_LIFE_SEEDS = 4, /* In one of this many seeds, files may live for half a minute. */
 };
 
 static const char *const names[] = {"q/a", "q/a", "q/b", "q/c", "q", "q/d", "q/d/x", "pool"};
@@ -51,7 +51,7 @@ static struct wire_text name_of(struct texts *t, struct bytes path)
     return keep(t, name);
 }
 
-/* One of the fixed names, or a numbered node that exists. */
+/* Returns one of the fixed names, or an existing node with a sequence number. */
 static struct wire_text any_name(struct world *w, struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
@@ -63,15 +63,15 @@ static struct wire_text any_name(struct world *w, struct texts *t)
     return name_of(t, bytes_of_text(names[rng_below(rng, sizeof names / sizeof *names)]));
 }
 
-/* What the model knows of the name, which may be outdated when the request is executed. */
+/* Returns the model's node for the name, which may be outdated when the request is executed. */
 static const struct model_node *node_of(struct world *w, struct wire_text name)
 {
     static const size_t prefix = sizeof "/ls/local/" - 1;
     return model_find(audit_model(w), bytes_of(name.data + prefix, name.size - prefix));
 }
 
-/* A lock that the session has or doesn't have, or the newest sequencer of some agent.  That
- * holding may have ended long ago. */
+/* Returns a random guard: a lock that the session may or may not hold, or some agent's newest
+ * sequencer, whose lock may have been released long ago. */
 static struct wire_guard any_guard(struct world *w, uint32_t agent, uint32_t seat,
                                    struct texts *t)
 {
@@ -262,7 +262,7 @@ void write_use(struct world *w, uint32_t agent, uint32_t seat)
 
 /* ------------------------------------------------------------------- answers */
 
-/* The results as the program got them, in the form in which the model returns them. */
+/* Encodes the results that the program got, in the form in which the model returns them. */
 static struct bytes encode_answer(const struct lockd_answer *answer, struct writer *w)
 {
     const bool refused = answer->rc != LOCKD_OK;

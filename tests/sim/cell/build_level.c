@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replaces paxos/level.c, so that each replica can be of another build.
+ * Replaces paxos/level.c, so that each replica can run a different build.
  *
  * Everywhere else `paxos_level` is a constant, so this file doesn't include its declaration.
  */

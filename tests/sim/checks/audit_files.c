@@ -38,7 +38,8 @@ void audit_file_written(struct world *w, const struct lease_event *event)
                                   .masters = a->masters};
 }
 
-/* A newer write may not be applied yet. Then the command has no effect. */
+/* Checks a command that expires a file.  The command has no effect if the file has a newer
+ * write, which may not have been applied yet. */
 void audit_expiry_of_file(struct world *w, const struct lease_command *c)
 {
     const struct audit *a = w->audit;

@@ -11,13 +11,14 @@
 
 enum { BYTES_MAX = 16 * 1024 * 1024, ROWS_MAX = 65536, ASK_EVERY_MS = 200, GIVE_UP_S = 10 };
 
-/* A process runs one world at a time. */
+/* The state of fetching a backup.  It can be static, because a process runs one world at a
+ * time. */
 static struct fetch {
     uint8_t max_level;
-    uint64_t tag; /* Of the newest request. */
+    uint64_t tag; /* The tag of the newest request. */
     uint64_t give_up_us;
     struct paxos_part part; /* The last piece, without its data; slot 0: there is none. */
-    struct writer data;     /* Of all pieces. */
+    struct writer data;     /* The data of all pieces so far. */
     bool wrapped, complete;
     size_t count;
 } fetch;
@@ -90,7 +91,8 @@ static bool load_row(void *context, const struct lease_row *row)
     return lease_row_load(context, row);
 }
 
-/* Are the rows, or those that they wrap, a valid state with the digest of the backup's slot? */
+/* Returns whether the rows or, with `unwraps`, the rows that they wrap, are a valid state with
+ * the digest of the backup's slot. */
 static bool loads(struct world *w, bool unwraps)
 {
     static struct unwrapper u;

@@ -22,7 +22,8 @@ static void ask(struct world *w, struct replica *master, enum operation op, uint
                                               .if_instance = LEASE_ANY});
 }
 
-/* Prefers sessions that hold or await a lock.  0: there is none. */
+/* Returns the id of a random session, preferably one that holds or awaits a lock; 0 if there is
+ * none. */
 static uint64_t any_session(const struct lease_state *l, struct rng *rng)
 {
     const bool may_be_idle = chance_percent(rng, IDLE_PERCENT);
@@ -38,7 +39,8 @@ static uint64_t any_session(const struct lease_state *l, struct rng *rng)
     return chosen;
 }
 
-/* `a` is the state of the generator.  Unless `b` is 0, it happens only once. */
+/* Event: the operator ends a session.  `a` is the state of the random generator.  The event
+ * repeats only if `b` is 0. */
 static void on_end(struct world *w, const struct event *event)
 {
     struct rng rng = {.state = event->a};
@@ -53,7 +55,7 @@ static void on_end(struct world *w, const struct event *event)
         world_trace(w, WORLD_ITSELF, "operator", "ends session %016" PRIx64, session);
         ask(w, master, OP_SESSION_END, session);
     }
-    if (session != 0 && master->state == REPLICA_UP) { /* It may die in any turn. */
+    if (session != 0 && master->state == REPLICA_UP) { /* The master may die in any turn. */
         ask(w, master, OP_SESSION_LIST, /* session= */ 0);
     }
     if (event->b == 0) {

@@ -64,7 +64,7 @@ static struct replica *master_of(struct world *w)
     return w->replicas[probes_master(w)->index];
 }
 
-/* The replica that campaigns first. */
+/* Returns the replica that will campaign first when the master dies. */
 static struct replica *behind_master(struct world *w)
 {
     const uint32_t master = master_of(w)->index;
@@ -104,7 +104,7 @@ static void kill_two_masters(struct world *w)
     kill_master(w);
 }
 
-/* The replica whose ballot another one has promised; NULL: none. */
+/* Returns the replica whose ballot another replica has promised, or NULL. */
 static struct replica *candidate_of(struct world *w)
 {
     for (uint32_t i = 0; i < w->plan.replicas; i++) {
@@ -207,7 +207,8 @@ static void live(struct world *w, void *context)
     probes_stop(w);
 }
 
-/* Prints a row of the table.  False: a check failed, or a gap is too long. */
+/* Runs one kind of death, and prints its row of the table.  Returns false if a check failed or
+ * a gap is too long. */
 static bool run_death(uint32_t number, uint64_t first, uint64_t last, bool tracing)
 {
     const struct death *death = &deaths[number - 1];
