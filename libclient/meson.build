@@ -24,11 +24,11 @@ client_engine_sources = files(
   'engine/lock.c', 'engine/log.c', 'engine/observer.c', 'engine/raw.c', 'engine/reply.c',
   'engine/request.c', 'engine/session.c', 'engine/strings.c', 'engine/timers.c', 'engine/txn.c',
   'engine/watch.c', 'engine/watch_pages.c',
-  'group/binding.c', 'group/acl_copier.c', 'group/acl_copies.c', 'group/fanout.c', 'group/watch_follow.c',
-  'group/group.c', 'group/location.c', 'group/name_fifo.c', 'group/root_list.c', 'group/lock_list.c',
-  'group/map.c', 'group/group_session.c',
-  'group/cell_session.c', 'group/refusal.c', 'group/route.c', 'group/twophase.c',
-  'group/unapplied.c', 'group/session_update.c',
+  'group/acl_copier.c', 'group/acl_copies.c', 'group/binding.c', 'group/cell_session.c',
+  'group/fanout.c', 'group/group.c', 'group/group_session.c', 'group/location.c',
+  'group/lock_list.c', 'group/map.c', 'group/name_fifo.c', 'group/refusal.c', 'group/root_list.c',
+  'group/route.c', 'group/session_update.c', 'group/twophase.c', 'group/unapplied.c',
+  'group/watch_follow.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,
   include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')

@@ -288,7 +288,7 @@ static bool check_originals(struct copier *k)
         if (n->original.stat.ephemeral) {
             /* A copy of an ephemeral node, and the rights that it grants, would outlive the
              * original. */
-            fanout_fail(&k->fanout, LOCKD_E_INVALID, i, "an ephemeral node is not copied");
+            fanout_fail(&k->fanout, LOCKD_E_INVALID, i, "ephemeral nodes can't be copied");
         }
         usable &= !n->original.exists || n->original.stat.generation == 0 || n->content != NULL;
     }
@@ -307,7 +307,7 @@ static enum step write_differences(struct copier *k, uint64_t now_ms)
      * cell's ACLs. */
     if (cell_of_engine(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
         fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
-                    "the cell that was written is no longer the root cell; write it again");
+                    "the write went to a cell that is no longer the root cell; repeat it");
         return DONE;
     }
     if (!check_originals(k)) {
@@ -380,7 +380,7 @@ static void take_test(struct copier *k, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_DENIED && reply->refused_place == 0) {
         fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
-                    "another client has changed it again, and this one may not read it");
+                    "another client has since changed it, and this client may not read it");
     }
 }
 

@@ -163,7 +163,7 @@ static const char *add_subengine(struct group *g, const struct group_cell *cell)
     struct engine *entry_engine = g->entry_engine, *e = NULL;
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
     if (entry_engine->subengines_count == ENGINE_SUBENGINES_MAX) {
-        return "this client has used too many cells of the group; make a new client";
+        return "this client has used too many cells of the group; create a new client";
     }
     copy_endpoints(cell, endpoints);
     struct engine_config config = entry_engine->config;

@@ -128,7 +128,7 @@ void location_hint_route(struct lockd_session *s, const struct location *loc, co
 /* -------------------------------- visiting all locks and handles of a session */
 
 /* A common view of a lock or a handle.  Exactly one of `lock` and `handle` is set. */
-struct resource {
+struct lock_or_handle {
     struct lockd_session *session;
     struct lockd_lock *lock;
     struct lockd_handle *handle;
@@ -136,50 +136,50 @@ struct resource {
     const struct call *call;
 };
 
-static struct resource lock_as_resource(struct lockd_lock *l)
+static struct lock_or_handle from_lock(struct lockd_lock *l)
 {
-    return (struct resource){
+    return (struct lock_or_handle){
         .session = l->session, .lock = l, .location = &l->location, .call = l->call};
 }
 
-static struct resource handle_as_resource(struct lockd_handle *loc)
+static struct lock_or_handle from_handle(struct lockd_handle *h)
 {
-    return (struct resource){
-        .session = loc->session, .handle = loc, .location = &loc->location, .call = loc->call};
+    return (struct lock_or_handle){
+        .session = h->session, .handle = h, .location = &h->location, .call = h->call};
 }
 
 /* Returns the lock or handle whose cell a lookup call is searching for. */
-static struct resource resource_of(const struct call *lookup)
+static struct lock_or_handle from_lookup(const struct call *lookup)
 {
-    return lookup->request.method == OP_LOCK_LIST ? lock_as_resource(lookup->lock)
-                                                  : handle_as_resource(lookup->handle);
+    return lookup->request.method == OP_LOCK_LIST ? from_lock(lookup->lock)
+                                                  : from_handle(lookup->handle);
 }
 
-typedef void visitor(const struct resource *res, const void *context);
+typedef void visitor(const struct lock_or_handle *item, const void *context);
 
 /* Calls `visit` for each lock and each handle of a group session. */
 static void walk(struct lockd_session *s, visitor *visit, const void *context)
 {
     for (struct list *at = s->locks.next; at != &s->locks; at = at->next) {
-        const struct resource res = lock_as_resource(LIST_ELEMENT(at, struct lockd_lock, at));
-        visit(&res, context);
+        const struct lock_or_handle item = from_lock(LIST_ELEMENT(at, struct lockd_lock, at));
+        visit(&item, context);
     }
     for (struct list *at = s->handles.next; at != &s->handles; at = at->next) {
-        const struct resource res =
-            handle_as_resource(LIST_ELEMENT(at, struct lockd_handle, at));
-        visit(&res, context);
+        const struct lock_or_handle item =
+            from_handle(LIST_ELEMENT(at, struct lockd_handle, at));
+        visit(&item, context);
     }
 }
 
-static void init_location(const struct resource *res, const void *context)
+static void init_location(const struct lock_or_handle *item, const void *context)
 {
     (void)context;
-    const bool is_requested = res->call != NULL && location_of(res->call) != NULL;
-    const bool is_held = res->lock != NULL
-                             ? res->lock->state != LOCK_IDLE
-                             : res->handle->state != HANDLE_IDLE && res->handle->ephemeral;
-    if (is_requested ? call_maybe_received(res->call) : is_held) {
-        set_location(res->session, res->location, cell_bit(res->session->engine),
+    const bool is_requested = item->call != NULL && location_of(item->call) != NULL;
+    const bool is_held = item->lock != NULL
+                             ? item->lock->state != LOCK_IDLE
+                             : item->handle->state != HANDLE_IDLE && item->handle->ephemeral;
+    if (is_requested ? call_maybe_received(item->call) : is_held) {
+        set_location(item->session, item->location, cell_bit(item->session->engine),
                      /* granted= */ !is_requested);
     }
 }
@@ -189,12 +189,13 @@ void locations_init(struct lockd_session *s)
     walk(s, init_location, /* context= */ NULL);
 }
 
-static void widen(const struct resource *res, const void *context)
+static void widen(const struct lock_or_handle *item, const void *context)
 {
     const struct lockd_session *cs = context;
-    struct location *loc = res->location;
+    struct location *loc = item->location;
     if ((loc->cells & cell_bit(cs->engine)) != 0) {
-        set_location(res->session, loc, loc->cells | binding_reachable_cells(cs), loc->granted);
+        set_location(item->session, loc, loc->cells | binding_reachable_cells(cs),
+                     loc->granted);
     }
 }
 
@@ -203,10 +204,10 @@ void locations_widen(struct lockd_session *cs)
     walk(cs->cell_session.parent, widen, cs);
 }
 
-static void stop(const struct resource *res, const void *context)
+static void stop(const struct lock_or_handle *item, const void *context)
 {
     (void)context;
-    stop_lookup(res->session, res->location);
+    stop_lookup(item->session, item->location);
 }
 
 void locations_stop_lookups(struct lockd_session *s)
@@ -220,11 +221,11 @@ void locations_stop_lookups(struct lockd_session *s)
 
 /* Returns whether the session's lease is certainly valid at every cell that may have the lock
  * or handle. */
-static bool all_leases_valid(const struct resource *res, uint64_t now_ms)
+static bool all_leases_valid(const struct lock_or_handle *item, uint64_t now_ms)
 {
-    FOR_EACH_CELL_SESSION(cs, res->session)
+    FOR_EACH_CELL_SESSION(cs, item->session)
     {
-        if ((res->location->cells & cell_bit(cs->engine)) != 0 &&
+        if ((item->location->cells & cell_bit(cs->engine)) != 0 &&
             (now_ms >= cs->valid_until_ms || cs->doubted_ms != TIMER_NEVER)) {
             return false;
         }
@@ -233,16 +234,16 @@ static bool all_leases_valid(const struct resource *res, uint64_t now_ms)
 }
 
 /* Returns whether a reply to lock.list shows that the per-cell session `cs` holds this lock. */
-static bool shows_lock(const struct resource *res, const struct lockd_session *cs,
+static bool shows_lock(const struct lock_or_handle *item, const struct lockd_session *cs,
                        const struct wire_reply *reply)
 {
-    if (res->lock == NULL) {
+    if (item->lock == NULL) {
         return false; /* No read lists the sessions that have a node open. */
     }
     for (uint32_t i = 0; reply->locks_count > 0 && i < reply->locks[0].claims_count; i++) {
         const struct wire_claim *claim = &reply->locks[0].claims[i];
-        if (claim->held && claim->session == cs->id && claim->token == res->lock->token &&
-            claim->handle == res->lock->handle) {
+        if (claim->held && claim->session == cs->id && claim->token == item->lock->token &&
+            claim->handle == item->lock->handle) {
             return true;
         }
     }
@@ -262,29 +263,29 @@ static bool has_more_holders(const struct wire_reply *reply)
  * decide. */
 static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
-    const struct resource res = resource_of(c);
-    struct location *loc = res.location;
-    struct lockd_session *cs = cell_session_at(res.session, c->engine);
+    const struct lock_or_handle item = from_lookup(c);
+    struct location *loc = item.location;
+    struct lockd_session *cs = cell_session_at(item.session, c->engine);
     const bool is_possible = cs != NULL && (loc->cells & cell_bit(c->engine)) != 0;
     if (!loc->granted) {
         /* The request is still unanswered.  Shrink the mask only if the name is still in the
          * cell that got the request; otherwise only the request's reply shows whether a grant
          * has migrated with the name. */
-        if (is_possible && res.call->engine == c->engine && all_leases_valid(&res, now_ms)) {
-            set_location(res.session, loc, loc->cells & binding_reachable_cells(cs),
+        if (is_possible && item.call->engine == c->engine && all_leases_valid(&item, now_ms)) {
+            set_location(item.session, loc, loc->cells & binding_reachable_cells(cs),
                          /* granted= */ false);
         }
-    } else if (is_possible && (all_leases_valid(&res, now_ms) || shows_lock(&res, cs, reply))) {
-        set_location(res.session, loc, loc->cells & binding_reachable_cells(cs),
+    } else if (is_possible &&
+               (all_leases_valid(&item, now_ms) || shows_lock(&item, cs, reply))) {
+        set_location(item.session, loc, loc->cells & binding_reachable_cells(cs),
                      /* granted= */ true);
         cell_session_expose_id(cs);
-    } else if (all_leases_valid(&res, now_ms)) {
+    } else if (all_leases_valid(&item, now_ms)) {
         /* The name is in a cell to which the lock or handle can't have migrated, so its node
          * was deleted. */
-        set_location(res.session, loc, /* cells= */ 0,
-                     /* granted= */ false);
+        set_location(item.session, loc, /* cells= */ 0, /* granted= */ false);
     } else {
-        return !is_possible || res.lock == NULL || !has_more_holders(reply);
+        return !is_possible || item.lock == NULL || !has_more_holders(reply);
     }
     return true;
 }
@@ -292,7 +293,7 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
 static void on_looked_up(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                          const struct wire_reply *reply)
 {
-    const struct lockd_session *s = resource_of(c).session;
+    const struct lockd_session *s = from_lookup(c).session;
     const bool has_name = rc == LOCKD_OK || rc == LOCKD_E_NO_NODE || rc == LOCKD_E_DENIED ||
                           rc == LOCKD_E_WRONG_KIND || rc == LOCKD_E_STALE;
     if (has_name && c->binding_changes == s->group_session.binding_changes &&
@@ -311,12 +312,12 @@ static void on_lookup_succeeded(struct call *c, uint64_t now_ms, const struct wi
 
 static void on_lookup_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 {
-    const struct resource res = resource_of(c);
+    const struct lock_or_handle item = from_lookup(c);
     (void)now_ms;
     (void)rc;
-    res.location->lookup = NULL;
-    res.session->group_session.lookups--;
-    group_session_set_dirty(res.session);
+    item.location->lookup = NULL;
+    item.session->group_session.lookups--;
+    group_session_set_dirty(item.session);
 }
 
 static const struct call_kind location_lookup = {
@@ -325,13 +326,13 @@ static const struct call_kind location_lookup = {
 /* Returns the engine at which to start looking up a lock or handle: one of its possible cells
  * that has a healthy session.  NULL if there is none, or if all are healthy and a binding still
  * exists, since the lock could then migrate again anyway. */
-static struct engine *engine_to_ask(const struct resource *res)
+static struct engine *engine_to_ask(const struct lock_or_handle *item)
 {
     struct engine *e = NULL;
     bool all_healthy = true, is_bound = false;
-    FOR_EACH_CELL_SESSION(cs, res->session)
+    FOR_EACH_CELL_SESSION(cs, item->session)
     {
-        if ((res->location->cells & cell_bit(cs->engine)) != 0) {
+        if ((item->location->cells & cell_bit(cs->engine)) != 0) {
             e = cell_session_is_healthy(cs) ? cs->engine : e;
             all_healthy = all_healthy && cell_session_is_healthy(cs);
             is_bound = is_bound || binding_exists(cs);
@@ -340,25 +341,25 @@ static struct engine *engine_to_ask(const struct resource *res)
     return all_healthy && is_bound ? NULL : e;
 }
 
-static void look_up(const struct resource *res, const void *context)
+static void look_up(const struct lock_or_handle *item, const void *context)
 {
     const uint64_t *now_ms = context;
-    struct location *loc = res->location;
-    struct engine *e = is_ambiguous(loc) && loc->lookup == NULL ? engine_to_ask(res) : NULL;
+    struct location *loc = item->location;
+    struct engine *e = is_ambiguous(loc) && loc->lookup == NULL ? engine_to_ask(item) : NULL;
     if (e == NULL) {
         return;
     }
-    struct wire_request request = res->lock != NULL
-                                      ? request_for(OP_LOCK_LIST, res->lock->name)
-                                      : request_for(OP_NODE_STAT, res->handle->name);
-    request.limit = res->lock != NULL ? CLAIMS_PAGE : 0;
+    struct wire_request request = item->lock != NULL
+                                      ? request_for(OP_LOCK_LIST, item->lock->name)
+                                      : request_for(OP_NODE_STAT, item->handle->name);
+    request.limit = item->lock != NULL ? CLAIMS_PAGE : 0;
     loc->lookup =
         call_new(e, &location_lookup, /* session= */ NULL, &request, /* answer= */ NULL);
     if (loc->lookup != NULL) {
-        res->session->group_session.lookups++;
-        loc->lookup->lock = res->lock;
-        loc->lookup->handle = res->handle;
-        loc->lookup->binding_changes = res->session->group_session.binding_changes;
+        item->session->group_session.lookups++;
+        loc->lookup->lock = item->lock;
+        loc->lookup->handle = item->handle;
+        loc->lookup->binding_changes = item->session->group_session.binding_changes;
         loc->lookup->deadline_ms = *now_ms + e->config.connect_ms;
         call_enqueue(loc->lookup, /* front= */ false);
     }

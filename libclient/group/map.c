@@ -22,6 +22,8 @@ enum {
     UNREACHABLE_MS = 500,
     READ_PAUSE_MS = 50, /* The first backoff after a read that returned no newer map. */
     READ_PAUSE_DOUBLINGS = 6,
+    /* The timeout of a read of the map, in multiples of the timeout for connecting. */
+    READ_CONNECT_TIMES = 2,
 };
 
 const struct group_map *group_map_of(const struct engine *e)
@@ -194,7 +196,7 @@ void map_update(struct group *g, uint64_t now_ms)
     }
     g->refresh_due = false;
     g->read->fixed_cell = true;
-    call_begin(g->read, now_ms + 2 * (uint64_t)e->config.connect_ms);
+    call_begin(g->read, now_ms + READ_CONNECT_TIMES * (uint64_t)e->config.connect_ms);
 }
 
 /* ------------------------------------------------ detecting unreachable cells */

@@ -28,6 +28,8 @@ enum {
      * round trips. */
     REPLY_MARGIN_MS = 10,
     ROUND_TRIP_MS_MAX = 250,
+    /* The timeout of group.take, in multiples of the timeout for connecting. */
+    TAKE_CONNECT_TIMES = 4,
 };
 
 uint64_t group_pause_ms(struct engine *e, uint32_t refusals)
@@ -64,7 +66,8 @@ static void take(struct engine *e, uint64_t now_ms, struct wire_ticket ticket)
     e->in_group.take =
         call_new(e, &group_take, /* session= */ NULL, &request, /* answer= */ NULL);
     if (e->in_group.take != NULL) {
-        call_begin(e->in_group.take, now_ms + 4 * (uint64_t)e->config.connect_ms);
+        call_begin(e->in_group.take,
+                   now_ms + TAKE_CONNECT_TIMES * (uint64_t)e->config.connect_ms);
     }
 }
 
@@ -157,9 +160,9 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
 /* Fails a redirected call of a client that may only use its given endpoints. */
 static void refuse_to_leave(struct call *c, uint64_t now_ms)
 {
-    static const char why[] = "another cell of the group has this name, and this client may "
-                              "only use the endpoints that it was given; allow it others, or "
-                              "give it those of that cell";
+    static const char why[] = "another cell of the group stores this name, but this client is "
+                              "restricted to the endpoints that it was given; lift the "
+                              "restriction, or give it that cell's endpoints";
     const struct wire_reply reply = {.method = c->request.method,
                                      .error = WIRE_MOVED,
                                      .message = {.data = why, .size = sizeof why - 1}};

@@ -17,6 +17,8 @@ enum {
     LOOKUP_MS = 100, /* Interval between attempts to find the cell that has a lock or handle. */
     /* Interval between attempts to open a fallback session, each at a different cell. */
     FALLBACK_MS = 500,
+    /* A lease counts as overdue for renewal when this percentage of it has passed. */
+    OVERDUE_PERCENT = 40,
 };
 
 static bool has_calls(const struct lockd_session *cs)
@@ -139,7 +141,7 @@ static uint64_t fallback_due_ms(const struct lockd_session *s)
         if (cell_session_is_essential(cs)) {
             return TIMER_NEVER;
         }
-        const uint64_t at_ms = cs->renewed_ms + cs->lease_ms * 2 / 5;
+        const uint64_t at_ms = cs->renewed_ms + cs->lease_ms * OVERDUE_PERCENT / 100;
         if (cs->state == LOCKD_SAFE && cell_of_engine(cs->engine) != NULL && at_ms > due_ms) {
             due_ms = at_ms;
         }

@@ -296,8 +296,9 @@ bool unapplied_delays(struct call *c, uint64_t now_ms)
     }
     if (c->answer != NULL) {
         JOIN(c->answer->detail, "the cell ", c->engine->cell,
-             " has reserved names near those of an earlier transaction of this session; not "
-             "executed, `lockctl status` there shows for which cell it waits");
+             " has reserved names near the writes of this session's previous transaction, so "
+             "the request was not executed; `lockctl status` there shows which cell it is "
+             "waiting for");
     }
     return true;
 }

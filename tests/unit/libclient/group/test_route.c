@@ -235,7 +235,7 @@ static void test_only_given_stays(void **state)
     write_to(g, session_in(g, /* cache= */ false), "/ls/local/w/f", &o);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_PUT), WEST);
     assert_outcome(&o, LOCKD_E_UNAVAILABLE);
-    assert_non_null(strstr(o.detail, "only use the endpoints"));
+    assert_non_null(strstr(o.detail, "restricted to the endpoints"));
     assert_int_equal(engine_subengines_count(g->entry_engine), 0);
     cells_free(g);
 }

@@ -188,7 +188,7 @@ static void test_only_given_finds_its_own_name(void **state)
     write_both(g, s, W, N, &second);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_TXN), WEST);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_TXN), NORTH);
-    assert_detail(&second, LOCKD_E_UNAVAILABLE, "only use the endpoints");
+    assert_detail(&second, LOCKD_E_UNAVAILABLE, "restricted to the endpoints");
     cells_free(g);
 }
 
