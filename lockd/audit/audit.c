@@ -449,7 +449,7 @@ void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *p
 static bool begins_backup(struct client *c, const struct wire_reply *reply)
 {
     const uint64_t before = c->backup;
-    c->backup = reply->part->slot;
+    c->backup = reply->piece->slot;
     return c->backup != before;
 }
 
@@ -482,7 +482,7 @@ void audit_reply(struct audit *a, uint64_t client, uint64_t tag, const struct wi
     if (c == NULL) {
         return;
     }
-    const bool is_piece = reply->method == OP_CELL_BACKUP && reply->part != NULL;
+    const bool is_piece = reply->method == OP_CELL_BACKUP && reply->piece != NULL;
     const bool logged =
         is_logged(a, reply->method, reply->error) && (!is_piece || begins_backup(c, reply));
     a->dropped += logged && r == NULL;

@@ -97,7 +97,7 @@ static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
     struct wire_request request;
     switch (m->kind) {
     case CLIENTS_REQUEST:
-        parcel_take_request(batch, &request);
+        message_unpack_request(batch, &request);
         on_request(w, now_ms, m->client, m->tag, &request);
         return;
     case CLIENTS_IDENTIFIED:

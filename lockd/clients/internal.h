@@ -17,7 +17,7 @@
 #include "lockd/os/wakeup.h"
 #include "lockd/os/channel.h"
 #include "lockd/clients/clients.h"
-#include "lockd/clients/parcel.h"
+#include "lockd/clients/message_copy.h"
 
 #include <assert.h>
 #include <pthread.h>

@@ -18,7 +18,7 @@ void clients_reply(struct clients *all, uint64_t client, uint64_t tag, struct wi
     struct worker *w = worker_of(all, client);
     if (w->threaded) {
         put_message(w->replies, CLIENTS_REPLY, client)->tag = tag;
-        parcel_put_reply(w->replies, reply);
+        message_pack_reply(w->replies, reply);
     } else {
         conns_reply(w->conns, client, tag, reply);
     }
@@ -44,7 +44,7 @@ void clients_notify(struct clients *all, uint64_t client, const struct wire_noti
     struct worker *w = worker_of(all, client);
     if (w->threaded) {
         put_message(w->replies, CLIENTS_NOTIFY, client);
-        parcel_put_notification(w->replies, n);
+        message_pack_notification(w->replies, n);
         pace_events(w, /* bytes= */ 0);
     } else {
         conns_notify(w->conns, client, n);
@@ -65,7 +65,7 @@ static void pass_event(struct worker *w)
     w->event_known = true;
     if (w->threaded) {
         put_message(w->replies, CLIENTS_EVENT, /* client= */ 0);
-        parcel_put_notification(w->replies, w->all->event);
+        message_pack_notification(w->replies, w->all->event);
     } else {
         conns_set_event(w->conns, &w->all->event->event);
     }
@@ -137,18 +137,18 @@ static void take_reply(struct worker *w, struct batch *batch)
         atomic_fetch_sub(&w->accepts, 1);
         return;
     case CLIENTS_REPLY:
-        parcel_take_reply(batch, &reply);
+        message_unpack_reply(batch, &reply);
         conns_reply(w->conns, m->client, m->tag, &reply);
         return;
     case CLIENTS_EVENT:
-        parcel_take_notification(batch, &notification);
+        message_unpack_notification(batch, &notification);
         conns_set_event(w->conns, &notification.event);
         return;
     case CLIENTS_TELL:
         conns_tell(w->conns, m->client, m->watch);
         return;
     case CLIENTS_NOTIFY:
-        parcel_take_notification(batch, &notification);
+        message_unpack_notification(batch, &notification);
         conns_notify(w->conns, m->client, &notification);
         return;
     case CLIENTS_EXTEND:

@@ -24,7 +24,7 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     (void)now_ms;
     struct worker *w = context;
     put_message(w->requests, CLIENTS_REQUEST, client)->tag = tag;
-    parcel_put_request(w->requests, request);
+    message_pack_request(w->requests, request);
     w->has_news = true;
 }
 

@@ -27,8 +27,8 @@ struct gateway_config {
     /* See `backup_ms_ago` in struct wire_status.  May be NULL itself. */
     uint64_t (*backup_ms_ago)(void *context);
 
-    /* Sets `counted_ms` and the totals of an overview.  May be NULL itself. */
-    void (*totals)(void *context, struct wire_overview *overview);
+    /* Returns the totals of an overview.  May be NULL itself. */
+    struct wire_totals (*totals)(void *context);
     void *context;
 };
 

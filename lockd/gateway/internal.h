@@ -64,7 +64,7 @@ struct gateway {
     struct wire_session_lock session_locks[LEASE_LIST_MAX];
     struct wire_quota quotas[SERVICE_OVERVIEW_MAX]; /* Of an overview, a node or a refusal. */
     struct wire_result results[LEASE_TXN_MAX];
-    struct wire_snapshot_piece part;
+    struct wire_snapshot_piece piece;
     struct wire_text invalid[SERVICE_INVALIDATE_MAX];
     char names[LEASE_LIST_MAX][GATEWAY_NAME_MAX]; /* Of locks, an event, or invalidations. */
     char sequencer[GATEWAY_SEQUENCER_MAX];

@@ -236,7 +236,6 @@ void gateway_put_sessions(struct gateway *g, const struct service_sessions *in,
             };
         }
     }
-    g->session_list =
-        (struct wire_sessions){.sessions = g->sessions, .count = in->count, .next = in->next};
+    g->session_list = (struct wire_sessions){.sessions = g->sessions, .sessions_count = in->count, .more = in->next != 0, .next = in->next};
     out->sessions = &g->session_list;
 }

@@ -8,8 +8,7 @@
 
 static_assert((int)WIRE_ADDRESS_MAX == (int)PAXOS_ADDRESS_MAX - 1,
               "paxos/ accepts what the parser accepts");
-static_assert((int)WIRE_PLACE_MAX == (int)PAXOS_CURSOR_MAX,
-              "the same for places in a snapshot");
+static_assert((int)WIRE_CURSOR_MAX == (int)PAXOS_CURSOR_MAX, "the same for places in a snapshot");
 static_assert((paxos_id)WIRE_REPLICA_MAX == WIRE_REPLICA_MAX, "the same for ids");
 
 /* A piece has up to PAXOS_PART_BYTES beyond its first row.  ROW_MAX is the content of the
@@ -39,9 +38,9 @@ void gateway_take_member(const struct wire_request *in, struct service_request *
 
 /* ------------------------------------------------------------------ results */
 
-static struct wire_snapshot_place place_of(const struct paxos_cursor *cursor)
+static struct wire_snapshot_cursor place_of(const struct paxos_cursor *cursor)
 {
-    struct wire_snapshot_place place = {.size = cursor->size};
+    struct wire_snapshot_cursor place = {.size = cursor->size};
     memcpy(place.bytes, cursor->bytes, sizeof cursor->bytes);
     return place;
 }
@@ -53,7 +52,7 @@ void gateway_put_part(struct gateway *g, const struct service_reply *in, struct 
         return;
     }
     assert(part->slot != 0);
-    g->part = (struct wire_snapshot_piece){
+    g->piece = (struct wire_snapshot_piece){
         .slot = part->slot,
         .position = part->position,
         .digest = part->digest,
@@ -66,7 +65,7 @@ void gateway_put_part(struct gateway *g, const struct service_reply *in, struct 
         .checksum = part->checksum,
         .data = gateway_wire_text(part->data),
     };
-    out->part = &g->part;
+    out->piece = &g->piece;
 }
 
 static const char *reason_of(enum paxos_rc rc)

@@ -150,7 +150,7 @@ void gateway_put_overview(struct gateway *g, const struct service_overview *in,
     };
     if (g->config.totals != NULL) {
         g->overview.has_totals = true;
-        g->config.totals(g->config.context, &g->overview);
+        g->overview.totals = g->config.totals(g->config.context);
     }
     out->overview = &g->overview;
 }

@@ -94,8 +94,8 @@ static size_t reply_bytes(const struct wire_reply *r)
     for (uint32_t i = 0; i < r->locks_count; i++) {
         bytes += r->locks[i].name.size + (size_t)(1 + r->locks[i].claims_count) * ELEMENT_BYTES;
     }
-    if (r->part != NULL) { /* In base64. */
-        bytes += r->part->data.size / 3 * 4;
+    if (r->piece != NULL) { /* In base64. */
+        bytes += r->piece->data.size / 3 * 4;
     }
     return bytes;
 }

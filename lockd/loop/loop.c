@@ -158,15 +158,15 @@ static uint64_t backup_ms_ago(void *context)
     return made_ms == 0 ? 0 : now_ms - made_ms + 1;
 }
 
-static void totals(void *context, struct wire_overview *overview)
+static struct wire_totals totals(void *context)
 {
     const struct loop *l = context;
     const struct meter_totals all = meter_totals(&l->meter);
-    overview->counted_ms = l->now_us / 1000 - l->started_ms;
-    overview->reads = all.reads;
-    overview->writes = all.writes;
-    overview->keepalives = all.keepalives;
-    overview->events = all.events;
+    return (struct wire_totals){.counted_ms = l->now_us / 1000 - l->started_ms,
+                                .reads = all.reads,
+                                .writes = all.writes,
+                                .keepalives = all.keepalives,
+                                .events = all.events};
 }
 
 /* Called on the writer's thread. */

@@ -13,7 +13,7 @@
 #include <sys/random.h>
 
 #include "lockd/gateway/gateway.h"
-#include "lockd/clients/parcel.h"
+#include "lockd/clients/message_copy.h"
 
 enum { SELF = 1, REQUESTS = 32, LINE_MAX_HERE = 512, WALL_MS = 77 };
 
@@ -111,7 +111,7 @@ static void settle(struct cell *c)
             struct wire_reply reply;
             gateway_reply(c->gateway, &output->replies[i], "local", &reply);
             if (c->threads) {
-                parcel_put_reply(c->replies, &reply);
+                message_pack_reply(c->replies, &reply);
             } else {
                 reply.id = (struct wire_text){.data = "1234", .size = 4};
                 wire_print_reply(&c->out, &reply);
@@ -186,7 +186,7 @@ static void use_channels(void *context)
     for (uint32_t i = 0; i < REQUESTS; i++) {
         struct wire_request request;
         parse_line(c, c->lines[i], &request);
-        parcel_put_request(c->requests, &request);
+        message_pack_request(c->requests, &request);
     }
     channel_send(c->requests);
 }
@@ -199,7 +199,7 @@ static void turn_with_channels(void *context)
     struct batch *batch = channel_receive(c->requests);
     while (batch->read < batch->size) {
         struct wire_request request;
-        parcel_take_request(batch, &request);
+        message_unpack_request(batch, &request);
         take_request(c, &request);
     }
     channel_release(c->requests, batch);

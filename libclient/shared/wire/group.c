@@ -2,7 +2,6 @@
  *
  * group.c -- what requests and replies have only in a group of cells.
  */
-#include "libclient/shared/wire/members.h"
 #include "libclient/shared/wire/params.h"
 
 enum { HEX_DIGITS = 16 };
@@ -162,45 +161,4 @@ void wire_put_span(struct wire_buffer *b, const struct wire_request *txn)
         WIRE_PUT(b, "}");
     }
     WIRE_PUT(b, "]");
-}
-
-/* ------------------------------------------------------------------ replies */
-
-void wire_put_directions(struct wire_buffer *b, const struct wire_reply *reply)
-{
-    if (reply->cell != 0) {
-        wire_put_comma(b);
-        WIRE_PUT(b, "\"cell\":");
-        wire_put_hex(b, reply->cell);
-    }
-    if (reply->bind != 0) {
-        wire_put_comma(b);
-        WIRE_PUT(b, "\"bind\":");
-        wire_put_hex(b, reply->bind);
-    }
-    if (reply->group_epoch != 0) {
-        wire_put_comma(b);
-        WIRE_PUT(b, "\"group_epoch\":");
-        wire_put_number(b, reply->group_epoch);
-    }
-    if (reply->ticket.number != 0) {
-        wire_put_ticket(b, reply->ticket);
-    }
-}
-
-static bool maybe_id(struct wire_input *in, const struct wire_value *object, const char *name,
-                     uint64_t *ret_id)
-{
-    return wire_member(object, name) == NULL || wire_take_hex(in, object, name, ret_id);
-}
-
-bool wire_read_directions(struct wire_input *in, const struct wire_value *object,
-                          struct wire_reply *reply)
-{
-    const struct wire_value *ticket = wire_member(object, "ticket");
-    return maybe_id(in, object, "cell", &reply->cell) &&
-           maybe_id(in, object, "bind", &reply->bind) &&
-           wire_maybe_number(in, object, "group_epoch", &reply->group_epoch) &&
-           (ticket == NULL || ticket_of(ticket, &reply->ticket) ||
-            wire_refuse_member(in, "ticket"));
 }

@@ -1,184 +1,249 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * notification.c -- prints and parses notifications.
+ * notification.c -- the tables of notifications, and their JSON-RPC envelope.
  *
- * A watch.event line is printed in two parts.  The head names the receiver's watch.  The tail
- * has the event; it is the same for all watches, so it is printed only once.
+ * A watch.event line can be printed in two halves.  The head names the receiver's watch.  The
+ * tail has the event; it is the same for all watches, so the daemon prints it only once.
  */
-#include "libclient/shared/wire/members.h"
+#include "libclient/shared/wire/fields.h"
+
+#include "libclient/shared/wire/json.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 /* Most bytes of a cache.invalidate line up to the end of its names, so that the rest still
  * fits. */
 enum { NAMES_BYTES_MAX = WIRE_LINE_MAX - 64 };
 
-/* ----------------------------------------------------------------- printing */
+/* -------------------------------------------------------------------- events */
 
-static void put_head(struct wire_buffer *b, enum wire_notice notice)
+/* Whether the event describes a node.  A gap, the end of a watch by a migration, and an event of
+ * an unknown kind don't. */
+static bool has_node(const void *event)
 {
-    const struct wire_text method = wire_word(wire_notice_name(notice));
-    WIRE_PUT(b, "{\"jsonrpc\":\"2.0\",\"method\":\"");
-    wire_append(b, method.data, method.size);
-    WIRE_PUT(b, "\",\"params\":{");
+    const enum wire_change change = ((const struct wire_event *)event)->change;
+    return change != WIRE_GAP && change != WIRE_MOVED_AWAY && change != WIRE_NO_CHANGE;
 }
 
-void wire_print_event_head(struct wire_buffer *b, uint64_t watch)
+static bool is_coalesced(const void *event)
 {
-    put_head(b, WIRE_WATCH_EVENT);
-    WIRE_PUT(b, "\"watch\":");
-    wire_put_number(b, watch);
-    WIRE_PUT(b, ",");
+    return ((const struct wire_event *)event)->count > 1;
 }
 
-/* The others have only a revision, and perhaps a name. */
-static bool has_node(enum wire_change change)
+static bool has_name(const void *event)
 {
-    return change != WIRE_GAP && change != WIRE_MOVED_AWAY;
+    return has_node(event) || ((const struct wire_event *)event)->name.size > 0;
 }
 
-static bool is_written(enum wire_change change)
+static bool is_known(const void *event, const struct wire_value *object)
 {
+    (void)object;
+    return ((const struct wire_event *)event)->change != WIRE_NO_CHANGE;
+}
+
+static bool is_write(const void *event)
+{
+    const enum wire_change change = ((const struct wire_event *)event)->change;
     return change == WIRE_CREATED || change == WIRE_WRITTEN;
 }
 
-/* Changes of a lock, which have a session and a mode. */
-static bool is_of_lock(enum wire_change change)
+/* A directory has a generation and a size only if it has content. */
+static bool has_generation(const void *record)
 {
-    return change == WIRE_GRANTED || change == WIRE_RELEASED || change == WIRE_CONTENDED;
+    const struct wire_event *event = record;
+    return event->kind == WIRE_FILE || event->generation != 0;
 }
 
-static void put_claim(struct wire_buffer *b, const struct wire_event *event)
+static bool needs_generation(const void *event, const struct wire_value *object)
 {
-    WIRE_PUT(b, ",\"session\":");
-    wire_put_hex(b, event->session);
-    PUT_STRING(b, "mode", wire_word(wire_mode_name(event->mode)));
-    if (event->change != WIRE_CONTENDED) {
-        PUT_NUMBER(b, "token", event->token);
+    return ((const struct wire_event *)event)->kind == WIRE_FILE ||
+           wire_member(object, "generation") != NULL;
+}
+
+static bool has_token(const void *event)
+{
+    const enum wire_change change = ((const struct wire_event *)event)->change;
+    return change == WIRE_GRANTED || change == WIRE_RELEASED;
+}
+
+static bool is_of_lock(const void *event)
+{
+    return has_token(event) || ((const struct wire_event *)event)->change == WIRE_CONTENDED;
+}
+
+static bool lacks_content(const void *event)
+{
+    return !((const struct wire_event *)event)->has_content;
+}
+
+static bool lacks_old_content(const void *event)
+{
+    return !((const struct wire_event *)event)->has_old;
+}
+
+/* Requires the name of an event with a node, and derives the members that the line omits. */
+static bool finish_node(struct wire_input *in, const struct wire_value *object, void *record)
+{
+    struct wire_event *event = record;
+    if (wire_member(object, "first_revision") == NULL) {
+        event->first_revision = event->revision;
     }
-    if (event->failed) {
-        PUT_BOOL(b, "failed", true);
+    if (event->has_content && wire_member(object, "content_omitted") == NULL) {
+        event->wants_content = true;
     }
-    if (event->delay_ms != 0) {
-        PUT_NUMBER(b, "lock_delay_ms", event->delay_ms);
+    if (event->has_old && wire_member(object, "old_content_omitted") == NULL) {
+        event->wants_old = true;
+    }
+    return event->name.data != NULL || wire_refuse_member(in, "name");
+}
+
+#define CHANGE_WORD(change, name) [change] = name,
+static const struct wire_words changes = {WIRE_WORDS(WIRE_CHANGE_MAP(CHANGE_WORD)),
+                                          .extensible = true};
+
+#define WIRE_RECORD struct wire_event
+static const struct wire_table event_node = {
+    .finish = finish_node,
+    WIRE_ROWS(
+        WIRE_FIELD(ENUM, kind, "node_kind", REQUIRED, "The node's kind.", .words = &wire_kinds),
+        WIRE_FIELD(NUMBER, instance, "instance", REQUIRED, "The node's instance."),
+        WIRE_FIELD(NUMBER, modified_ms, "modified_ms", REQUIRED,
+                   "The Unix time of the change, for information only."),
+        WIRE_FIELD(TEXT, principal, "principal", OPTIONAL, "The principal behind the change."),
+        WIRE_FIELD(NUMBER, generation, "generation", REQUIRED, "The generation after a write.",
+                   .when = is_write, .print_when = has_generation,
+                   .parse_when = needs_generation),
+        WIRE_FIELD(NUMBER, size, "size", REQUIRED, "The size of the content after a write.",
+                   .when = is_write, .print_when = has_generation,
+                   .parse_when = needs_generation),
+        WIRE_FIELD(BOOL, ephemeral, "ephemeral", OPTIONAL, "The node is ephemeral."),
+        WIRE_FIELD(HEX, session, "session", REQUIRED, "The public id of the claim's session.",
+                   .when = is_of_lock),
+        WIRE_FIELD(MODE, mode, "mode", REQUIRED, "The claim's mode.", .when = is_of_lock),
+        WIRE_FIELD(NUMBER, token, "token", REQUIRED, "The fencing token.", .when = has_token),
+        WIRE_FIELD(BOOL, failed, "failed", OPTIONAL,
+                   "With released: the session expired.  With deleted: the file expired."),
+        WIRE_FIELD(NUMBER, delay_ms, "lock_delay_ms", OPTIONAL,
+                   "The lock-delay of a holder that has failed.", .when = is_of_lock),
+        WIRE_FIELD(CONTENT, content, "content", OPTIONAL, "The content after the change.",
+                   WIRE_FLAG(has_content)),
+        WIRE_FIELD(BOOL, wants_content, "content_omitted", OPTIONAL,
+                   "The watch requested the content, but the event doesn't have it.",
+                   .print_when = lacks_content),
+        WIRE_FIELD(CONTENT, old, "old_content", OPTIONAL, "The content before the change.",
+                   WIRE_FLAG(has_old)),
+        WIRE_FIELD(BOOL, wants_old, "old_content_omitted", OPTIONAL,
+                   "The watch requested the old content, but the event doesn't have it.",
+                   .print_when = lacks_old_content)),
+};
+
+static const struct wire_table wire_event_table = WIRE_TABLE(
+    WIRE_FIELD(ENUM, change, "kind", REQUIRED, "What happened.", .words = &changes),
+    WIRE_FIELD(NUMBER, revision, "revision", REQUIRED, "The revision of the change."),
+    WIRE_FIELD(NUMBER, first_revision, "first_revision", LENIENT,
+               "The revision of the first of several coalesced changes.",
+               .print_when = is_coalesced, .when = has_node),
+    WIRE_FIELD(NUMBER, count, "count", OPTIONAL, "The number of coalesced changes.", .unset = 1,
+               WIRE_WITH(count), .when = has_node),
+    WIRE_FIELD(TEXT, name, "name", LENIENT,
+               "The node's name.  A gap has one only after a migration: the top-level name.",
+               .print_when = has_name, .parse_when = is_known),
+    WIRE_INCLUDE(event_node, "node_kind", REQUIRED, "The changed node.", .when = has_node));
+#undef WIRE_RECORD
+
+/* ------------------------------------------------------------- notifications */
+
+#define WIRE_RECORD struct wire_notification
+
+/* The client ignores an event of a kind that only a newer cell knows. */
+static bool finish_event(struct wire_input *in, const struct wire_value *params, void *record)
+{
+    struct wire_notification *n = record;
+    (void)in;
+    (void)params;
+    n->notice = n->event.change == WIRE_NO_CHANGE ? WIRE_NO_NOTICE : n->notice;
+    return true;
+}
+
+static const struct wire_table watch_event = {
+    .finish = finish_event,
+    WIRE_ROWS(WIRE_FIELD(NUMBER, watch, "watch", REQUIRED, "The id of the client's watch."),
+              WIRE_OBJECT(wire_event, event, "event", REQUIRED, "The change.")),
+};
+
+static const struct wire_table watch_progress =
+    WIRE_TABLE(WIRE_FIELD(NUMBER, revision, "revision", REQUIRED,
+                          "The connection has received all events up to this revision."));
+
+static const struct wire_table watch_end = WIRE_TABLE(
+    WIRE_ROW(CONSTANT, "code", UNPARSED, "Why the connection's watches have ended.",
+             .constant = "\"not_master\""),
+    WIRE_FIELD(TEXT, master, "master", OPTIONAL, "The master's address for clients, if known."),
+    WIRE_FIELD(NUMBER, master_id, "master_id", OPTIONAL, "The master's id, if known."));
+
+static bool lists_names(const void *notification)
+{
+    return !((const struct wire_notification *)notification)->all;
+}
+
+/* Prints "all" instead of the names if there are none or they don't fit into the line.  A client
+ * may always drop more than necessary. */
+static void print_names(struct wire_output *out, const struct wire_field *field,
+                        const void *record)
+{
+    const struct wire_notification *n = record;
+    const size_t names_start = out->buffer->size;
+    wire_print_member(out, field, n);
+    if (n->names_count == 0 || out->buffer->size - out->start > NAMES_BYTES_MAX) {
+        out->buffer->size = names_start;
+        WIRE_PUT(out->buffer, ",\"all\":true");
     }
 }
 
-static void put_contents(struct wire_buffer *b, const struct wire_event *event)
+static const struct wire_table cache_invalidate = WIRE_TABLE(
+    WIRE_FIELD(HEX, session, "session", REQUIRED, "The public id of the cache's session."),
+    WIRE_FIELD(NUMBER, number, "number", REQUIRED, "The invalidation's number, for cache.ack."),
+    WIRE_FIELD(BOOL, all, "all", OPTIONAL, "The client must drop all names."),
+    WIRE_LIST(wire_text, names, "names", REQUIRED, "The names that the client must drop.",
+              .min = 1, .when = lists_names, .print = print_names));
+
+const struct wire_table *wire_notice_params(enum wire_notice notice)
 {
-    if (event->has_content) {
-        WIRE_PUT(b, ",");
-        wire_put_content(b, event->content);
-    } else if (event->wants_content) {
-        PUT_BOOL(b, "content_omitted", true);
-    }
-    if (event->has_old && wire_is_text(event->old)) {
-        PUT_STRING(b, "old_content", event->old);
-    } else if (event->has_old) {
-        WIRE_PUT(b, ",\"old_content_base64\":");
-        wire_put_base64(b, event->old);
-    } else if (event->wants_old) {
-        PUT_BOOL(b, "old_content_omitted", true);
-    }
+    static const struct wire_table *const tables[] = {
+        [WIRE_WATCH_EVENT] = &watch_event,
+        [WIRE_WATCH_PROGRESS] = &watch_progress,
+        [WIRE_WATCH_END] = &watch_end,
+        [WIRE_CACHE_INVALIDATE] = &cache_invalidate,
+    };
+    assert((size_t)notice < sizeof tables / sizeof tables[0] && tables[notice] != NULL);
+    return tables[notice];
 }
 
-/* The members that a gap does not have. */
-static void put_node(struct wire_buffer *b, const struct wire_event *event)
+/* ----------------------------------------------------------------- printing */
+
+void wire_print_notification(struct wire_buffer *b, const struct wire_notification *n)
 {
-    PUT_STRING(b, "name", event->name);
-    PUT_STRING(b, "node_kind", wire_word(wire_kind_name(event->kind)));
-    PUT_NUMBER(b, "instance", event->instance);
-    PUT_NUMBER(b, "modified_ms", event->modified_ms);
-    if (event->principal.size > 0) {
-        PUT_STRING(b, "principal", event->principal);
-    }
-    if (is_written(event->change) && (event->kind == WIRE_FILE || event->generation != 0)) {
-        PUT_NUMBER(b, "generation", event->generation);
-        PUT_NUMBER(b, "size", event->size);
-    }
-    if (event->ephemeral) {
-        PUT_BOOL(b, "ephemeral", true);
-    }
-    if (is_of_lock(event->change)) {
-        put_claim(b, event);
-    } else if (event->failed) {
-        PUT_BOOL(b, "failed", true);
-    }
-    put_contents(b, event);
+    struct wire_output out = {.buffer = b, .start = b->size};
+    WIRE_PUT(b, "{\"jsonrpc\":\"2.0\",\"method\":");
+    wire_put_plain_string(b, wire_word(wire_notice_name(n->notice)));
+    WIRE_PUT(b, ",\"params\":{");
+    wire_print_members(&out, wire_notice_params(n->notice), n);
+    WIRE_PUT(b, "}}\n");
+}
+
+/* A test holds the two halves equal to what wire_print_notification() prints. */
+void wire_print_event_head(struct wire_buffer *b, uint64_t watch)
+{
+    WIRE_PUT(b, "{\"jsonrpc\":\"2.0\",\"method\":\"watch.event\",\"params\":{\"watch\":");
+    wire_put_number(b, watch);
+    WIRE_PUT(b, ",");
 }
 
 void wire_print_event_tail(struct wire_buffer *b, const struct wire_event *event)
 {
     assert(event->change != WIRE_NO_CHANGE);
-    WIRE_PUT(b, "\"event\":{\"kind\":");
-    wire_put_string(b, wire_word(wire_change_name(event->change)));
-    PUT_NUMBER(b, "revision", event->revision);
-    if (has_node(event->change)) {
-        if (event->count > 1) {
-            PUT_NUMBER(b, "first_revision", event->first_revision);
-            PUT_NUMBER(b, "count", event->count);
-        }
-        put_node(b, event);
-    } else if (event->name.size > 0) {
-        PUT_STRING(b, "name", event->name);
-    }
-    WIRE_PUT(b, "}}}\n");
-}
-
-/* Prints the names, or "all" if there are none or they don't fit into the line.  A client may
- * always drop more than necessary. */
-static void put_invalidate(struct wire_buffer *b, const struct wire_notification *n,
-                           size_t line_from)
-{
-    WIRE_PUT(b, "\"session\":");
-    wire_put_hex(b, n->session);
-    PUT_NUMBER(b, "number", n->number);
-    const size_t names_from = b->size;
-    WIRE_PUT(b, ",\"names\":[");
-    for (uint32_t i = 0; i < n->names_count; i++) {
-        wire_put_comma(b);
-        wire_put_string(b, n->names[i]);
-    }
-    WIRE_PUT(b, "]");
-    if (n->names_count == 0 || b->size - line_from > NAMES_BYTES_MAX) {
-        b->size = names_from;
-        PUT_BOOL(b, "all", true);
-    }
-}
-
-void wire_print_notification(struct wire_buffer *b, const struct wire_notification *n)
-{
-    const size_t line_from = b->size;
-    switch (n->notice) {
-    case WIRE_WATCH_EVENT:
-        wire_print_event_head(b, n->watch);
-        wire_print_event_tail(b, &n->event);
-        return;
-    case WIRE_WATCH_PROGRESS:
-        put_head(b, WIRE_WATCH_PROGRESS);
-        WIRE_PUT(b, "\"revision\":");
-        wire_put_number(b, n->revision);
-        break;
-    case WIRE_WATCH_END:
-        put_head(b, WIRE_WATCH_END);
-        WIRE_PUT(b, "\"code\":");
-        wire_put_string(b, wire_word(wire_error_name(WIRE_NOT_MASTER)));
-        if (n->master.size > 0) {
-            PUT_STRING(b, "master", n->master);
-        }
-        if (n->master_id > 0) {
-            PUT_NUMBER(b, "master_id", n->master_id);
-        }
-        break;
-    case WIRE_CACHE_INVALIDATE:
-        put_head(b, WIRE_CACHE_INVALIDATE);
-        put_invalidate(b, n, line_from);
-        break;
-    case WIRE_NO_NOTICE:
-    default:
-        assert(false);
-    }
+    WIRE_PUT(b, "\"event\":");
+    wire_print_object(b, &wire_event_table, event);
     WIRE_PUT(b, "}}\n");
 }
 
@@ -190,177 +255,26 @@ static enum wire_notice notice_of(struct wire_text word)
     return WIRE_NO_NOTICE;
 }
 
-static enum wire_change change_of(struct wire_text word)
-{
-    WIRE_CHANGE_MAP(WIRE_RETURN_IF_NAMED)
-    return WIRE_NO_CHANGE;
-}
-
-static bool take_claim(struct wire_input *in, const struct wire_value *object,
-                       struct wire_event *e)
-{
-    struct wire_text mode;
-    if (!wire_take_text(in, object, "mode", &mode) || !wire_mode_of(mode, &e->mode)) {
-        return wire_refuse_member(in, "mode");
-    }
-    return wire_take_hex(in, object, "session", &e->session) &&
-           (e->change == WIRE_CONTENDED || wire_take_number(in, object, "token", &e->token)) &&
-           wire_maybe_bool(in, object, "failed", &e->failed) &&
-           wire_maybe_number(in, object, "lock_delay_ms", &e->delay_ms);
-}
-
-static bool take_contents(struct wire_input *in, const struct wire_value *object,
-                          struct wire_event *e)
-{
-    e->has_content =
-        wire_member(object, "content") != NULL || wire_member(object, "content_base64") != NULL;
-    e->has_old = wire_member(object, "old_content") != NULL ||
-                 wire_member(object, "old_content_base64") != NULL;
-    e->wants_content = e->has_content;
-    e->wants_old = e->has_old;
-    return (!e->has_content ||
-            wire_take_content(in, object, "content", "content_base64", &e->content)) &&
-           (!e->has_old ||
-            wire_take_content(in, object, "old_content", "old_content_base64", &e->old)) &&
-           wire_maybe_bool(in, object, "content_omitted", &e->wants_content) &&
-           wire_maybe_bool(in, object, "old_content_omitted", &e->wants_old);
-}
-
-static bool take_node(struct wire_input *in, const struct wire_value *object,
-                      struct wire_event *e)
-{
-    struct wire_text kind;
-    if (!wire_take_text(in, object, "node_kind", &kind) || !wire_kind_of(kind, &e->kind)) {
-        return wire_refuse_member(in, "node_kind");
-    }
-    const bool has_size = is_written(e->change) &&
-                          (e->kind == WIRE_FILE || wire_member(object, "generation") != NULL);
-    return wire_take_text(in, object, "name", &e->name) &&
-           wire_take_number(in, object, "instance", &e->instance) &&
-           wire_take_number(in, object, "modified_ms", &e->modified_ms) &&
-           wire_maybe_text(in, object, "principal", &e->principal) &&
-           (!has_size || (wire_take_number(in, object, "generation", &e->generation) &&
-                          wire_take_number(in, object, "size", &e->size))) &&
-           wire_maybe_bool(in, object, "ephemeral", &e->ephemeral) &&
-           (is_of_lock(e->change) ? take_claim(in, object, e)
-                                  : wire_maybe_bool(in, object, "failed", &e->failed)) &&
-           take_contents(in, object, e);
-}
-
-static bool take_event(struct wire_input *in, const struct wire_value *params,
-                       struct wire_notification *n)
-{
-    const struct wire_value *object = wire_member(params, "event");
-    struct wire_event *e = &n->event;
-    struct wire_text kind;
-    if (!wire_take_number(in, params, "watch", &n->watch)) {
-        return false;
-    }
-    if (!wire_is(object, WIRE_TYPE_OBJECT)) {
-        return wire_refuse_member(in, "event");
-    }
-    if (!wire_take_text(in, object, "kind", &kind) ||
-        !wire_take_number(in, object, "revision", &e->revision)) {
-        return false;
-    }
-    e->change = change_of(kind);
-    if (e->change == WIRE_NO_CHANGE) {
-        n->notice = WIRE_NO_NOTICE; /* Unknown kind, from a newer cell. */
-        return true;
-    }
-    if (!has_node(e->change)) {
-        return wire_maybe_text(in, object, "name", &e->name);
-    }
-    e->first_revision = e->revision;
-    e->count = 1;
-    return wire_maybe_number(in, object, "first_revision", &e->first_revision) &&
-           wire_maybe_number(in, object, "count", &e->count) && take_node(in, object, e);
-}
-
-static bool take_invalidate(struct wire_input *in, const struct wire_value *params,
-                            struct wire_notification *n)
-{
-    const struct wire_value *array = wire_member(params, "names");
-    const size_t count = wire_count(array);
-    bool all = false;
-    if (!wire_take_hex(in, params, "session", &n->session) ||
-        !wire_take_number(in, params, "number", &n->number) ||
-        !wire_maybe_bool(in, params, "all", &all)) {
-        return false;
-    }
-    if (all) {
-        return true;
-    }
-    struct wire_text *names = wire_take_scratch(in, count * sizeof *names);
-    const struct wire_value *name = wire_first(array);
-    for (size_t i = 0; i < count; i++, name = wire_next(name)) {
-        if (!wire_json_text(name, &names[i])) {
-            return wire_refuse_member(in, "names");
-        }
-    }
-    n->names = names;
-    n->names_count = (uint32_t)count;
-    return count > 0 || wire_refuse_member(in, "names");
-}
-
-static bool take_notification(struct wire_input *in, const struct wire_value *root,
-                              struct wire_notification *n)
-{
-    const struct wire_value *params = wire_member(root, "params");
-    struct wire_text method;
-    if (wire_member(root, "id") != NULL) {
-        return wire_refuse_member(in, "method"); /* With an id it is a reply. */
-    }
-    if (!wire_take_text(in, root, "method", &method)) {
-        return false;
-    }
-    n->notice = notice_of(method);
-    switch (n->notice) {
-    case WIRE_WATCH_EVENT:
-        return take_event(in, params, n);
-    case WIRE_WATCH_PROGRESS:
-        return wire_take_number(in, params, "revision", &n->revision);
-    case WIRE_WATCH_END:
-        return wire_maybe_text(in, params, "master", &n->master) &&
-               wire_maybe_number(in, params, "master_id", &n->master_id);
-    case WIRE_CACHE_INVALIDATE:
-        return take_invalidate(in, params, n);
-    case WIRE_NO_NOTICE:
-        break;
-    }
-    return true;
-}
-
-/* The most that parsing takes from the scratch block. */
-static size_t scratch_needed(const struct wire_value *root)
-{
-    const struct wire_value *params = wire_member(root, "params");
-    const struct wire_value *event = wire_member(params, "event");
-    const struct wire_value *content = wire_member(event, "content_base64");
-    const struct wire_value *old = wire_member(event, "old_content_base64");
-    return wire_count(wire_member(params, "names")) * sizeof(struct wire_text) +
-           wire_base64_bound(wire_length(content)) + wire_base64_bound(wire_length(old)) + 1;
-}
-
 bool wire_parse_notification(struct wire_memory *m, struct wire_text line,
                              struct wire_notification *ret_notification,
                              char ret_detail[WIRE_DETAIL_MAX])
 {
     struct wire_json json;
-    struct wire_notification n = {.notice = WIRE_NO_NOTICE};
+    struct wire_text method;
     if (wire_json_load(m, line, &json, ret_detail) != WIRE_OK) {
         return false;
     }
-    struct wire_input in = {.at = wire_scratch(m, scratch_needed(json.root)),
-                            .detail = ret_detail};
-    if (in.at == NULL) {
-        snprintf(ret_detail, WIRE_DETAIL_MAX, "out of memory");
+    /* A line with an id is a reply. */
+    if (wire_member(json.root, "id") != NULL ||
+        !wire_json_text(wire_member(json.root, "method"), &method)) {
+        return wire_refuse_line("method", ret_detail);
+    }
+    struct wire_notification n = {.notice = notice_of(method)};
+    if (n.notice != WIRE_NO_NOTICE &&
+        wire_parse_message(m, wire_notice_params(n.notice), wire_member(json.root, "params"), &n,
+                           ret_detail) == NULL) {
         return false;
     }
-    if (!take_notification(&in, json.root, &n)) {
-        return false;
-    }
-    assert(in.at <= m->scratch + m->scratch_capacity);
     *ret_notification = n;
     return true;
 }

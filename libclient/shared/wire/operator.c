@@ -2,7 +2,6 @@
  *
  * operator.c -- requests of operators, and client.identify.
  */
-#include "libclient/shared/wire/members.h"
 #include "libclient/shared/address/host_port.h"
 #include "libclient/shared/wire/params.h"
 
@@ -10,21 +9,21 @@
 
 /* ------------------------------------------------------- places in a snapshot */
 
-void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_place *place)
+void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_cursor *place)
 {
-    assert(place->size <= WIRE_PLACE_MAX);
-    char digits[2 * WIRE_PLACE_MAX];
+    assert(place->size <= WIRE_CURSOR_MAX);
+    char digits[2 * WIRE_CURSOR_MAX];
     hex_encode(place->bytes, place->size, digits);
     wire_put_string(b, wire_text_of(digits, 2 * (size_t)place->size));
 }
 
-static bool place_of(const struct wire_value *value, struct wire_snapshot_place *ret_place)
+static bool place_of(const struct wire_value *value, struct wire_snapshot_cursor *ret_place)
 {
     struct wire_text text;
-    if (!wire_json_text(value, &text) || text.size % 2 != 0 || text.size / 2 > WIRE_PLACE_MAX) {
+    if (!wire_json_text(value, &text) || text.size % 2 != 0 || text.size / 2 > WIRE_CURSOR_MAX) {
         return false;
     }
-    *ret_place = (struct wire_snapshot_place){.size = (uint8_t)(text.size / 2)};
+    *ret_place = (struct wire_snapshot_cursor){.size = (uint8_t)(text.size / 2)};
     return hex_decode(text.data, ret_place->size, ret_place->bytes);
 }
 
@@ -180,84 +179,4 @@ bool wire_check_backup(struct wire_parse *p)
     return r->at.size == 0 || r->slot != 0 ||
            wire_refuse(p, WIRE_INVALID_PARAMS,
                        "\"at\" goes only with \"slot\": a place is one of a snapshot");
-}
-
-/* ----------------------------------------------------- pieces of a snapshot */
-
-void wire_put_part(struct wire_buffer *b, const struct wire_snapshot_piece *part)
-{
-    if (part == NULL) {
-        WIRE_PUT(b, "\"stored\":true");
-        return;
-    }
-    WIRE_PUT(b, "\"slot\":");
-    wire_put_number(b, part->slot);
-    PUT_NUMBER(b, "position", part->position);
-    WIRE_PUT(b, ",\"digest\":");
-    wire_put_hex(b, part->digest);
-    PUT_NUMBER(b, "members_number", part->members_number);
-    WIRE_PUT(b, ",\"at\":");
-    wire_put_place(b, &part->at);
-    if (part->next.size > 0) {
-        WIRE_PUT(b, ",\"next\":");
-        wire_put_place(b, &part->next);
-    } else {
-        WIRE_PUT(b, ",\"total\":");
-        wire_put_hex(b, part->total);
-    }
-    if (part->cell_level != 0) {
-        PUT_NUMBER(b, "cell_level", part->cell_level);
-    }
-    if (part->wrapped) {
-        WIRE_PUT(b, ",\"wrapped\":true");
-    }
-    WIRE_PUT(b, ",\"checksum\":");
-    wire_put_hex(b, part->checksum);
-    WIRE_PUT(b, ",\"data\":");
-    wire_put_base64(b, part->data);
-}
-
-static bool take_place(struct wire_input *in, const struct wire_value *object, const char *name,
-                       struct wire_snapshot_place *ret_place)
-{
-    return place_of(wire_member(object, name), ret_place) || wire_refuse_member(in, name);
-}
-
-/* The last piece has `total` in place of `next`. */
-static bool take_end(struct wire_input *in, const struct wire_value *result,
-                     struct wire_snapshot_piece *part)
-{
-    if (wire_member(result, "next") == NULL) {
-        return wire_take_hex(in, result, "total", &part->total);
-    }
-    return take_place(in, result, "next", &part->next) &&
-           (part->next.size > 0 || wire_refuse_member(in, "next"));
-}
-
-bool wire_take_part(struct wire_input *in, const struct wire_value *result,
-                    const struct wire_snapshot_piece **ret_part)
-{
-    if (wire_member(result, "stored") != NULL) {
-        bool stored = false;
-        *ret_part = NULL;
-        return wire_take_bool(in, result, "stored", &stored);
-    }
-    struct wire_snapshot_piece *part = wire_take_scratch(in, sizeof *part);
-    struct wire_text data;
-    *part = (struct wire_snapshot_piece){.slot = 0};
-    *ret_part = part;
-    if (!wire_take_number(in, result, "slot", &part->slot) ||
-        !wire_take_number(in, result, "position", &part->position) ||
-        !wire_take_hex(in, result, "digest", &part->digest) ||
-        !wire_take_number(in, result, "members_number", &part->members_number) ||
-        !take_place(in, result, "at", &part->at) || !take_end(in, result, part) ||
-        !wire_maybe_number(in, result, "cell_level", &part->cell_level) ||
-        !wire_maybe_bool(in, result, "wrapped", &part->wrapped) ||
-        !wire_take_hex(in, result, "checksum", &part->checksum) ||
-        !wire_take_text(in, result, "data", &data)) {
-        return false;
-    }
-    char *bytes = wire_take_scratch(in, wire_base64_bound(data.size));
-    part->data.data = bytes;
-    return wire_base64_decode(data, bytes, &part->data.size) || wire_refuse_member(in, "data");
 }

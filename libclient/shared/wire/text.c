@@ -22,8 +22,7 @@ void wire_buffer_free(struct wire_buffer *b)
     *b = (struct wire_buffer){.data = NULL};
 }
 
-/* Makes room for `size` more bytes and returns where they begin; NULL: out of memory. */
-static char *reserve(struct wire_buffer *b, size_t size)
+char *wire_grow(struct wire_buffer *b, size_t size)
 {
     assert(b->size <= b->capacity);
     if (b->failed) {
@@ -47,7 +46,7 @@ static char *reserve(struct wire_buffer *b, size_t size)
 
 void wire_append(struct wire_buffer *b, const void *data, size_t size)
 {
-    char *at = size == 0 ? NULL : reserve(b, size);
+    char *at = size == 0 ? NULL : wire_reserve(b, size);
     if (at != NULL) {
         memcpy(at, data, size);
         b->size += size;
@@ -61,7 +60,7 @@ void wire_printf(struct wire_buffer *b, const char *format, ...)
     const int size = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
     assert(size >= 0);
-    char *at = reserve(b, (size_t)size + 1); /* With the NUL, which isn't part of the text. */
+    char *at = wire_reserve(b, (size_t)size + 1); /* With the NUL, which isn't part of the text. */
     if (at != NULL) {
         va_start(arguments, format);
         vsnprintf(at, (size_t)size + 1, format, arguments);
@@ -72,13 +71,20 @@ void wire_printf(struct wire_buffer *b, const char *format, ...)
 
 void wire_put_number(struct wire_buffer *b, uint64_t value)
 {
-    char digits[20];
-    size_t first = sizeof digits;
+    enum { DIGITS_MAX = 20 };
+    char *at = wire_reserve(b, DIGITS_MAX);
+    if (at == NULL) {
+        return;
+    }
+    /* The digits end in the middle, so that they can be copied at a fixed size without a call. */
+    char digits[2 * DIGITS_MAX] = {0};
+    size_t first = DIGITS_MAX;
     do {
         digits[--first] = (char)('0' + value % 10);
         value /= 10;
     } while (value != 0);
-    wire_append(b, digits + first, sizeof digits - first);
+    memcpy(at, digits + first, DIGITS_MAX);
+    b->size += DIGITS_MAX - first;
 }
 
 void wire_put_hex(struct wire_buffer *b, uint64_t value)
@@ -153,6 +159,18 @@ static void put_escape(struct wire_buffer *b, unsigned char c)
         const char text[6] = {'\\', 'u', '0', '0', hex_digit(c >> 4), hex_digit(c)};
         wire_append(b, text, sizeof text);
     }
+    }
+}
+
+void wire_put_plain_string(struct wire_buffer *b, struct wire_text text)
+{
+    char *at = wire_reserve(b, text.size + 2);
+    if (at != NULL) {
+        at[0] = at[text.size + 1] = '"';
+        b->size += text.size + 2;
+        if (text.size > 0) {
+            memcpy(at + 1, text.data, text.size);
+        }
     }
 }
 
@@ -266,7 +284,7 @@ static const uint8_t sextets[256] = {
 
 void wire_put_base64(struct wire_buffer *b, struct wire_text bytes)
 {
-    char *out = reserve(b, bytes.size / 3 * 4 + 4 + 2);
+    char *out = wire_reserve(b, bytes.size / 3 * 4 + 4 + 2);
     if (out == NULL) {
         return;
     }

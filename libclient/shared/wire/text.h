@@ -11,6 +11,16 @@
 
 #include <string.h>
 
+/* The slow path of wire_reserve(). */
+char *wire_grow(struct wire_buffer *b, size_t size);
+
+/* Makes room for `size` more bytes and returns where they begin; NULL: out of memory.  The caller
+ * adds what it has written to `b->size`. */
+static inline char *wire_reserve(struct wire_buffer *b, size_t size)
+{
+    return !b->failed && b->capacity - b->size >= size ? b->data + b->size : wire_grow(b, size);
+}
+
 /* Inline, because copying a few bytes of constant size is cheaper than a call. */
 static inline void wire_put_literal(struct wire_buffer *b, const char *literal, size_t size)
 {
@@ -89,6 +99,9 @@ size_t wire_utf8_size(const char *text, size_t left, uint32_t *ret_point);
  * principals can come from other cells in binary messages, and must not break a reply. */
 void wire_put_string(struct wire_buffer *b, struct wire_text text);
 
+/* Prints a JSON string whose text needs no escapes. */
+void wire_put_plain_string(struct wire_buffer *b, struct wire_text text);
+
 /* Prints bytes as a JSON string of padded standard base64. */
 void wire_put_base64(struct wire_buffer *b, struct wire_text bytes);
 
@@ -118,19 +131,8 @@ const char *wire_right_name(unsigned right);
 /* Prints `"content":...`, or `"content_base64":...` if it is not text. */
 void wire_put_content(struct wire_buffer *b, struct wire_text content);
 
-/* Prints `"stat":{...}`, and a quota as an object. */
-void wire_put_stat(struct wire_buffer *b, const struct wire_stat *stat);
-void wire_put_quota(struct wire_buffer *b, const struct wire_quota *quota);
-
-/* Prints the members of the result of node.txn. */
-void wire_put_results(struct wire_buffer *b, const struct wire_reply *reply);
-
-/* Print the members of the results of cell.status, cell.overview and cell.backup, and a place
- * in a snapshot. */
-void wire_put_status(struct wire_buffer *b, const struct wire_status *status);
-void wire_put_overview(struct wire_buffer *b, const struct wire_overview *overview);
-void wire_put_part(struct wire_buffer *b, const struct wire_snapshot_piece *part);
-void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_place *place);
+/* Prints a cursor in a snapshot. */
+void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_cursor *place);
 
 /* Print `"ticket":...`, the parameters of session.bind, `home` and `sessions` of node.txn, and
  * those of `cell`, `bind`, `group_epoch` and `ticket` that a reply has.  Each prints the comma
@@ -138,12 +140,10 @@ void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_place *pla
 void wire_put_ticket(struct wire_buffer *b, struct wire_ticket ticket);
 void wire_put_binding(struct wire_buffer *b, const struct wire_request *request);
 void wire_put_span(struct wire_buffer *b, const struct wire_request *txn);
-void wire_put_directions(struct wire_buffer *b, const struct wire_reply *reply);
 
 /* Print the parameters of session.list and session.end, except `name` and `limit`, and the
  * members of the list. */
 void wire_put_session_params(struct wire_buffer *b, const struct wire_request *request);
-void wire_put_sessions(struct wire_buffer *b, const struct wire_sessions *list);
 
 /* Prints `"session":"ID-SECRET"`. */
 void wire_put_session(struct wire_buffer *b, uint64_t session, struct wire_text secret);

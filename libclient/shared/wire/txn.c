@@ -4,7 +4,6 @@
  *
  * An operation is parsed and printed like the request of the same name.
  */
-#include "libclient/shared/wire/members.h"
 #include "libclient/shared/wire/params.h"
 
 #include "libclient/shared/nearest.h"

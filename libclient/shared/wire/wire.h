@@ -14,6 +14,7 @@
 #ifndef LIBCLIENT_SHARED_WIRE_WIRE_H
 #define LIBCLIENT_SHARED_WIRE_WIRE_H
 
+#include "lease/api/reports.h"
 #include "libclient/shared/wire/names.h"
 
 #include <stdbool.h>
@@ -47,7 +48,7 @@ enum {
     WIRE_HISTORY_MIN = 1024 * 1024, /* Bytes of history that an operator may set. */
     WIRE_HISTORY_MAX = 1024 * 1024 * 1024,
     WIRE_ADDRESS_MAX = 127, /* Bytes of a replica's address. */
-    WIRE_PLACE_MAX = 32,    /* Bytes of a place in a snapshot. */
+    WIRE_CURSOR_MAX = 32,    /* Bytes of a place in a snapshot. */
     WIRE_CREDENTIAL_MAX = 128,
     WIRE_OVERVIEW_MAX = 100,         /* Elements in each list of cell.overview. */
     WIRE_OVERVIEW_DEFAULT = 20,      /* The same, if the client states no limit. */
@@ -58,13 +59,6 @@ enum {
 };
 
 #define WIRE_NUMBER_MAX ((UINT64_C(1) << 53) - 1)
-#define WIRE_ANY UINT64_MAX /* For conditions: none. */
-
-/* Text or bytes, not necessarily followed by a NUL. */
-struct wire_text {
-    const char *data;
-    size_t size;
-};
 
 /* Output that grows.  `data` is malloc'ed; the owner of the buffer frees it with
  * wire_buffer_free().  If an allocation fails, `failed` is set, and nothing more is
@@ -99,7 +93,6 @@ void wire_memory_free(struct wire_memory *m);
 /* ---------------------------------------------------------------- requests */
 
 enum wire_kind { WIRE_KIND_NONE, WIRE_FILE, WIRE_DIRECTORY };
-enum wire_mode { WIRE_MODE_NONE, WIRE_EXCLUSIVE, WIRE_SHARED };
 
 /* `wait_ms` of an acquire that waits for ever.  The member is left out of the JSON then. */
 #define WIRE_FOR_EVER UINT64_MAX
@@ -159,11 +152,11 @@ struct wire_watch {
 };
 
 /* A place in a snapshot.  In JSON each byte is two hexadecimal digits. */
-struct wire_snapshot_place {
+struct wire_snapshot_cursor {
     /* 0 means the start of the snapshot.  As the place of the next piece it means that there is
      * none. */
     uint8_t size;
-    uint8_t bytes[WIRE_PLACE_MAX];
+    uint8_t bytes[WIRE_CURSOR_MAX];
 };
 
 /* Proves that a directory was given to another cell of the group.  In JSON 32 hexadecimal
@@ -268,7 +261,7 @@ struct wire_request {
     const struct wire_partner *partners;
     struct wire_text home;
     uint64_t slot;                 /* CELL_BACKUP: the snapshot to continue; 0: a new one. */
-    struct wire_snapshot_place at; /* CELL_BACKUP. */
+    struct wire_snapshot_cursor at; /* CELL_BACKUP. */
     uint8_t max_level; /* CELL_BACKUP: the highest that the client can load; 0: not stated. */
     /* CELL_BACKUP: requests no piece, but reports a good backup of this age; 0: no report. */
     uint32_t stored_age_ms;
@@ -320,14 +313,6 @@ struct wire_stat {
     bool ephemeral;      /* Printed when true. */
 };
 
-/* A limit of a directory or a principal, and how much of it is used. */
-struct wire_quota {
-    struct wire_text name;      /* Of the directory; or empty, and not printed. */
-    struct wire_text principal; /* The same. */
-    uint64_t nodes, bytes;      /* WIRE_ANY, and not printed: no limit. */
-    uint64_t used_nodes, used_bytes;
-};
-
 /* The result of an operation of a transaction. */
 struct wire_result {
     bool has_stat;
@@ -370,215 +355,15 @@ struct wire_lock {
     bool more; /* There are more claims than these. */
 };
 
-/* A replica in the reply to cell.status. */
-struct wire_member {
-    uint64_t id;
-    struct wire_text peer;   /* Address for its peers. */
-    struct wire_text client; /* Address for clients; empty: not known. */
-    bool heard;
-    uint64_t heard_ms_ago; /* 0 for the replica that answers. */
-    bool learner;          /* It has no vote yet.  Printed when true. */
-    /* The log is on its disk up to here.  This and the next three members are set by the master
-     * for all replicas, and by each replica for itself.  0: not known. */
-    uint64_t durable_slot;
-    uint64_t behind;  /* Chosen slots after durable_slot. */
-    uint64_t disk_ms; /* Longest recent disk write. */
-    bool low_space;   /* Its disk is nearly full.  Printed when true. */
-    bool low_memory;  /* It has little memory left.  Printed when true. */
-};
-
-struct wire_status {
-    struct wire_text version;
-    struct wire_text cell;
-    struct wire_text cell_id; /* 16 hexadecimal digits. */
-    uint64_t replica;
-    struct wire_text role; /* "master", "follower", "candidate", "forming". */
-    bool serving;
-    uint64_t master;                 /* 0: not known. */
-    struct wire_text master_address; /* Address for clients; empty: not known. */
-    uint64_t epoch, revision;
-    uint64_t slot_chosen, slot_applied, slot_last, slot_tables, log_first;
-    uint64_t nodes, content_bytes, memory_bytes;
-    struct wire_text digest; /* 16 hexadecimal digits, or empty if the client may not see it. */
-    bool low_space;  /* Writes that need space are refused, because disks are nearly full. */
-    bool low_memory; /* The same, because replicas have little memory left.  Printed when true.
-                      */
-    uint64_t sessions, locks_held, locks_waiting, locks_delayed, opens, watches;
-    uint64_t history_bytes, history_floor;
-    uint64_t history_max; /* Older events are dropped beyond this size; 0: not known. */
-    /* Names in the caches of sessions, as recorded by this master; commands that wait for
-     * caches to drop them. */
-    uint64_t cached, held;
-    bool has_age; /* `age_ms` is known. */
-    /* The state of this replica contains everything that was acknowledged this long ago. */
-    uint64_t age_ms;
-    /* The age of the newest good backup that was reported to this replica.  0, and not printed:
-     * there is none. */
-    uint64_t backup_ms_ago;
-    /* The longest lease that a loaded master may grant.  0, and not printed: leases are not
-     * stretched. */
-    uint64_t stretch_ms;
-    bool survives_known; /* Only the master reports `survives`. */
-    uint64_t survives;   /* How many more replicas may fail before the cell stops. */
-    bool stateless;      /* This replica has no state to answer from.  Printed when true. */
-    /* The slot of the snapshot that this replica receives.  0, and not printed: none. */
-    uint64_t receiving;
-    /* How long the cell grants no locks yet, because it was restored or recovered.  0, and not
-     * printed: it grants them. */
-    uint64_t closed_ms;
-    bool changing; /* A change of the members is in progress.  Printed when true. */
-    /* The feature level that all members support; 0: an older replica that doesn't report
-     * it. */
-    uint64_t level;
-    uint64_t members_number; /* Incremented by each change of the members. */
-    const struct wire_member *members;
-    uint32_t members_count;
-    /* What the operator of this replica should know about its connections and certificates, as
-     * sentences.  Printed if there are any. */
-    const struct wire_text *warnings;
-    uint32_t warnings_count;
-    /* The group whose map is in force here, and the epoch of that map.  Empty and 0, and not
-     * printed: none. */
-    struct wire_text group;
-    uint64_t group_epoch;
-    /* Each is printed if it is true. */
-    bool group_sealed;   /* The map is being changed. */
-    bool group_restored; /* The cell serves no name until the group adds it again. */
-    bool group_removed;  /* The cell only forwards clients. */
-    /* Transactions between cells that have reserved names here, the age of the oldest, and the
-     * name of the cell that decides that one.  Printed if there are any. */
-    uint64_t reservations, reserved_ms;
-    struct wire_text reserved_home;
-    /* Those that this cell has committed, and others have yet to confirm.  Printed unless 0. */
-    uint64_t decisions;
-};
-
 /* Is the replica part of a cell that has not been founded yet? */
 bool wire_is_forming(const struct wire_status *status);
-
-/* A holder or waiter of a lock in the reply to cell.overview. */
-struct wire_overview_claim {
-    enum wire_mode mode;
-    uint64_t session; /* Public id; in JSON 16 hexadecimal digits. */
-    struct wire_text label;
-    struct wire_text principal; /* Empty, and not printed: not known. */
-    uint64_t for_ms;            /* How long it has held the lock or waited for it. */
-    bool delayed; /* It failed `for_ms` ago, and its lock-delay runs.  Printed when true. */
-};
-
-struct wire_overview_lock {
-    struct wire_text name;
-    uint64_t holders, waiters;
-    /* The holder that has held the lock for longest or, if there is none, a former holder whose
-     * lock-delay runs.  Without has_holder, and then not printed, all locks are closed. */
-    bool has_holder;
-    struct wire_overview_claim holder;
-    /* The first waiters, in FIFO order. */
-    const struct wire_overview_claim *queue;
-    uint32_t queue_count;
-};
-
-struct wire_overview_session {
-    uint64_t session;
-    struct wire_text label;
-    struct wire_text principal;
-    uint64_t lease_ms;      /* As the client asked for.  A loaded master may grant more. */
-    uint64_t left_ms;       /* Of the lease that was granted last. */
-    uint64_t held, waiting; /* Locks. */
-};
-
-/* A change of the master, as the replica found it in the log. */
-struct wire_overview_master {
-    uint64_t epoch;
-    uint64_t replica;
-    uint64_t since_ms; /* Unix time by the master's clock; 0: not known. */
-};
-
-struct wire_reserved_name {
-    struct wire_text name;
-    bool written; /* The transaction may change the node; otherwise it only reads it. */
-};
-
-/* What a transaction between cells holds in this cell until its decision. */
-struct wire_reservation {
-    struct wire_text home; /* The name of the cell that decides. */
-    struct wire_text label;
-    struct wire_text principal; /* Empty, and not printed: not known. */
-    uint64_t for_ms;
-    const struct wire_reserved_name *names;
-    uint32_t names_count;
-    uint64_t more_names; /* Beyond the limit, or hidden from the client.  Printed unless 0. */
-};
-
-/* What an operator looks at first: the result of cell.overview.  It shows only what the client
- * may read. */
-struct wire_overview {
-    uint64_t replica;
-    uint64_t now_ms; /* Unix time, for information only. */
-    /* Locks that are held, the longest-held first. */
-    const struct wire_overview_lock *held;
-    uint32_t held_count;
-    /* Locks that others wait for, the one with the longest wait first. */
-    const struct wire_overview_lock *awaited;
-    uint32_t awaited_count;
-    /* The sessions whose leases end next, the first one first.  Only the master knows them. */
-    bool has_sessions;
-    const struct wire_overview_session *sessions;
-    uint32_t sessions_count;
-    const struct wire_overview_master *masters; /* The newest first. */
-    uint32_t masters_count;
-    /* The client may not read so many locks or sessions that the lists may lack others.
-     * Printed when true. */
-    bool partial;
-    /* The first quotas.  Only an operator sees them.  Printed if there are any. */
-    const struct wire_quota *quotas;
-    uint32_t quotas_count;
-    uint64_t quotas_next; /* `quotas_after` of the next page; 0: this one isn't full. */
-    /* The oldest reservations, the oldest first.  Printed if there are any. */
-    const struct wire_reservation *reservations;
-    uint32_t reservations_count;
-    /* What the replica has done in the last `counted_ms`, which is since its start.  For rates,
-     * take the differences of two overviews.  Printed if known. */
-    bool has_totals;
-    uint64_t counted_ms, reads, writes, keepalives, events;
-};
-
-/* A lock that a session holds or awaits. */
-struct wire_session_lock {
-    struct wire_text name;
-    bool held;
-    enum wire_mode mode;
-    uint64_t delay_ms; /* If held: `lock_delay_ms`; 0 is not printed. */
-};
-
-struct wire_session {
-    uint64_t session; /* Public id; in JSON 16 hexadecimal digits. */
-    struct wire_text label, principal;
-    uint64_t opened_ms; /* Unix time, for information only. */
-    uint64_t lease_ms;  /* As the client asked for.  A loaded master may grant more. */
-    uint64_t left_ms;   /* Until it expires, unless it is renewed or the master changes. */
-    /* WIRE_ANY, and not printed: this master has not renewed the lease. */
-    uint64_t renewed_ms_ago;
-    uint64_t held, waiting; /* Locks. */
-    uint64_t opens;         /* Ephemeral nodes that it has open. */
-    bool ending;            /* An operator has ended it. */
-    const struct wire_session_lock *locks; /* The first ones that the client may see. */
-    uint32_t locks_count;
-};
-
-/* The result of session.list. */
-struct wire_sessions {
-    const struct wire_session *sessions; /* In the order of their ids. */
-    uint32_t count;
-    uint64_t next; /* `after` of the next page; 0, and not printed: this is the last one. */
-};
 
 /* A piece of a snapshot: the result of cell.backup. */
 struct wire_snapshot_piece {
     uint64_t slot, position; /* The last command that the state contains. */
     uint64_t digest;         /* Of that state. */
     uint64_t members_number;
-    struct wire_snapshot_place at,
+    struct wire_snapshot_cursor at,
         next;          /* `next` is empty, and not printed, for the last piece. */
     uint64_t total;    /* Only in the last piece: the sum of all checksums. */
     uint64_t cell_level; /* 0, and not printed: the replica is older than 0.4.0. */
@@ -664,7 +449,7 @@ struct wire_reply {
     bool valid;              /* LOCK_CHECK. */
     bool ending;             /* SESSION_EXPIRED: an operator has ended it.  Printed if true. */
     uint64_t members_number; /* MEMBER_ADD, MEMBER_REMOVE. */
-    const struct wire_snapshot_piece *part; /* CELL_BACKUP; NULL: it was a report. */
+    const struct wire_snapshot_piece *piece; /* CELL_BACKUP; NULL: it was a report. */
     /* CLIENT_IDENTIFY: the client's principal, and what determines it: "port", "certificate" or
      * "credential". */
     struct wire_text principal, identity;
@@ -749,6 +534,7 @@ struct wire_notification {
     uint64_t number;               /* INVALIDATE. */
     const struct wire_text *names; /* INVALIDATE: whole names. */
     uint32_t names_count;          /* INVALIDATE; 0: all names. */
+    bool all;                      /* INVALIDATE: set by the parser if `names_count` is 0. */
 };
 
 /* Print the two parts of a watch.event line.  The head names the watch; the tail has the event

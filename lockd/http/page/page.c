@@ -311,10 +311,10 @@ static void put_counts(struct wire_buffer *b, const struct page *page)
     put_bytes(b, "State in memory", status->memory_bytes);
     put_space(b, &page->space);
     if (overview != NULL && overview->has_totals) {
-        put_count(b, "Reads answered here", overview->reads);
-        put_count(b, "Writes answered here", overview->writes);
+        put_count(b, "Reads answered here", overview->totals.reads);
+        put_count(b, "Writes answered here", overview->totals.writes);
         begin_figure(b, "Running for");
-        html_since(b, page->now_ms, overview->counted_ms);
+        html_since(b, page->now_ms, overview->totals.counted_ms);
         end_figure(b);
     }
     HTML(b, "</dl>\n</section>\n");

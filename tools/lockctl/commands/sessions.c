@@ -93,7 +93,7 @@ static enum exit_code read_pages(struct sessions *s, struct wire_request *reques
         if (reply.error != WIRE_OK) {
             return admin_request_refused(&s->request, &reply);
         }
-        for (uint32_t i = 0; i < reply.sessions->count; i++) {
+        for (uint32_t i = 0; i < reply.sessions->sessions_count; i++) {
             visit(s, &reply.sessions->sessions[i], context);
         }
         if (reply.sessions->next <= request->after_instance) {

@@ -162,12 +162,12 @@ static const struct {
      NULL},
     /* A backup has one line, however many pieces it has. */
     {{.method = OP_CELL_BACKUP},
-     {.part = &piece},
+     {.piece = &piece},
      ",\"method\":\"cell.backup\",\"result\":\"ok\"}\n",
      NULL},
-    {{.method = OP_CELL_BACKUP}, {.part = &piece}, "", NULL},
+    {{.method = OP_CELL_BACKUP}, {.piece = &piece}, "", NULL},
     {{.method = OP_CELL_BACKUP},
-     {.part = &later_piece},
+     {.piece = &later_piece},
      ",\"method\":\"cell.backup\",\"result\":\"ok\"}\n",
      NULL},
 };

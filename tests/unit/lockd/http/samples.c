@@ -232,7 +232,8 @@ static const struct wire_quota quotas[] = {
 #define LIST(member, array) .member = (array), .member##_count = COUNT(array)
 #define SESSIONS(array) .has_sessions = true, LIST(sessions, array)
 #define TOTALS                                                                                 \
-    .has_totals = true, .counted_ms = 9 * (uint64_t)DAY, .reads = 81234567, .writes = 1234567
+    .has_totals = true,                                                                        \
+    .totals = {.counted_ms = 9 * (uint64_t)DAY, .reads = 81234567, .writes = 1234567}
 
 static const struct wire_overview calm = {
     .replica = 1,

@@ -51,7 +51,7 @@ struct backup {
     bool asks_all;                /* Although the only endpoint is a local socket. */
     bool unconfirmed;             /* A replica is ready, but `slot_min` is not known yet. */
     uint64_t lag_deadline_ms; /* Until then, wait for the best replica to reach `slot_min`. */
-    struct wire_snapshot_place next; /* Where the next piece begins. */
+    struct wire_snapshot_cursor next; /* Where the next piece begins. */
     uint64_t bytes;                  /* Received of this snapshot. */
     uint64_t received_ms;        /* When the last piece came, else the start; for --timeout. */
     uint64_t progress_ms;        /* When the last progress message was printed. */
@@ -354,7 +354,7 @@ static enum step request_piece(struct backup *b)
         b->omits_level = true;
         return request_piece(b);
     }
-    return reply.error == WIRE_OK ? store_piece(b, reply.part) : step_after_error(b, &reply);
+    return reply.error == WIRE_OK ? store_piece(b, reply.piece) : step_after_error(b, &reply);
 }
 
 /* Fetches pieces until the last one has come, the backup fails, or no piece comes within

@@ -67,11 +67,11 @@ static struct top_totals totals_of(const struct wire_overview *o)
         return (struct top_totals){.replica = 0};
     }
     return (struct top_totals){.replica = o->replica,
-                               .counted_ms = o->counted_ms,
-                               .reads = o->reads,
-                               .writes = o->writes,
-                               .keepalives = o->keepalives,
-                               .events = o->events};
+                               .counted_ms = o->totals.counted_ms,
+                               .reads = o->totals.reads,
+                               .writes = o->totals.writes,
+                               .keepalives = o->totals.keepalives,
+                               .events = o->totals.events};
 }
 
 /* A replica that has restarted counts from 0 again. */

@@ -183,11 +183,7 @@ static const struct wire_overview overview = {
     .reservations = reservations,
     .reservations_count = 2,
     .has_totals = true,
-    .counted_ms = 1,
-    .reads = 2,
-    .writes = 3,
-    .keepalives = 4,
-    .events = 5,
+    .totals = {.counted_ms = 1, .reads = 2, .writes = 3, .keepalives = 4, .events = 5},
 };
 static const struct wire_overview empty_overview = {.replica = 3};
 static const struct wire_overview overview_without_sessions = {.replica = 4,
@@ -204,7 +200,7 @@ static const struct wire_snapshot_piece first_part = {
 };
 static const struct wire_snapshot_piece last_part = {
     .slot = 7,
-    .at = {.size = WIRE_PLACE_MAX, .bytes = {1, 2, 3}},
+    .at = {.size = WIRE_CURSOR_MAX, .bytes = {1, 2, 3}},
     .total = 0xfedcba9876543210,
     .cell_level = 9,
     .wrapped = true,
@@ -251,9 +247,22 @@ static const struct wire_session_lock session_locks[] = {
     {.name = {"/ls/c/l", 7}, .held = true, .mode = WIRE_SHARED, .delay_ms = 5},
     {.name = {"/ls/c/m", 7}, .mode = WIRE_EXCLUSIVE}};
 static const struct wire_session listed_sessions[] = {
-    {1, {"a\"b", 3}, {"ann", 3}, 2, 3, 4, 5, 6, 7, 8, true, session_locks, 2},
+    {.session = 1,
+     .label = {"a\"b", 3},
+     .principal = {"ann", 3},
+     .opened_ms = 2,
+     .lease_ms = 3,
+     .left_ms = 4,
+     .renewed_ms_ago = 5,
+     .held = 6,
+     .waiting = 7,
+     .opens = 8,
+     .ending = true,
+     .locks = session_locks,
+     .locks_count = 2},
     {.session = UINT64_MAX, .renewed_ms_ago = WIRE_ANY}};
-static const struct wire_sessions sessions_page = {listed_sessions, 2, UINT64_MAX};
+static const struct wire_sessions sessions_page = {
+    .sessions = listed_sessions, .sessions_count = 2, .more = true, .next = UINT64_MAX};
 
 static const struct wire_reply replies[] = {
     {.id = {"20", 2},
@@ -423,8 +432,8 @@ static const struct wire_reply replies[] = {
     {.id = {"71", 2}, .method = OP_MEMBER_REMOVE, .members_number = WIRE_NUMBER_MAX},
     {.id = {"72", 2}, .method = OP_MEMBER_REMOVE, .error = WIRE_NOT_POSSIBLE},
     {.id = {"73", 2}, .method = OP_CELL_TRANSFER},
-    {.id = {"74", 2}, .method = OP_CELL_BACKUP, .part = &first_part},
-    {.id = {"75", 2}, .method = OP_CELL_BACKUP, .part = &last_part},
+    {.id = {"74", 2}, .method = OP_CELL_BACKUP, .piece = &first_part},
+    {.id = {"75", 2}, .method = OP_CELL_BACKUP, .piece = &last_part},
     {.id = {"76", 2}, .method = OP_CELL_BACKUP},
 
     {.id = {"80", 2}, .method = OP_CELL_OVERVIEW, .overview = &overview},

@@ -177,15 +177,15 @@ static void assert_overview_equal(const struct wire_overview *a, const struct wi
         assert_reservation_equal(&a->reservations[i], &b->reservations[i]);
     }
     assert_int_equal(a->has_totals, b->has_totals);
-    assert_int_equal(a->counted_ms, b->counted_ms);
-    assert_int_equal(a->reads, b->reads);
-    assert_int_equal(a->writes, b->writes);
-    assert_int_equal(a->keepalives, b->keepalives);
-    assert_int_equal(a->events, b->events);
+    assert_int_equal(a->totals.counted_ms, b->totals.counted_ms);
+    assert_int_equal(a->totals.reads, b->totals.reads);
+    assert_int_equal(a->totals.writes, b->totals.writes);
+    assert_int_equal(a->totals.keepalives, b->totals.keepalives);
+    assert_int_equal(a->totals.events, b->totals.events);
 }
 
-static void assert_place_equal(const struct wire_snapshot_place *a,
-                               const struct wire_snapshot_place *b)
+static void assert_place_equal(const struct wire_snapshot_cursor *a,
+                               const struct wire_snapshot_cursor *b)
 {
     assert_int_equal(a->size, b->size);
     assert_memory_equal(a->bytes, b->bytes, sizeof a->bytes);
@@ -332,9 +332,9 @@ static void assert_reply_equal(const struct wire_reply *a, const struct wire_rep
         assert_overview_equal(a->overview, b->overview);
     }
     assert_int_equal(a->members_number, b->members_number);
-    assert_int_equal(a->part != NULL, b->part != NULL);
-    if (a->part != NULL) {
-        assert_part_equal(a->part, b->part);
+    assert_int_equal(a->piece != NULL, b->piece != NULL);
+    if (a->piece != NULL) {
+        assert_part_equal(a->piece, b->piece);
     }
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What passes from one thread to another in a parcel stays the same.
+ * A message that is copied from one thread to another stays the same.
  */
-#include "lockd/clients/parcel.h"
+#include "lockd/clients/message_copy.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -56,20 +56,20 @@ static void expect_moved(const void *sample, const void *copy, size_t size)
     }
 }
 
-/* All parcels are in one batch, so each must also end where the next one begins. */
+/* All messages are in one batch, so each must also end where the next one begins. */
 static void requests_stay_the_same(void **state)
 {
     (void)state;
     struct channel *c = open_channel();
     for (size_t i = 0; i < COUNT(requests); i++) {
-        parcel_put_request(c, &requests[i]);
+        message_pack_request(c, &requests[i]);
     }
     channel_send(c);
     struct batch *batch = channel_receive(c);
     for (size_t i = 0; i < COUNT(requests); i++) {
         struct wire_request request;
         struct wire_buffer before = {.data = NULL}, after = {.data = NULL};
-        parcel_take_request(batch, &request);
+        message_unpack_request(batch, &request);
         assert_int_equal(request.id.size, 0);
         const struct wire_request *sent = &requests[i];
         expect_moved(sent, &request, sizeof request);
@@ -97,14 +97,14 @@ static void replies_stay_the_same(void **state)
     for (size_t i = 0; i < COUNT(replies); i++) {
         struct wire_reply reply = replies[i];
         reply.id = (struct wire_text){.data = NULL};
-        parcel_put_reply(c, &reply);
+        message_pack_reply(c, &reply);
     }
     channel_send(c);
     struct batch *batch = channel_receive(c);
     for (size_t i = 0; i < COUNT(replies); i++) {
         struct wire_reply reply;
         struct wire_buffer before = {.data = NULL}, after = {.data = NULL};
-        parcel_take_reply(batch, &reply);
+        message_unpack_reply(batch, &reply);
         const struct wire_reply *sent = &replies[i];
         expect_moved(sent, &reply, sizeof reply);
         expect_moved(sent->results, reply.results, sent->results_count * sizeof *sent->results);
@@ -138,14 +138,14 @@ static void notifications_stay_the_same(void **state)
     (void)state;
     struct channel *c = open_channel();
     for (size_t i = 0; i < COUNT(notifications); i++) {
-        parcel_put_notification(c, &notifications[i]);
+        message_pack_notification(c, &notifications[i]);
     }
     channel_send(c);
     struct batch *batch = channel_receive(c);
     for (size_t i = 0; i < COUNT(notifications); i++) {
         struct wire_notification notification;
         struct wire_buffer before = {.data = NULL}, after = {.data = NULL};
-        parcel_take_notification(batch, &notification);
+        message_unpack_notification(batch, &notification);
         expect_moved(&notifications[i], &notification, sizeof notification);
         wire_print_notification(&before, &notifications[i]);
         wire_print_notification(&after, &notification);
@@ -163,5 +163,5 @@ int main(void)
         cmocka_unit_test(replies_stay_the_same),
         cmocka_unit_test(notifications_stay_the_same),
     };
-    return cmocka_run_group_tests_name("parcel", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("message_copy", tests, NULL, NULL);
 }

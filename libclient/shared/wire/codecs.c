@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * codecs.c -- the JSON forms that requests and replies share: the strings of enums, the key of a
+ * session, a ticket, and a cursor in a snapshot.
+ */
+#include "libclient/shared/wire/fields.h"
+
+#include "libclient/shared/wire/json.h"
+
+#include <assert.h>
+
+#define WORD(value, word) [value] = word,
+
+const struct wire_words wire_kinds = {
+    WIRE_WORDS([WIRE_FILE] = "file", [WIRE_DIRECTORY] = "directory")};
+const struct wire_words wire_modes = {
+    WIRE_WORDS([WIRE_EXCLUSIVE] = "exclusive", [WIRE_SHARED] = "shared")};
+const struct wire_words wire_levels = {WIRE_WORDS(WIRE_LEVEL_MAP(WORD))};
+
+const struct wire_table wire_text_table = {
+    .fields = &(const struct wire_field)WIRE_ROW(TEXT, "", REQUIRED, "A string."),
+    .count = 1,
+    .record_size = sizeof(struct wire_text),
+    .bare = true,
+};
+
+/* -------------------------------------------------------- the key of a session */
+
+static void print_session_key(struct wire_buffer *b, const struct wire_field *field,
+                              const void *record)
+{
+    const struct wire_text *secret = wire_at(record, field->text);
+    char digits[WIRE_SESSION_ID];
+    hex_encode_u64(wire_load(record, field->member), digits);
+    WIRE_PUT(b, "\"");
+    wire_append(b, digits, sizeof digits);
+    WIRE_PUT(b, "-");
+    wire_append(b, secret->data, secret->size);
+    WIRE_PUT(b, "\"");
+}
+
+static bool parse_session_key(const struct wire_value *value, const struct wire_field *field,
+                              void *record)
+{
+    struct wire_text text;
+    return wire_json_text(value, &text) &&
+           wire_session_of(text, wire_at(record, field->member), wire_at(record, field->text));
+}
+
+const struct wire_codec wire_session_key_codec = {
+    .print = print_session_key,
+    .parse = parse_session_key,
+    .schema = "{\"type\":\"string\",\"pattern\":\"^[0-9a-f]{16}-[0-9a-f]{32}$\"}",
+};
+
+/* ------------------------------------------------------------------- tickets */
+
+static void print_ticket(struct wire_buffer *b, const struct wire_field *field,
+                         const void *record)
+{
+    const struct wire_ticket *ticket = wire_at(record, field->member);
+    char digits[2 * HEX_U64_DIGITS];
+    hex_encode_u64(ticket->number, digits);
+    hex_encode_u64(ticket->secret, digits + HEX_U64_DIGITS);
+    wire_put_plain_string(b, wire_text_of(digits, sizeof digits));
+}
+
+static bool parse_ticket(const struct wire_value *value, const struct wire_field *field,
+                         void *record)
+{
+    struct wire_ticket *ticket = wire_at(record, field->member);
+    struct wire_text text;
+    return wire_json_text(value, &text) && text.size == 2 * (size_t)HEX_U64_DIGITS &&
+           wire_hex_decode(wire_text_of(text.data, HEX_U64_DIGITS), &ticket->number) &&
+           wire_hex_decode(wire_text_of(text.data + HEX_U64_DIGITS, HEX_U64_DIGITS), &ticket->secret) &&
+           ticket->number != 0;
+}
+
+const struct wire_codec wire_ticket_codec = {
+    .print = print_ticket,
+    .parse = parse_ticket,
+    .schema = "{\"type\":\"string\",\"pattern\":\"^[0-9a-f]{32}$\"}",
+};
+
+/* ------------------------------------------------------- cursors in a snapshot */
+
+static void print_cursor(struct wire_buffer *b, const struct wire_field *field,
+                         const void *record)
+{
+    const struct wire_snapshot_cursor *cursor = wire_at(record, field->member);
+    assert(cursor->size <= WIRE_CURSOR_MAX);
+    char digits[2 * WIRE_CURSOR_MAX];
+    hex_encode(cursor->bytes, cursor->size, digits);
+    wire_put_plain_string(b, wire_text_of(digits, 2 * (size_t)cursor->size));
+}
+
+static bool parse_cursor(const struct wire_value *value, const struct wire_field *field,
+                         void *record)
+{
+    struct wire_snapshot_cursor *cursor = wire_at(record, field->member);
+    struct wire_text text;
+    if (!wire_json_text(value, &text) || text.size % 2 != 0 || text.size / 2 < field->min ||
+        text.size / 2 > WIRE_CURSOR_MAX) {
+        return false;
+    }
+    *cursor = (struct wire_snapshot_cursor){.size = (uint8_t)(text.size / 2)};
+    return hex_decode(text.data, cursor->size, cursor->bytes);
+}
+
+const struct wire_codec wire_snapshot_cursor_codec = {
+    .print = print_cursor,
+    .parse = parse_cursor,
+    .schema = "{\"type\":\"string\",\"pattern\":\"^([0-9a-f]{2}){0,32}$\"}",
+};

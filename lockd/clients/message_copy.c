@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * message_copy.c -- see message_copy.h.
+ *
+ * A packed message is the struct, followed by everything that it points to, in the order of the
+ * rows of its table.  One walk over the table serves both directions:
+ *
+ *     pack       appends the memory that a pointer refers to
+ *     unpack     sets the pointer to that memory in the batch
+ */
+#include "lockd/clients/message_copy.h"
+
+#include "libclient/shared/wire/fields.h"
+
+#include <assert.h>
+#include <string.h>
+
+struct walk {
+    struct channel *to;
+    struct batch *from; /* NULL: pack. */
+};
+
+/* `pointer` is the address of a pointer to `size` bytes. */
+static void walk_bytes(const struct walk *w, void *pointer, size_t size)
+{
+    void **data = pointer;
+    if (size == 0) {
+        return;
+    }
+    if (w->from == NULL) {
+        memcpy(channel_add(w->to, size), *data, size);
+    } else {
+        *data = batch_read(w->from, size);
+    }
+}
+
+static void walk_text(const struct walk *w, const struct wire_text *text)
+{
+    walk_bytes(w, (void *)&text->data, text->size);
+}
+
+static void walk_texts(const struct walk *w, const struct wire_text *texts, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        walk_text(w, &texts[i]);
+    }
+}
+
+static void walk_table(const struct walk *w, const struct wire_table *table, const void *record);
+
+/* `pointer` is the address of a pointer to `count` records. */
+static void walk_records(const struct walk *w, const struct wire_table *table, void *pointer,
+                         size_t count)
+{
+    walk_bytes(w, pointer, count * table->record_size);
+    for (size_t i = 0; i < count && !table->pointer_free; i++) {
+        walk_table(w, table, *(const char **)pointer + i * table->record_size);
+    }
+}
+
+/* Visits every pointer that the table describes, whatever the rows' conditions are. */
+static void walk_table(const struct walk *w, const struct wire_table *table, const void *record)
+{
+    const struct wire_field *end = table->fields + table->count;
+    for (const struct wire_field *field = table->fields; field < end; field++) {
+        if (field->type == WIRE_FIELD_TEXT || field->type == WIRE_FIELD_BASE64 ||
+            field->type == WIRE_FIELD_CONTENT) {
+            walk_text(w, wire_at(record, field->member));
+        } else if (field->table == NULL) {
+            if (field->text.size != 0) {
+                walk_text(w, wire_at(record, field->text));
+            }
+        } else if (field->type == WIRE_FIELD_LIST || field->by_pointer) {
+            walk_records(w, field->table, wire_at(record, field->member),
+                         field->by_pointer ? wire_load(record, field->member) != 0
+                                           : wire_load(record, field->count));
+        } else if (!field->table->pointer_free) {
+            walk_table(w, field->table, wire_at(record, field->member));
+        }
+    }
+}
+
+/* Most fields of a request or reply are 0.  So only the words that aren't are written, after a
+ * mask that tells which these are.  That halves the memory that one processor fetches from the
+ * other. */
+enum { WORD = sizeof(uint64_t), MASK_BITS = 64, GROUP = 4 };
+
+/* Copies the words that aren't 0 to `*at` on, and returns a bit for each. */
+static inline uint64_t put_words(uint64_t **at, const uint64_t *words, size_t count)
+{
+    uint64_t bits = 0;
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t set = words[i] != 0;
+        **at = words[i];
+        *at += set;
+        bits |= set << i;
+    }
+    return bits;
+}
+
+static void put_struct(struct channel *to, const void *data, size_t size)
+{
+    const uint64_t *words = data;
+    const size_t count = size / WORD, masks = (count + MASK_BITS - 1) / MASK_BITS;
+    uint64_t *mask = channel_add(to, (masks + count) * WORD);
+    uint64_t *at = mask + masks;
+    const uint64_t *end = at + count;
+    for (size_t i = 0; i < masks; i++) {
+        const size_t from = i * MASK_BITS;
+        const size_t left = count - from < MASK_BITS ? count - from : MASK_BITS;
+        const uint64_t *group = &words[from];
+        size_t bit = 0;
+        mask[i] = 0;
+        for (; bit + GROUP <= left; bit += GROUP, group += GROUP) {
+            if ((group[0] | group[1] | group[2] | group[3]) != 0) {
+                mask[i] |= put_words(&at, group, GROUP) << bit;
+            }
+        }
+        if (bit < left) {
+            mask[i] |= put_words(&at, group, left - bit) << bit;
+        }
+    }
+    channel_take_back(to, (size_t)(end - at) * WORD);
+}
+
+static void take_struct(struct batch *from, void *ret_data, size_t size)
+{
+    uint64_t *words = ret_data;
+    const size_t count = size / WORD, masks = (count + MASK_BITS - 1) / MASK_BITS;
+    const uint64_t *mask = batch_read(from, masks * WORD);
+    memset(ret_data, 0, size);
+    for (size_t i = 0; i < masks; i++) {
+        for (uint64_t left = mask[i]; left != 0; left &= left - 1) {
+            const size_t at = i * MASK_BITS + (size_t)__builtin_ctzll(left);
+            words[at] = *(const uint64_t *)batch_read(from, WORD);
+        }
+    }
+}
+
+/* ----------------------------------------------------------------- requests */
+
+static_assert(sizeof(struct wire_request) % WORD == 0 &&
+                  sizeof(struct wire_reply) % WORD == 0 &&
+                  sizeof(struct wire_notification) % WORD == 0,
+              "they consist of whole words");
+
+/* What a request has by itself and as an operation of a transaction. */
+static void walk_operation(const struct walk *w, const struct wire_request *r)
+{
+    walk_text(w, &r->name);
+    walk_text(w, &r->content);
+    walk_texts(w, r->acl, WIRE_RIGHTS);
+    walk_text(w, &r->guard.name);
+}
+
+static void walk_operations(const struct walk *w, void *pointer, uint32_t count)
+{
+    struct wire_request **operations = pointer;
+    walk_bytes(w, pointer, count * sizeof **operations);
+    for (uint32_t i = 0; i < count; i++) {
+        walk_operation(w, &(*operations)[i]);
+    }
+}
+
+static void walk_txn(const struct walk *w, const struct wire_request *r)
+{
+    walk_bytes(w, (void *)&r->conditions, r->conditions_count * sizeof *r->conditions);
+    for (uint32_t i = 0; i < r->conditions_count; i++) {
+        walk_text(w, &r->conditions[i].name);
+        walk_text(w, &r->conditions[i].content);
+        walk_text(w, &r->conditions[i].guard.name);
+    }
+    walk_operations(w, (void *)&r->then, r->then_count);
+    walk_operations(w, (void *)&r->otherwise, r->otherwise_count);
+    walk_text(w, &r->home);
+    walk_bytes(w, (void *)&r->partners, r->partners_count * sizeof *r->partners);
+    for (uint32_t i = 0; i < r->partners_count; i++) {
+        walk_text(w, &r->partners[i].secret);
+    }
+}
+
+static void walk_request(const struct walk *w, const struct wire_request *r)
+{
+    walk_operation(w, r);
+    walk_text(w, &r->after);
+    walk_text(w, &r->secret);
+    walk_text(w, &r->label);
+    walk_text(w, &r->principal);
+    walk_text(w, &r->address);
+    walk_text(w, &r->credential);
+    walk_bytes(w, (void *)&r->watches, r->watches_count * sizeof *r->watches);
+    for (uint32_t i = 0; i < r->watches_count; i++) {
+        walk_text(w, &r->watches[i].name);
+    }
+    walk_bytes(w, (void *)&r->removed_watches, r->unwatch_count * sizeof *r->removed_watches);
+    walk_txn(w, r);
+}
+
+void message_pack_request(struct channel *to, const struct wire_request *request)
+{
+    put_struct(to, request, sizeof *request);
+    walk_request(&(struct walk){.to = to}, request);
+}
+
+void message_unpack_request(struct batch *from, struct wire_request *ret_request)
+{
+    take_struct(from, ret_request, sizeof *ret_request);
+    ret_request->id = (struct wire_text){.data = NULL};
+    walk_request(&(struct walk){.from = from}, ret_request);
+}
+
+/* ------------------------------------------------------------------ replies */
+
+static void walk_reply(const struct walk *w, const struct wire_reply *reply)
+{
+    if (reply->error == WIRE_OK) {
+        walk_table(w, wire_method_result(reply->method), reply);
+    } else {
+        walk_text(w, &reply->message);
+        walk_table(w, &wire_error_data_table, reply);
+    }
+}
+
+void message_pack_reply(struct channel *to, const struct wire_reply *reply)
+{
+    assert(reply->id.size == 0);
+    put_struct(to, reply, sizeof *reply);
+    walk_reply(&(struct walk){.to = to}, reply);
+}
+
+void message_unpack_reply(struct batch *from, struct wire_reply *ret_reply)
+{
+    take_struct(from, ret_reply, sizeof *ret_reply);
+    walk_reply(&(struct walk){.from = from}, ret_reply);
+}
+
+/* ------------------------------------------------------------ notifications */
+
+void message_pack_notification(struct channel *to, const struct wire_notification *notification)
+{
+    put_struct(to, notification, sizeof *notification);
+    walk_table(&(struct walk){.to = to}, wire_notice_params(notification->notice), notification);
+}
+
+void message_unpack_notification(struct batch *from, struct wire_notification *ret_notification)
+{
+    take_struct(from, ret_notification, sizeof *ret_notification);
+    walk_table(&(struct walk){.from = from}, wire_notice_params(ret_notification->notice),
+               ret_notification);
+}
