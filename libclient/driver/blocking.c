@@ -10,7 +10,7 @@ void blocking_done(void *context, const struct lockd_answer *answer)
 {
     (void)context;
     (void)answer;
-    assert(false); /* deliver() handles these events itself. */
+    assert(false); /* deliver() handles these events without a callback. */
 }
 
 enum lockd_rc blocking_begin(struct blocking_call *call, struct lockd_client *client)

@@ -2,7 +2,8 @@
  *
  * calls_txn.c -- the functions of lockd.h for writes with options and for transactions.
  *
- * They check all arguments before anything is sent, and translate them into requests.
+ * These functions check all arguments before anything is sent, and translate them into
+ * requests.
  */
 #include "libclient/driver/client.h"
 
@@ -26,7 +27,7 @@ enum member {
 
 static const struct {
     enum operation method;
-    unsigned members; /* That the type may have. */
+    unsigned members; /* The bits of `enum member` that the type may have. */
 } types[] = {
     [LOCKD_PUT] = {OP_NODE_PUT, KIND | CONTENT | GENERATION | INSTANCE | LOCK | TTL},
     [LOCKD_CREATE] = {OP_NODE_CREATE, KIND | CONTENT | LOCK | TTL | SEQUENTIAL},
@@ -49,8 +50,8 @@ static unsigned members_of(const struct lockd_op *o)
            (o->acl != NULL ? ACL : 0U) | (o->owner != NULL ? OWNER : 0U);
 }
 
-/* A generation without `generation_given` is refused, because the write would not depend on
- * it. */
+/* Whether the operation's generation and instance are in range.  A generation without
+ * `generation_given` is refused, because the write would silently ignore it. */
 static bool numbers_valid(const struct lockd_op *o)
 {
     const bool generation_valid =
@@ -190,8 +191,9 @@ static enum lockd_rc condition_of(const struct lockd_client *client,
 
 /* -------------------------------------------------------------- transactions */
 
-/* An array of structs that begin with their size, which a program built with another header may
- * have set to another value.  All have the same. */
+/* An array of the program's structs, each of which begins with its own size.  A program that
+ * was built with a different lockd.h may have a different size, but all elements of one array
+ * must agree. */
 struct array {
     const char *first;
     size_t count;
@@ -205,7 +207,8 @@ static size_t size_at(const void *element)
     return size;
 }
 
-/* False: an element is invalid. */
+/* Describes the `count` structs at `first` as an array.  Returns false if an element's size is
+ * invalid or differs from the first one's. */
 static bool array_of(const void *first, size_t count, struct array *ret_array)
 {
     *ret_array = (struct array){.first = first, .count = count};
@@ -229,7 +232,7 @@ static const void *array_at(const struct array *a, size_t i)
     return a->first + i * a->stride;
 }
 
-/* A transaction as a request.  `memory` has its conditions and operations. */
+/* A transaction, translated into a request.  `memory` holds its conditions and operations. */
 struct translation {
     struct wire_request request;
     void *memory;
@@ -266,7 +269,8 @@ static enum lockd_rc translate(struct lockd_client *client, const struct array *
     return rc;
 }
 
-/* Free `t->memory` in any case. */
+/* Checks the program's transaction and translates it into `t`.  The caller frees `t->memory`,
+ * even after a failure. */
 static enum lockd_rc txn_request(struct lockd_client *client, const struct lockd_txn *given,
                                  struct translation *t)
 {
@@ -278,7 +282,7 @@ static enum lockd_rc txn_request(struct lockd_client *client, const struct lockd
     if (given == NULL || !client_copy_options(&txn, sizeof txn, given)) {
         return LOCKD_E_INVALID;
     }
-    /* The sum alone could overflow. */
+    /* Check each count first, because their sum could overflow. */
     if (txn.conditions_count > WIRE_TXN_MAX || txn.then_count > WIRE_TXN_MAX ||
         txn.otherwise_count > WIRE_TXN_MAX ||
         txn.conditions_count + txn.then_count + txn.otherwise_count > WIRE_TXN_MAX) {

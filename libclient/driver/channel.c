@@ -11,13 +11,15 @@
 #include <time.h>
 
 enum {
-    READS_PER_TURN = 16, /* Then callbacks run first. */
-    /* The spare connections of many clients are opened over a long time, and after a fail-over
-     * not before all have reached the new master. */
+    READS_PER_TURN = 16, /* After this many reads, callbacks get a turn. */
+    /* Clients open their spare connections spread over a long time, and after a fail-over not
+     * before all of them have reached the new master. */
     SPARE_DELAY_MS = 10000,
     SPARE_SPREAD_MS = 20000,
     SPARE_RETRY_MS = 10000,
-    SPARE_LINE_MS = 20000, /* Between empty lines: a replica may close what is idle for 60 s. */
+    /* The interval between empty lines on the spare connection.  A replica may close a
+     * connection that is idle for 60 s. */
+    SPARE_LINE_MS = 20000,
 };
 
 /* ----------------------------------------------------------------- lifetime */
@@ -103,7 +105,7 @@ bool channel_read(struct channel *c, struct engine *e)
         bool full = false;
         const ssize_t size = connection_receive(&c->connection, c->shared->input, &full);
         if (size > 0) {
-            /* The clock is read after the bytes, so the time is not before their arrival. */
+            /* Read the clock after the bytes, so that the time is not before their arrival. */
             engine_received(e, channel_now_ms(), link, c->shared->input, (size_t)size);
             has_read = true;
             if (!full || engine_request(e)->link != link) {
@@ -121,7 +123,8 @@ bool channel_read(struct channel *c, struct engine *e)
     return has_read || c->link != link;
 }
 
-/* Sends as much as the socket takes.  False: the engine wasn't called. */
+/* Sends as much of the engine's output as the socket accepts.  Returns whether it has reported
+ * anything to the engine. */
 static bool send_output(struct channel *c, struct engine *e)
 {
     for (bool reported = false;;) {
@@ -150,7 +153,8 @@ static bool send_output(struct channel *c, struct engine *e)
 
 /* -------------------------------------------------------------------- spare */
 
-/* Differs between clients that call it at the same time. */
+/* Returns a pseudo-random delay that differs between clients, even if they call this function
+ * at the same time. */
 static uint64_t spread_ms(void)
 {
     struct timespec now;
@@ -185,7 +189,8 @@ static void update_spare(struct channel *c, const char *address)
     }
 }
 
-/* Nothing is expected on this connection but its end. */
+/* Handles an event on the spare connection.  Once that connection is open, the only expected
+ * event is its end. */
 static void spare_ready(struct channel *c)
 {
     bool full = false;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * channel.h -- the connections of one engine to its cell: the one that it requests, and with
- * TLS a spare one.
+ * channel.h -- the connections of one engine to its cell: the main connection, which the engine
+ * requests, and with TLS a spare connection.
  *
- * The spare connection leads to the replica that the engine would try next.  When a master is
- * lost, its clients needn't all begin with TLS at the same moment.  It is opened some time
- * after the other one, and carries nothing but an empty line now and then, so that the replica
- * keeps it.
+ * The spare connection leads to the replica that the engine would try next.  So when a master
+ * is lost, its clients don't all have to begin a TLS handshake at the same time.  The spare is
+ * opened some time after the main connection, and carries only an occasional empty line, so
+ * that the replica keeps it open.
  */
 #ifndef LIBCLIENT_DRIVER_CHANNEL_H
 #define LIBCLIENT_DRIVER_CHANNEL_H
@@ -26,9 +26,11 @@ struct channel {
     uint64_t link;                 /* The engine's link that `connection` is for; 0: none. */
     struct connection connection;
     struct connection spare;
-    char spare_address[ENGINE_ADDRESS_MAX]; /* "": none is wanted. */
-    uint64_t spare_ms; /* When channel_apply() opens the spare connection, or sends an empty
-                        * line; ENGINE_NEVER: none is wanted. */
+    /* Where the spare connection should lead; "" if no spare is wanted. */
+    char spare_address[ENGINE_ADDRESS_MAX];
+    /* When channel_apply() opens the spare connection, or sends an empty line on it;
+     * ENGINE_NEVER if no spare is wanted. */
+    uint64_t spare_ms;
 };
 
 static inline uint64_t channel_now_ms(void)
@@ -42,17 +44,19 @@ void channel_close(struct channel *c);
 /* Instead of channel_close() in a forked child: closes only the child's descriptors. */
 void channel_abandon(struct channel *c);
 
-/* After either of them. */
+/* Frees the TLS state.  Call it after channel_close() or channel_abandon(). */
 void channel_free_tls(struct channel *c);
 
-/* Carries out engine_request(), as far as that is possible without blocking.  False: it has
- * reported nothing to the engine. */
+/* Carries out engine_request(), as far as that is possible without blocking.  Returns whether
+ * it has reported anything to the engine. */
 bool channel_apply(struct channel *c, struct engine *e);
 
-/* Processes what epoll has returned for a descriptor.  False: it is not of this channel. */
+/* Processes the events that epoll has returned for a descriptor.  Returns false if the
+ * descriptor doesn't belong to this channel. */
 bool channel_ready(struct channel *c, struct engine *e, int fd, uint32_t events);
 
-/* Passes input to the engine.  The connection must be open.  False: there was none. */
+/* Reads from the connection, which must be open, and passes the input to the engine.  Returns
+ * false if there was no input and the connection is still open. */
 bool channel_read(struct channel *c, struct engine *e);
 
 #endif

@@ -37,15 +37,16 @@ bool connection_watch(int epoll, int fd, bool write)
     return epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event) == 0;
 }
 
-/* Closing a descriptor removes it from epoll only if no forked child has a copy.  Otherwise
- * epoll would keep reporting it, and the client's thread would never sleep. */
+/* Removes a descriptor from epoll.  Closing it would do that only if no forked child has a
+ * copy.  Otherwise epoll would keep reporting the descriptor, and the client's thread would
+ * never sleep. */
 static void unwatch(const struct connection *c, int fd)
 {
     (void)epoll_ctl(c->epoll, EPOLL_CTL_DEL, fd, NULL);
 }
 
-/* Clears the variable first.  Another thread may fork after the close(), and the child would
- * close a number that may stand for another file by then. */
+/* Closes the socket, but clears the variable first.  Another thread may fork after the close(),
+ * and the child would then close a number that may already belong to a different file. */
 static void close_descriptor(struct connection *c)
 {
     const int fd = c->socket;
@@ -130,7 +131,8 @@ static void fail(struct connection *c, const char *why)
 
 /* ------------------------------------------------------------------- opening */
 
-/* False: this address failed. */
+/* Begins to connect to one address.  Returns false, with the reason in `why`, if that fails at
+ * once. */
 static bool try_address(struct connection *c, const struct sockaddr *address, socklen_t size)
 {
     const int one = 1;
@@ -235,7 +237,8 @@ static void watch_writing(struct connection *c, bool write)
     }
 }
 
-/* Sends what is encrypted.  False: the socket takes no more now, or errno says why. */
+/* Sends the encrypted output.  Returns false, with errno set, if the socket is full or has
+ * failed. */
 static bool flush_tls(struct connection *c)
 {
     for (;;) {
@@ -284,7 +287,7 @@ static void continue_tls(struct connection *c)
                  : strerror(errno));
         return;
     }
-    /* There is no content yet, because a replica doesn't begin to speak. */
+    /* This yields no content yet, because a replica never sends before the client does. */
     (void)tls_stream_receive(c->tls, sealed, (size_t)got, content);
     (void)flush_tls(c);
     if (tls_stream_state(c->tls) == TLS_READY) {
@@ -380,7 +383,7 @@ ssize_t connection_send(struct connection *c, const char *data, size_t size)
         errno = EPIPE;
         return -1;
     }
-    (void)flush_tls(c); /* An error comes again at the next call. */
+    (void)flush_tls(c); /* The next call reports an error. */
     return (ssize_t)part;
 }
 

@@ -25,12 +25,13 @@ enum {
     CONNECTION_WHY_MAX = CREDENTIAL_ERROR_MAX,
 };
 
-/* How a client's connections use TLS, and show who the client is. */
+/* How a client's connections use TLS and authenticate the client. */
 struct connection_tls {
-    struct tls_source *certificates; /* NULL: they are plain. */
-    char *name;                      /* Names all replicas; NULL: their hosts do. */
-    char *credential;                /* The path of its file; NULL: none. */
-    char credential_text[CREDENTIAL_TEXT + 1]; /* As it was last read. */
+    struct tls_source *certificates; /* NULL: the connections are plain. */
+    /* The name that every replica's certificate must have; NULL means the replica's host. */
+    char *name;
+    char *credential;                /* The path of the credential's file; NULL: none. */
+    char credential_text[CREDENTIAL_TEXT + 1]; /* The credential as it was last read. */
 };
 
 enum connection_state {
@@ -49,11 +50,14 @@ struct connection {
     struct addrinfo *addresses;    /* All addresses of the host. */
     struct addrinfo *next_address; /* The first that was not tried yet. */
     char address[ENGINE_ADDRESS_MAX];
-    char host[ENGINE_ADDRESS_MAX]; /* "": it is a local socket. */
+    char host[ENGINE_ADDRESS_MAX]; /* The replica's host; "" for a local socket. */
     struct tls_ticket *ticket;     /* For the next connection to this address; NULL: none. */
-    struct tls_stream *tls;        /* NULL: it is plain, or has none yet. */
-    char why[CONNECTION_WHY_MAX];  /* NONE: why it failed; "": it didn't. */
-    bool misfit;                   /* It failed because of TLS. */
+    struct tls_stream *tls;        /* NULL on a plain connection, and before the handshake. */
+    /* In the state NONE: why the connection failed; "" if it didn't. */
+    char why[CONNECTION_WHY_MAX];
+    /* The connection failed because of TLS, the credential, or the permissions of a local
+     * socket. */
+    bool misfit;
 };
 
 #define CONNECTION_CLOSED(fd) ((struct connection){.epoll = (fd), .socket = -1})
@@ -61,38 +65,44 @@ struct connection {
 /* Registers a descriptor for input, and with `write` for output. */
 bool connection_watch(int epoll, int fd, bool write);
 
-/* `address` is that of an engine's request.  The connection must be NONE, and may be so again
- * when this returns. */
+/* Begins to connect to `address`, which comes from an engine's request.  The connection must be
+ * in the state NONE, and is in that state again if the attempt fails at once. */
 void connection_begin(struct connection *c, const char *address);
 bool connection_owns(const struct connection *c, int fd);
 
-/* OPENING, SHAKING: call it when a descriptor of the connection is ready. */
+/* Continues a connection that is OPENING or HANDSHAKING.  Call it when one of the connection's
+ * descriptors is ready. */
 void connection_continue(struct connection *c, struct connection_tls *tls);
 
-/* OPEN: returns the credential, "" if there is none.  If its file can't be used any more, that
- * is the last one.  NULL: it can't be sent, and the connection is closed. */
+/* Returns the credential to send on an OPEN connection, or "" if the client has none.  If the
+ * credential's file has become unusable, returns the last good credential.  If the credential
+ * must not be sent on this connection, closes the connection and returns NULL. */
 const char *connection_credential(struct connection *c, struct connection_tls *tls);
 
-/* OPEN: like recv() into a buffer of CONNECTION_INPUT bytes.  `*ret_full`: there may be more.
- * At the end, or if TLS has failed, returns 0. */
+/* Like recv() on an OPEN connection, into a buffer of CONNECTION_INPUT bytes.  Sets `*ret_full`
+ * if more input may be waiting.  Returns 0 at the end of the stream, or if TLS has failed. */
 ssize_t connection_receive(struct connection *c, char *ret_input, bool *ret_full);
 
-/* OPEN: like send().  What is encrypted counts as sent, because the replica may receive it. */
+/* Like send() on an OPEN connection.  Bytes count as sent once they are encrypted, because the
+ * replica may then receive them. */
 ssize_t connection_send(struct connection *c, const char *data, size_t size);
 
-/* OPEN: call it when all is sent, or when the socket accepts output again. */
+/* Sends buffered output of an OPEN connection.  Call it after the last connection_send(), and
+ * when the socket accepts output again. */
 void connection_flush(struct connection *c);
 
-/* Why an open connection has ended; sets `misfit`. */
+/* Returns why an open connection has ended, and sets `refused`. */
 const char *connection_end_reason(struct connection *c);
 
-/* Keeps the ticket that the replica may have given. */
+/* Closes the connection, but keeps the TLS ticket that the replica may have issued. */
 void connection_close(struct connection *c);
 
-/* For a connection that is NONE, or was abandoned. */
+/* Frees the TLS stream and ticket of a connection that is in the state NONE, or was
+ * abandoned. */
 void connection_free_tls(struct connection *c);
 
-/* Closes the descriptors in a forked child, and frees all but TLS. */
+/* In a forked child: closes the child's descriptors, and frees everything except the TLS
+ * state. */
 void connection_abandon(struct connection *c);
 
 void connection_tls_free(struct connection_tls *tls);

@@ -13,8 +13,9 @@
  * ancestor that has ended. */
 _Atomic uint64_t fork_mark_process;
 
-/* Changes the identity once in each process, however many threads call it.  A program's own fork
- * handler may set a mark before ours runs, and that mark must stay set. */
+/* Updates the process's identity, once in each process, however many threads call this
+ * function.  A program's own fork handler may set a stamp before our handler runs, and that
+ * stamp must stay set. */
 static void identify_process(void)
 {
     const uint64_t known = fork_mark_process;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fork_mark.h -- distinguishes a forked child from the process that set the mark.
+ * fork_stamp.h -- distinguishes a forked child from the process that set a stamp.
  *
- * A mark holds the identity of that process, so a check takes no system call.  Two mechanisms make
- * it differ in a child, because each misses some children:
+ * A stamp holds the identity of the process that set it, so a check needs no system call.  Two
+ * mechanisms make the stamp differ in a child, because each of them misses some children:
  *
- *   - The kernel clears the mark's page (MADV_WIPEONFORK), but not before Linux 4.14 or under qemu.
+ *   - The kernel clears the stamp's page (MADV_WIPEONFORK), but not before Linux 4.14 or under
+ *     qemu.
  *   - A pthread_atfork() handler changes the identity, but not after clone() or _Fork().
  */
 #ifndef LIBCLIENT_DRIVER_FORK_MARK_H
@@ -21,7 +22,7 @@ struct fork_mark {
 
 extern _Atomic uint64_t fork_mark_process; /* Only for fork_mark_is_set(). */
 
-/* The mark is set.  NULL: out of memory. */
+/* Returns a new stamp that is already set, or NULL if out of memory. */
 struct fork_mark *fork_mark_new(void);
 
 /* Takes NULL. */
@@ -30,7 +31,7 @@ void fork_mark_free(struct fork_mark *mark);
 void fork_mark_set(struct fork_mark *mark);
 void fork_mark_clear(struct fork_mark *mark);
 
-/* Whether this process has set the mark. */
+/* Whether this process has set the stamp. */
 static inline bool fork_mark_is_set(const struct fork_mark *mark)
 {
     return mark->process == atomic_load_explicit(&fork_mark_process, memory_order_relaxed);

@@ -2,8 +2,9 @@
  *
  * raw.h -- clients that send any request of the protocol, for lockctl.  Not installed.
  *
- * A raw client connects as any other.  Of lockd.h it takes only lockd_fd(), lockd_process(),
- * lockd_client_trouble() and lockd_client_free().  engine.h has the details.
+ * A raw client connects like any other client.  The only functions of lockd.h that accept it
+ * are lockd_fd(), lockd_process(), lockd_client_trouble() and lockd_client_free().  engine.h
+ * has the details.
  */
 #ifndef LIBCLIENT_DRIVER_RAW_H
 #define LIBCLIENT_DRIVER_RAW_H
@@ -19,7 +20,7 @@ enum lockd_rc client_new_for(const struct lockd_client_options *options, enum en
 enum lockd_rc client_send_raw(struct lockd_client *client, const struct wire_request *request,
                               int timeout_ms, lockd_done *done, void *context);
 
-/* See engine_is_refused().  Takes any client. */
+/* See engine_is_refused().  The client need not be raw. */
 bool client_is_refused(struct lockd_client *client);
 
 #endif

@@ -12,7 +12,8 @@
 
 struct wire_text address_trim(struct wire_text text)
 {
-    static const char blanks[] = " \t\r\n\v\f"; /* strchr() would also find its NUL. */
+    /* Searched with memchr(), because strchr() would also find the NUL. */
+    static const char blanks[] = " \t\r\n\v\f";
     while (text.size > 0 && memchr(blanks, text.data[0], sizeof blanks - 1) != NULL) {
         text.data++;
         text.size--;
@@ -78,7 +79,8 @@ static const char *check_host_port(struct wire_text t, struct host_port address)
     return NULL;
 }
 
-/* Blanks and semicolons separate the items of lists elsewhere. */
+/* Whether the text contains a blank or a semicolon, with which other programs separate the
+ * items of a list. */
 static bool has_separator(struct wire_text t)
 {
     for (size_t i = 0; i < t.size; i++) {
@@ -89,7 +91,7 @@ static bool has_separator(struct wire_text t)
     return false;
 }
 
-/* Is there a scheme, such as http:// ? */
+/* Whether the text has a URL scheme, such as "http://". */
 static bool has_scheme(struct wire_text t)
 {
     const char *colon = memchr(t.data, ':', t.size);
@@ -104,7 +106,7 @@ const char *address_read(struct wire_text t, char ret_address[ENGINE_ADDRESS_MAX
     if (t.size == 0) {
         return "it is empty";
     }
-    /* With the default port, it would be taken for a socket. */
+    /* A bare "unix" with the default port appended would look like a local socket. */
     if (t.size == sizeof ENGINE_LOCAL - 2 && memcmp(t.data, ENGINE_LOCAL, t.size) == 0) {
         return read_local(t, ret_address);
     }

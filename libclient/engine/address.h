@@ -7,14 +7,15 @@
 
 #include "libclient/engine/engine.h"
 
-/* Without the blanks and line ends around it. */
+/* Returns the text without the blanks and line ends around it. */
 struct wire_text address_trim(struct wire_text text);
 
-/* Is it "unix:..."? */
+/* Whether the address is a local socket, "unix:...". */
 bool address_is_local(struct wire_text text);
 
-/* Copies "host[:port]" or "unix:/path", with the default port if there is none.  Returns what is
- * wrong with it; NULL: nothing.  The reason has nothing of `text`, which may hold a password. */
+/* Copies "host[:port]" or "unix:/path" to `ret_address`, and appends the default port if there
+ * is none.  Returns what is wrong with the address, or NULL if it is valid.  The reason never
+ * quotes `text`, which may contain a password. */
 const char *address_read(struct wire_text text, char ret_address[ENGINE_ADDRESS_MAX]);
 
 #endif

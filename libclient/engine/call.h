@@ -22,7 +22,8 @@ struct call_queue {
     struct list unsent;
     struct list sent;
     struct list paused;
-    struct list runnable;          /* In engine->runnable while it may have a call to send. */
+    /* In engine->runnable while the queue may have a call to send. */
+    struct list runnable;
     struct lockd_session *session; /* NULL: a queue of the engine. */
     uint32_t in_flight;            /* Unanswered calls, without waiting acquires. */
 };
@@ -31,7 +32,7 @@ enum call_state {
     CALL_IDLE = 1, /* In no list, such as a KeepAlive before the next is due. */
     CALL_UNSENT,
     CALL_SENT,
-    CALL_PAUSED, /* Its timer, or the answer to its partner, sends it again. */
+    CALL_PAUSED, /* Waits for its timer, or for the reply to its `partner`. */
 };
 
 struct call;
@@ -39,26 +40,27 @@ struct call;
 /* How a kind of call differs from a plain call, which only reports its result to the program.
  * If a function is NULL, the call is treated like a plain one. */
 struct call_kind {
-    /* Maintains the connection, a lease, a cache or watches.  The program doesn't wait for it,
-     * and a malformed reply ends the connection. */
+    /* The call maintains the connection, a lease, a cache or watches.  The program doesn't wait
+     * for it, and a malformed reply to it ends the connection. */
     bool upkeep;
-    /* Sent before all other calls. */
+    /* The call is sent before all other calls. */
     bool urgent;
-    /* Sent before earlier calls of its session. */
+    /* The call is sent before earlier calls of its session. */
     bool overtakes;
-    /* Repeated until it succeeds, also when the program has freed the lock or handle. */
+    /* The call is retried until it succeeds, even if the program has freed the lock or
+     * handle. */
     bool must_arrive;
     /* Processes any reply.  If NULL, reply.c calls `succeeded` or `failed`. */
     void (*answered)(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
     void (*succeeded)(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
     void (*failed)(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                    const struct wire_reply *reply);
-    /* The deadline has passed. */
+    /* Called when the call's deadline has passed. */
     void (*timed_out)(struct call *c, uint64_t now_ms);
-    /* The connection was lost after the request was sent. */
+    /* Called when the connection was lost after the request was sent. */
     void (*lost)(struct call *c, uint64_t now_ms);
-    /* The call ends with this result.  Updates the session, lock, handle or observer to which
-     * it belongs. */
+    /* Called when the call ends with `rc`.  Updates the session, lock, handle or observer to
+     * which the call belongs. */
     void (*ended)(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 };
 
@@ -81,7 +83,7 @@ struct name_fifo_entry {
  * that the client hasn't received.  If a later attempt is refused, that doesn't settle the
  * call. */
 struct call {
-    struct list at; /* In the list for its state, in its queue. */
+    struct list at; /* Link in the queue's list for the call's state. */
     struct timer timer;
     const struct call_kind *kind;
     struct engine *engine;
@@ -89,8 +91,9 @@ struct call {
     struct lockd_session *session;   /* NULL: one-shot command, or a read. */
     struct lockd_lock *lock;         /* For ACQUIRE, RELEASE and a campaign's PUT.  NULL: the
                                       * program has freed it, or no longer waits for it. */
-    struct lockd_handle *handle;     /* For OPEN, CLOSE and the STAT before an open.  NULL: as
-                                      * for `lock`. */
+    /* For OPEN, CLOSE and the STAT before an open.  NULL: the program has freed the handle, or
+     * no longer waits for it. */
+    struct lockd_handle *handle;
     struct lockd_observer *observer; /* For an observer's GET. */
     struct list watches;             /* For WATCH_ADD: the watches in the page. */
     /* In a group: the object for which the library has made this call.  `kind` determines which
@@ -103,7 +106,8 @@ struct call {
     uint32_t fanout_tag;             /* Tells the requests of one fan-out apart. */
     uint32_t lock_list_cell;         /* For a list of all locks: the cell in its cursor. */
     struct call *partner;            /* Links a command and its cancellation. */
-    struct deletion *deletion;       /* Owned.  NULL: it has no session, or deletes nothing. */
+    /* Owned.  NULL if the call has no session, or deletes nothing. */
+    struct deletion *deletion;
     /* For a session's command in a group: one FIFO entry for each of its top-level names.
      * Points to `only_fifo_entry` or to an owned array.  NULL for other calls. */
     struct name_fifo_entry *fifo_entries;
@@ -113,16 +117,19 @@ struct call {
     /* For a lookup of a lock's cell: the group session's `binding_changes` when it began. */
     uint64_t binding_changes;
     struct answer *answer; /* NULL: no result to report, or it has been reported. */
-    struct wire_request request; /* What it points at is in `data`. */
+    struct wire_request request; /* Its strings and arrays are stored in `data`. */
     enum call_state state;
     uint32_t slot;        /* While SENT: index in engine->slots. */
-    uint64_t wire_id;     /* Id on the wire of the last attempt; 0: it was never sent. */
-    uint64_t line_end;    /* While SENT: where its line ends in the link's output, in bytes. */
-    size_t command_bytes; /* While SENT: the size of its line if it counts in `commands_due`. */
-    uint64_t sent_ms;     /* Of the last attempt. */
-    uint64_t deadline_ms; /* When the call times out; TIMER_NEVER. */
+    uint64_t wire_id;     /* The last attempt's id on the wire; 0: never sent. */
+    /* While SENT: the offset at which the request's line ends in the link's output. */
+    uint64_t line_end;
+    /* While SENT: the size of the request's line, if it counts in `commands_due`. */
+    size_t command_bytes;
+    uint64_t sent_ms;     /* When the last attempt was sent. */
+    uint64_t deadline_ms; /* When the call times out, or TIMER_NEVER. */
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
-    uint64_t refused_at;  /* In the background: the slot of its last refusal; 0: none. */
+    /* For a call in the background: the log slot of its last refusal; 0: none. */
+    uint64_t refused_at;
     uint32_t retries;
     uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */
     uint32_t hops;     /* The number of `moved` redirects since the last `paused`. */
@@ -133,12 +140,13 @@ struct call {
                       * old. */
     bool waits;      /* For ACQUIRE: may wait in the lock's queue, so a late reply is
                       * normal. */
-    bool cancelling; /* For ACQUIRE: it must not be granted any more. */
-    bool cancelled_by_program; /* Not by the deadline. */
+    bool cancelling; /* For ACQUIRE: the lock must no longer be granted. */
+    /* The program has cancelled the acquire, rather than its deadline. */
+    bool cancelled_by_program;
     _Alignas(max_align_t) char data[];
 };
 
-/* A request without conditions.  `name` may be NULL. */
+/* Returns a request without conditions.  `name` may be NULL. */
 static inline struct wire_request request_for(enum operation method, const char *name)
 {
     return (struct wire_request){
@@ -153,43 +161,45 @@ static inline struct wire_request request_for(enum operation method, const char 
 
 extern const struct call_kind call_plain;
 
-/* Copies all that `arguments` points at.  If it succeeds, the call owns `answer`.  NULL: too
- * many calls, or out of memory. */
+/* Creates a call, with a copy of everything that `arguments` points to.  The call takes
+ * ownership of `answer`.  Returns NULL, and leaves `answer` to the caller, if there are too
+ * many calls or no memory. */
 struct call *call_new(struct engine *e, const struct call_kind *kind,
                       struct lockd_session *session, const struct wire_request *arguments,
                       struct answer *answer);
 void call_free(struct call *c); /* Takes NULL. */
 
 void call_begin(struct call *c, uint64_t deadline_ms);
-/* The call is then UNSENT.  `front`: before the other calls in its queue, except those of the
- * session that were sent earlier. */
+/* Makes the call UNSENT, at the end of its queue.  With `front`, the call goes before the other
+ * calls in its queue, except for calls of its session that were sent earlier. */
 void call_enqueue(struct call *c, bool front);
 /* Writes the request to the link's output.  The call is then SENT. */
 void call_send(struct call *c, uint64_t now_ms);
 /* Takes the call out of its list and of the table of sent calls.  It is then IDLE. */
 void call_detach(struct call *c);
 
-/* The call is then PAUSED.  TIMER_NEVER: until another call ends the pause. */
+/* Makes the call PAUSED until `retry_ms`.  With TIMER_NEVER, another call must end the
+ * pause. */
 void call_pause_until(struct call *c, uint64_t retry_ms);
-/* Makes it an IDLE call of another engine or session, which no cell has executed.  False: out
- * of memory, and nothing has changed. */
+/* Moves a call that no cell has executed to a different engine or session.  The call is then
+ * IDLE.  Returns false if out of memory; nothing has changed then. */
 bool call_move(struct call *c, struct engine *e, struct lockd_session *session);
-/* Makes a read linearizable.  It is then IDLE. */
+/* Makes a read linearizable, so that it goes to the master.  The call is then IDLE. */
 void call_require_master(struct call *c);
-/* Lets the cell forget the outcome.  It never executes the request after that, and a further
- * attempt gets a new number. */
+/* Lets the cell forget the call's outcome.  The cell never executes the request after that, and
+ * a further attempt gets a new request number. */
 void call_acknowledge(struct call *c);
 
 /* Sends the call again after a pause, which lasts at least `least_ms`. */
 void call_retry(struct call *c, uint64_t now_ms);
 void call_retry_after(struct call *c, uint64_t now_ms, uint64_t least_ms);
-/* The call goes on as another request, which `request` describes. */
+/* Continues the call as a different request, which `request` describes. */
 void call_become(struct call *c, const struct call_kind *kind,
                  const struct wire_request *request);
 
 /* Reports the result to the program, once. */
 void call_report(struct call *c, enum lockd_rc rc);
-/* Reports the result.  The call goes on without a deadline. */
+/* Reports the result to the program.  The call then continues without a deadline. */
 void call_continue_in_background(struct call *c, enum lockd_rc rc);
 /* Ends and frees the call, and reports the result if that is still to be done. */
 void call_end(struct call *c, uint64_t now_ms, enum lockd_rc rc);
@@ -202,16 +212,17 @@ enum lockd_rc call_abandoned_rc(const struct call *c, enum lockd_rc if_not_execu
 void call_set_timer(struct call *c);
 void call_tick(struct call *c, uint64_t now_ms);
 
-/* Whether the cell may have received it. */
+/* Whether the cell may have received the call. */
 bool call_maybe_received(const struct call *c);
-/* Whether a second execution does no harm, or the cell prevents it. */
+/* Whether the call may be sent again: a second execution does no harm, or the cell prevents
+ * it. */
 bool call_may_repeat(const struct call *c);
-/* A read with a consistency level. */
+/* Whether the call is a read that has a consistency level. */
 bool call_is_levelled(const struct call *c);
-/* A read that any replica may answer. */
+/* Whether the call is a read that any replica may answer. */
 bool call_is_replica_read(const struct call *c);
 
-/* NULL: no sent call has this id. */
+/* Returns the sent call that has this id on the wire, or NULL if there is none. */
 struct call *call_of_id(struct engine *e, uint64_t wire_id);
 
 void call_queue_init(struct call_queue *queue, struct lockd_session *session);
@@ -219,20 +230,21 @@ void call_queue_wake(struct engine *e, struct call_queue *queue);
 void call_queues_wake_all(struct engine *e);
 void call_queues_pump(struct engine *e, uint64_t now_ms);
 void call_queues_pump_replica_reads(struct engine *e, uint64_t now_ms);
-/* After the connection is lost: calls that may be repeated wait for the next one, the
- * others end. */
+/* Call after the connection is lost.  Calls that may be repeated wait for the next connection,
+ * and the others end. */
 void call_queues_lost(struct engine *e, uint64_t now_ms);
-/* Calls that are not sent time out now, unless they have no deadline. */
+/* Times out the queue's unsent calls now, except for calls without a deadline. */
 void call_queue_give_up(const struct call_queue *queue, uint64_t now_ms);
 void call_queues_give_up(struct engine *e, uint64_t now_ms);
-/* The same, and also acquires without a deadline. */
+/* Like call_queue_give_up(), but also times out acquires without a deadline. */
 void call_queue_give_up_waiting(const struct call_queue *queue, uint64_t now_ms);
 
 /* --------------------------------------------------------------- request.c */
 
-/* Size of all that the request points at. */
+/* Returns the total size of the strings and arrays that the request points to. */
 size_t request_bytes(const struct wire_request *r);
-/* Copies that to `data`, which is aligned for any type. */
+/* Copies the request, and stores what it points to in `data`, which must have request_bytes()
+ * bytes and be aligned for any type. */
 void request_copy(struct wire_request *ret_request, const struct wire_request *r, char *data);
 /* Whether the cell could accept the names and sizes: LOCKD_OK, LOCKD_E_BAD_NAME,
  * LOCKD_E_TOO_LARGE or LOCKD_E_NO_MEMORY. */

@@ -11,7 +11,7 @@
 
 enum {
     BUCKETS_FIRST = 8,
-    CANCEL_AGAIN_MS = 100, /* If there was no memory for a cancellation. */
+    CANCEL_AGAIN_MS = 100, /* The delay if there was no memory for a cancellation. */
 };
 
 #define NO_SUCH_INSTANCE WIRE_NUMBER_MAX
@@ -20,9 +20,9 @@ struct lock_name {
     struct hash_link link; /* In session->lock_names. */
     struct lockd_session *session;
     uint64_t hash;
-    struct list locks;    /* That are requested, held or being released. */
+    struct list locks;    /* The name's locks that are requested, held or being released. */
     struct list deferred; /* IDLE calls, in the order of their submission. */
-    size_t deletes;       /* That the cell may still execute. */
+    size_t deletes;       /* How many deletes of the name the cell may still execute. */
     size_t size;
     uint8_t path[]; /* Without "/ls/<cell>/", which has several spellings. */
 };
@@ -30,9 +30,10 @@ struct lock_name {
 struct deletion {
     bool dooms;
     bool decided;   /* The log has the call's outcome, and the client has received it. */
-    bool succeeded; /* Of a transaction that was executed: its conditions held. */
+    bool succeeded; /* For a transaction that was executed: its conditions held. */
     bool cancelled; /* The cancellation has ended. */
-    /* One for each operation.  NULL: it isn't a delete, or the cell must refuse it. */
+    /* The deleted name of each operation; NULL if the operation isn't a delete, or if the cell
+     * must refuse it. */
     struct lock_name *names[];
 };
 
@@ -59,7 +60,8 @@ static bool has_path(const struct hash_link *link, const void *path)
     return bytes_equal(bytes_of(name->path, name->size), *(const struct bytes *)path);
 }
 
-/* Finds or makes it.  NULL: out of memory. */
+/* Returns the session's entry for a name, and creates it if necessary.  Returns NULL if out of
+ * memory. */
 static struct lock_name *name_for(struct lockd_session *s, struct wire_text text)
 {
     const struct bytes path = route_path_of(text);
@@ -106,8 +108,8 @@ bool deletions_add_lock(struct lockd_lock *lock)
     if (name == NULL) {
         return false;
     }
-    /* An owner that queues behind itself is a thread with several tasks, such as an event loop.
-     * The first of them may clean up while this one holds the lock. */
+    /* An owner that queues behind itself is really a thread with several tasks, such as an
+     * event loop.  The first task may delete the node while the second holds the lock. */
     FOR_EACH_LOCK(other, name)
     {
         lock->owner_unclear |=
@@ -156,7 +158,8 @@ bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs)
 
 /* ----------------------------------------------------------- a delete begins */
 
-/* A plain write is its own only operation.  The two lists of a transaction are adjacent. */
+/* Returns the operations of a call.  A plain write is its own only operation.  The two lists of
+ * a transaction are adjacent in memory. */
 static struct wire_request *operations_of(struct call *c, uint32_t *ret_count)
 {
     const bool is_txn = c->request.method == OP_NODE_TXN;
@@ -164,7 +167,9 @@ static struct wire_request *operations_of(struct call *c, uint32_t *ret_count)
     return is_txn ? (struct wire_request *)c->request.then : &c->request;
 }
 
-/* Holders of a shared lock have the same token, so it identifies none of them. */
+/* Whether the delete `op` may end the lock: it comes from the lock's owner, or its guard names
+ * the lock.  Holders of a shared lock all have the same token, so a guard identifies none of
+ * them. */
 static bool may_end(const struct call *c, const struct wire_request *op,
                     const struct lockd_lock *lock)
 {
@@ -176,7 +181,8 @@ static bool may_end(const struct call *c, const struct wire_request *op,
     return is_named || (lock->owner == owner && !lock->owner_unclear);
 }
 
-/* Acquires are safe only behind an exclusive lock that stays until this delete is executed. */
+/* Whether the delete `op` could end a claim of a different owner in its session.  Waiting
+ * acquires are safe only behind an exclusive lock that stays until the delete is executed. */
 static bool endangers_others(const struct call *c, const struct wire_request *op,
                              const struct lock_name *name)
 {
@@ -195,7 +201,8 @@ static bool endangers_others(const struct call *c, const struct wire_request *op
     return has_acquires && !blocks_acquires;
 }
 
-/* Also a lock that is being released, because it is held again if that fails. */
+/* Makes the name's locks count as not held while the delete is pending.  That includes a lock
+ * that is being released, because it is held again if the release fails. */
 static void doom(struct deletion *d, const struct lock_name *name)
 {
     FOR_EACH_LOCK(lock, name)
@@ -218,7 +225,7 @@ static void drop_name(struct deletion *d, uint32_t index)
     }
 }
 
-/* NULL: out of memory. */
+/* Creates the deletion for a call's operations.  Returns NULL if out of memory. */
 static struct deletion *deletion_new(struct lockd_session *s,
                                      const struct wire_request *operations, uint32_t count)
 {
@@ -303,7 +310,8 @@ bool deletion_answered(struct call *c, uint64_t now_ms, const struct wire_reply 
     return true;
 }
 
-/* No delete of the name is left.  `deletes` is still 1, which keeps the struct. */
+/* Restores the name's locks and begins its deferred calls, once its last delete has ended.
+ * `deletes` is still 1 here, which keeps `name` from being freed. */
 static void resume(struct lock_name *name, uint64_t now_ms)
 {
     const enum lockd_rc rc = session_check_usable(name->session);
@@ -353,8 +361,9 @@ static const struct call_kind delete_lingering = {.timed_out = on_cancel_due};
 static const struct call_kind delete_cancelling = {
     .overtakes = true, .must_arrive = true, .ended = on_cancel_ended};
 
-/* The call isn't sent again.  It only keeps its number from being acknowledged, which would
- * make the outcome of the cancellation unknown. */
+/* Asks the cell to cancel a delete whose outcome is unknown.  The delete isn't sent again.  Its
+ * call stays only to keep its request number from being acknowledged, which would make the
+ * outcome of the cancellation unknown. */
 static void cancel(struct call *c, uint64_t now_ms)
 {
     struct wire_request request = request_for(OP_LOCK_CANCEL, /* name= */ NULL);
@@ -397,7 +406,7 @@ bool deletion_lingers(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         return true;
     }
     call_detach(c);
-    call_acknowledge(c); /* The deferred calls carry that. */
+    call_acknowledge(c); /* The deferred calls carry the acknowledgement. */
     for (uint32_t i = 0; i < count; i++) {
         if (d->names[i] != NULL && d->names[i]->deletes == 1) {
             resume(d->names[i], now_ms);

@@ -8,26 +8,27 @@
  *   - A delete ends only the locks of its own *owner*.  If the session has another claim on the
  *     node, the delete gets a condition that can't hold, and its refusal is reported as
  *     LOCKD_E_LOCKED.  So a transaction still fails only if it reaches that operation.
- *   - The owner's locks are *doomed*, and count as not held, from when the delete is submitted.
+ *   - The owner's locks count as not held (`delete_pending`) from when the delete is submitted.
  *     They are held again if it is certain that the delete wasn't executed.
- *   - Later acquires and releases of the name are *deferred* until the cell can't execute the
- *     delete any more.  Retries could reorder them, and the delete would end a new holding.
+ *   - Later acquires and releases of the name are *deferred* until the cell can no longer
+ *     execute the delete.  Retries could reorder them, and the delete would end a new holding.
  */
 #ifndef LIBCLIENT_ENGINE_DELETION_H
 #define LIBCLIENT_ENGINE_DELETION_H
 
 #include "libclient/engine/call.h"
 
-/* What a session has under one name.  It exists while it has a lock or a delete. */
+/* A session's locks and pending deletes for one name.  It exists while there is either. */
 struct lock_name;
 /* The deletes of one call. */
 struct deletion;
 
 /* ------------------------------------------------------------------- locks */
 
-/* Call it before the lock's acquire begins.  False: out of memory. */
+/* Registers a lock under its name.  Call it before the lock's acquire begins.  Returns false if
+ * out of memory. */
 bool deletions_add_lock(struct lockd_lock *lock);
-/* The lock is no longer requested or held.  May be called again. */
+/* Unregisters a lock that is no longer requested or held.  A second call does nothing. */
 void deletions_remove_lock(struct lockd_lock *lock);
 
 /* call_begin() for an acquire or a release of the lock, now or after the deletes of its name.
@@ -42,19 +43,22 @@ bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs);
 
 /* ----------------------------------------------------------------- deletes */
 
-/* Sets `deletion` of a session's new call, if it has deletes.  `handle` of a delete is its
- * owner; 0: the engine's caller.  False: out of memory, and no lock has changed. */
+/* Sets `deletion` of a session's new call, if the call has deletes.  The `handle` of a delete
+ * is its owner; 0 means the engine's current caller.  Returns false if out of memory; no lock
+ * has changed then. */
 bool deletion_prepare(struct call *c);
 
 /* Whether the call may end a lock of its session. */
 bool deletion_dooms(const struct call *c);
 
-/* The reply is an outcome.  True: this has failed the call, because of a lock of its session.
- */
+/* Records a reply that is the outcome of a call with deletes.  Returns true if the cell refused
+ * a delete because of another lock of the session; this function has then failed the call with
+ * LOCKD_E_LOCKED. */
 bool deletion_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
-/* The call is about to end.  True: it has reported `rc` and stays, because the cell may still
- * execute it.  It ends when the cell has confirmed its cancellation. */
+/* Call when a call with deletes is about to end.  Returns true if the call must stay, because
+ * the cell may still execute it.  This function has then reported `rc`, and the call ends when
+ * the cell has confirmed its cancellation. */
 bool deletion_lingers(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 
 #endif

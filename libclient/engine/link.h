@@ -13,40 +13,44 @@ struct engine;
 
 enum link_state {
     LINK_NONE = 1, /* No connection needed. */
-    LINK_PAUSING,  /* Before the next connection attempt. */
+    LINK_PAUSING,  /* Pauses before the next connection attempt. */
     LINK_CONNECTING,
     LINK_PROBING, /* Waits for the answer to cell.status. */
     LINK_WAITING, /* Connected; pauses before the next cell.status. */
     LINK_READY,   /* Connected to the master. */
     LINK_REPLICA, /* Connected to any replica, for reads that need no master. */
-    LINK_LEAVING, /* No longer the master; waits for answers that are still due. */
+    LINK_LEAVING, /* The replica is no longer the master; waits for answers that are still due. */
 };
 
 struct link {
     enum link_state state;
     uint64_t number;
-    char spare[ENGINE_ADDRESS_MAX]; /* Of the replica behind the master; "": none. */
+    /* The address of the replica that the engine would try after the master; "": none. */
+    char spare[ENGINE_ADDRESS_MAX];
     struct timer timer;
     uint32_t failed_probes; /* Probes on this connection that found no master. */
-    uint64_t first_probe_ms; /* When the first of them was answered. */
-    uint64_t named_master;  /* By the last of them, on any connection; 0: none. */
-    uint64_t ready_ms;      /* When it last became READY or REPLICA. */
+    uint64_t first_probe_ms; /* When the first failed probe was answered. */
+    /* The master that the last failed probe named, on any connection; 0: none. */
+    uint64_t named_master;
+    uint64_t ready_ms;      /* When the link last became READY or REPLICA. */
     uint32_t rounds;        /* Failed attempts in a row; timeouts grow with them. */
     uint32_t short_lived;   /* Connections in a row that broke soon after READY. */
-    bool has_new_master;    /* The last READY was with another master than the one before. */
+    /* When the link last became READY, the master differed from the previous one. */
+    bool has_new_master;
     bool answers_reads;     /* The replica at the other end can answer reads. */
     struct call *identify;  /* client.identify, with `credential`. */
-    char credential[WIRE_CREDENTIAL_MAX + 1]; /* "": none. */
+    char credential[WIRE_CREDENTIAL_MAX + 1]; /* The client's credential; "": none. */
     struct call *probe;     /* cell.status: finds the master, checks a silent connection, lists
                              * the members. */
     uint64_t members_ms;    /* When to request the list of members again. */
     uint64_t silent_since_ms;   /* When the last probe of a silent connection began. */
     uint32_t idle_probes;       /* Answered probes in a row with no other request between. */
-    uint64_t epoch;             /* Of the last master that it was READY with. */
-    uint64_t silent_epoch;      /* Of the last master that was left because it was silent; 0:
-                                 * none. */
-    uint32_t silence_doublings; /* How often the timeout for silence has doubled, because the
-                                 * search led back to such a master. */
+    uint64_t epoch;             /* The epoch of the last master with which the link was READY. */
+    /* The epoch of the last master that the link left because it was silent; 0: none. */
+    uint64_t silent_epoch;
+    /* How often the timeout for silence has doubled, because the search led back to the silent
+     * master. */
+    uint32_t silence_doublings;
     uint64_t received_ms;       /* When bytes last arrived, or when the first unanswered request
                                  * was sent. */
     struct wire_buffer out;
@@ -65,13 +69,14 @@ size_t link_unsent(const struct link *l); /* In bytes. */
 /* Connects if there is a reason to, and sends the calls that may be sent.  Call after any
  * change. */
 void link_update(struct engine *e, uint64_t now_ms);
-/* The same, without the other engines of a group. */
+/* Like link_update(), but without updating the other engines of a group. */
 void link_update_alone(struct engine *e, uint64_t now_ms);
 void link_tick(struct engine *e, uint64_t now_ms);
 /* Call after sending a request: the link then detects a silent connection. */
 void link_request_sent(struct engine *e, uint64_t now_ms);
 
-/* A call has timed out unsent.  If no attempt has failed yet, records what the link awaits. */
+/* Call when a call has timed out before it was sent.  If no connection attempt has failed yet,
+ * records what the link is waiting for, as the client's trouble. */
 void link_explain_wait(struct engine *e);
 
 void link_on_accepted(struct engine *e, uint64_t now_ms);
@@ -79,10 +84,11 @@ void link_on_connected(struct engine *e, uint64_t now_ms);
 void link_on_lost(struct engine *e, uint64_t now_ms, const char *why);
 void link_on_refused(struct engine *e, uint64_t now_ms, const char *why);
 
-/* The replica refused a call because it isn't the master, or no longer.  `master` is the
- * address that it returned, if any. */
+/* Call when the replica has refused a call because it isn't the master.  `master` is the
+ * master's address that the replica returned, if any. */
 void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master);
-/* The replica's state is too old for a read.  Another one may be newer. */
+/* Call when the replica's state is too old for a read.  A different replica may have a newer
+ * state. */
 void link_too_old(struct engine *e, uint64_t now_ms);
 /* Leaves this endpoint because it has failed, and tries the next. */
 void link_leave(struct engine *e, uint64_t now_ms, const char *why);

@@ -2,8 +2,8 @@
  *
  * raw.c -- requests of operators' tools, whose replies the engine only passes on.
  *
- * They belong to no session, so the cell can't recognise a repeated one.  The tool decides what
- * to do if a reply is lost.
+ * These requests belong to no session, so the cell can't recognise a retry.  The tool decides
+ * what to do if a reply is lost.
  */
 #include "libclient/engine/internal.h"
 
@@ -20,7 +20,7 @@ enum lockd_rc engine_send(struct engine *e, uint64_t now_ms, const struct wire_r
         answer_free(answer);
         return LOCKD_E_NO_MEMORY;
     }
-    if (e->link.state == LINK_NONE) { /* Earlier failures don't explain this call's. */
+    if (e->link.state == LINK_NONE) { /* Earlier failures don't concern this call. */
         e->trouble[0] = 0;
         endpoints_forget_misfits(&e->endpoints);
     }
@@ -36,7 +36,8 @@ void raw_answered(struct call *c, uint64_t now_ms, const struct wire_reply *repl
     const bool deposed = reply->status != NULL && !reply->status->serving;
     if (e->config.use == ENGINE_RAW_MASTER && (deposed || error_is_not_master(reply->error))) {
         if (c->request.method == OP_CELL_TRANSFER) {
-            /* The next master may be the result of an earlier attempt, and would pass it on. */
+            /* Don't retry a transfer.  The next master may be the result of an earlier attempt,
+             * and would pass the mastership on again. */
             call_end(c, now_ms, LOCKD_E_UNAVAILABLE);
         } else {
             call_enqueue(c, /* front= */ true);
@@ -60,7 +61,8 @@ void raw_notify(struct engine *e, struct wire_text line)
     }
 }
 
-/* Leaving the connection ends the call, and spares the next one a replica that may hang. */
+/* Handles the deadline of a raw call.  If the call was sent, leaving the connection ends it,
+ * and keeps the next call away from a replica that may hang. */
 static void on_timed_out(struct call *c, uint64_t now_ms)
 {
     if (c->state == CALL_SENT) {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * request.c -- checks the program's requests, and copies them with all that they point at.
+ * request.c -- checks the program's requests, and copies them with everything that they point
+ * to.
  *
- * Only a transaction points at more than texts: at its conditions and operations, which are
- * requests themselves.
+ * Most requests point only to strings.  A transaction also points to its conditions, and to its
+ * operations, which are requests themselves.
  */
 #include "libclient/engine/internal.h"
 
@@ -15,7 +16,7 @@ enum {
     NAME_MAX_BYTES = 4096,
     CONTENT_MAX_BYTES = 256 * 1024, /* Fits into a line in either encoding. */
     SESSION_BYTES = 1024,           /* What the engine adds to a line for the session. */
-    /* The same for `home` and `sessions` of a transaction between cells. */
+    /* What the engine adds to a line for `home` and `sessions` of a cross-cell transaction. */
     TWOPHASE_BYTES = 2 * NAME_MAX_BYTES + 128 * WIRE_PARTNERS_MAX,
 };
 
@@ -24,7 +25,7 @@ static uint32_t operations_count(const struct wire_request *r)
     return r->then_count + r->otherwise_count;
 }
 
-/* Both lists as one. */
+/* Returns an operation of a transaction, counting through `then` and then `otherwise`. */
 static const struct wire_request *operation_at(const struct wire_request *r, uint32_t i)
 {
     return i < r->then_count ? &r->then[i] : &r->otherwise[i - r->then_count];
@@ -58,7 +59,7 @@ size_t request_bytes(const struct wire_request *r)
     return size;
 }
 
-/* An absent text (NULL) stays absent. */
+/* Copies a text to `*at`, and points it to the copy.  An absent text (NULL) stays absent. */
 static void copy_text(char **at, struct wire_text *text)
 {
     if (text->data != NULL) {
@@ -146,9 +147,9 @@ static enum lockd_rc check_texts(const struct wire_request *r)
     return fits ? LOCKD_OK : LOCKD_E_TOO_LARGE;
 }
 
-/* Whether a transaction is short enough for a line.  JSON escapes double a text at most, and a
- * struct is larger than what is printed beside its texts.  So only large ones must be printed
- * to find out. */
+/* Checks that a transaction fits into a line.  JSON escapes at most double a text, and a struct
+ * is larger than the JSON that is printed around its texts.  So only a large transaction must
+ * be printed to find out. */
 static enum lockd_rc check_length(const struct wire_request *txn)
 {
     if (2 * request_bytes(txn) + SESSION_BYTES + TWOPHASE_BYTES <= WIRE_LINE_MAX) {

@@ -4,7 +4,7 @@
  *
  * The lower bits of an id are a slot, an index that leads to the call or watch without a
  * search.  The upper bits are a count, so an id doesn't recur soon.  A late message with an
- * earlier id is thereby recognized.
+ * earlier id can therefore be recognised.
  */
 #ifndef LIBCLIENT_ENGINE_SLOTS_H
 #define LIBCLIENT_ENGINE_SLOTS_H
@@ -30,8 +30,8 @@ static inline uint32_t slots_used(const struct slots *s)
     return s->capacity - s->free_count;
 }
 
-/* Makes room for `count` items in total, at most one more than before.  False: too many, or
- * out of memory. */
+/* Makes room for `count` items in total, at most one more than before.  Returns false if that
+ * is too many, or if out of memory. */
 static inline bool slots_reserve(struct slots *s, size_t count)
 {
     if (count <= s->capacity) {
@@ -65,7 +65,7 @@ static inline void slots_free(struct slots *s)
     free(s->free);
 }
 
-/* Returns the item's slot.  Room must be reserved. */
+/* Stores an item, and returns its slot.  slots_reserve() must have made room. */
 static inline uint32_t slots_take(struct slots *s, void *item)
 {
     assert(s->free_count > 0);
@@ -82,14 +82,14 @@ static inline void slots_give_back(struct slots *s, uint32_t slot)
     s->free[s->free_count++] = slot;
 }
 
-/* A new id for the item in `slot`.  Ids stay below 2^53, so JSON numbers hold them. */
+/* Returns a new id for the item in `slot`.  Ids stay below 2^53, so JSON numbers hold them. */
 static inline uint64_t slots_new_id(struct slots *s, uint32_t slot)
 {
     s->ids = (s->ids + 1) & ((UINT64_C(1) << (53 - SLOT_BITS)) - 1);
     return s->ids << SLOT_BITS | slot;
 }
 
-/* The item in the id's slot, which may have another id by now.  NULL: none. */
+/* Returns the item in the id's slot, or NULL.  The item may have a different id by now. */
 static inline void *slots_find(const struct slots *s, uint64_t id)
 {
     const uint64_t slot = id & (SLOTS_MAX - 1);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * txn.c -- the results of a transaction, which belong to its operations one by one.
+ * txn.c -- matches the results of a transaction with its operations.
  */
 #include "libclient/engine/internal.h"
 

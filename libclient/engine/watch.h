@@ -16,7 +16,7 @@ struct engine;
 
 enum watch_state {
     WATCH_IDLE = 1, /* Not at the cell; waits for its timer or for the program. */
-    WATCH_UNSET,    /* Waits for a place in a page. */
+    WATCH_UNSET,    /* Waits to be included in a page. */
     WATCH_SETTING,
     WATCH_SET,
     WATCH_REMOVING, /* Waits for removal at the cell. */
@@ -33,25 +33,30 @@ struct lockd_watch {
     uint64_t deadline_ms;            /* For `answer`. */
     uint64_t retry_ms;               /* While IDLE: when to set it again; TIMER_NEVER. */
     enum watch_state state;
-    bool wanted;       /* Set it again whenever the cell has lost it. */
-    bool freed;        /* By the program.  Destroyed once the cell doesn't have it either. */
-    bool alone;        /* Needs a page of its own, because a page with others was refused. */
+    bool wanted;       /* The engine sets the watch again whenever the cell has lost it. */
+    /* The program has freed the watch.  It is destroyed once the cell doesn't have it
+     * either. */
+    bool freed;
+    /* The watch needs a page of its own, because a page that it shared was refused. */
+    bool alone;
     bool has_revision; /* `received_revision` is valid: resume from there. */
     bool was_set;
     bool moved;            /* While SETTING: the cell has sent the event `moved`. */
     bool left_source;      /* The name has left the cell of `source`. */
-    uint32_t redirects;    /* Events `moved` since it was last set. */
-    struct engine *source; /* Its cell has sent the events so far; NULL: none has yet. */
+    uint32_t redirects;    /* Events `moved` since the watch was last set. */
+    /* The engine whose cell has sent the events so far; NULL: none has yet. */
+    struct engine *source;
     struct call *search;   /* While IDLE: looks for the name's cell; NULL: none does. */
     bool missed; /* An event didn't fit into the queue.  The cell must send it again later. */
-    uint32_t refusals; /* In a row; the pause doubles with each. */
+    uint32_t refusals; /* Consecutive refusals; the pause doubles with each. */
     uint32_t slot;
-    uint64_t id;                /* On the wire; a new one each time it is set. */
+    uint64_t id;                /* The id on the wire; a new one each time the watch is set. */
     uint64_t received_revision; /* Newest revision received, as an event or as progress. */
     uint64_t taken_revision;    /* Revision of the event last taken. */
-    uint64_t *hashes;           /* Of the events of `received_revision`, while that revision may
-                                 * be incomplete.  Their number alone isn't enough: if rights
-                                 * have changed, the cell may send different ones. */
+    /* The hashes of the events of `received_revision`, while that revision may be incomplete.
+     * Counting the events isn't enough: if rights have changed, the cell may send different
+     * ones. */
+    uint64_t *hashes;
     uint32_t hashes_count;      /* 0: the revision is complete. */
     uint32_t hashes_capacity;
     uint32_t resent_count; /* Events that the cell will send again.  They are the first of
@@ -77,21 +82,21 @@ struct watches {
     struct list removing;
     struct slots slots;
     size_t wanted;
-    uint32_t pages; /* Sent and unanswered. */
+    uint32_t pages; /* Pages of watches that were sent and are not answered yet. */
 };
 
 void watches_init(struct watches *all);
 void watches_close(struct engine *e);
-/* Watches that were never set time out now, unless they have no deadline. */
+/* Times out the watches that were never set, except for those without a deadline. */
 void watches_give_up(struct engine *e, uint64_t now_ms);
 void watches_free(struct engine *e);
 void watches_notified(struct engine *e, uint64_t now_ms, const struct wire_notification *n);
 void watches_check(const struct engine *e);
 
-/* NULL: too many watches, or out of memory. */
+/* Creates a watch.  Returns NULL if there are too many watches, or no memory. */
 struct lockd_watch *watch_new(struct engine *e, const char *name,
                               const struct lockd_watch_options *options);
-/* Sets the watch at the master, from now on. */
+/* Sets the watch at the master, and keeps it set from now on. */
 void watch_begin(struct lockd_watch *w);
 /* Removes the watch from the cell.  May free it. */
 void watch_remove(struct lockd_watch *w);
@@ -104,20 +109,21 @@ struct client_event *watch_take(struct lockd_watch *w);
 void watch_report(struct lockd_watch *w, enum lockd_rc rc, uint64_t revision);
 
 void watch_enter(struct lockd_watch *w, enum watch_state state);
-/* The cell doesn't have the watch any more, or soon won't.  May free it. */
+/* Call when the cell no longer has the watch, or soon won't.  May free the watch. */
 void watch_left_cell(struct lockd_watch *w);
 void watch_set_timer(struct lockd_watch *w);
 void watch_tick(struct lockd_watch *w, uint64_t now_ms);
 
-/* Whether the watch can't resume, because its name has changed cells.  It is then set from now
- * on. */
+/* Whether the watch must report a gap: it can't resume, because its name has moved to a
+ * different cell.  The watch is then set from the current revision. */
 static inline bool watch_owes_gap(const struct lockd_watch *w)
 {
     return w->source != NULL && (w->source != w->engine || w->left_source);
 }
 
-/* The cell reports all changes after `revision`.  Reports the gap, if one is owed.  False:
- * there is no room for it, so the watch must be set again later. */
+/* Call when the cell has confirmed that it reports all changes after `revision`.  Reports the
+ * gap, if one is owed.  Returns false if the queue has no room for the gap, so the watch must
+ * be set again later. */
 bool watch_settle(struct lockd_watch *w, uint64_t revision);
 
 /* ---------------------------------------------------------- group/watch_follow.c */
@@ -134,7 +140,7 @@ void watch_follow(struct lockd_watch *w, uint64_t now_ms);
 
 /* Sends what is needed to set and remove watches. */
 void watches_pump(struct engine *e, uint64_t now_ms);
-/* The cell has lost all watches. */
+/* Call when the cell has lost all watches of this engine. */
 void watches_lost(struct engine *e);
 
 #endif

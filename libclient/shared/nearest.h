@@ -30,7 +30,7 @@ static inline char nearest_fold(char c)
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c == '_' ? '-' : c;
 }
 
-/* The words have at most NEAREST_SIZE_MAX bytes. */
+/* Returns the edit distance of two words, which have at most NEAREST_SIZE_MAX bytes. */
 static inline uint32_t nearest_distance(const char *a, size_t a_size, const char *b,
                                         size_t b_size)
 {
@@ -55,7 +55,8 @@ static inline uint32_t nearest_distance(const char *a, size_t a_size, const char
     return rows[a_size % 3][b_size];
 }
 
-/* Remembers `word` if it is near enough, and nearer than those before.  The caller keeps it. */
+/* Remembers `word` if it is near enough, and nearer than the earlier words.  `word` is
+ * borrowed. */
 static inline void nearest_consider(struct nearest *n, const char *word)
 {
     const size_t typed = strlen(n->typed), size = strlen(word);
@@ -65,7 +66,7 @@ static inline void nearest_consider(struct nearest *n, const char *word)
     uint32_t distance = nearest_distance(n->typed, typed, word, size);
     if (distance > 1 && size > typed &&
         nearest_distance(n->typed, typed, word, typed) == 0) {
-        distance = 1; /* It was abbreviated. */
+        distance = 1; /* The typed word is an abbreviation. */
     }
     if (distance <= 1 + typed / 6 && (n->word == NULL || distance < n->distance)) {
         n->word = word;

@@ -14,14 +14,14 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Of log lines that Python hasn't fetched. */
+/* How many log lines may wait for Python to fetch them. */
 enum { LINES_MAX = 1000 };
 
 struct note {
     struct list at;
     struct inbox *inbox;
-    bool waits;    /* It is in the inbox. */
-    bool one_time; /* Taking it frees it. */
+    bool waits;    /* The note is in the inbox. */
+    bool one_time; /* Taking the note frees it. */
     struct news news;
 };
 
@@ -29,9 +29,9 @@ struct inbox {
     pthread_mutex_t mutex;
     sem_t arrived;
     struct list notes;
-    unsigned owners; /* Python, and each note. */
+    unsigned owners; /* References: Python's, and one for each note. */
     unsigned lines;  /* Log lines that wait. */
-    bool left;       /* Python has freed it, and fetches nothing more. */
+    bool left;       /* Python has freed the inbox, and fetches nothing more. */
     pid_t pid;
 };
 
@@ -50,7 +50,8 @@ struct inbox *inbox_new(void)
     return inbox;
 }
 
-/* Unlocks the inbox, and frees it after its last owner. */
+/* Unlocks the inbox.  With `owner`, also drops a reference, and frees the inbox after the last
+ * one. */
 static void leave(struct inbox *inbox, bool owner)
 {
     inbox->owners -= owner ? 1 : 0;
@@ -63,7 +64,8 @@ static void leave(struct inbox *inbox, bool owner)
     }
 }
 
-/* Another thread may have locked the inbox at a fork, so the child leaves its copy alone. */
+/* Whether this process created the inbox.  Another thread may have locked the inbox at a fork,
+ * so a child leaves its copy alone. */
 static bool is_ours(const struct inbox *inbox)
 {
     return inbox->pid == getpid();
@@ -138,7 +140,7 @@ static struct timespec time_after(int timeout_ms)
     return at;
 }
 
-/* False: the time is over, or a signal has arrived. */
+/* Waits for the semaphore.  Returns false after the timeout, or if a signal has arrived. */
 static bool await(sem_t *arrived, int timeout_ms, const struct timespec *until)
 {
     return timeout_ms < 0    ? sem_wait(arrived) == 0
@@ -150,7 +152,7 @@ bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
 {
     const struct timespec until = time_after(timeout_ms > 0 ? timeout_ms : 0);
     struct note *note = NULL;
-    /* Freeing a note that waits leaves its count behind. */
+    /* Freeing a waiting note doesn't decrement the semaphore, so the list may be empty. */
     while (note == NULL && await(&inbox->arrived, timeout_ms, &until)) {
         pthread_mutex_lock(&inbox->mutex);
         note = LIST_FRONT(&inbox->notes, struct note, at);
@@ -178,7 +180,8 @@ bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
 
 /* ----------------------------------------------------------------- callbacks */
 
-/* The inbox must be locked.  If Python has left it, nothing is added. */
+/* Puts the note into the inbox, which must be locked.  Does nothing if Python has freed the
+ * inbox. */
 static void leave_note(struct note *note, enum news_kind kind)
 {
     note->news.kind = kind;
@@ -211,7 +214,7 @@ void note_state(void *context, struct lockd_session *session, enum lockd_state s
     struct note *note = context;
     struct inbox *inbox = note->inbox;
     (void)session;
-    (void)state; /* Python asks for the newest. */
+    (void)state; /* Python fetches the newest state itself. */
     if (!is_ours(inbox)) { /* Python also calls this itself, to wake a thread. */
         return;
     }
@@ -230,7 +233,7 @@ void note_ready(void *context, struct lockd_watch *watch)
     pthread_mutex_unlock(&inbox->mutex);
 }
 
-/* In one block. */
+/* Copies a report and its value into one allocation. */
 static struct lockd_leader *copy_leader(const struct lockd_leader *leader)
 {
     struct lockd_leader *copy = malloc(sizeof *copy + leader->size + 1);

@@ -3,12 +3,12 @@
  * inbox.h -- what liblockd reports, for Python to fetch.
  *
  * A callback that ran Python would wait for the interpreter's lock.  While another thread holds
- * that for long, the library couldn't send KeepAlives, and the program would lose its locks.  So
- * the callbacks below only leave a note in an inbox.
+ * that for long, the library couldn't send KeepAlives, and the program would lose its locks.
+ * So the callbacks below only leave a note in an inbox.
  *
- * A note is made for one callback, and is its context.  An answer uses up its note.  The others
- * stay until note_free(), and wait in the inbox once at most: what is newer replaces what wasn't
- * fetched.
+ * Each note belongs to one callback, and is that callback's context.  An answer uses up its
+ * note.  Other notes stay until note_free(), and are in the inbox at most once: newer news
+ * replaces news that wasn't fetched.
  */
 #ifndef LIBCLIENT_PYTHON_NATIVE_INBOX_H
 #define LIBCLIENT_PYTHON_NATIVE_INBOX_H
@@ -23,7 +23,7 @@ enum news_kind { NEWS_ANSWER = 1, NEWS_STATE, NEWS_READY, NEWS_LEADER, NEWS_LOG 
 /* What inbox_take() returns.  Pass it to news_clear() afterwards. */
 struct news {
     enum news_kind kind;
-    uint64_t tag; /* That of the note. */
+    uint64_t tag; /* The tag of the note. */
     struct lockd_answer *answer;
     struct lockd_leader *leader; /* NULL: there was no memory for it. */
     enum lockd_severity severity;
@@ -32,17 +32,18 @@ struct news {
 
 struct inbox *inbox_new(void); /* NULL: out of memory. */
 
-/* Drops what wasn't fetched.  Notes that are still with the library stay valid.  Takes NULL. */
+/* Frees the inbox, and drops the news that wasn't fetched.  Notes that the library still has
+ * stay valid.  Takes NULL. */
 void inbox_free(struct inbox *inbox);
 
-/* Waits up to `timeout_ms`, or for ever if it is negative.  False: there is nothing, or a signal
- * has arrived. */
+/* Takes the next news.  Waits up to `timeout_ms`, or forever if that is negative.  Returns
+ * false after the timeout, or if a signal has arrived. */
 bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news);
 void news_clear(struct news *news);
 
 struct note *note_new(struct inbox *inbox, uint64_t tag); /* NULL: out of memory. */
 
-/* Call it when the library no longer has the note.  Takes NULL. */
+/* Frees a note.  Call it only when the library no longer has the note.  Takes NULL. */
 void note_free(struct note *note);
 
 /* The callbacks of lockd.h.  `context` is a note. */

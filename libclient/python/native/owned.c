@@ -7,7 +7,8 @@
 #include <stdlib.h>
 
 struct owned {
-    unsigned users; /* Python, and each object that belongs to this one.  Atomic. */
+    /* References: Python's, and one for each object that belongs to this one.  Atomic. */
+    unsigned users;
     enum owned_kind kind;
     void *object;
     struct note *note;
@@ -36,7 +37,7 @@ void owned_set(struct owned *owned, enum owned_kind kind, void *object, struct n
 
 static void free_object(const struct owned *owned)
 {
-    if (owned->object == NULL) { /* The call that makes it was refused. */
+    if (owned->object == NULL) { /* The call that creates it was refused. */
         return;
     }
     switch (owned->kind) {

@@ -2,9 +2,10 @@
  *
  * owned.h -- frees the library's objects in the right order.
  *
- * A lock belongs to a session, and that to a client.  Freeing the client frees them all, but
- * Python may drop its objects in any order, and on any thread.  So each has an owner here, which
- * frees the object when Python has dropped it and all that belongs to it.
+ * A lock belongs to a session, and a session to a client.  Freeing the client frees them all,
+ * but Python may drop its objects in any order, and on any thread.  So each object has a
+ * reference count here, and is freed when Python has dropped it and everything that belongs to
+ * it.
  */
 #ifndef LIBCLIENT_PYTHON_NATIVE_OWNED_H
 #define LIBCLIENT_PYTHON_NATIVE_OWNED_H
@@ -15,7 +16,7 @@ enum owned_kind { OWNED_CLIENT = 1, OWNED_SESSION, OWNED_LOCK, OWNED_WATCH, OWNE
 
 struct owned;
 
-/* NULL: out of memory.  `parent` may be NULL. */
+/* Returns a new owner with one reference, or NULL if out of memory.  `parent` may be NULL. */
 struct owned *owned_new(struct owned *parent);
 
 /* Sets what to free: the object, and then the note of its callback, which may be NULL. */

@@ -3,7 +3,7 @@
  * pauses.c -- see pauses.h.
  *
  * QEMU stops and restores only kvm-clock.  With the clock source `tsc` the clock is the
- * counter, so it runs on during a pause as well.
+ * counter, so it keeps running during a pause as well.
  */
 #include "libclient/shared/clock/pauses.h"
 
@@ -24,14 +24,17 @@
 #define SOURCE "/sys/devices/system/clocksource/clocksource0/current_clocksource"
 
 enum {
-    MEASURED_MS = 1,     /* For how long the counter's rate is measured, at least. */
-    COMPARED_MS = 10000, /* Then the comparison begins anew, so short pauses don't add up. */
-    SLACK_MS = 10,       /* A shorter pause isn't noticed, */
-    SLACK_PART = 200,    /* nor one that is less than this part of the time compared. */
-    PRECISION = 1000,    /* A reading must take less than this part of that time. */
-    STEP_MS = 1000,      /* The time of day is often set by less. */
-    DOUBTS_MAX = 10,     /* A witness that raises more is ignored, */
-    QUIET_MS = 10000,    /* unless there is so much time between two of them. */
+    MEASURED_MS = 1,     /* The shortest time over which the counter's rate is measured. */
+    /* After this time the comparison restarts, so that short pauses don't add up. */
+    COMPARED_MS = 10000,
+    SLACK_MS = 10,       /* A shorter pause isn't noticed. */
+    /* A pause of less than the compared time divided by this number isn't noticed either. */
+    SLACK_PART = 200,
+    /* A reading is precise if it took less than the compared time divided by this number. */
+    PRECISION = 1000,
+    STEP_MS = 1000,      /* A smaller step of the time of day is common, and is ignored. */
+    DOUBTS_MAX = 10,     /* A witness that raises more doubts in a row is ignored. */
+    QUIET_MS = 10000,    /* The count of doubts restarts after this long without one. */
 };
 
 /* ------------------------------------------------------------------ judging */
@@ -57,8 +60,10 @@ static uint64_t report(struct pauses *p, enum pauses_witness witness, int64_t cl
     return (uint64_t)((stood_ns + MS - 1) / MS);
 }
 
-/* A thread may be interrupted while it reads the clock.  The counter's earlier value now, and
- * its later one at the base, make the time by the counter too short rather than too long. */
+/* Compares the time stamp counter with the clock, and returns the length of a pause in
+ * milliseconds, or 0.  A thread may be interrupted while it reads the clock.  Using the
+ * counter's earlier value now, and its later value at the base, makes the counter's time too
+ * short rather than too long. */
 static uint64_t judge_counter(struct pauses *p, const struct pauses_reading *now)
 {
     const struct pauses_reading *base = &p->base;
@@ -66,7 +71,7 @@ static uint64_t judge_counter(struct pauses *p, const struct pauses_reading *now
         return 0;
     }
     if (now->ticks_before < base->ticks_after) {
-        p->doubts[PAUSES_COUNTER].times = DOUBTS_MAX + 1; /* It went backwards. */
+        p->doubts[PAUSES_COUNTER].times = DOUBTS_MAX + 1; /* The counter ran backwards. */
         return 0;
     }
     const int64_t clock_ns = now->ns - base->ns;
@@ -122,7 +127,7 @@ enum machine {
     MACHINE_UNKNOWN,
     MACHINE_REAL,    /* Nothing can stop its clocks. */
     MACHINE_VIRTUAL, /* Only the time of day can show a pause. */
-    MACHINE_KVM,     /* The counter can, too. */
+    MACHINE_KVM,     /* The time stamp counter can show a pause, too. */
 };
 
 #if defined(__x86_64__) || defined(__i386__)
@@ -156,8 +161,9 @@ static uint64_t read_counter(void)
 
 #else
 
-/* Many of these machines have no clock that runs while they are off.  So their time of day is
- * set by far after each start, and would be a poor witness. */
+/* Other architectures count as real machines.  Many of them have no clock that runs while they
+ * are off.  So their time of day takes a large step after each start, and would be a poor
+ * witness. */
 static enum machine find_machine(void)
 {
     return MACHINE_REAL;

@@ -28,27 +28,28 @@ struct pauses_reading {
     uint64_t ticks_before, ticks_after;
 };
 
-/* What one user has seen of the clocks.  All zeros at first.  Not thread-safe. */
+/* What one caller has seen of the clocks.  Zero-initialise it.  Not thread-safe. */
 struct pauses {
-    struct pauses_reading last; /* Its `ns` is always set. */
-    struct pauses_reading base; /* Since when the counter is compared with the clock. */
+    struct pauses_reading last; /* The latest reading; its `ns` is always set. */
+    /* The reading since which the counter is compared with the clock. */
+    struct pauses_reading base;
     double ticks_per_ns;        /* 0: not measured yet. */
     struct {
-        int64_t ns;     /* When it last reported a pause, or contradicted the clock. */
-        uint32_t times; /* So often, with little time in between. */
+        int64_t ns;     /* When the witness last reported a pause, or contradicted the clock. */
+        uint32_t times; /* How often it has done so in quick succession. */
     } doubts[PAUSES_WITNESSES];
 
     /* The pause noticed last. */
     enum pauses_witness witness;
-    uint64_t clock_ms;   /* What had passed by the steady clock since an earlier reading. */
-    uint64_t witness_ms; /* What had passed by the witness. */
+    uint64_t clock_ms;   /* The time since an earlier reading, by the steady clock. */
+    uint64_t witness_ms; /* The same interval, by the witness. */
 };
 
-/* For how many milliseconds the clock may have stood still since an earlier call; 0: there is
- * no new sign of a pause. */
+/* Reads the clocks, and returns for how many milliseconds the steady clock may have stood still
+ * since an earlier call.  Returns 0 if there is no new sign of a pause. */
 uint64_t pauses_look_ms(struct pauses *p);
 
-/* The same for given readings. */
+/* Like pauses_look_ms(), but for a given reading. */
 uint64_t pauses_judge_ms(struct pauses *p, const struct pauses_reading *now);
 
 #endif

@@ -14,8 +14,8 @@
 
 enum {
     READS = 8,
-    /* A shorter suspension doesn't matter.  Sandboxes whose coarse clocks are as fine as the
-     * others return another distance each time. */
+    /* A shorter suspension is ignored.  In sandboxes whose coarse clocks are as fine as the
+     * other clocks, the distance differs slightly at each reading. */
     JITTER_NS = 1000000,
 };
 
@@ -31,15 +31,16 @@ static int64_t read_ns(clockid_t clock)
     return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
-/* The kernel moves both clocks at the same time.  If that happens between the two reads, the
- * result is wrong by a tick. */
+/* Returns CLOCK_REALTIME - CLOCK_MONOTONIC by the coarse clocks.  The kernel advances both at
+ * the same time.  If that happens between the two reads, the result is wrong by a tick. */
 static int64_t read_distance_ns(void)
 {
     const int64_t wall_ns = read_ns(CLOCK_REALTIME_COARSE);
     return wall_ns - read_ns(CLOCK_MONOTONIC_COARSE);
 }
 
-/* The time between the two reads makes the difference too small, never too large. */
+/* Returns the total time for which the machine was suspended.  The time between the two reads
+ * makes a sample too small, never too large, so the largest sample is the best. */
 static int64_t read_suspended_ns(void)
 {
     int64_t most_ns = atomic_load(&suspended_ns);
@@ -51,8 +52,9 @@ static int64_t read_suspended_ns(void)
     return most_ns;
 }
 
-/* Where the coarse clocks are as fine as the others, as in some sandboxes, the distance never
- * stays the same.  The last result is good enough there. */
+/* Reads the distance and the suspended time again, until the distance is stable.  Where the
+ * coarse clocks are as fine as the others, as in some sandboxes, it never is.  The last result
+ * is good enough there. */
 static void update(void)
 {
     int64_t new_distance_ns = 0;

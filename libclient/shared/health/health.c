@@ -54,7 +54,7 @@ void health_add(struct health *h, uint64_t replica, const char *format, ...)
     va_end(arguments);
 }
 
-/* The last finding ends with a command, behind `before`. */
+/* Records that the last finding ends with a command, which follows the text `before`. */
 static void mark_command(struct health *h, const char *before)
 {
     struct health_finding *finding = h->count > 0 ? &h->findings[h->count - 1] : NULL;
@@ -102,14 +102,14 @@ const char *health_word(enum health_verdict verdict)
 
 bool health_is_silent(const struct wire_status *master, const struct wire_member *m)
 {
-    /* If the cell is weak, name every member that doesn't count. */
+    /* If the cell is weak, name every member that `survives` leaves out. */
     const uint64_t silent_ms =
         master->survives < health_allowed_failures(master) ? NOT_COUNTED_MS : SILENT_MS;
     return !m->heard || m->heard_ms_ago >= silent_ms;
 }
 
-/* What to do about a replica that is down.  Nothing here shows whether its store has ended, but
- * then it refuses to start, and says so in these words. */
+/* The advice for a replica that is down.  The status doesn't show whether its store was
+ * retired, but such a replica refuses to start, with a message in these words. */
 #define REPAIR                                                                                 \
     "; start it, or if its disk is lost or the start says that it no longer takes part: "
 #define REPLACE "lockctl member replace %" PRIu64 " NEW HOST:PORT"
@@ -147,7 +147,7 @@ static bool same_text(struct wire_text a, struct wire_text b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-/* Has this member of the master's cell itself answered? */
+/* Whether the member `m` of the master's cell is among the replicas that have answered. */
 static bool has_answered(const struct wire_status *master, const struct wire_member *m,
                          const struct health_answer *answers, size_t count)
 {
@@ -201,7 +201,8 @@ void health_add_state(struct health *h, const struct wire_status *status)
 
 /* ------------------------------------------------------------------------- cell */
 
-/* Rounds up, so that it doesn't say 0 s too early. */
+/* Returns for how many more seconds a restored cell grants no locks.  Rounds up, so that a
+ * message doesn't show 0 s too early. */
 static uint64_t closed_s(const struct wire_status *master)
 {
     return (master->closed_ms + 999) / 1000;
@@ -221,13 +222,13 @@ uint64_t health_count_voters(const struct wire_status *master)
     return voters;
 }
 
-/* The status doesn't tell how short the cell is.  Below half of the reserve it also refuses new
- * sessions, which clients need for locks. */
+/* The status doesn't show how little space is left.  Below half of the reserve, the cell also
+ * refuses new sessions, which clients need for locks. */
 #define REFUSED_LOCKS                                                                          \
     "; so are locks on files that don't exist, and with even less space all locks for new "    \
     "clients"
 
-/* Adds what the master's status shows.  The answers tell which members run. */
+/* Adds the findings from the master's status.  `answers` shows which members are running. */
 static void add_cell(struct health *h, const struct wire_status *master,
                      const struct health_answer *answers, size_t count)
 {
@@ -258,7 +259,7 @@ static void add_cell(struct health *h, const struct wire_status *master,
     }
 }
 
-/* Adds what the cell's group awaits from the operator. */
+/* Adds a finding if the cell's group needs an action from the operator. */
 static void add_group(struct health *h, const struct wire_status *master)
 {
     if (master->group_restored) {
@@ -279,7 +280,8 @@ static void add_group(struct health *h, const struct wire_status *master)
     }
 }
 
-/* An old reservation doesn't make the cell weak: it survives as many failures as before. */
+/* Adds a finding if a cross-cell transaction has reserved names for too long.  That doesn't
+ * make the cell weak: it survives as many failures as before. */
 static void add_reservation(struct health *h, const struct wire_status *master)
 {
     static const char next_step[] =

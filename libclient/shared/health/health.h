@@ -21,12 +21,13 @@
 
 enum { HEALTH_TEXT_MAX = 1024 /* Bytes of a summary or a finding, with its NUL. */ };
 
-/* The first three are about the cell.  The others are about a replica or a client that can't tell
- * how the cell is. */
+/* The first three verdicts are about the cell.  The others are about a replica or a client that
+ * can't tell the cell's health. */
 enum health_verdict {
     HEALTH_HEALTHY,   /* The cell survives as many failures as its size allows. */
-    HEALTH_WEAK,      /* It works, but survives fewer, refuses writes that need space, or grants
-                       * no locks or serves no names yet, because it was restored. */
+    /* The cell works, but survives fewer failures than its size allows, or refuses writes that
+     * need space, or was restored and grants no locks or serves no names yet. */
+    HEALTH_WEAK,
     HEALTH_DOWN,      /* The replicas report that no master serves. */
     HEALTH_FORMING,   /* This replica awaits the others of a new cell. */
     HEALTH_FOLLOWER,  /* This replica follows a master, which knows more. */
@@ -37,7 +38,8 @@ enum health_verdict {
 /* A problem, or a step that is under way. */
 struct health_finding {
     uint64_t replica; /* `text` continues "replica N"; 0: it is a sentence about the cell. */
-    size_t command;   /* Where in `text` the command begins that helps, to its end; 0: none. */
+    /* The offset in `text` of a command that helps, which extends to the end; 0: none. */
+    size_t command;
     char text[HEALTH_TEXT_MAX];
 };
 
@@ -54,20 +56,21 @@ struct health {
 /* An endpoint of the cell, and what came back from it. */
 struct health_answer {
     const char *endpoint;
-    const struct wire_status *status; /* NULL: none came back, for the reason in `trouble`. */
-    const char *trouble;              /* With a status: why it is withheld, if it is. */
-    const char *advice; /* Continues `trouble` with the next step; NULL: nothing does. */
+    /* NULL if the endpoint gave no answer, for the reason in `trouble`. */
+    const struct wire_status *status;
+    const char *trouble;              /* Why there is no status, or why the status is withheld. */
+    const char *advice; /* The next step, as a continuation of `trouble`; may be NULL. */
     bool refused;       /* The replica runs, but it and the client don't accept each other. */
     bool duplicate; /* An earlier endpoint leads to the same replica. */
-    bool foreign;   /* The replica belongs to another cell than the master. */
+    bool foreign;   /* The replica and the master belong to different cells. */
 };
 
 /* Judges the cell by the answers of all its endpoints.  `master` is the status of the replica
- * that serves as the master; NULL: none has answered. */
+ * that serves as the master, or NULL if no master has answered. */
 void health_judge_cell(struct health *h, const struct wire_status *master,
                        const struct health_answer *answers, size_t count);
 
-/* Judges by the status of one replica, whatever its role is. */
+/* Judges by the status of one replica, whatever its role. */
 void health_judge_replica(struct health *h, const struct wire_status *status);
 
 void health_free(struct health *h);
@@ -75,8 +78,9 @@ void health_free(struct health *h);
 /* "healthy", "weak", "down", "forming", "follower", "no master" or "unknown". */
 const char *health_word(enum health_verdict verdict);
 
-/* A client without a principal gets only the names, roles and members.  The version is then
- * empty, `survives` is missing, and the counts and slots are 0, whatever they really are. */
+/* Whether the replica has withheld its status.  A client without a principal gets only the
+ * names, roles and members.  The version is then empty, `survives` is missing, and the counts
+ * and slots are 0, whatever they really are. */
 static inline bool health_is_withheld(const struct wire_status *status)
 {
     return status->version.data != NULL && status->version.size == 0;
@@ -88,7 +92,7 @@ uint64_t health_allowed_failures(const struct wire_status *master);
 
 uint64_t health_count_voters(const struct wire_status *master);
 
-/* Has the master had no contact with a member for so long that it is reported as down? */
+/* Whether the master has had no contact with a member for long enough to report it as down. */
 bool health_is_silent(const struct wire_status *master, const struct wire_member *m);
 
 #endif

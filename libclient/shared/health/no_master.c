@@ -13,11 +13,13 @@
 /* What the answers show. */
 struct evidence {
     uint32_t answered; /* Replicas, each counted once. */
-    uint32_t forming;  /* Those of a cell that is new and has never served. */
-    uint32_t voters;   /* In the longest list of members. */
+    uint32_t forming;  /* Replicas of a new cell that has never served. */
+    uint32_t voters;   /* Voters in the longest list of members. */
     uint32_t voters_answered;
-    const struct wire_status *follower;  /* Follows a master that hasn't answered; or NULL. */
-    const struct health_answer *refusal; /* The first; or NULL. */
+    /* A replica that follows a master which hasn't answered; or NULL. */
+    const struct wire_status *follower;
+    /* The first endpoint that refused the client; or NULL. */
+    const struct health_answer *refusal;
 };
 
 static bool has_answered(uint64_t replica, const struct health_answer *answers, size_t count)
@@ -40,7 +42,7 @@ static bool is_voter(const struct wire_status *status)
     return false;
 }
 
-/* Is this the port of a replica that has answered at its local socket? */
+/* Whether the endpoint is the port of a replica that has answered at its local socket. */
 static bool has_answered_elsewhere(const char *endpoint, const struct health_answer *answers,
                                    size_t count)
 {
@@ -81,7 +83,7 @@ static struct evidence gather(const struct health_answer *answers, size_t count)
     return e;
 }
 
-/* Are the voters that haven't answered enough to serve by themselves? */
+/* Whether the voters that haven't answered are enough to serve by themselves. */
 static bool others_may_serve(const struct evidence *e)
 {
     return e->answered == 0 || 2 * e->voters_answered < e->voters;

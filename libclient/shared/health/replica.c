@@ -49,7 +49,7 @@ void health_judge_replica(struct health *h, const struct wire_status *status)
         return;
     }
     if (wire_is_forming(status)) {
-        /* The status doesn't tell which ones it has met. */
+        /* The status doesn't show which members this replica has reached. */
         health_begin(h, HEALTH_FORMING,
                      "the cell is new, and serves once all its replicas run");
         health_add(h, /* replica= */ 0,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chain.c -- finds the own certificate in a bundle, and the CAs above it; and when they expire.
+ * chain.c -- finds this side's certificate in a bundle, the CAs above it, and when they expire.
  *
- * Key stores export bundles in any order, with the root or with earlier certificates in them.
+ * Key stores export bundles in any order, and may include the root or earlier certificates.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -12,7 +12,8 @@
 enum {
     CHAIN_MAX = 16,
     DUE_S_MAX = 30 * 24 * 60 * 60,
-    /* Programs that renew certificates do so when a half or a third of the life is left. */
+    /* A renewal is overdue in the last quarter of a certificate's life.  Programs that renew
+     * certificates do so when a half or a third is left. */
     DUE_PART = 4,
 };
 
@@ -51,7 +52,8 @@ static bool is_current(const X509 *certificate)
                               X509_get0_notAfter(certificate)) == 0;
 }
 
-/* Of two certificates that could serve, the better is valid now, and longer.  Takes NULL. */
+/* Whether `one` is a better certificate than `other`, which may be NULL.  The better
+ * certificate is the one that is valid now, or else the one that expires later. */
 static bool is_better(const X509 *one, const X509 *other)
 {
     if (other == NULL || is_current(one) != is_current(other)) {
@@ -90,7 +92,8 @@ static bool has_ca(STACK_OF(X509) * certificates, const X509 *ca)
 
 /* -------------------------------------------------------------------- chain */
 
-/* Without a key, the first certificate.  NULL: none belongs to the key. */
+/* Returns the best certificate in the bundle that belongs to the key, or NULL if none does.
+ * Without a key, returns the first certificate. */
 static X509 *find_own(const struct tls_context *c)
 {
     X509 *best = c->key == NULL ? sk_X509_value(c->bundle, 0) : NULL;
@@ -112,8 +115,9 @@ static bool is_from_cas(const struct tls_context *c, X509 *certificate)
     return found;
 }
 
-/* The other side follows only the first certificate of a cross-signed CA.  Unless it is known
- * what that side trusts, the order of the files decides. */
+/* Whether `one` is a better next link of the chain than `other`.  The other side follows only
+ * the first certificate of a cross-signed CA.  Unless we know which CAs that side trusts, the
+ * order of the files decides. */
 static bool is_better_link(const struct tls_context *c, X509 *one, X509 *other)
 {
     if (other == NULL || is_current(one) != is_current(other) ||
@@ -123,7 +127,8 @@ static bool is_better_link(const struct tls_context *c, X509 *one, X509 *other)
     return c->mutual && is_from_cas(c, one) && !is_from_cas(c, other);
 }
 
-/* The next link of the chain.  NULL: it is complete, or the files have no more of it. */
+/* Returns the next link of the chain, or NULL if the chain is complete or the files lack the
+ * rest of it. */
 static X509 *find_issuer(const struct tls_context *c, X509 *certificate)
 {
     STACK_OF(X509) *const places[] = {c->bundle, c->cas};
@@ -150,7 +155,7 @@ static bool send_intermediates(struct tls_context *c)
         X509 *ca = sk_X509_value(c->chain, i);
         if (!tls_is_root(ca)) {
             tls_term_note(&c->expiry.intermediate, tls_term_of(ca));
-            /* One that is too weak to send may still be trusted as it is. */
+            /* A CA that is too weak to send may still be trusted directly. */
             good = SSL_CTX_add1_chain_cert(c->ssl, ca) == 1 || has_ca(c->cas, ca);
         }
     }

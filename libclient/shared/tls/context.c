@@ -3,7 +3,7 @@
  * context.c -- what connections share: certificates, the rules for accepting others, options.
  *
  * Files that can't be used at all are refused here, before any connection depends on them: a
- * key that belongs to another certificate, a list whose signature is wrong, and so on.
+ * key that doesn't match its certificate, a list whose signature is wrong, and so on.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -13,14 +13,16 @@
 
 /* ------------------------------------------------------ judging the other side */
 
-/* A replica whose own CA never had a list would refuse all replicas, and stop the cell. */
+/* Whether a peer is accepted although its CA has no revocation list, because that CA also
+ * issued this replica's certificate.  Otherwise a replica whose own CA never had a list would
+ * refuse all replicas, and stop the cell. */
 static bool is_spared(const struct tls_context *c, STACK_OF(X509) * chain)
 {
     return c->mutual && sk_X509_num(chain) > 1 && sk_X509_num(c->chain) > 1 &&
            tls_is_same_ca(sk_X509_value(chain, 1), sk_X509_value(c->chain, 1));
 }
 
-/* Why the certificate of a chain that OpenSSL has accepted is refused, or X509_V_OK. */
+/* Returns the error with which to refuse a chain that OpenSSL has accepted, or X509_V_OK. */
 static int find_objection(const struct tls_stream *stream, STACK_OF(X509) * chain)
 {
     const struct tls_context *c = stream->context;
@@ -44,7 +46,7 @@ static int on_verified(int good, X509_STORE_CTX *store)
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_stream *stream = SSL_get_app_data(ssl);
     if (good && X509_STORE_CTX_get_error_depth(store) == 0) {
-        (void)ERR_set_mark(); /* A signature that was tried in vain leaves an error. */
+        (void)ERR_set_mark(); /* A failed signature check leaves an error. */
         const int objection = find_objection(stream, X509_STORE_CTX_get0_chain(store));
         (void)ERR_pop_to_mark();
         X509_STORE_CTX_set_error(store, objection);
@@ -99,7 +101,7 @@ static bool load_cas(struct tls_context *c, const char *path, char ret_error[TLS
     c->expiry.ca = tls_term_of_cas(c->cas);
     for (int i = 0; i < sk_X509_num(c->cas); i++) {
         X509 *ca = sk_X509_value(c->cas, i);
-        /* Clients with several certificates choose by the second list. */
+        /* A client with several certificates chooses by the list of client CAs. */
         if (X509_STORE_add_cert(SSL_CTX_get_cert_store(c->ssl), ca) != 1 ||
             SSL_CTX_add_client_CA(c->ssl, ca) != 1) {
             return tls_refuse(ret_error, path, "a certificate is not usable");
@@ -118,7 +120,7 @@ static bool load_lists(struct tls_context *c, const struct tls_files *files,
     }
     sk_X509_CRL_pop_free(crls, X509_CRL_free);
     c->expiry.crl = tls_lists_term(c->lists);
-    /* The lists of clients may all be from intermediate CAs that only they have. */
+    /* On a client port, all lists may come from intermediate CAs that only the clients have. */
     if (forged || (c->mutual && tls_lists_are_foreign(c->lists))) {
         return tls_refuse(ret_error, files->crl, "no CA in %.100s has signed this list",
                           files->ca);
@@ -131,7 +133,7 @@ static bool load(struct tls_context *c, const struct tls_files *files,
 {
     c->has_ca = is_given(files->ca);
     c->mutual = how->mutual;
-    /* So that `ca` may also be an intermediate CA, or the very certificate of a server. */
+    /* Allow `ca` to be an intermediate CA, or even the server's own certificate. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
     SSL_CTX_set_verify(
         c->ssl, c->has_ca ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,

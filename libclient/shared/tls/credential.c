@@ -57,15 +57,16 @@ bool credential_parse(const char *text, size_t size, struct credential_mark *ret
 
 /* ----------------------------------------------------------------------- files */
 
-/* Doesn't repeat the path: by mistake it may be the credential itself. */
+/* Writes the error and returns false.  The error omits the path, which by mistake may be the
+ * credential itself. */
 static bool refuse(const char *reason, char ret_error[CREDENTIAL_ERROR_MAX])
 {
     snprintf(ret_error, CREDENTIAL_ERROR_MAX, "the file of the credential: %s", reason);
     return false;
 }
 
-/* A credential is ASCII.  So what is left of a text in UTF-8 or UTF-16, without its byte-order
- * mark and without zero bytes, is the same text. */
+/* Removes a byte-order mark and all zero bytes, and returns the new size.  A credential is
+ * ASCII, so this converts it from UTF-8 or UTF-16. */
 static size_t clean(char *text, size_t size)
 {
     static const char *const marks[] = {"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"};
@@ -84,7 +85,8 @@ static size_t clean(char *text, size_t size)
     return kept;
 }
 
-/* Finds the only line with content in `text`, which it cuts.  False: there are several. */
+/* Finds the only line with content in `text`, which it modifies.  Returns false if there are
+ * several such lines. */
 static bool only_line(char *text, char **ret_line)
 {
     static const char blanks[] = " \t\r\n\v\f";

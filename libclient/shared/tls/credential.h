@@ -18,10 +18,10 @@
 #define CREDENTIAL_PREFIX "lockd_" /* So that programs that look for secrets can find it. */
 
 enum {
-    CREDENTIAL_ID = 16,      /* Hexadecimal digits. */
-    CREDENTIAL_SECRET = 64,  /* The same. */
+    CREDENTIAL_ID = 16,      /* Hexadecimal digits of the id. */
+    CREDENTIAL_SECRET = 64,  /* Hexadecimal digits of the secret. */
     CREDENTIAL_TEXT = sizeof CREDENTIAL_PREFIX - 1 + CREDENTIAL_ID + 1 + CREDENTIAL_SECRET,
-    CREDENTIAL_HASH = 32,    /* Bytes. */
+    CREDENTIAL_HASH = 32,    /* Bytes of the secret's hash. */
     CREDENTIAL_FILE_MAX = 4096,
     CREDENTIAL_ERROR_MAX = 320,
 };
@@ -32,15 +32,16 @@ struct credential_mark {
     uint8_t hash[CREDENTIAL_HASH];
 };
 
-/* False: there are no random numbers. */
+/* Generates a new credential.  Returns false if no random numbers are available. */
 bool credential_make(char ret_text[CREDENTIAL_TEXT + 1]);
 
-/* False: it is none.  Letters may have any case. */
+/* Parses a credential, in upper or lower case, into its id and hash.  Returns false if the text
+ * isn't a credential. */
 bool credential_parse(const char *text, size_t size, struct credential_mark *ret_mark);
 
-/* Reads the only credential in a file.  Blanks, empty lines, lines that begin with '#', and what
- * editors add to files don't matter.  False: `ret_error` has the file and the reason, and never
- * its content. */
+/* Reads the only credential in a file.  Ignores blanks, empty lines, lines that begin with '#',
+ * and byte-order marks.  On failure it returns false, and `ret_error` has the reason, but never
+ * the file's content. */
 bool credential_read(const char *path, char ret_text[CREDENTIAL_TEXT + 1],
                      char ret_error[CREDENTIAL_ERROR_MAX]);
 

@@ -83,7 +83,7 @@ static bool read_bytes(const char *path, BIO *to, char ret_error[TLS_ERROR_MAX])
     return good;
 }
 
-/* The caller frees `bio`.  It is NULL if the file can't be read. */
+/* Reads a file into `bio`, which the caller frees.  `bio` is NULL if the file can't be read. */
 static struct content read_file(const char *path, char ret_error[TLS_ERROR_MAX])
 {
     BIO *bytes = BIO_new(BIO_s_mem());
@@ -94,7 +94,8 @@ static struct content read_file(const char *path, char ret_error[TLS_ERROR_MAX])
         return (struct content){.bio = NULL};
     }
     const long size = BIO_get_mem_data(bytes, &text);
-    /* A sequence with a length of one to four bytes.  No text in UTF-8 begins so. */
+    /* DER begins with a sequence that has a length of one to four bytes.  No text in UTF-8
+     * begins like that. */
     const bool der = size >= 2 && text[0] == 0x30 && (text[1] & 0xf8) == 0x80;
     if (der || size < 2) {
         return (struct content){.bio = bytes, .der = der};
@@ -111,7 +112,7 @@ static struct content read_file(const char *path, char ret_error[TLS_ERROR_MAX])
     return (struct content){.bio = lines};
 }
 
-/* Was the end of the file the reason that no further item could be read? */
+/* Whether the last read failed only because the file had ended. */
 static bool at_end(struct content file, bool was_empty)
 {
     const bool end =
@@ -173,7 +174,8 @@ bool tls_read_lists(const char *path, STACK_OF(X509_CRL) * to, char ret_error[TL
                                "there is no list of revoked certificates (CRL) in it"));
 }
 
-/* Otherwise OpenSSL would ask for the passphrase on the terminal. */
+/* A passphrase callback that always fails.  Without it, OpenSSL would ask for the passphrase on
+ * the terminal. */
 static int has_no_passphrase(char *buffer, int size, int writing, void *context)
 {
     (void)buffer;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * flaws.c -- judges the own certificate as the other sides of connections will.
+ * flaws.c -- judges this side's certificate as the other sides of connections will.
  *
  * Open connections hide a bad certificate until a restart, which may be months away.  Replicas
- * judge each other by the same CAs and lists, so that verdict is exact.  What clients trust
- * isn't known here; there a chain is only compared with the one before it.
+ * judge each other by the same CAs and revocation lists, so that verdict is exact.  Which CAs
+ * the clients trust isn't known here, so on a client port a chain is only compared with its
+ * predecessor.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -12,14 +13,14 @@
 #include <stdio.h>
 #include <time.h>
 
-enum { ROUNDS_MAX = 16 }; /* Of a handshake in memory; each moves up to 17 KiB. */
+enum { ROUNDS_MAX = 16 }; /* Rounds of a handshake in memory; each moves up to 17 KiB. */
 
 struct verifying {
     struct tls_flaws *flaws;
-    unsigned wrong_purpose; /* The flaw for the side that is tried. */
+    unsigned wrong_purpose; /* The flaw to record if the certificate's purpose doesn't fit. */
 };
 
-/* Notes the finding, and lets OpenSSL look for more. */
+/* OpenSSL's verify callback: records the flaw, and lets OpenSSL look for more. */
 static int on_finding(int good, X509_STORE_CTX *store)
 {
     const struct verifying *v = X509_STORE_CTX_get_app_data(store);
@@ -83,8 +84,8 @@ static int accept_any(int good, X509_STORE_CTX *store)
     return 1;
 }
 
-/* Finds a key that TLS can't sign with, such as one on an unusual curve.  True also if memory
- * is too short to try. */
+/* Tries a handshake in memory, to detect a key that TLS can't sign with, such as one on an
+ * unusual curve.  Also returns true if there is no memory for the trial. */
 static bool can_shake_hands(const struct tls_context *c)
 {
     SSL *client = SSL_new(c->ssl), *server = SSL_new(c->ssl);

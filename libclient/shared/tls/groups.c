@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * groups.c -- prefers the fast groups for key exchange.
+ * groups.c -- prefers the fast Diffie-Hellman groups for key exchange.
  *
  * The configuration of OpenSSL may allow only some groups for all programs of a machine, in an
  * order of its own.  With P-384, a handshake takes ten times as long as with X25519, which is
  * strong enough.  When a master is lost, ten thousand clients would wait for that.  So the
- * groups are sorted by speed here, but what isn't allowed stays so.  Those that also resist a
- * quantum computer stay in front.  All others come last, among them the finite fields that
- * OpenSSL allows by default.
+ * groups are sorted by speed here, but a forbidden group stays forbidden.  Groups that also
+ * resist a quantum computer stay in front.  All others come last, among them the finite fields
+ * that OpenSSL allows by default.
  *
  * OpenSSL has no function that returns the allowed groups.  It sends them in the first message
- * of a client, so this reads one.
+ * of a client, so this file generates and reads such a message.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -44,7 +44,8 @@ static size_t rank_of(int id)
     return id >= FIRST_POST_QUANTUM ? 0 : LAST_RANK;
 }
 
-/* The extension has the size of the list, and then two bytes for each group. */
+/* Records the groups in a ClientHello.  The extension has the size of the list, and then two
+ * bytes for each group. */
 static int on_hello(SSL *ssl, int *alert, void *context)
 {
     struct groups *groups = context;
@@ -65,8 +66,8 @@ static int on_hello(SSL *ssl, int *alert, void *context)
     return SSL_CLIENT_HELLO_ERROR; /* Nothing more is needed. */
 }
 
-/* Lets a client with the settings of `context` begin, and reads its message.  Both ends use the
- * same memory. */
+/* Finds the groups that `context` allows: starts a handshake in memory as a client, and reads
+ * that client's first message. */
 static void read_allowed(SSL_CTX *context, struct groups *ret_groups)
 {
     SSL_CTX *reader_context = SSL_CTX_new(TLS_server_method());

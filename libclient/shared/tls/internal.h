@@ -24,14 +24,16 @@
 #include <openssl/x509v3.h>
 #include <stdatomic.h>
 
-/* The subject of a certificate is a name for people.  CAs often let its owner choose it. */
+/* Never match a host against a certificate's subject.  The subject is a name for people, and
+ * CAs often let the owner choose it. */
 #define TLS_HOST_FLAGS X509_CHECK_FLAG_NEVER_CHECK_SUBJECT
 
 enum { TLS_CHAINS_MAX = 128 };
 
 struct tls_lists;
 
-/* Only `references` and `chains` change once it is shared. */
+/* Loaded certificates and lists.  Only `references` and `chains` change once the context is
+ * shared. */
 struct tls_context {
     atomic_uint references;
     SSL_CTX *ssl;
@@ -42,20 +44,22 @@ struct tls_context {
     EVP_PKEY *key;           /* NULL: none. */
     STACK_OF(X509) * bundle; /* The file `cert`. */
     STACK_OF(X509) * cas;    /* The file `ca`. */
-    STACK_OF(X509) * chain;  /* The own certificate and the CAs above it; borrows from both. */
+    /* This side's certificate and the CAs above it; borrowed from `bundle` and `cas`. */
+    STACK_OF(X509) * chain;
     struct tls_lists *lists; /* NULL: there is no file `crl`. */
-    _Atomic(STACK_OF(X509) *) chains[TLS_CHAINS_MAX]; /* Of tickets.c. */
+    _Atomic(STACK_OF(X509) *) chains[TLS_CHAINS_MAX]; /* The clients' chains; see tickets.c. */
 };
 
 struct tls_stream {
     SSL *ssl;
     struct tls_context *context;
-    const char *received; /* Not yet taken by OpenSSL, which takes all before a call returns. */
+    /* Input that OpenSSL has not read yet.  It reads all of it before a call returns. */
+    const char *received;
     size_t received_size;
     char *out;
     size_t out_size, out_sent, out_capacity;
     SSL_SESSION *ticket; /* Received by the connecting side; NULL: none. */
-    char *uri;           /* Wanted in the other side's certificate; NULL: none. */
+    char *uri;           /* The URI that the other side's certificate must have; NULL: none. */
     enum tls_state state;
     char why[TLS_WHY_MAX];
 };
@@ -66,8 +70,8 @@ struct tls_stream {
 __attribute__((format(printf, 3, 4))) bool
 tls_refuse(char ret_error[TLS_ERROR_MAX], const char *path, const char *format, ...);
 
-/* These add at least one item to the empty stack `to`, or fail.  `own`: it is the file `cert`.
- */
+/* Each of the next two functions adds at least one item to the empty stack `to`, or fails.
+ * `own` is true for the file `cert`. */
 bool tls_read_certificates(const char *path, bool own, STACK_OF(X509) * to,
                            char ret_error[TLS_ERROR_MAX]);
 bool tls_read_lists(const char *path, STACK_OF(X509_CRL) * to, char ret_error[TLS_ERROR_MAX]);
@@ -75,48 +79,58 @@ EVP_PKEY *tls_read_key(const char *path, char ret_error[TLS_ERROR_MAX]);
 
 /* ------------------------------------------------------------------ chain.c */
 
-/* Makes `chain` of `key`, `bundle` and `cas`, and lets connections send it. */
+/* Builds `chain` from `key`, `bundle` and `cas`, and lets connections send it. */
 bool tls_use_chain(struct tls_context *c, const struct tls_files *files,
                    char ret_error[TLS_ERROR_MAX]);
 
 bool tls_is_root(X509 *certificate);
-bool tls_is_same_ca(const X509 *one, const X509 *other); /* The same name and key. */
+/* Whether two certificates have the same name and key. */
+bool tls_is_same_ca(const X509 *one, const X509 *other);
 bool tls_has_issued(const X509 *ca, X509 *certificate);
 
 struct tls_term tls_term_between(const ASN1_TIME *from, const ASN1_TIME *until);
 struct tls_term tls_term_of(const X509 *certificate);
-struct tls_term tls_term_of_cas(STACK_OF(X509) * cas); /* The first due that isn't renewed. */
-void tls_term_note(struct tls_term *first, struct tls_term term); /* Keeps the first due. */
+/* Returns the term of the CA that is due first, ignoring CAs that the stack also has in a
+ * renewed version. */
+struct tls_term tls_term_of_cas(STACK_OF(X509) * cas);
+/* Replaces `*first` with `term` if that is due earlier. */
+void tls_term_note(struct tls_term *first, struct tls_term term);
 
 /* ------------------------------------------------------------------ lists.c */
 
-/* Takes `crls`, and those of `earlier` (may be NULL) that none of them replaces.  Borrows the
- * context's certificates.  `ret_forged`: one of `crls` has a wrong signature.  NULL: out of
- * memory.  The other functions take that NULL for "there are no lists". */
+/* Combines `crls` with the lists of `earlier` (may be NULL) that none of them replaces.
+ * Borrows the context's certificates.  Sets `*ret_forged` if one of `crls` has a wrong
+ * signature.  Returns NULL if out of memory.  The functions below treat NULL as "there are no
+ * lists". */
 struct tls_lists *tls_lists_new(const struct tls_context *c, STACK_OF(X509_CRL) * crls,
                                 STACK_OF(X509_CRL) * earlier, bool *ret_forged);
 void tls_lists_free(struct tls_lists *l);
 
-/* Is the certificate revoked, or a CA above it?  `chain` has those from index 1.  Both may be
- * NULL. */
+/* Whether the certificate, or a CA above it, is revoked.  `chain` has these CAs from index 1.
+ * `certificate` and `chain` may be NULL. */
 bool tls_lists_revoke(const struct tls_lists *l, X509 *certificate, STACK_OF(X509) * chain);
 
-/* Has a CA above the first certificate of a verified chain a list? */
+/* Whether some CA above the first certificate of a verified chain has a revocation list. */
 bool tls_lists_cover(const struct tls_lists *l, STACK_OF(X509) * chain);
 
-X509 *tls_lists_unlisted(const struct tls_lists *l); /* A trusted CA that isn't covered. */
-X509 *tls_lists_lost(const struct tls_lists *l); /* A CA in use with only an earlier list. */
-bool tls_lists_are_foreign(const struct tls_lists *l);     /* They cover no CA in use. */
-struct tls_term tls_lists_term(const struct tls_lists *l); /* Of the first that is due. */
+/* Returns a trusted CA that no list covers, or NULL. */
+X509 *tls_lists_unlisted(const struct tls_lists *l);
+/* Returns a CA in use whose list has vanished from the file, or NULL. */
+X509 *tls_lists_lost(const struct tls_lists *l);
+/* Whether the lists cover none of the CAs in use. */
+bool tls_lists_are_foreign(const struct tls_lists *l);
+/* Returns the term of the list that is due first. */
+struct tls_term tls_lists_term(const struct tls_lists *l);
 
-/* The caller frees the stack and its items.  NULL: out of memory. */
+/* Returns all lists, or NULL if out of memory.  The caller frees the stack and its items. */
 STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l);
 
 /* ---------------------------------------------------------------- context.c */
 
 struct tls_loading {
     bool mutual;
-    const struct tls_context *own_from; /* Has the certificate and key; NULL: the files do. */
+    /* Take the certificate and key from this context; NULL: from the files. */
+    const struct tls_context *own_from;
     STACK_OF(X509_CRL) * earlier;       /* Lists that were in use; may be NULL. */
 };
 
@@ -138,10 +152,10 @@ enum {
     TLS_FLAW_KEY = 1 << 8,
     TLS_FLAW_HOST = 1 << 9,
     TLS_FLAW_LOST = 1 << 10,    /* The file `crl` has lost the list of a CA. */
-    TLS_FLAW_FOREIGN = 1 << 11, /* It has no list of a CA in use. */
-    /* These are suspicious only if the certificate before didn't have them: */
+    TLS_FLAW_FOREIGN = 1 << 11, /* The file `crl` has no list of a CA in use. */
+    /* The next two flaws are suspicious only if the previous certificate didn't have them. */
     TLS_FLAW_OTHER_CA = 1 << 12, /* The chain doesn't lead to the CAs of the clients. */
-    TLS_FLAW_ALONE = 1 << 13,    /* Nor does it have an intermediate CA. */
+    TLS_FLAW_ALONE = 1 << 13,    /* The chain also has no intermediate CA. */
     TLS_FLAWS_SUSPECTED = TLS_FLAW_OTHER_CA | TLS_FLAW_ALONE,
 };
 
@@ -154,45 +168,50 @@ struct tls_flaws {
 
 struct tls_flaws tls_find_flaws(const struct tls_context *c, const struct tls_needs *needs);
 
-/* Describes one of the flaws, of which there must be some. */
+/* Describes one of the flaws.  There must be at least one. */
 void tls_describe_flaws(const struct tls_context *c, struct tls_flaws flaws,
                         const struct tls_files *files, const struct tls_needs *needs,
                         char ret_text[TLS_ERROR_MAX]);
 
 /* ---------------------------------------------------------------- tickets.c */
 
-/* Lets accepting streams give tickets, and connecting ones keep them.  False: out of memory. */
+/* Lets accepting streams issue tickets, and connecting streams keep them.  Returns false if out
+ * of memory. */
 bool tls_use_tickets(SSL_CTX *context);
 void tls_offer_ticket(struct tls_stream *stream, struct tls_ticket *ticket); /* Takes NULL. */
 
-/* From index 1, the CAs above the other side's certificate, also if an accepting stream has
- * resumed a session.  Borrowed; NULL: none are known. */
+/* Returns a stack that has, from index 1, the CAs above the other side's certificate, even if
+ * an accepting stream has resumed a session.  The stack is borrowed.  Returns NULL if the CAs
+ * are not known. */
 STACK_OF(X509) * tls_verified_chain(const struct tls_stream *stream);
 void tls_forget_chains(struct tls_context *context);
 
 /* ------------------------------------------------------------------- others */
 
-/* memory.c: writes a PEM file, unless it has that content.  False: see errno. */
+/* memory.c: writes the chain and the lists to a PEM file, unless the file already has that
+ * content.  Returns false, with errno set, on failure. */
 bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls_lists *lists);
 
-/* stream.c: how OpenSSL reads and writes a stream.  NULL: out of memory. */
+/* stream.c: returns the method by which OpenSSL reads and writes a stream, or NULL if out of
+ * memory. */
 BIO_METHOD *tls_bio_method(void);
 
-/* stream.c: does SSL_free_buffers() of this version, 3.0 or later, spare a buffer that holds a
- * part of a record (CVE-2024-4741)? */
+/* stream.c: whether SSL_free_buffers() of this version, 3.0 or later, keeps a buffer that holds
+ * an incomplete record (CVE-2024-4741). */
 bool tls_may_free_buffers(unsigned long version);
 
-/* groups.c: False: out of memory. */
+/* groups.c: sorts the allowed key exchange groups by speed.  Returns false if out of memory. */
 bool tls_prefer_fast_groups(SSL_CTX *context);
 
 /* names.c */
-/* `whole`: the URI must be equal, and not only begin with `uri`. */
+/* Whether the certificate has the URI `uri`.  Without `exact`, whether it has a longer URI that
+ * begins with `uri`. */
 bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool whole);
 bool tls_certificate_has_host(X509 *certificate, const char *host);
 bool tls_certificate_name(X509 *certificate, size_t at, char ret_name[TLS_NAME_MAX]);
 const char *tls_certificate_names(X509 *certificate, char ret_names[TLS_NAMES_MAX]);
 
-/* why.c: explains why the certificate is refused that OpenSSL is checking. */
+/* why.c: records in the stream why the certificate that OpenSSL is checking is refused. */
 void tls_explain_certificate(struct tls_stream *stream, X509_STORE_CTX *store);
 
 /* why.c: explains the last failure that OpenSSL has reported, and clears its errors. */

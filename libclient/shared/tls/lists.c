@@ -6,13 +6,13 @@
  * refuses everyone if a list's dates or scope don't fit.  The rules here are:
  *
  *   - Every list that the issuer of a certificate has signed applies, whatever its dates.
- *   - A revoked CA takes all below it along, even if it is trusted itself.
+ *   - Revoking a CA revokes everything below it, even if that CA is itself trusted.
  *   - A certificate needs a list of some CA above it.  Otherwise it may have been revoked.
- *   - A list that vanishes from the file is carried over, so it never lets a client back in.
+ *   - A list that vanishes from the file is carried over, so its loss never readmits a client.
  *
  * The signer of a list may be an intermediate CA that only its clients send.  Then each
- * handshake checks the signature.  It may also be a root that no file has, above a trusted
- * intermediate CA.  Then the list counts by the root's name and key id.
+ * handshake checks the signature.  The signer may also be a root that no file has, above a
+ * trusted intermediate CA.  Then the list is matched by the root's name and key id.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -22,20 +22,20 @@ enum { CARRIED_MAX = 64 };
 
 struct list {
     X509_CRL *crl;
-    X509 *signer;            /* NULL: it isn't among the known CAs. */
+    X509 *signer;            /* NULL if the signer isn't among the known CAs. */
     AUTHORITY_KEYID *key_id; /* May be NULL. */
     bool carried;
 };
 
-/* A certificate of the file `ca`, or a CA in the own bundle. */
+/* A known CA: a certificate of the file `ca`, or a CA in this side's bundle. */
 struct known {
     X509 *x509;
     bool trusted;
-    bool in_use;   /* It is trusted, or below a trusted one. */
-    bool revoked;  /* A list names it, or a CA above it. */
-    bool covered;  /* It has a list, or a CA above it has. */
-    bool is_above; /* Another known CA is below it. */
-    X509 *issuer;  /* NULL: it isn't known. */
+    bool in_use;   /* The CA is trusted, or below a trusted one. */
+    bool revoked;  /* A list names this CA, or a CA above it. */
+    bool covered;  /* This CA, or a CA above it, has a list. */
+    bool is_above; /* Another known CA is below this one. */
+    X509 *issuer;  /* NULL if the issuer isn't known. */
 };
 
 struct tls_lists {
@@ -47,7 +47,7 @@ struct tls_lists {
 
 /* ------------------------------------------------------------------ signers */
 
-/* Could a CA with this name and key id, which may be NULL, have signed the list? */
+/* Whether a CA with this name and key id, which may be NULL, could have signed the list. */
 static bool may_be_from(const struct list *list, const X509_NAME *name,
                         const ASN1_OCTET_STRING *key_id)
 {
@@ -65,7 +65,8 @@ static bool is_from(const struct list *list, const X509 *ca)
            X509_CRL_verify(list->crl, X509_get0_pubkey(ca)) == 1;
 }
 
-/* Is the list from the issuer of the certificate?  `issuer` NULL: that isn't at hand. */
+/* Whether the list comes from the issuer of the certificate.  `issuer` is NULL if the issuer's
+ * certificate isn't available. */
 static bool is_from_issuer(const struct list *list, X509 *certificate, const X509 *issuer)
 {
     return issuer != NULL         ? is_from(list, issuer)
@@ -89,8 +90,9 @@ static bool is_named(const struct tls_lists *l, X509 *certificate, const X509 *i
     for (size_t i = 0; i < l->count && !named; i++) {
         const struct list *list = &l->lists[i];
         X509_REVOKED *entry = NULL;
-        /* Compares the issuer's name, too.  2: the certificate is valid again.  A CA with a new
-         * key may list the certificates of its old key, or begin its numbers again. */
+        /* The lookup also compares the issuer's name, and returns 2 if the certificate is valid
+         * again.  A CA with a new key may list the certificates of its old key, or restart its
+         * serial numbers. */
         named = X509_CRL_get0_by_cert(list->crl, &entry, certificate) == 1 &&
                 (is_from_issuer(list, certificate, issuer) ||
                  (list->signer != NULL && issuer != NULL && !has_list(l, issuer)));
@@ -100,8 +102,9 @@ static bool is_named(const struct tls_lists *l, X509 *certificate, const X509 *i
 
 /* ---------------------------------------------------------------- known CAs */
 
-/* A CA may have several certificates, and a client would send one that isn't revoked.  So one
- * revoked certificate suffices, unless the CA is trusted as a root. */
+/* Whether the CA is revoked.  A CA may have several certificates, and a client would send one
+ * that isn't revoked.  So one revoked certificate suffices, unless the CA is trusted as a
+ * root. */
 static bool is_revoked_ca(const struct tls_lists *l, const X509 *ca)
 {
     bool revoked = false;
@@ -151,7 +154,8 @@ static void judge_known(struct tls_lists *l, struct known *k)
     }
 }
 
-/* Passes what holds for a CA on to those below it.  False: nothing has changed. */
+/* Passes the properties of each CA on to the CAs directly below it.  Returns whether anything
+ * has changed. */
 static bool inherit(struct tls_lists *l)
 {
     bool changed = false;
@@ -182,14 +186,15 @@ static void add_known(struct tls_lists *l, STACK_OF(X509) * certificates, bool t
     }
 }
 
-/* Adds a reference to the list.  False: it claims to be from a known CA, which hasn't signed
- * it. */
+/* Adds a revocation list, with a reference of its own.  Returns false if the list claims to be
+ * from a known CA that hasn't signed it. */
 static bool add_list(struct tls_lists *l, X509_CRL *crl, bool carried)
 {
     struct list *list = &l->lists[l->count++];
     bool claims = false;
     (void)X509_CRL_up_ref(crl);
-    /* Otherwise the first lookup would sort them, while other threads read them. */
+    /* Sort the entries now.  Otherwise the first lookup would sort them while other threads
+     * read them. */
     sk_X509_REVOKED_sort(X509_CRL_get_REVOKED(crl));
     *list = (struct list){
         .crl = crl,
@@ -220,14 +225,15 @@ static bool is_same_ca(const struct list *one, const struct list *other)
                        other->key_id != NULL ? other->key_id->keyid : NULL);
 }
 
-/* A CA may divide its list into parts, each with an issuing distribution point.  NULL: all. */
+/* Returns the list's issuing distribution point, by which a CA may partition its list.  Returns
+ * NULL for a list that covers all certificates of its CA. */
 static const ASN1_OCTET_STRING *part_of(const struct list *list)
 {
     const int at = X509_CRL_get_ext_by_NID(list->crl, NID_issuing_distribution_point, -1);
     return at < 0 ? NULL : X509_EXTENSION_get_data(X509_CRL_get_ext(list->crl, at));
 }
 
-/* A delta list has only the changes since a complete one. */
+/* Whether this is a delta list, which has only the changes since a complete list. */
 static bool is_delta(const struct list *list)
 {
     return X509_CRL_get_ext_by_NID(list->crl, NID_delta_crl, -1) >= 0;
@@ -239,8 +245,8 @@ static struct tls_term term_of(const struct list *list)
                             X509_CRL_get0_nextUpdate(list->crl));
 }
 
-/* Does a list of the file take the place of `old`?  An earlier list of the same kind does, so
- * that an operator can undo a revocation. */
+/* Whether `list`, from the file, replaces `old`.  Even an older list of the same kind replaces
+ * it, so that an operator can undo a revocation. */
 static bool replaces(const struct list *list, const struct list *old)
 {
     const bool includes = is_delta(list) == is_delta(old) ||
@@ -389,7 +395,7 @@ STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l)
     STACK_OF(X509_CRL) *all = sk_X509_CRL_new_reserve(NULL, (int)count);
     for (size_t i = 0; all != NULL && i < count; i++) {
         (void)X509_CRL_up_ref(l->lists[i].crl);
-        (void)sk_X509_CRL_push(all, l->lists[i].crl); /* It has room. */
+        (void)sk_X509_CRL_push(all, l->lists[i].crl); /* The stack has room. */
     }
     return all;
 }

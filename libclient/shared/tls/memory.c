@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * memory.c -- writes the public parts of the files in use, for the next start to compare with.
+ * memory.c -- saves the chain and the revocation lists in use, so that the next start can
+ * compare its files with them.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -26,7 +27,8 @@ static bool has_content(const char *path, const char *text, size_t size)
     return equal;
 }
 
-/* Doesn't sync, which would stall the caller's loop.  A crash loses only the memory. */
+/* Replaces the file atomically.  It doesn't sync, which would stall the caller's loop; a crash
+ * loses only this saved copy. */
 static bool replace(const char *path, const char *text, size_t size)
 {
     char *next = NULL;

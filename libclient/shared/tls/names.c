@@ -41,8 +41,8 @@ bool tls_certificate_has_host(X509 *certificate, const char *host)
                                      /* peername= */ NULL) == 1;
 }
 
-/* False: it isn't printable ASCII, or too long.  A NUL within a name could make it look like
- * another one. */
+/* Copies a name.  Returns false, and writes "", if the name isn't printable ASCII or is too
+ * long.  A NUL within a name could make it look like a different name. */
 static bool copy_name(const ASN1_STRING *text, char ret_name[TLS_NAME_MAX])
 {
     const size_t size = (size_t)ASN1_STRING_length(text);
@@ -58,7 +58,7 @@ static bool copy_name(const ASN1_STRING *text, char ret_name[TLS_NAME_MAX])
     return good;
 }
 
-/* DNS names differ in no other way when only the case of letters differs. */
+/* Converts a DNS name to lower case, because the case of its letters has no meaning. */
 static void lower_case(char *name)
 {
     for (; *name != '\0'; name++) {
@@ -108,7 +108,8 @@ bool tls_certificate_name(X509 *certificate, size_t at, char ret_name[TLS_NAME_M
     return found;
 }
 
-/* Adds a name that anyone may have put into a certificate, so only harmless characters stay. */
+/* Appends a name to the list for messages.  Anyone may have put the name into a certificate, so
+ * only harmless characters are copied. */
 static void add_name(char names[TLS_NAMES_MAX], const char *name, size_t size)
 {
     size_t at = strlen(names);

@@ -11,10 +11,13 @@
 
 enum {
     BASE64_MIN = 40,   /* The shortest keys have 32 bytes, which are 43 characters. */
-    CAPITALS_MIN = 12, /* Among these.  Random bytes give 16, and the header of a key more. */
+    /* Capitals among BASE64_MIN characters.  Random bytes give 16, and the header of a key
+     * more. */
+    CAPITALS_MIN = 12,
     SLASHES_MAX = 3,
     HEX_MIN = 64,
-    MIXED_MIN = 8, /* Digits among these, and letters.  Random bytes give 40 and 24. */
+    /* Digits, and also letters, among HEX_MIN characters.  Random bytes give 40 and 24. */
+    MIXED_MIN = 8,
 };
 
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -23,7 +26,8 @@ enum {
 
 static const char hidden[] = "(not shown: it looks like a key, not like the path of a file)";
 
-/* How many of the first `size` characters are in `set`?  Stops at the end of the text. */
+/* Counts how many of the first `size` characters are in `set`.  Stops at the end of the
+ * text. */
 static size_t count(const char *text, size_t size, const char *set)
 {
     size_t found = 0;
@@ -45,7 +49,7 @@ static bool begins_secret(const char *text)
             count(text, BASE64_MIN, SMALL) > 0 && count(text, BASE64_MIN, "/") <= SLASHES_MAX);
 }
 
-/* Returns the offset of the first secret, or that of the text's end. */
+/* Returns the offset of the first secret, or the length of the text if there is none. */
 static size_t find(const char *text)
 {
     size_t at = 0;

@@ -15,15 +15,18 @@
 #include <time.h>
 
 enum { CERT, KEY, CA, CRL, FILES, MEMORY = FILES, PATHS };
-enum { RETRY_S_MIN = 2, RETRY_S_MAX = 60 }; /* Large files take long to load. */
+/* The range of pauses between attempts to load refused files.  Large files take long to
+ * load. */
+enum { RETRY_S_MIN = 2, RETRY_S_MAX = 60 };
 
-/* Enough to notice that a file was changed or replaced.  All 0: there is none. */
+/* Enough of a file's status to notice that it was changed or replaced.  All zeros if the file
+ * is missing. */
 struct file_mark {
     uint64_t device, inode, size, changed_ns;
 };
 
 struct judged {
-    struct tls_context *context; /* NULL: it couldn't be loaded. */
+    struct tls_context *context; /* NULL if the files couldn't be loaded. */
     struct tls_flaws flaws;
 };
 
@@ -33,19 +36,21 @@ struct tls_source {
     struct judged current;
     struct file_mark used[FILES];  /* The files when the current CAs and lists were loaded. */
     struct file_mark tried[FILES]; /* The files as they were last loaded, or refused. */
-    struct file_mark seen[FILES];  /* The same at the last update. */
-    char refusal[TLS_ERROR_MAX];   /* Why the changed files can't be used; "": they are. */
-    int64_t refused_s, retry_s;    /* When the files were first refused, and are tried again. */
-    /* Flaws that the certificate in `memory` didn't have, and that certificate; 0 and NULL:
-     * none. */
+    struct file_mark seen[FILES];  /* The files as the last update saw them. */
+    /* Why the changed files can't be used; "" if they are in use. */
+    char refusal[TLS_ERROR_MAX];
+    /* When the files were first refused, and when they are tried again. */
+    int64_t refused_s, retry_s;
+    /* Flaws that the certificate in the file `memory` didn't have, and a context with that
+     * certificate; 0 and NULL if there are none. */
     unsigned suspected;
     struct tls_context *remembered;
-    bool is_saved; /* `memory` has the current chain and lists. */
+    bool is_saved; /* The file `memory` has the current chain and lists. */
 };
 
 struct tls_load {
     struct tls_source next; /* Borrows the paths, and has its own references to the contexts. */
-    bool changed;           /* False: it is another try of the same files. */
+    bool changed;           /* False if this is a retry of the same files. */
 };
 
 /* ------------------------------------------------------------------ loading */
@@ -73,7 +78,8 @@ static struct tls_files files_of(const struct tls_source *s)
         .cert = s->paths[CERT], .key = s->paths[KEY], .ca = s->paths[CA], .crl = s->paths[CRL]};
 }
 
-/* The lists that were in use, perhaps before this start.  NULL: out of memory. */
+/* Returns the revocation lists that were in use, perhaps before this start, or NULL if out of
+ * memory. */
 static STACK_OF(X509_CRL) * earlier_lists(const struct tls_source *s)
 {
     char ignored[TLS_ERROR_MAX];
@@ -81,13 +87,13 @@ static STACK_OF(X509_CRL) * earlier_lists(const struct tls_source *s)
         return tls_lists_all(s->current.context->lists);
     }
     STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
-    if (lists != NULL && s->paths[MEMORY] != NULL) { /* It may be missing, or cut short. */
+    if (lists != NULL && s->paths[MEMORY] != NULL) { /* The file may be missing, or truncated. */
         (void)tls_read_lists(s->paths[MEMORY], lists, ignored);
     }
     return lists;
 }
 
-/* `own_from`: as in struct tls_loading. */
+/* Loads the files and finds their flaws.  For `own_from`, see struct tls_loading. */
 static struct judged load(const struct tls_source *s, const struct tls_context *own_from,
                           char ret_error[TLS_ERROR_MAX])
 {
@@ -132,7 +138,8 @@ static void use(struct tls_source *s, struct judged next)
     }
 }
 
-/* At a start, only the memory shows that a chain was more complete. */
+/* Compares the certificate with the one in the file `memory`.  After a start, only that file
+ * shows that an earlier chain was more complete. */
 static void compare_with_memory(struct tls_source *s)
 {
     const struct tls_files files = {.cert = s->paths[MEMORY], .ca = s->paths[CA]};
@@ -157,13 +164,13 @@ static bool have_same_issuer(const struct tls_context *one, const struct tls_con
                0;
 }
 
-/* The flaws for which the current files are better than `next`. */
+/* Returns the flaws that `next` has and the current files don't. */
 static unsigned new_flaws(const struct tls_source *s, struct judged next)
 {
     const unsigned untimely = TLS_FLAW_EXPIRED | TLS_FLAW_EARLY;
     unsigned had = s->current.flaws.bits;
     if ((had & untimely) != 0 && (next.flaws.bits & untimely) == 0) {
-        return 0; /* Nothing accepts the current certificate. */
+        return 0; /* No peer accepts the current certificate. */
     }
     if (!have_same_issuer(s->current.context, next.context)) {
         /* If a revocation list is missing here, peers may lack the new CA's list, too. */
@@ -172,7 +179,8 @@ static unsigned new_flaws(const struct tls_source *s, struct judged next)
     return ((next.flaws.bits & ~(unsigned)TLS_FLAWS_SUSPECTED) | suspicious(next.flaws)) & ~had;
 }
 
-/* Uses changed CAs and lists with the current certificate, unless they do it harm. */
+/* Switches to changed CAs and lists, with the current certificate, unless they would get that
+ * certificate refused. */
 static void try_cas(struct tls_source *s)
 {
     const unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
@@ -188,12 +196,13 @@ static void try_cas(struct tls_source *s)
     }
 }
 
-/* Returns the time from which another try may end differently. */
+/* Loads the changed files, and uses them if they have no new flaw.  Returns the time from which
+ * a retry may end differently. */
 static int64_t try_files(struct tls_source *s)
 {
     struct judged next = load(s, /* own_from= */ NULL, s->refusal);
     if (next.context == NULL || new_flaws(s, next) != 0) {
-        try_cas(s); /* Then the current certificate may have the same flaws. */
+        try_cas(s); /* The current certificate may then have the same flaws. */
     }
     if (next.context != NULL && new_flaws(s, next) == 0) {
         use(s, next);
@@ -230,7 +239,7 @@ struct tls_source *tls_source_open(const struct tls_files *files, const struct t
     snprintf(ret_error, TLS_ERROR_MAX, "out of memory");
     if (copied) {
         s->needs = needs != NULL ? *needs : (struct tls_needs){.as_server = false};
-        /* First, so that a change in the meantime is noticed later. */
+        /* Stat the files before loading them, so that a change in between is noticed later. */
         look_at_files(s, s->tried);
         memcpy(s->seen, s->tried, sizeof s->seen);
         use(s, load(s, /* own_from= */ NULL, ret_error));
@@ -317,13 +326,14 @@ void tls_load_run(struct tls_load *load)
     const int64_t change_s = try_files(s), waited_s = now_s - s->refused_s + RETRY_S_MIN;
     s->retry_s = now_s + (waited_s < RETRY_S_MAX ? waited_s : RETRY_S_MAX);
     s->retry_s = change_s < s->retry_s ? change_s : s->retry_s;
-    s->is_saved = s->paths[MEMORY] != NULL && tls_source_remember(s); /* It is slow, too. */
+    /* Saving is slow too, so it belongs in this step. */
+    s->is_saved = s->paths[MEMORY] != NULL && tls_source_remember(s);
 }
 
 bool tls_source_end_update(struct tls_source *s, struct tls_load *load)
 {
     const bool news = load->changed || load->next.current.context != s->current.context;
-    tls_source_set_needs(&load->next, &s->needs); /* They may have changed meanwhile. */
+    tls_source_set_needs(&load->next, &s->needs); /* The needs may have changed meanwhile. */
     tls_context_release(s->remembered);
     tls_context_release(s->current.context);
     *s = load->next;

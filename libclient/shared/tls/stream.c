@@ -106,7 +106,7 @@ void tls_stream_free(struct tls_stream *stream)
 {
     if (stream != NULL) {
         SSL_SESSION_free(stream->ticket);
-        if (stream->ssl != NULL) { /* Otherwise OpenSSL would make its ticket useless. */
+        if (stream->ssl != NULL) { /* Otherwise OpenSSL would invalidate the ticket. */
             SSL_set_shutdown(stream->ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
         }
         SSL_free(stream->ssl);
@@ -117,11 +117,11 @@ void tls_stream_free(struct tls_stream *stream)
     }
 }
 
-/* The program may have left errors of its own, which SSL_get_error() would take for those of a
- * stream. */
+/* Clears OpenSSL's error queue.  The program may have left errors of its own there, which
+ * SSL_get_error() would mistake for errors of a stream. */
 static void forget_errors(void)
 {
-    if (ERR_peek_error() != 0) { /* Clearing takes longer. */
+    if (ERR_peek_error() != 0) { /* Peeking is faster than clearing. */
         ERR_clear_error();
     }
 }
@@ -289,7 +289,8 @@ void tls_stream_sent(struct tls_stream *stream, size_t size)
 
 bool tls_may_free_buffers(unsigned long version)
 {
-    static const unsigned long first_patch[] = {14, 6, 2, 1}; /* Of 3.0, 3.1, 3.2 and 3.3. */
+    /* The first fixed patch release of 3.0, 3.1, 3.2 and 3.3. */
+    static const unsigned long first_patch[] = {14, 6, 2, 1};
     const unsigned long major = version >> 28, minor = version >> 20 & 0xff;
     return major > 3 || minor > 3 || (version >> 4 & 0xff) >= first_patch[minor];
 }

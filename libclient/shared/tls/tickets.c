@@ -2,10 +2,10 @@
  *
  * tickets.c -- resumed sessions.
  *
- * Only the context that gave a ticket can read it, so the lists that accepted the client are
- * still those in use.  But a later list may revoke a CA above the client while it is connected,
- * and OpenSSL keeps only the client's own certificate in a ticket.  So the context keeps each
- * distinct chain of CAs, and a ticket has the index of its chain.
+ * Only the context that issued a ticket can read it, so the lists that accepted the client are
+ * still the lists in use.  But a later list may revoke a CA above the client while it is
+ * connected, and OpenSSL keeps only the client's own certificate in a ticket.  So the context
+ * keeps each distinct chain of CAs, and a ticket has the index of its chain.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -31,8 +31,8 @@ static bool have_same_cas(STACK_OF(X509) * one, STACK_OF(X509) * other)
     return same;
 }
 
-/* Returns the index of a chain with these CAs; TLS_CHAINS_MAX: there is no room for another.
- * Several threads may do this at once. */
+/* Stores a chain of CAs unless the context has it already, and returns its index.  Returns
+ * TLS_CHAINS_MAX if there is no room.  Several threads may call this function at once. */
 static uint8_t keep_chain(struct tls_context *c, STACK_OF(X509) * chain)
 {
     for (size_t i = 0; i < TLS_CHAINS_MAX; i++) {
@@ -88,7 +88,7 @@ static int on_ticket_made(SSL *ssl, void *context)
     return SSL_SESSION_set1_ticket_appdata(SSL_get_session(ssl), &index, sizeof index);
 }
 
-/* Is the chain known, and has none of its certificates expired since? */
+/* Whether the session's chain is known, and none of its certificates has expired since. */
 static bool is_still_good(struct tls_context *c, SSL_SESSION *session)
 {
     const X509 *certificate = SSL_SESSION_get0_peer(session);
@@ -101,7 +101,8 @@ static bool is_still_good(struct tls_context *c, SSL_SESSION *session)
     return good;
 }
 
-/* A ticket that isn't good any more leads to a whole handshake, which tells the client why. */
+/* Decides whether a client's ticket is accepted.  A ticket that is no longer good leads to a
+ * full handshake, which tells the client why. */
 static SSL_TICKET_RETURN on_ticket_used(SSL *ssl, SSL_SESSION *session,
                                         const unsigned char *name, size_t name_size,
                                         SSL_TICKET_STATUS status, void *context)
@@ -114,14 +115,15 @@ static SSL_TICKET_RETURN on_ticket_used(SSL *ssl, SSL_SESSION *session,
         !is_still_good(s->context, session)) {
         return SSL_TICKET_RETURN_IGNORE_RENEW;
     }
-    /* The client keeps its ticket, which saves the time for making another. */
+    /* The client keeps its ticket, which saves the time to issue another. */
     (void)SSL_set_num_tickets(ssl, 0);
     return SSL_TICKET_RETURN_USE;
 }
 
 /* ------------------------------------------------------ the connecting side */
 
-/* Called by OpenSSL for each ticket of a server.  1: it keeps the reference. */
+/* Called by OpenSSL for each ticket from a server.  Returns 1 if the stream keeps the reference
+ * to the session. */
 static int on_ticket(SSL *ssl, SSL_SESSION *session)
 {
     struct tls_stream *s = SSL_get_app_data(ssl);
@@ -133,9 +135,9 @@ static int on_ticket(SSL *ssl, SSL_SESSION *session)
     return 1;
 }
 
-/* OpenSSL uses a session only once, so that its ticket doesn't show who connects again.  That
- * doesn't matter here, and a server gives no new ticket for a good one.  If this fails, there
- * is a whole handshake. */
+/* Offers a copy of the ticket for the stream's handshake.  OpenSSL uses a session only once, so
+ * that its ticket doesn't reveal who reconnects.  That doesn't matter here, and a server issues
+ * no new ticket for a good one.  If the offer fails, there is a full handshake. */
 void tls_offer_ticket(struct tls_stream *stream, struct tls_ticket *ticket)
 {
     SSL_SESSION *copy = ticket != NULL && ticket->context == stream->context
@@ -169,7 +171,7 @@ struct tls_ticket *tls_stream_take_ticket(struct tls_stream *stream)
 
 bool tls_use_tickets(SSL_CTX *context)
 {
-    static const unsigned char scope[] = "lockd"; /* OpenSSL demands one. */
+    static const unsigned char scope[] = "lockd"; /* OpenSSL requires a session id context. */
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_CLIENT |
                                                       SSL_SESS_CACHE_NO_INTERNAL_STORE);
     SSL_CTX_sess_set_new_cb(context, on_ticket);

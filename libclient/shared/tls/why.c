@@ -15,7 +15,7 @@ struct reason {
     const char *text;
 };
 
-/* The other side's certificate was refused here. */
+/* Reasons for which this side has refused the other side's certificate. */
 static const struct reason refused[] = {
     {X509_V_ERR_CERT_HAS_EXPIRED, "its certificate has expired"},
     {X509_V_ERR_CERT_NOT_YET_VALID, "its certificate isn't valid yet; compare the clocks"},
@@ -34,7 +34,7 @@ static const struct reason refused[] = {
      "its certificate isn't meant for this side of a connection (extended key usage)"},
 };
 
-/* An alert says that the other side has refused this one. */
+/* Alerts with which the other side has refused this side. */
 static const struct reason alerts[] = {
     {SSL_AD_CERTIFICATE_EXPIRED, "it refuses the certificate of this side: it has expired"},
     {SSL_AD_CERTIFICATE_REVOKED, "it refuses the certificate of this side: it was revoked"},
