@@ -194,7 +194,7 @@ static enum lockd_rc condition_of(const struct lockd_client *client,
 /* An array of the program's structs, each of which begins with its own size.  A program that
  * was built with a different lockd.h may have a different size, but all elements of one array
  * must agree. */
-struct array {
+struct sized_array {
     const char *first;
     size_t count;
     size_t stride;
@@ -209,9 +209,9 @@ static size_t size_at(const void *element)
 
 /* Describes the `count` structs at `first` as an array.  Returns false if an element's size is
  * invalid or differs from the first one's. */
-static bool array_of(const void *first, size_t count, struct array *ret_array)
+static bool array_of(const void *first, size_t count, struct sized_array *ret_array)
 {
-    *ret_array = (struct array){.first = first, .count = count};
+    *ret_array = (struct sized_array){.first = first, .count = count};
     if (count == 0) {
         return true;
     }
@@ -227,7 +227,7 @@ static bool array_of(const void *first, size_t count, struct array *ret_array)
     return ret_array->stride >= sizeof(size_t);
 }
 
-static const void *array_at(const struct array *a, size_t i)
+static const void *array_at(const struct sized_array *a, size_t i)
 {
     return a->first + i * a->stride;
 }
@@ -238,9 +238,9 @@ struct translation {
     void *memory;
 };
 
-static enum lockd_rc translate(struct lockd_client *client, const struct array *conditions,
-                               const struct array *then, const struct array *otherwise,
-                               struct translation *t)
+static enum lockd_rc translate(struct lockd_client *client, const struct sized_array *conditions,
+                               const struct sized_array *then,
+                               const struct sized_array *otherwise, struct translation *t)
 {
     const size_t operations = then->count + otherwise->count;
     struct wire_request *operation = calloc(
@@ -275,9 +275,9 @@ static enum lockd_rc txn_request(struct lockd_client *client, const struct lockd
                                  struct translation *t)
 {
     struct lockd_txn txn;
-    struct array conditions;
-    struct array then;
-    struct array otherwise;
+    struct sized_array conditions;
+    struct sized_array then;
+    struct sized_array otherwise;
     t->memory = NULL;
     if (given == NULL || !client_copy_options(&txn, sizeof txn, given)) {
         return LOCKD_E_INVALID;

@@ -63,12 +63,12 @@ static void report(struct channel *c, struct engine *e, enum connection_state be
         char why[CONNECTION_WHY_MAX];
         memcpy(why, c->connection.why, sizeof why);
         c->link = 0;
-        if (c->connection.misfit) {
+        if (c->connection.refused) {
             engine_refused(e, now_ms, link, why);
         } else {
             engine_lost(e, now_ms, link, why);
         }
-    } else if (state == CONNECTION_SHAKING && before != state) {
+    } else if (state == CONNECTION_HANDSHAKING && before != state) {
         engine_accepted(e, now_ms, link);
     } else if (state == CONNECTION_OPEN && before != state) {
         engine_connected(e, now_ms, link);

@@ -114,15 +114,15 @@ static enum lockd_rc open_tls(const struct lockd_client_options *o,
     if (o->credential != NULL && o->ca == NULL && !are_local(o->endpoints)) {
         snprintf(
             ret_error, TLS_ERROR_MAX,
-            "a credential is only sent over TLS; give ca, too, the file of the CA from which "
-            "the replicas have their certificates");
+            "a credential is only sent over TLS; also give ca, the file of the CA that issued "
+            "the replicas' certificates");
     } else if (o->credential != NULL &&
                !credential_read(o->credential, ret_tls->credential_text, ret_error)) {
         /* The reason is in `ret_error`. */
     } else if (o->ca == NULL && (o->cert != NULL || o->key != NULL || o->tls_name != NULL)) {
         snprintf(ret_error, TLS_ERROR_MAX,
                  "cert, key and the name for TLS have no effect without ca, the file of the CA "
-                 "from which the replicas have their certificates");
+                 "that issued the replicas' certificates");
     } else if ((o->cert == NULL) != (o->key == NULL)) {
         snprintf(ret_error, TLS_ERROR_MAX, "%s: the file of its %s is missing",
                  secret_path(o->cert != NULL ? o->cert : o->key),
@@ -188,7 +188,7 @@ static void free_memory(struct lockd_client *client)
 {
     engine_free(client->engine);
     driver_free_memory(&client->driver);
-    fork_mark_free(client->made_here);
+    fork_stamp_free(client->made_here);
     free(client);
 }
 
@@ -211,7 +211,7 @@ enum lockd_rc client_new_for(const struct lockd_client_options *options, enum en
     if (client == NULL) {
         return LOCKD_E_NO_MEMORY;
     }
-    client->made_here = fork_mark_new();
+    client->made_here = fork_stamp_new();
     enum lockd_rc rc = client->made_here != NULL
                            ? make_engine(client, &o, use, notified, context)
                            : LOCKD_E_NO_MEMORY;
@@ -245,7 +245,7 @@ void lockd_client_abandon(struct lockd_client *client)
     if (client == NULL) {
         return;
     }
-    fork_mark_clear(client->made_here); /* In case the fork went undetected. */
+    fork_stamp_clear(client->made_here); /* In case the fork went undetected. */
     driver_abandon(&client->driver);
     if (client->calling && pthread_equal(pthread_self(), client->thread) != 0) {
         client->freeing = true; /* end_in_child() frees it when the callback returns. */
@@ -273,7 +273,7 @@ bool client_adopt(struct lockd_client *client)
     }
     const bool renewed = driver_renew(&client->driver) == LOCKD_OK;
     if (renewed) {
-        fork_mark_set(client->made_here);
+        fork_stamp_set(client->made_here);
     }
     pthread_mutex_unlock(&client->mutex);
     return renewed;
@@ -538,7 +538,7 @@ enum lockd_rc client_send_raw(struct lockd_client *client, const struct wire_req
 
 int lockd_fd(const struct lockd_client *client)
 {
-    if (!fork_mark_is_set(client->made_here)) {
+    if (!fork_stamp_is_set(client->made_here)) {
         (void)client_adopt((struct lockd_client *)client); /* Before a loop registers it. */
     }
     return client->driver.epoll;

@@ -16,13 +16,13 @@
 #define LIBCLIENT_DRIVER_CLIENT_H
 
 #include "libclient/driver/driver.h"
-#include "libclient/driver/fork_mark.h"
+#include "libclient/driver/fork_stamp.h"
 #include "libclient/engine/engine.h"
 
 #include <pthread.h>
 
 struct lockd_client {
-    struct fork_mark *made_here; /* Clear in a forked child. */
+    struct fork_stamp *made_here; /* Clear in a forked child. */
     bool used;                   /* client_lock() has succeeded before. */
     pthread_mutex_t mutex;
     pthread_cond_t
@@ -42,7 +42,7 @@ struct lockd_client {
 
 static inline bool client_is_forked(const struct lockd_client *client)
 {
-    return !fork_mark_is_set(client->made_here) && client->used;
+    return !fork_stamp_is_set(client->made_here) && client->used;
 }
 
 /* In a forked child: takes over the copy of an unused client.  False: it was used. */
@@ -56,7 +56,7 @@ uint64_t client_caller(const struct lockd_client *client);
  * also applies what the engine requests.  False in a forked child: nothing is locked. */
 __attribute__((warn_unused_result)) static inline bool client_lock(struct lockd_client *client)
 {
-    if (!fork_mark_is_set(client->made_here) && !client_adopt(client)) {
+    if (!fork_stamp_is_set(client->made_here) && !client_adopt(client)) {
         return false;
     }
     pthread_mutex_lock(&client->mutex);

@@ -19,13 +19,13 @@
 #include <unistd.h>
 
 enum {
-    SEALED_MAX = 16 * 1024, /* Encrypted bytes that are read at once. */
-    SEAL_MAX = 64 * 1024,   /* Bytes that are encrypted at once. */
+    CIPHERTEXT_MAX = 16 * 1024, /* Encrypted bytes that are read at once. */
+    PLAINTEXT_MAX = 64 * 1024,  /* Bytes that are encrypted at once. */
 };
 
 static_assert(ENGINE_LOCAL_PATH_MAX < sizeof((struct sockaddr_un *)NULL)->sun_path,
               "a path that the engine accepts has room with its NUL");
-static_assert((int)SEALED_MAX + (int)TLS_HELD_MAX <= (int)CONNECTION_INPUT,
+static_assert((int)CIPHERTEXT_MAX + (int)TLS_HELD_MAX <= (int)CONNECTION_INPUT,
               "the content has room");
 
 /* ------------------------------------------------------------------- closing */
@@ -145,9 +145,9 @@ static bool try_address(struct connection *c, const struct sockaddr *address, so
     (void)setsockopt(c->socket, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     if ((connect(c->socket, address, size) != 0 && errno != EINPROGRESS) ||
         !connection_watch(c->epoll, c->socket, /* write= */ true)) {
-        c->misfit = address->sa_family == AF_UNIX && errno == EACCES;
+        c->refused = address->sa_family == AF_UNIX && errno == EACCES;
         snprintf(c->why, sizeof c->why, "%s%s", strerror(errno),
-                 c->misfit ? "; only root and the replica's user may use its local socket" : "");
+                 c->refused ? "; only root and the replica's user may use its local socket" : "");
         close_socket(c);
         return false;
     }
@@ -196,7 +196,7 @@ void connection_begin(struct connection *c, const char *address)
     }
     c->state = CONNECTION_OPENING;
     c->why[0] = c->host[0] = 0;
-    c->misfit = false;
+    c->refused = false;
     if (strncmp(address, ENGINE_LOCAL, sizeof ENGINE_LOCAL - 1) == 0) {
         try_local(c, address + sizeof ENGINE_LOCAL - 1);
         return;
@@ -268,14 +268,14 @@ static void begin_tls(struct connection *c, struct connection_tls *tls)
         fail(c, "out of memory");
         return;
     }
-    c->state = CONNECTION_SHAKING;
+    c->state = CONNECTION_HANDSHAKING;
     (void)flush_tls(c); /* An error is reported by the next read. */
 }
 
 static void continue_tls(struct connection *c)
 {
-    char sealed[SEALED_MAX], content[SEALED_MAX + TLS_HELD_MAX];
-    const ssize_t got = recv(c->socket, sealed, sizeof sealed, 0);
+    char ciphertext[CIPHERTEXT_MAX], content[CIPHERTEXT_MAX + TLS_HELD_MAX];
+    const ssize_t got = recv(c->socket, ciphertext, sizeof ciphertext, 0);
     if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
         (void)flush_tls(c);
         return;
@@ -288,11 +288,11 @@ static void continue_tls(struct connection *c)
         return;
     }
     /* This yields no content yet, because a replica never sends before the client does. */
-    (void)tls_stream_receive(c->tls, sealed, (size_t)got, content);
+    (void)tls_stream_receive(c->tls, ciphertext, (size_t)got, content);
     (void)flush_tls(c);
     if (tls_stream_state(c->tls) == TLS_READY) {
         c->state = CONNECTION_OPEN;
-    } else if (tls_stream_state(c->tls) != TLS_SHAKING) {
+    } else if (tls_stream_state(c->tls) != TLS_HANDSHAKING) {
         fail(c, connection_end_reason(c));
     }
 }
@@ -318,7 +318,7 @@ void connection_continue(struct connection *c, struct connection_tls *tls)
 {
     if (c->lookup != NULL) {
         end_lookup(c);
-    } else if (c->state == CONNECTION_SHAKING) {
+    } else if (c->state == CONNECTION_HANDSHAKING) {
         continue_tls(c);
     } else {
         end_connect(c, tls);
@@ -329,8 +329,8 @@ const char *connection_credential(struct connection *c, struct connection_tls *t
 {
     char error[CREDENTIAL_ERROR_MAX];
     if (tls->credential != NULL && c->tls == NULL && c->host[0] != 0) {
-        fail(c, "a credential is only sent over TLS, for which the file of a CA is missing");
-        c->misfit = true;
+        fail(c, "a credential is only sent over TLS, which needs the file of a CA");
+        c->refused = true;
         return NULL;
     }
     if (tls->credential != NULL) {
@@ -343,24 +343,24 @@ const char *connection_credential(struct connection *c, struct connection_tls *t
 
 const char *connection_end_reason(struct connection *c)
 {
-    c->misfit = c->tls != NULL && tls_stream_state(c->tls) == TLS_FAILED;
-    return c->misfit ? tls_stream_why(c->tls) : "it closed the connection";
+    c->refused = c->tls != NULL && tls_stream_state(c->tls) == TLS_FAILED;
+    return c->refused ? tls_stream_why(c->tls) : "it closed the connection";
 }
 
 ssize_t connection_receive(struct connection *c, char *ret_input, bool *ret_full)
 {
-    char sealed[SEALED_MAX];
+    char ciphertext[CIPHERTEXT_MAX];
     if (c->tls == NULL) {
         const ssize_t size = recv(c->socket, ret_input, CONNECTION_INPUT, 0);
         *ret_full = size == CONNECTION_INPUT;
         return size;
     }
-    const ssize_t got = recv(c->socket, sealed, sizeof sealed, 0);
-    *ret_full = got == (ssize_t)sizeof sealed;
+    const ssize_t got = recv(c->socket, ciphertext, sizeof ciphertext, 0);
+    *ret_full = got == (ssize_t)sizeof ciphertext;
     if (got <= 0) {
         return got;
     }
-    const size_t size = tls_stream_receive(c->tls, sealed, (size_t)got, ret_input);
+    const size_t size = tls_stream_receive(c->tls, ciphertext, (size_t)got, ret_input);
     (void)flush_tls(c);
     errno = *ret_full ? EINTR : EAGAIN;
     return size > 0 ? (ssize_t)size : tls_stream_state(c->tls) >= TLS_ENDED ? 0 : -1;
@@ -375,16 +375,16 @@ ssize_t connection_send(struct connection *c, const char *data, size_t size)
         }
         return sent;
     }
-    const size_t part = size < SEAL_MAX ? size : (size_t)SEAL_MAX;
+    const size_t chunk = size < PLAINTEXT_MAX ? size : (size_t)PLAINTEXT_MAX;
     if (!flush_tls(c)) {
         return -1;
     }
-    if (!tls_stream_send(c->tls, data, part)) {
+    if (!tls_stream_send(c->tls, data, chunk)) {
         errno = EPIPE;
         return -1;
     }
     (void)flush_tls(c); /* The next call reports an error. */
-    return (ssize_t)part;
+    return (ssize_t)chunk;
 }
 
 void connection_flush(struct connection *c)

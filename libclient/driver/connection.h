@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * connection.h -- a connection to a replica, from its address to bytes that can be used.
+ * connection.h -- a connection to a replica, from its address to a usable byte stream.
  *
- *                resolved, connected          TLS agreed
- *     NONE --> OPENING ---------------> SHAKING ---------> OPEN
- *      ^         |       without TLS: OPEN |                 |
- *      '---------+-------------------------+-----------------'
+ *                resolved, connected               TLS agreed
+ *     NONE --> OPENING ---------------> HANDSHAKING ---------> OPEN
+ *      ^         |       without TLS: OPEN |                     |
+ *      '---------+-------------------------+---------------------'
  *                        failed: see `why`
  *
  * Its descriptors are registered with an epoll instance.  Nothing here blocks.
@@ -30,14 +30,14 @@ struct connection_tls {
     struct tls_source *certificates; /* NULL: the connections are plain. */
     /* The name that every replica's certificate must have; NULL means the replica's host. */
     char *name;
-    char *credential;                /* The path of the credential's file; NULL: none. */
+    char *credential; /* The path of the credential's file; NULL: none. */
     char credential_text[CREDENTIAL_TEXT + 1]; /* The credential as it was last read. */
 };
 
 enum connection_state {
     CONNECTION_NONE,
     CONNECTION_OPENING,
-    CONNECTION_SHAKING,
+    CONNECTION_HANDSHAKING,
     CONNECTION_OPEN
 };
 
@@ -57,7 +57,7 @@ struct connection {
     char why[CONNECTION_WHY_MAX];
     /* The connection failed because of TLS, the credential, or the permissions of a local
      * socket. */
-    bool misfit;
+    bool refused;
 };
 
 #define CONNECTION_CLOSED(fd) ((struct connection){.epoll = (fd), .socket = -1})

@@ -35,7 +35,7 @@ static const char *read_local(struct wire_text t, char ret_address[ENGINE_ADDRES
 {
     const size_t prefix = sizeof ENGINE_LOCAL - 1;
     if (t.size <= prefix + 1 || t.data[prefix] != '/') {
-        return "after unix: comes the whole path of the socket, as in unix:/PATH";
+        return "a local socket needs an absolute path, as in unix:/PATH";
     }
     if (t.size - prefix > ENGINE_LOCAL_PATH_MAX) {
         return "the PATH of unix:/PATH has at most 107 bytes";
@@ -71,7 +71,7 @@ static const char *check_host_port(struct wire_text t, struct host_port address)
     }
     /* Brackets may also enclose a name or an IPv4 address, but not its port. */
     if (count_colons((struct wire_text){.data = address.host, .size = address.host_size}) == 1) {
-        return "only the host of an IPv6 address stands in brackets, as in [::1]:7400";
+        return "only the host of an IPv6 address goes in brackets, as in [::1]:7400";
     }
     if (address.host_end < t.size && (address.port <= 0 || address.padded)) {
         return "the port is not a number from 1 to 65535, or something follows it";

@@ -28,7 +28,7 @@ struct lock_name {
 };
 
 struct deletion {
-    bool dooms;
+    bool may_end_locks;
     bool decided;   /* The log has the call's outcome, and the client has received it. */
     bool succeeded; /* For a transaction that was executed: its conditions held. */
     bool cancelled; /* The cancellation has ended. */
@@ -113,7 +113,7 @@ bool deletions_add_lock(struct lockd_lock *lock)
     FOR_EACH_LOCK(other, name)
     {
         lock->owner_unclear |=
-            other->owner == lock->owner && is_wanted(other) && !other->doomed;
+            other->owner == lock->owner && is_wanted(other) && !other->delete_pending;
     }
     lock->lock_name = name;
     list_push_back(&name->locks, &lock->name_at);
@@ -195,7 +195,7 @@ static bool endangers_others(const struct call *c, const struct wire_request *op
             if (!may_end(c, op, lock)) {
                 return true;
             }
-            blocks_acquires |= lock->mode == WIRE_EXCLUSIVE && !lock->doomed;
+            blocks_acquires |= lock->mode == WIRE_EXCLUSIVE && !lock->delete_pending;
         }
     }
     return has_acquires && !blocks_acquires;
@@ -203,14 +203,14 @@ static bool endangers_others(const struct call *c, const struct wire_request *op
 
 /* Makes the name's locks count as not held while the delete is pending.  That includes a lock
  * that is being released, because it is held again if the release fails. */
-static void doom(struct deletion *d, const struct lock_name *name)
+static void suspend_locks(struct deletion *d, const struct lock_name *name)
 {
     FOR_EACH_LOCK(lock, name)
     {
         if (lock->state == LOCK_ACQUIRING) {
             lock->evicted = true;
         } else {
-            lock->doomed = d->dooms = true;
+            lock->delete_pending = d->may_end_locks = true;
             list_remove(&lock->held_at);
         }
     }
@@ -269,16 +269,16 @@ bool deletion_prepare(struct call *c)
     }
     for (uint32_t i = first; i < count; i++) {
         if (d->names[i] != NULL) {
-            doom(d, d->names[i]);
+            suspend_locks(d, d->names[i]);
         }
     }
     c->deletion = d;
     return true;
 }
 
-bool deletion_dooms(const struct call *c)
+bool deletion_may_end_locks(const struct call *c)
 {
-    return c->deletion != NULL && c->deletion->dooms;
+    return c->deletion != NULL && c->deletion->may_end_locks;
 }
 
 /* ------------------------------------------------------------- a delete ends */
@@ -317,7 +317,7 @@ static void resume(struct lock_name *name, uint64_t now_ms)
     const enum lockd_rc rc = session_check_usable(name->session);
     FOR_EACH_LOCK(lock, name)
     {
-        if (lock->doomed && rc == LOCKD_OK) {
+        if (lock->delete_pending && rc == LOCKD_OK) {
             lock_after_deletes(lock);
         }
     }
@@ -336,8 +336,8 @@ static void mark_deleted(const struct lock_name *name, bool certain)
 {
     FOR_EACH_LOCK(lock, name)
     {
-        lock->deleted |= lock->doomed;
-        lock->may_remain |= lock->doomed && !certain;
+        lock->deleted |= lock->delete_pending;
+        lock->may_remain |= lock->delete_pending && !certain;
     }
 }
 

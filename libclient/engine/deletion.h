@@ -49,7 +49,7 @@ bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs);
 bool deletion_prepare(struct call *c);
 
 /* Whether the call may end a lock of its session. */
-bool deletion_dooms(const struct call *c);
+bool deletion_may_end_locks(const struct call *c);
 
 /* Records a reply that is the outcome of a call with deletes.  Returns true if the cell refused
  * a delete because of another lock of the session; this function has then failed the call with

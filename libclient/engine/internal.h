@@ -125,8 +125,8 @@ struct lockd_lock {
     struct list name_at;
     uint64_t owner;
     bool owner_unclear; /* Several tasks have this `owner`. */
-    bool doomed;        /* A delete may end it, or may have. */
-    bool deleted;       /* It stays doomed. */
+    bool delete_pending; /* A delete may end the lock, or may have ended it. */
+    bool deleted;        /* `delete_pending` stays set for good. */
     bool may_remain;    /* With `deleted`: the outcome is unknown. */
     bool evicted;       /* While ACQUIRING: the holder's delete may end the wait. */
     uint64_t handle;
@@ -369,7 +369,7 @@ void lock_not_acquired(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 /* The lock was granted but the program doesn't get it.  Reports `rc`.  The call goes on as
  * the release. */
 void lock_give_back(struct call *c, enum lockd_rc rc);
-/* The session's deletes of a doomed lock's node have ended.  The lock is held again, unless one
+/* The session's deletes of the lock's node have ended.  The lock is held again, unless one
  * may have been executed. */
 void lock_after_deletes(struct lockd_lock *lock);
 

@@ -28,17 +28,17 @@ struct link {
     /* The address of the replica that the engine would try after the master; "": none. */
     char spare[ENGINE_ADDRESS_MAX];
     struct timer timer;
-    uint32_t failed_probes; /* Probes on this connection that found no master. */
+    uint32_t failed_probes;  /* Probes on this connection that found no master. */
     uint64_t first_probe_ms; /* When the first failed probe was answered. */
     /* The master that the last failed probe named, on any connection; 0: none. */
     uint64_t named_master;
-    uint64_t ready_ms;      /* When the link last became READY or REPLICA. */
-    uint32_t rounds;        /* Failed attempts in a row; timeouts grow with them. */
-    uint32_t short_lived;   /* Connections in a row that broke soon after READY. */
+    uint64_t ready_ms;    /* When the link last became READY or REPLICA. */
+    uint32_t rounds;      /* Failed attempts in a row; timeouts grow with them. */
+    uint32_t short_lived; /* Connections in a row that broke soon after READY. */
     /* When the link last became READY, the master differed from the previous one. */
     bool has_new_master;
-    bool answers_reads;     /* The replica at the other end can answer reads. */
-    struct call *identify;  /* client.identify, with `credential`. */
+    bool answers_reads;                       /* The replica at the other end can answer reads. */
+    struct call *identify;                    /* client.identify, with `credential`. */
     char credential[WIRE_CREDENTIAL_MAX + 1]; /* The client's credential; "": none. */
     struct call *probe;     /* cell.status: finds the master, checks a silent connection, lists
                              * the members. */

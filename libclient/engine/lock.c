@@ -76,7 +76,7 @@ static void set_not_held(struct lockd_lock *lock)
     }
 }
 
-/* Whether the cell may count it as held.  A doomed lock can still be released. */
+/* Whether the cell may count it as held.  A lock can be released during a delete. */
 static bool is_releasable(const struct lockd_lock *lock)
 {
     return lock->state == LOCK_HELD && session_usable(lock->session);
@@ -434,7 +434,7 @@ static void on_release_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
         set_not_held(lock);
         if (stays_held(lock, rc)) {
             lock->state = LOCK_HELD;
-            if (!lock->doomed) {
+            if (!lock->delete_pending) {
                 list_push_back(&lock->session->held, &lock->held_at);
             }
         } else {
@@ -451,7 +451,7 @@ static const struct call_kind lock_releasing = {
  * release, the program's own one frees it. */
 void lock_after_deletes(struct lockd_lock *lock)
 {
-    lock->doomed = lock->deleted;
+    lock->delete_pending = lock->deleted;
     if (lock->state != LOCK_HELD) {
         return;
     }
@@ -526,7 +526,7 @@ const char *engine_lock_name(const struct lockd_lock *lock)
 
 bool engine_lock_held(const struct lockd_lock *lock)
 {
-    return is_releasable(lock) && !lock->doomed;
+    return is_releasable(lock) && !lock->delete_pending;
 }
 
 uint64_t engine_lock_token(const struct lockd_lock *lock)

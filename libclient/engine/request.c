@@ -81,7 +81,7 @@ static void copy_texts(char **at, struct wire_request *r)
     }
 }
 
-static void copy_parts(char **at, struct wire_request *r)
+static void copy_txn_elements(char **at, struct wire_request *r)
 {
     const uint32_t count = operations_count(r);
     struct wire_condition *conditions =
@@ -111,7 +111,7 @@ void request_copy(struct wire_request *ret_request, const struct wire_request *r
                   "structs in a row are aligned");
     *ret_request = *r;
     if (r->method == OP_NODE_TXN) {
-        copy_parts(&data, ret_request);
+        copy_txn_elements(&data, ret_request);
     }
     copy_texts(&data, ret_request);
 }

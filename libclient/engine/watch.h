@@ -33,7 +33,7 @@ struct lockd_watch {
     uint64_t deadline_ms;            /* For `answer`. */
     uint64_t retry_ms;               /* While IDLE: when to set it again; TIMER_NEVER. */
     enum watch_state state;
-    bool wanted;       /* The engine sets the watch again whenever the cell has lost it. */
+    bool wanted; /* The engine sets the watch again whenever the cell has lost it. */
     /* The program has freed the watch.  It is destroyed once the cell doesn't have it
      * either. */
     bool freed;
@@ -46,7 +46,7 @@ struct lockd_watch {
     uint32_t redirects;    /* Events `moved` since the watch was last set. */
     /* The engine whose cell has sent the events so far; NULL: none has yet. */
     struct engine *source;
-    struct call *search;   /* While IDLE: looks for the name's cell; NULL: none does. */
+    struct call *search; /* While IDLE: looks for the name's cell; NULL: none does. */
     bool missed; /* An event didn't fit into the queue.  The cell must send it again later. */
     uint32_t refusals; /* Consecutive refusals; the pause doubles with each. */
     uint32_t slot;

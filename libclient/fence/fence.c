@@ -30,7 +30,7 @@ enum {
     APPENDED_MIN = 65536, /* Rewrite the file only after more appended bytes than this. */
 };
 
-struct mark {
+struct fence_entry {
     struct list age;
     struct hash_link by_name;
     uint64_t token;
@@ -67,46 +67,46 @@ static uint64_t hash_of(const char *name)
 
 static bool is_name(const struct hash_link *link, const void *key)
 {
-    return strcmp(HASH_ELEMENT(link, const struct mark, by_name)->name, key) == 0;
+    return strcmp(HASH_ELEMENT(link, const struct fence_entry, by_name)->name, key) == 0;
 }
 
-static struct mark *find(const struct lockd_fence *f, const char *name)
+static struct fence_entry *find(const struct lockd_fence *f, const char *name)
 {
     struct hash_link *link = hash_table_find(&f->names, hash_of(name), is_name, name);
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct mark, by_name);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct fence_entry, by_name);
 }
 
-static struct mark *mark_new(const char *name, uint64_t token)
+static struct fence_entry *mark_new(const char *name, uint64_t token)
 {
     const size_t size = strlen(name) + 1;
-    struct mark *m = malloc(sizeof *m + size);
+    struct fence_entry *m = malloc(sizeof *m + size);
     if (m != NULL) {
-        *m = (struct mark){.token = token, .hash = hash_of(name)};
+        *m = (struct fence_entry){.token = token, .hash = hash_of(name)};
         memcpy(m->name, name, size);
     }
     return m;
 }
 
-static void insert(struct lockd_fence *f, struct mark *m)
+static void insert(struct lockd_fence *f, struct fence_entry *m)
 {
     hash_table_add(&f->names, &m->by_name, m->hash);
     list_push_back(&f->ages, &m->age);
 }
 
-static struct mark *least_recent(const struct lockd_fence *f)
+static struct fence_entry *least_recent(const struct lockd_fence *f)
 {
     assert(!list_empty(&f->ages));
-    return LIST_ELEMENT(f->ages.next, struct mark, age);
+    return LIST_ELEMENT(f->ages.next, struct fence_entry, age);
 }
 
-static void touch(struct lockd_fence *f, struct mark *m)
+static void touch(struct lockd_fence *f, struct fence_entry *m)
 {
     list_remove(&m->age);
     list_push_back(&f->ages, &m->age);
 }
 
 /* Drops a mark.  F1: raises the floor, so that older tokens of the name stay refused. */
-static void forget(struct lockd_fence *f, struct mark *m)
+static void forget(struct lockd_fence *f, struct fence_entry *m)
 {
     hash_table_remove(&f->names, &m->by_name, m->hash);
     list_remove(&m->age);
@@ -123,7 +123,7 @@ static enum lockd_rc rewrite(struct lockd_fence *f)
 {
     struct fence_text t = {.capacity = FENCE_HEAD_MAX, .chain = FENCE_HASH_START};
     for (const struct list *at = f->ages.next; at != &f->ages; at = at->next) {
-        const struct mark *m = LIST_ELEMENT(at, const struct mark, age);
+        const struct fence_entry *m = LIST_ELEMENT(at, const struct fence_entry, age);
         t.capacity += FENCE_LINE_MAX - 2 * FENCE_ENCODED_MAX + 3 * strlen(m->name);
     }
     t.data = malloc(t.capacity);
@@ -132,7 +132,7 @@ static enum lockd_rc rewrite(struct lockd_fence *f)
     }
     fence_put_head(&t, f->floor, f->names.count);
     for (const struct list *at = f->ages.next; at != &f->ages; at = at->next) {
-        const struct mark *m = LIST_ELEMENT(at, const struct mark, age);
+        const struct fence_entry *m = LIST_ELEMENT(at, const struct fence_entry, age);
         fence_put_record(&t, m->token, m->name, /* forgotten= */ NULL);
     }
     const enum lockd_rc rc = f->disk.replace(f->disk.context, t.data, t.size);
@@ -176,8 +176,8 @@ static enum lockd_rc append_record(struct lockd_fence *f, uint64_t token, const 
 
 static enum lockd_rc load_record(struct lockd_fence *f, const struct fence_record *r)
 {
-    struct mark *m = find(f, r->name);
-    struct mark *gone = r->forgotten[0] != 0 ? find(f, r->forgotten) : NULL;
+    struct fence_entry *m = find(f, r->name);
+    struct fence_entry *gone = r->forgotten[0] != 0 ? find(f, r->forgotten) : NULL;
     if (r->token <= (m != NULL ? m->token : 0) || (r->forgotten[0] != 0 && gone == NULL) ||
         (gone != NULL && m != NULL)) {
         return LOCKD_E_PROTOCOL; /* F3: a fence never writes that. */
@@ -233,7 +233,7 @@ static enum lockd_rc read_all(struct lockd_fence *f)
 static void fence_free(struct lockd_fence *f)
 {
     for (struct list *at = f->ages.next; at != &f->ages;) {
-        struct mark *m = LIST_ELEMENT(at, struct mark, age);
+        struct fence_entry *m = LIST_ELEMENT(at, struct fence_entry, age);
         at = at->next;
         free(m);
     }
@@ -303,8 +303,8 @@ void lockd_fence_close(struct lockd_fence *fence)
 /* Gives a new name its mark.  If there is no room, drops the least recently checked mark. */
 static enum lockd_rc admit(struct lockd_fence *f, const char *name, uint64_t token)
 {
-    struct mark *gone = f->names.count < f->names_max ? NULL : least_recent(f);
-    struct mark *m = mark_new(name, token);
+    struct fence_entry *gone = f->names.count < f->names_max ? NULL : least_recent(f);
+    struct fence_entry *m = mark_new(name, token);
     if (m == NULL) {
         return LOCKD_E_NO_MEMORY;
     }
@@ -321,7 +321,7 @@ static enum lockd_rc admit(struct lockd_fence *f, const char *name, uint64_t tok
     return LOCKD_OK;
 }
 
-static enum lockd_rc advance(struct lockd_fence *f, struct mark *m, uint64_t token)
+static enum lockd_rc advance(struct lockd_fence *f, struct fence_entry *m, uint64_t token)
 {
     assert(token > m->token);
     const enum lockd_rc rc = append_record(f, token, m->name, /* forgotten= */ NULL);
@@ -345,7 +345,7 @@ enum lockd_rc lockd_fence_check(struct lockd_fence *fence, const char *name, uin
     if (fence->broken) {
         return LOCKD_E_SYSTEM;
     }
-    struct mark *m = find(fence, name);
+    struct fence_entry *m = find(fence, name);
     if (m == NULL) {
         return token < fence->floor ? LOCKD_E_STALE : admit(fence, name, token);
     }
@@ -387,7 +387,7 @@ enum lockd_rc lockd_fence_check_sequencer(struct lockd_fence *fence, const char 
 
 uint64_t lockd_fence_mark(const struct lockd_fence *fence, const char *name)
 {
-    const struct mark *m = valid_name(name) ? find(fence, name) : NULL;
+    const struct fence_entry *m = valid_name(name) ? find(fence, name) : NULL;
     return m != NULL ? m->token : 0;
 }
 

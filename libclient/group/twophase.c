@@ -142,7 +142,7 @@ void twophase_call_add_sessions(struct call *c)
     static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one session per cell");
     struct wire_partner *partners = c->engine->group->txn_sessions;
     uint32_t count = 0;
-    if (c->session == NULL || !(deletion_dooms(c) || needs_sessions(&c->request))) {
+    if (c->session == NULL || !(deletion_may_end_locks(c) || needs_sessions(&c->request))) {
         return;
     }
     FOR_EACH_CELL_SESSION(cs, program_session(c->session))

@@ -51,7 +51,7 @@ static void refuse(struct service_reply *ret_reply, const char *detail)
 static void take_credential(struct loop *l, uint64_t client, struct wire_text text,
                             struct service_reply *ret_reply)
 {
-    struct credential_mark mark;
+    struct credential_digest digest;
     struct identity *identity = identities_find(clients_identities(l->clients), client);
     if (identity != NULL && identity->by_credential) {
         refuse(ret_reply, "this connection has a credential already; open another one");
@@ -60,13 +60,13 @@ static void take_credential(struct loop *l, uint64_t client, struct wire_text te
                     trace_text("port", clients_port_principal(l->clients, client)));
         refuse(ret_reply, "credentials are accepted only over TLS or the local socket; others may "
                           "have read this one, so revoke it");
-    } else if (!credential_parse(text.data, text.size, &mark)) {
+    } else if (!credential_parse(text.data, text.size, &digest)) {
         refuse(ret_reply, "this is not a credential; \"lockctl credential create\" prints one");
     } else {
         identity = identities_add(clients_identities(l->clients), client);
         identity->by_credential = true;
-        identity->credential.id = mark.id;
-        memcpy(identity->credential.hash, mark.hash, sizeof mark.hash);
+        identity->credential.id = digest.id;
+        memcpy(identity->credential.hash, digest.hash, sizeof digest.hash);
         look_up(l, identity, ret_reply);
     }
 }

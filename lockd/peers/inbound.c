@@ -317,7 +317,7 @@ static void take_sealed(struct inbound *in, size_t size)
 {
     struct inbounds *all = in->all;
     char *content = all->sealed + INBOUND_READ_SIZE;
-    if (tls_stream_state(in->tls) != TLS_SHAKING) {
+    if (tls_stream_state(in->tls) != TLS_HANDSHAKING) {
         on_decrypted(in, content, tls_stream_receive(in->tls, all->sealed, size, content));
         return;
     }
@@ -390,7 +390,7 @@ static void on_readable(struct ev_loop *loop, ev_io *io, int events)
         begin(in);
     }
     if (in->fd >= 0 && in->tls != NULL) {
-        const bool in_handshake = tls_stream_state(in->tls) == TLS_SHAKING;
+        const bool in_handshake = tls_stream_state(in->tls) == TLS_HANDSHAKING;
         const size_t got =
             receive(in, in->all->sealed,
                     in_handshake ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE);

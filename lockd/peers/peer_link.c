@@ -251,7 +251,7 @@ static void continue_tls(struct peer *p)
     const enum tls_state state = tls_stream_state(p->tls);
     if (got > 0 && state == TLS_READY) {
         on_connected(p);
-    } else if (got <= 0 || state != TLS_SHAKING) {
+    } else if (got <= 0 || state != TLS_HANDSHAKING) {
         /* A replica without TLS answers with text, or only closes the connection. */
         p->plain = got <= 0 || (sealed[0] >= ' ' && sealed[0] <= '~');
         on_dial_failed(p, got > 0

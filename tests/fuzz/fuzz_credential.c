@@ -24,13 +24,13 @@ static void put_hex(const uint8_t *bytes, size_t count, char *to)
 
 static void check_text(const char *text, size_t size)
 {
-    struct credential_mark mark;
-    if (!credential_parse(text, size, &mark)) {
+    struct credential_digest digest;
+    if (!credential_parse(text, size, &digest)) {
         return;
     }
     char head[CREDENTIAL_TEXT + 1];
     const int head_size =
-        snprintf(head, sizeof head, CREDENTIAL_PREFIX "%016llx_", (unsigned long long)mark.id);
+        snprintf(head, sizeof head, CREDENTIAL_PREFIX "%016llx_", (unsigned long long)digest.id);
     assert(size == CREDENTIAL_TEXT);
     for (size_t i = 0; i < size; i++) {
         const char c = (char)tolower((unsigned char)text[i]);
@@ -42,14 +42,14 @@ static void check_text(const char *text, size_t size)
 static void check_file(const uint8_t *data, size_t size)
 {
     char path[64], text[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX] = "";
-    struct credential_mark mark;
+    struct credential_digest digest;
     const int file = memfd_create("credential", MFD_CLOEXEC);
     assert(file >= 0);
     const ssize_t written = write(file, data, size);
     assert(written == (ssize_t)size);
     snprintf(path, sizeof path, "/proc/self/fd/%d", file);
     if (credential_read(path, text, error)) {
-        assert(credential_parse(text, strlen(text), &mark) && error[0] == '\0');
+        assert(credential_parse(text, strlen(text), &digest) && error[0] == '\0');
     } else {
         assert(error[0] != '\0' && strstr(error, path) == NULL);
     }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cell, for programs with threads or without."""
+"""A cell, for programs with or without threads."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ CHANGES = ("content", "child", "delete")
 class Cell:
     """Made by connect().  All threads may share it.
 
-    A call takes up to `timeout` seconds, by default that of connect().  It raises Unavailable if it
+    A call takes up to `timeout` seconds, by default as in connect().  It raises Unavailable if it
     was not executed, and OutcomeUnknown if it may have been.  The library repeats calls when the
     master changes, and the cell executes each at most once."""
 
@@ -51,13 +51,13 @@ class Cell:
              on_lost: Optional[Callable[[Held], object]] = None) -> Request[Held]:
         """`with cell.lock("backup", timeout=30) as held:` runs the block under the lock.
 
-        Waits up to `timeout` seconds, or for ever; 0 is a try.  Raises NotAcquired.  If the lock is
+        Waits up to `timeout` seconds, or forever; 0 is a try.  Raises NotAcquired.  If the lock is
         lost meanwhile, `held.lost` is set, `on_lost(held)` runs on another thread, and leaving the
         block raises LockLost.  If this program fails while it holds the lock, the cell keeps the
         lock closed for `lock_delay` seconds.
 
-        With `places`, so many clients can hold the lock at once, each under a token of its own.
-        All must name the same number."""
+        With `places`, the lock is a semaphore that this many clients can hold at once, each with a
+        fencing token of its own.  All must give the same number."""
         return Request(self._connected, Held,
                        core.LockOptions(name, shared, lock_delay, places=places), timeout, on_lost)
 
@@ -83,7 +83,7 @@ class Cell:
                 raise unavailable(self._connected().client, name) from None
 
     def valid(self, sequencer: str, timeout: Optional[float] = None) -> bool:
-        """Whether a lock is held now as `held.sequencer` says.  For what the lock protects."""
+        """Whether a lock is held now as `held.sequencer` states.  For the protected resource."""
         return self._run(calls.valid, sequencer, timeout=timeout)
 
     # ---------------------------------------------------------------- files
@@ -120,16 +120,16 @@ class Cell:
         """Deletes a file, or a directory that is empty.
 
         Raises NotAcquired if another client, thread or task holds or awaits its lock.  The caller's
-        own lock, or that of `if_lock`, ends with the file: `lost` is set, and its block ends
+        own lock, or the lock `if_lock`, ends with the file: `lost` is set, and its block ends
         normally."""
         self._run(writes.delete, Delete(name, if_generation, if_lock), timeout=timeout)
 
     def txn(self, *then: Operation, when: Union[If, Iterable[If]] = (),
             otherwise: Union[Operation, Iterable[Operation]] = (),
             timeout: Optional[float] = None) -> Committed:
-        """Executes several operations at once, or none: Put, Create, Delete and Get.
+        """Executes several operations atomically: Put, Create, Delete and Get.
 
-        If a condition of `when` fails, executes those of `otherwise`, and the result is false."""
+        If a condition of `when` fails, executes `otherwise` instead, and the result is false."""
         return self._run(writes.txn, then, when, otherwise, timeout=timeout)
 
     def mkdir(self, name: str, timeout: Optional[float] = None, *, exist_ok: bool = True) -> None:
@@ -152,7 +152,7 @@ class Cell:
               since: Optional[int] = None) -> Watch:
         """Iterates over the changes of a node, or of all below it.  Returns when the watch is set.
 
-        `kinds` are those of `lockctl watch`.  To read and then follow a file without a gap, pass
+        `kinds` are as for `lockctl watch`.  To read and then follow a file without a gap, pass
         the revision of get() as `since`."""
         return Watch(self._connected, core.WatchOptions(name, recursive, calls.kinds_of(kinds),
                                                         since)).begin()
@@ -187,7 +187,7 @@ class Cell:
         """The client of this process."""
         if self._link is None and not self._closed:
             late = Invalid("the interpreter is ending; use the cell earlier")
-            if sys.is_finalizing():  # A thread can't start any more, and doesn't say so.
+            if sys.is_finalizing():  # A thread would silently fail to start.
                 raise late
             with self._mutex:
                 if self._link is None:

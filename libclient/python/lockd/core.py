@@ -2,7 +2,7 @@
 """What a call needs, step by step, for threads and asyncio alike.
 
 Each operation is a generator.  It yields what the shell is to do, and is sent the result.  So the
-rules for sessions, retries and missing directories stand here once, and the two shells only wait,
+rules for sessions, retries and missing directories appear here once, and the two shells only wait,
 each in its own way.  A generator that is closed early, because its caller was interrupted, leaves
 nothing behind: the library ends what was under way.
 """
@@ -52,7 +52,7 @@ class Deadline:
         return milliseconds(self.left)
 
     def or_try(self) -> Deadline:
-        """The same, but with a moment to reach a master."""
+        """Returns a deadline that leaves at least a moment to reach a master."""
         left = self.left
         return self if left is None or left >= TRY else Deadline(TRY)
 
@@ -210,7 +210,7 @@ def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadlin
         error = (unavailable(client, "session") if answer.rc == lib.LOCKD_E_UNKNOWN
                  else answer_error(answer, "session"))
         if answer.rc in (lib.LOCKD_E_UNAVAILABLE, lib.LOCKD_E_UNKNOWN):
-            log(logging.WARNING, "%s", error)  # The program may wait for ever.
+            log(logging.WARNING, "%s", error)  # The program may wait forever.
         raise error
     return Session(owned, lease)
 
@@ -256,7 +256,7 @@ def write(client: Owned, error: Callable[[Any], Exception], starter: Starter,
           around: Callable[[Session], ContextManager[object]] = contextlib.nullcontext
           ) -> Steps[Any]:
     """A call that the cell executes at most once, for a session.  `error` makes the exception of an
-    answer that is no success.  If a node is missing, `missing` returns the path whose directories
+    unsuccessful answer.  If a node is missing, `missing` returns the path whose directories
     are to be created before the call is repeated.  Each attempt runs in the context `around`."""
     deadline = Deadline(timeout)
     made: Set[bytes] = set()
@@ -360,7 +360,7 @@ def acquire(client: Owned, options: LockOptions, timeout: Optional[float]) -> St
             except OutcomeUnknown:  # The session has ended meanwhile, or the time is over.
                 if deadline.left == 0:
                     raise
-        elif answer.rc == lib.LOCKD_E_CONFLICT:  # Others use the lock with other places.
+        elif answer.rc == lib.LOCKD_E_CONFLICT:  # Others use a different capacity.
             raise Conflict(f"{options.name}: {text_of(answer.detail)}")
         elif (answer.rc == lib.LOCKD_E_OVERLOADED and not reaches_quota(answer)
               and deadline.left != 0):
@@ -412,7 +412,7 @@ def release(lock: Lock, timeout: float) -> Steps[Optional[Exception]]:
 
 
 def give_up(lock: Lock) -> None:
-    """Gives a lock back that was lost, if it is held still.  Doesn't wait."""
+    """Releases a lock that was lost, if the cell still has it.  Doesn't wait."""
     lib.lockd_release_async(lock.owned.pointer, lib.LOCKD_FOR_EVER, ffi.NULL, ffi.NULL)
 
 

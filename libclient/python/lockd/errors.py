@@ -18,7 +18,7 @@ class Unavailable(Error):
 
 
 class QuotaReached(Unavailable):
-    """A directory or a principal has as much as it may.  Nothing was done."""
+    """A directory or a principal has exhausted its quota.  Nothing was done."""
 
 
 class OutcomeUnknown(Error):
@@ -40,11 +40,11 @@ class NotFound(Error):
 
 
 class Conflict(Error):
-    """The node is in another state than the call expects, such as another generation."""
+    """The node is not in the state that the call expects; for example, its generation differs."""
 
 
 class Exists(Conflict):
-    """There is such a node already."""
+    """The node already exists."""
 
 
 class Denied(Error):
@@ -65,12 +65,12 @@ _NEXT: Dict[int, Tuple[Type[Error], str]] = {
     lib.LOCKD_E_LOCK_DELAY: (NotAcquired, "wait for the end of its lock-delay"),
     lib.LOCKD_E_EXPIRED: (LockLost, "take its locks again"),
     lib.LOCKD_E_NOT_HELD: (LockLost, "take it again"),
-    lib.LOCKD_E_CONFLICT: (Conflict, "read it again, and decide anew"),
+    lib.LOCKD_E_CONFLICT: (Conflict, "read it again, and retry"),
     lib.LOCKD_E_NO_NODE: (NotFound, "`lockctl ls` lists the names"),
     lib.LOCKD_E_EXISTS: (Exists, "choose another name, or read it"),
     lib.LOCKD_E_NOT_EMPTY: (Conflict, "delete its children first"),
     lib.LOCKD_E_WRONG_KIND: (Invalid, "stat() tells what it is"),
-    lib.LOCKD_E_STALE: (Conflict, "read it again, and decide anew"),
+    lib.LOCKD_E_STALE: (Conflict, "read it again, and retry"),
     lib.LOCKD_E_BAD_NAME: (Invalid, "names are like conf/port, or begin with /ls/CELL/"),
     lib.LOCKD_E_DENIED: (Denied, "`lockctl whoami` and `lockctl acl get {0}` tell why"),
     lib.LOCKD_E_TOO_LARGE: (Invalid, "split it"),
@@ -121,7 +121,7 @@ def reaches_quota(answer: object) -> bool:
 
 
 def answer_error(answer: object, subject: str) -> Exception:
-    """The exception for an answer that is no success."""
+    """The exception for an unsuccessful answer."""
     rc, detail = answer.rc, text_of(answer.detail)  # type: ignore[attr-defined]
     if reaches_quota(answer):
         return QuotaReached(f"{subject}: {detail or 'a quota is reached'}; delete some nodes, or "

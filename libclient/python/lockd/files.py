@@ -71,7 +71,7 @@ class Files:
             self._unread.pop(name, None)
 
     def _list(self, deadline: core.Deadline) -> core.Steps[None]:
-        """Finds all files, and has them read."""
+        """Finds all files, and queues them for reading."""
         found: Dict[str, None] = {}
         directories = [""]
         while directories:
@@ -113,7 +113,7 @@ class Files:
 
 
 class View(Mapping[str, str]):
-    """How a program reads the files.  One that isn't text hurts only who reads it as text."""
+    """How a program reads the files.  A binary file raises an error only when read as text."""
 
     name: str
 
@@ -140,12 +140,12 @@ class View(Mapping[str, str]):
         return self._shown()[name]
 
     def snapshot(self) -> Snapshot:
-        """All files as they were at one moment."""
+        """A consistent snapshot of all files."""
         return Snapshot(self.name, self._shown())
 
 
 class Snapshot(View):
-    """A mapping that doesn't change any more.  dict() makes a dictionary of it."""
+    """An immutable mapping.  dict() makes a dictionary of it."""
 
     def __init__(self, name: str, files: Mapping[str, File]) -> None:
         self.name = name

@@ -63,12 +63,12 @@ class Grant(core.Holder):
         return 0.0 if lock is None or self.lost.is_set() else lock.valid_for
 
     def check(self, seconds: float = 0.0) -> None:
-        """Raises LockLost unless the lock is certain to be held for so long."""
+        """Raises LockLost unless the lock is certain to be held for this long."""
         if not self.valid_for > seconds:
             raise self._loss()
 
     def _adopt(self) -> None:
-        """Makes the lock that of this thread or task, which may then delete its file."""
+        """Assigns the lock to this thread or task, which may then delete its file."""
         user, lock = _current_user(), self._lock
         self._user = weakref.ref(user)
         if lock is not None:
@@ -130,7 +130,7 @@ class Grant(core.Holder):
         lock, self._lock = self._lock, None
         if lock is not None:
             lock.session.holders.discard(self)
-        self.lost.set()  # For those who still work under it.
+        self.lost.set()  # For code that still works under it.
         return lock
 
     def _give_up(self) -> None:

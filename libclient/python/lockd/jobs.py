@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Jobs that many hosts start and one runs, such as those of cron."""
+"""Jobs that many hosts start and one runs, such as cron jobs."""
 
 from __future__ import annotations
 
@@ -34,27 +34,27 @@ def now() -> datetime.datetime:
     return datetime.datetime.now(datetime.timezone.utc)
 
 
-def is_done(mark: File, every: float, at: datetime.datetime) -> bool:
-    """Whether the lock's file says that the job of this time was done.
+def is_done(record: File, every: float, at: datetime.datetime) -> bool:
+    """Whether the lock's file records that this run of the job was done.
 
-    Hosts start it at about the same time.  So a start counts for this time if it is less than half
+    Hosts start it at about the same time.  So a start belongs to this run if it is less than half
     of `every` away, and the clocks of the hosts may differ by as much."""
-    if not mark.content:
+    if not record.content:
         return False
     try:
-        last = json.loads(mark.content)
+        last = json.loads(record.content)
         started = datetime.datetime.fromisoformat(last["started"])
         done = abs((at - started).total_seconds()) < every / 2
     except (ValueError, TypeError, KeyError, RecursionError):
-        raise Invalid(f"{mark.name}: this file has other content than the time of a job; "
+        raise Invalid(f"{record.name}: this file doesn't contain the time of a job; "
                       "give the job a name of its own") from None
     if done:
-        _log.info("%s was done by %s, which began at %s", mark.name, last.get("by"), started)
+        _log.info("%s was done by %s, which began at %s", record.name, last.get("by"), started)
     return done
 
 
-def mark_of(started: datetime.datetime) -> str:
-    """What the lock's file says after a job."""
+def record_of(started: datetime.datetime) -> str:
+    """The content of the lock's file after a job."""
     return json.dumps({"started": started.isoformat(timespec="milliseconds"),
                        "by": f"{socket.gethostname()}:{os.getpid()}"})
 
@@ -82,50 +82,50 @@ def refusal(name: str, what: str) -> TypeError:
                      "work in the function, and use lockd.aio.once for an async def")
 
 
-def parts_of(result: object) -> List[Any]:
+def items_in(result: object) -> List[Any]:
     """The result, and what the built-in containers and iterators in it hold."""
-    parts, seen = [result], {id(result)}
-    for part in parts:
-        if type(part) in _CONTAINERS or type(part).__module__ == "itertools":
-            inner = {id(each): each for each in gc.get_referents(part)
+    items, seen = [result], {id(result)}
+    for item in items:
+        if type(item) in _CONTAINERS or type(item).__module__ == "itertools":
+            inner = {id(each): each for each in gc.get_referents(item)
                      if gc.is_tracked(each) and id(each) not in seen}
             seen.update(inner)
-            parts.extend(inner.values())
-    return parts
+            items.extend(inner.values())
+    return items
 
 
-def futures_in(parts: List[Any]) -> List[concurrent.futures.Future[Any]]:
-    """Their threads can't be stopped, so the job keeps the lock until they are done."""
-    return [part for part in parts if isinstance(part, concurrent.futures.Future)]
+def futures_in(items: List[Any]) -> List[concurrent.futures.Future[Any]]:
+    """The executor futures.  Their threads can't be stopped, so the job waits with its lock."""
+    return [item for item in items if isinstance(item, concurrent.futures.Future)]
 
 
-def _is_future(part: object) -> bool:
-    """Of asyncio or of an executor."""
-    return hasattr(type(part), "add_done_callback")
+def _is_future(item: object) -> bool:
+    """Whether it is a future of asyncio or of an executor."""
+    return hasattr(type(item), "add_done_callback")
 
 
-def _stop(part: Any) -> bool:
-    """Ends work that is still to be done.  False: the part isn't such work."""
-    if _is_future(part):
-        unfinished = not part.done()
+def _stop(item: Any) -> bool:
+    """Ends work that is still to be done.  Returns whether the item was such work."""
+    if _is_future(item):
+        unfinished = not item.done()
         if unfinished:
-            part.cancel()
+            item.cancel()
         return unfinished
-    if inspect.iscoroutine(part) or inspect.isgenerator(part):
-        part.close()
+    if inspect.iscoroutine(item) or inspect.isgenerator(item):
+        item.close()
         return True
-    return inspect.isasyncgen(part) or isinstance(part, _LAZY)
+    return inspect.isasyncgen(item) or isinstance(item, _LAZY)
 
 
-def refuse_unfinished(name: str, parts: List[Any], awaitable: bool) -> None:
+def refuse_unfinished(name: str, items: List[Any], awaitable: bool) -> None:
     """Raises TypeError if the job has returned work that is still to be done, and ends that work.
     `awaitable`: a result that is any object for `await` counts as such."""
-    unfinished = [part for part in parts if _stop(part)]
-    if awaitable and inspect.isawaitable(parts[0]) and not _is_future(parts[0]):
-        unfinished.append(parts[0])
+    unfinished = [item for item in items if _stop(item)]
+    if awaitable and inspect.isawaitable(items[0]) and not _is_future(items[0]):
+        unfinished.append(items[0])
     if unfinished:
         raise refusal(name, f"has returned a {type(unfinished[0]).__name__}")
-    for future in filter(_is_future, parts):
+    for future in filter(_is_future, items):
         future.result()  # Raises if the job has failed.
 
 
@@ -175,15 +175,15 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
         _log.info("%s is being done by another host: %s", name, error)
         return None
     with held:
-        mark = cell.get(name)
-        if is_done(mark, every, called):
+        record = cell.get(name)
+        if is_done(record, every, called):
             return None
         result = job(held)
-        parts = parts_of(result)
-        for future in futures_in(parts):
+        items = items_in(result)
+        for future in futures_in(items):
             with contextlib.suppress(concurrent.futures.CancelledError):
                 future.exception()  # Waits.
-        refuse_unfinished(name, parts, awaitable=True)
+        refuse_unfinished(name, items, awaitable=True)
         held.check()
-        cell.put(name, mark_of(called), if_generation=mark.generation)
+        cell.put(name, record_of(called), if_generation=record.generation)
         return result

@@ -24,7 +24,7 @@ class Mirror(View):
     """The files below a directory as text, by their names from there.  A thread follows the cell.
 
     While the cell is out of reach, and after close(), the mirror keeps the last state.  It never
-    shows an older state after a newer one.  In a forked child it begins anew."""
+    shows an older state after a newer one.  In a forked child it starts again."""
 
     _follower: Follower
 
@@ -44,7 +44,7 @@ class Mirror(View):
         seen = self._shown()
         yield Snapshot(self.name, seen)
         while self._shown() is not seen or self._follower.await_change(seen):
-            seen = self._shown()  # In a forked child, the first call has begun anew.
+            seen = self._shown()  # In a forked child, the first call has restarted it.
             yield Snapshot(self.name, seen)
 
     def close(self) -> None:

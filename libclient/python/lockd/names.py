@@ -33,8 +33,8 @@ def encode(name: str) -> bytes:
 
 
 def within(name: str, root: str) -> str:
-    """The part of a full name below `root`; "" for that itself.  Events name the cell, where the
-    program may have said `local`."""
+    """The part of a full name below `root`; "" for `root` itself.  Events name the cell, where the
+    program may have used `local`."""
     return "/".join(name.split("/")[len(root.split("/")):])
 
 

@@ -21,13 +21,13 @@ _VARIABLES = {
 
 
 def milliseconds(timeout: Optional[float]) -> int:
-    """A timeout for the library.  None is for ever."""
+    """A timeout for the library.  None means forever."""
     if timeout is None:
         return int(lib.LOCKD_FOR_EVER)
     if not isinstance(timeout, (int, float)):
         raise TypeError(f"a time is a number of seconds, not {type(timeout).__name__}")
     if not timeout >= 0:  # Also refuses NaN.
-        raise Invalid(f"a timeout of {timeout} s; it is 0 or more seconds, or None for ever")
+        raise Invalid(f"a timeout of {timeout} s; it is 0 or more seconds, or None for no limit")
     ms = timeout * 1000
     return int(lib.LOCKD_FOR_EVER) if ms > FOREVER_MS else -int(-ms // 1)
 
@@ -60,7 +60,7 @@ class Options:
 
 def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lease: float,
                  label: Optional[str], **files: Union[str, os.PathLike[str], None]) -> Options:
-    """Raises Invalid with the reason, without reaching for the cell."""
+    """Raises Invalid with the reason, without contacting the cell."""
     if not LEASE_MIN * 1000 <= milliseconds(lease) <= LEASE_MAX * 1000:
         raise Invalid(f"a lease of {lease} s; it is {LEASE_MIN:.0f} to {LEASE_MAX:.0f} seconds")
     milliseconds(timeout)

@@ -128,14 +128,14 @@ class Link:
             steps.close()
 
     def hold(self, session: Session, holder: Holder) -> None:
-        """Has the lock ended when the session is about to end."""
+        """Arranges for the lock to end when the session is about to end."""
         session.holders.add(holder)
         if self.closed:  # By another thread, which may have missed this lock.
             session.end_holders()
         session.end_if_due()  # The thread may serve the next session already.
 
     def call_later(self, seconds: float, function: Callable[[], None]) -> None:
-        """Has the thread call it.  `seconds` are always the same, so the first is due first."""
+        """Schedules a call on the thread.  `seconds` never varies, so calls are due in order."""
         self._later.append((time.monotonic() + seconds, function))
         self._wake()
 

@@ -43,7 +43,7 @@ class Stat:
     ephemeral: bool
     # Only stat() returns these, so they don't count when two are compared.
     owner: str = field(default="", compare=False)  # The principal that created it.
-    ttl: Optional[float] = field(default=None, compare=False)  # Deleted so long after a write.
+    ttl: Optional[float] = field(default=None, compare=False)  # Deleted this long after a write.
     quota: Optional[Quota] = field(default=None, compare=False)  # Of the directory.
     owner_quota: Optional[Quota] = field(default=None, compare=False)
 
@@ -143,7 +143,7 @@ def content_of(value: Content) -> bytes:
         try:
             return value.encode()
         except UnicodeEncodeError as error:
-            raise Invalid(f"the content is no valid Unicode text: {error.reason}") from None
+            raise Invalid(f"the content is not valid Unicode text: {error.reason}") from None
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
     raise TypeError(f"content is str or bytes, not {type(value).__name__}; "

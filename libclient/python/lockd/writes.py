@@ -85,7 +85,7 @@ class Committed:
 
     succeeded: bool
     results: Tuple[Any, ...]  # Of the operations that were executed.
-    revision: int  # In a group: that of one of the transaction's cells.
+    revision: int  # In a group: the revision in one of the transaction's cells.
 
     def __bool__(self) -> bool:
         return self.succeeded
@@ -308,8 +308,8 @@ def txn(client: Owned, then: Iterable[Operation], when: Union[If, Iterable[If]],
     txn.otherwise, txn.otherwise_count = native.operations(lists["else"]), len(lists["else"])
 
     def refused(answer: Any) -> Optional[Operation]:
-        part = lists.get(text_of(answer.refused_part), [])
-        return part[answer.refused_place] if answer.refused_place < len(part) else None
+        section = lists.get(text_of(answer.refused_part), [])
+        return section[answer.refused_place] if answer.refused_place < len(section) else None
 
     def error(answer: Any) -> Exception:
         operation = refused(answer)

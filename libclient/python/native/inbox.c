@@ -214,7 +214,7 @@ void note_state(void *context, struct lockd_session *session, enum lockd_state s
     struct note *note = context;
     struct inbox *inbox = note->inbox;
     (void)session;
-    (void)state; /* Python fetches the newest state itself. */
+    (void)state;           /* Python fetches the newest state itself. */
     if (!is_ours(inbox)) { /* Python also calls this itself, to wake a thread. */
         return;
     }

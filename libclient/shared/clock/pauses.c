@@ -24,17 +24,17 @@
 #define SOURCE "/sys/devices/system/clocksource/clocksource0/current_clocksource"
 
 enum {
-    MEASURED_MS = 1,     /* The shortest time over which the counter's rate is measured. */
+    MEASURED_MS = 1, /* The shortest time over which the counter's rate is measured. */
     /* After this time the comparison restarts, so that short pauses don't add up. */
     COMPARED_MS = 10000,
-    SLACK_MS = 10,       /* A shorter pause isn't noticed. */
+    SLACK_MS = 10, /* A shorter pause isn't noticed. */
     /* A pause of less than the compared time divided by this number isn't noticed either. */
-    SLACK_PART = 200,
+    SLACK_DIVISOR = 200,
     /* A reading is precise if it took less than the compared time divided by this number. */
     PRECISION = 1000,
-    STEP_MS = 1000,      /* A smaller step of the time of day is common, and is ignored. */
-    DOUBTS_MAX = 10,     /* A witness that raises more doubts in a row is ignored. */
-    QUIET_MS = 10000,    /* The count of doubts restarts after this long without one. */
+    STEP_MS = 1000,   /* A smaller step of the time of day is common, and is ignored. */
+    DOUBTS_MAX = 10,  /* A witness that raises more doubts in a row is ignored. */
+    QUIET_MS = 10000, /* The count of doubts restarts after this long without one. */
 };
 
 /* ------------------------------------------------------------------ judging */
@@ -88,7 +88,7 @@ static uint64_t judge_counter(struct pauses *p, const struct pauses_reading *now
         return 0;
     }
     const int64_t stood_ns = (int64_t)(ticks / p->ticks_per_ns) - clock_ns;
-    const int64_t slack_ns = SLACK_MS * MS + clock_ns / SLACK_PART;
+    const int64_t slack_ns = SLACK_MS * MS + clock_ns / SLACK_DIVISOR;
     if (stood_ns > slack_ns || (precise && stood_ns < -slack_ns)) {
         /* If the counter seems slow, its rate was measured during a pause. */
         count_doubt(p, PAUSES_COUNTER, now->ns);

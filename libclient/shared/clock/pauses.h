@@ -33,7 +33,7 @@ struct pauses {
     struct pauses_reading last; /* The latest reading; its `ns` is always set. */
     /* The reading since which the counter is compared with the clock. */
     struct pauses_reading base;
-    double ticks_per_ns;        /* 0: not measured yet. */
+    double ticks_per_ns; /* 0: not measured yet. */
     struct {
         int64_t ns;     /* When the witness last reported a pause, or contradicted the clock. */
         uint32_t times; /* How often it has done so in quick succession. */

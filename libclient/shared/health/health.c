@@ -55,7 +55,7 @@ void health_add(struct health *h, uint64_t replica, const char *format, ...)
 }
 
 /* Records that the last finding ends with a command, which follows the text `before`. */
-static void mark_command(struct health *h, const char *before)
+static void note_command(struct health *h, const char *before)
 {
     struct health_finding *finding = h->count > 0 ? &h->findings[h->count - 1] : NULL;
     const char *found = finding != NULL ? strstr(finding->text, before) : NULL;
@@ -67,7 +67,7 @@ static void mark_command(struct health *h, const char *before)
 void health_add_command(struct health *h, const char *text, const char *command)
 {
     health_add(h, /* replica= */ 0, "%s%s", text, command);
-    mark_command(h, text);
+    note_command(h, text);
 }
 
 void health_free(struct health *h)
@@ -110,8 +110,8 @@ bool health_is_silent(const struct wire_status *master, const struct wire_member
 
 /* The advice for a replica that is down.  The status doesn't show whether its store was
  * retired, but such a replica refuses to start, with a message in these words. */
-#define REPAIR                                                                                 \
-    "; start it, or if its disk is lost or the start says that it no longer takes part: "
+#define REPAIR                                                                                   \
+    "; start it, or if its disk is lost or it reports at startup that it no longer takes part: "
 #define REPLACE "lockctl member replace %" PRIu64 " NEW HOST:PORT"
 
 static void add_contact(struct health *h, const struct wire_member *m, bool answers)
@@ -139,7 +139,7 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
                    "ago" REPAIR REPLACE,
                    health_width(m->peer), m->peer.data, (double)m->heard_ms_ago / 1000, m->id);
     }
-    mark_command(h, REPAIR);
+    note_command(h, REPAIR);
 }
 
 static bool same_text(struct wire_text a, struct wire_text b)
@@ -170,7 +170,7 @@ void health_add_progress(struct health *h, const struct wire_member *m)
         health_add(h, m->id, "lags: its disk is %" PRIu64 " slots behind", m->behind);
     }
     if (m->disk_ms >= DISK_MS) {
-        health_add(h, m->id, "has a slow disk: a write took %.1f s lately",
+        health_add(h, m->id, "has a slow disk: a write took %.1f s recently",
                    (double)m->disk_ms / 1000);
     }
     if (m->low_space) {
@@ -250,12 +250,11 @@ static void add_cell(struct health *h, const struct wire_status *master,
                    "left" REFUSED_LOCKS);
     }
     if (master->closed_ms > 0) {
-        health_add(
-            h, 0,
-            "no lock is granted for %" PRIu64
-            " s yet, because the cell was restored, and clients of the old one may still "
-            "rely on their locks: wait",
-            closed_s(master));
+        health_add(h, 0,
+                   "no lock is granted for another %" PRIu64
+                   " s, because the cell was restored, and clients of the old one may still "
+                   "rely on their locks: wait",
+                   closed_s(master));
     }
 }
 
@@ -292,17 +291,17 @@ static void add_reservation(struct health *h, const struct wire_status *master)
     const double seconds = (double)master->reserved_ms / 1000;
     if (same_text(master->reserved_home, master->cell)) {
         health_add(h, 0,
-                   "a transaction between cells has reserved names for %.1f s, and this cell "
+                   "a cross-cell transaction has reserved names for %.1f s, and this cell "
                    "has not logged its decision yet: check its disks and its log",
                    seconds);
         return;
     }
     health_add(h, 0,
-               "a transaction between cells has reserved names for %.1f s, and waits for the "
+               "a cross-cell transaction has reserved names for %.1f s, and waits for the "
                "cell %.*s; %slockctl group show",
                seconds, health_width(master->reserved_home), master->reserved_home.data,
                next_step);
-    mark_command(h, next_step);
+    note_command(h, next_step);
 }
 
 void health_judge_cell(struct health *h, const struct wire_status *master,
@@ -321,7 +320,7 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
     if (master->group_restored) {
         snprintf(closed, sizeof closed, "no name is served; ");
     } else if (master->closed_ms > 0) {
-        snprintf(closed, sizeof closed, "no lock is granted for %" PRIu64 " s yet; ",
+        snprintf(closed, sizeof closed, "no lock is granted for another %" PRIu64 " s; ",
                  closed_s(master));
     }
     health_begin(h, healthy ? HEALTH_HEALTHY : HEALTH_WEAK,

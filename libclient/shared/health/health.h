@@ -24,7 +24,7 @@ enum { HEALTH_TEXT_MAX = 1024 /* Bytes of a summary or a finding, with its NUL. 
 /* The first three verdicts are about the cell.  The others are about a replica or a client that
  * can't tell the cell's health. */
 enum health_verdict {
-    HEALTH_HEALTHY,   /* The cell survives as many failures as its size allows. */
+    HEALTH_HEALTHY, /* The cell survives as many failures as its size allows. */
     /* The cell works, but survives fewer failures than its size allows, or refuses writes that
      * need space, or was restored and grants no locks or serves no names yet. */
     HEALTH_WEAK,
@@ -58,8 +58,8 @@ struct health_answer {
     const char *endpoint;
     /* NULL if the endpoint gave no answer, for the reason in `trouble`. */
     const struct wire_status *status;
-    const char *trouble;              /* Why there is no status, or why the status is withheld. */
-    const char *advice; /* The next step, as a continuation of `trouble`; may be NULL. */
+    const char *trouble; /* Why there is no status, or why the status is withheld. */
+    const char *advice;  /* The next step, as a continuation of `trouble`; may be NULL. */
     bool refused;       /* The replica runs, but it and the client don't accept each other. */
     bool duplicate; /* An earlier endpoint leads to the same replica. */
     bool foreign;   /* The replica and the master belong to different cells. */

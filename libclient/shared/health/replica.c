@@ -65,9 +65,10 @@ void health_judge_replica(struct health *h, const struct wire_status *status)
                      "this replica follows replica %" PRIu64 ", which knows more",
                      status->master);
     } else {
-        health_begin(h, HEALTH_NO_MASTER,
-                     "this replica knows none: an election is under way, or it can't reach a "
-                     "majority of the replicas");
+        health_begin(
+            h, HEALTH_NO_MASTER,
+            "this replica knows no master: an election is under way, or it can't reach a "
+            "majority of the replicas");
         health_add_command(h, "start the replicas that are down; to see what each reports: ",
                            "lockctl health");
         add_silent_members(h, status);

@@ -14,7 +14,7 @@ enum {
     DUE_S_MAX = 30 * 24 * 60 * 60,
     /* A renewal is overdue in the last quarter of a certificate's life.  Programs that renew
      * certificates do so when a half or a third is left. */
-    DUE_PART = 4,
+    DUE_DIVISOR = 4,
 };
 
 /* -------------------------------------------------------------------- times */
@@ -28,9 +28,9 @@ static int64_t seconds_of(const ASN1_TIME *time)
 struct tls_term tls_term_between(const ASN1_TIME *from, const ASN1_TIME *until)
 {
     struct tls_term term = {.from_s = seconds_of(from), .until_s = seconds_of(until)};
-    const int64_t part_s =
-        term.until_s > term.from_s ? (term.until_s - term.from_s) / DUE_PART : 0;
-    term.due_s = term.until_s - (part_s < DUE_S_MAX ? part_s : DUE_S_MAX);
+    const int64_t overdue_s =
+        term.until_s > term.from_s ? (term.until_s - term.from_s) / DUE_DIVISOR : 0;
+    term.due_s = term.until_s - (overdue_s < DUE_S_MAX ? overdue_s : DUE_S_MAX);
     return term;
 }
 
@@ -131,11 +131,11 @@ static bool is_better_link(const struct tls_context *c, X509 *one, X509 *other)
  * rest of it. */
 static X509 *find_issuer(const struct tls_context *c, X509 *certificate)
 {
-    STACK_OF(X509) *const places[] = {c->bundle, c->cas};
+    STACK_OF(X509) *const sources[] = {c->bundle, c->cas};
     X509 *best = NULL;
-    for (size_t place = 0; place < 2 && !tls_is_root(certificate); place++) {
-        for (int i = 0; i < sk_X509_num(places[place]); i++) {
-            X509 *each = sk_X509_value(places[place], i);
+    for (size_t source = 0; source < 2 && !tls_is_root(certificate); source++) {
+        for (int i = 0; i < sk_X509_num(sources[source]); i++) {
+            X509 *each = sk_X509_value(sources[source], i);
             if (tls_has_issued(each, certificate) && !has_ca(c->chain, each) &&
                 is_better_link(c, each, best)) {
                 best = each;
@@ -174,8 +174,8 @@ bool tls_use_chain(struct tls_context *c, const struct tls_files *files,
 {
     X509 *own = find_own(c);
     if (own == NULL) {
-        return tls_refuse(ret_error, files->key,
-                          "this key belongs to another certificate than %.100s", files->cert);
+        return tls_refuse(ret_error, files->key, "this key does not match the certificate %.100s",
+                          files->cert);
     }
     if (SSL_CTX_use_certificate(c->ssl, own) != 1 ||
         (c->key != NULL && SSL_CTX_use_PrivateKey(c->ssl, c->key) != 1)) {

@@ -34,7 +34,7 @@ static int find_objection(const struct tls_stream *stream, STACK_OF(X509) * chai
         return X509_V_ERR_UNABLE_TO_GET_CRL;
     }
     return stream->uri == NULL ||
-                   tls_certificate_has_uri(certificate, stream->uri, /* whole= */ true)
+                   tls_certificate_has_uri(certificate, stream->uri, /* exact= */ true)
                ? X509_V_OK
                : X509_V_ERR_HOSTNAME_MISMATCH;
 }

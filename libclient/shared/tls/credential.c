@@ -34,7 +34,7 @@ static char lower(char c)
     return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
 }
 
-bool credential_parse(const char *text, size_t size, struct credential_mark *ret_mark)
+bool credential_parse(const char *text, size_t size, struct credential_digest *ret_digest)
 {
     const size_t prefix = strlen(CREDENTIAL_PREFIX);
     char folded[CREDENTIAL_TEXT];
@@ -49,9 +49,9 @@ bool credential_parse(const char *text, size_t size, struct credential_mark *ret
     const bool is_valid = memcmp(folded, CREDENTIAL_PREFIX, prefix) == 0 &&
                           id[CREDENTIAL_ID] == '_' &&
                           hex_decode(id + CREDENTIAL_ID + 1, sizeof secret, secret) &&
-                          hex_decode_u64(id, &ret_mark->id);
+                          hex_decode_u64(id, &ret_digest->id);
     OPENSSL_cleanse(folded, sizeof folded);
-    return is_valid && EVP_Digest(secret, sizeof secret, ret_mark->hash, /* size= */ NULL,
+    return is_valid && EVP_Digest(secret, sizeof secret, ret_digest->hash, /* size= */ NULL,
                                   EVP_sha256(), /* engine= */ NULL) == 1;
 }
 
@@ -114,7 +114,7 @@ bool credential_read(const char *path, char ret_text[CREDENTIAL_TEXT + 1],
 {
     char text[CREDENTIAL_FILE_MAX + 2];
     char *line = NULL;
-    struct credential_mark mark;
+    struct credential_digest digest;
     FILE *file = fopen(path, "re");
     if (file == NULL) {
         return refuse(strerror(errno), ret_error);
@@ -127,7 +127,7 @@ bool credential_read(const char *path, char ret_text[CREDENTIAL_TEXT + 1],
         return refuse(strerror(error), ret_error);
     }
     if (size > CREDENTIAL_FILE_MAX) {
-        return refuse("this is no file with a credential; it is too large", ret_error);
+        return refuse("it is too large to be a credential", ret_error);
     }
     clean(text, size);
     bool good = only_line(text, &line);
@@ -135,8 +135,8 @@ bool credential_read(const char *path, char ret_text[CREDENTIAL_TEXT + 1],
         refuse("it has more than one line; a file has one credential", ret_error);
     } else if (line == NULL) {
         good = refuse("there is no credential in it", ret_error);
-    } else if (!credential_parse(line, strlen(line), &mark)) {
-        good = refuse("this is no credential, which is what \"lockctl credential create\" "
+    } else if (!credential_parse(line, strlen(line), &digest)) {
+        good = refuse("this is not a credential like those that \"lockctl credential create\" "
                       "prints",
                       ret_error);
     } else {

@@ -18,16 +18,16 @@
 #define CREDENTIAL_PREFIX "lockd_" /* So that programs that look for secrets can find it. */
 
 enum {
-    CREDENTIAL_ID = 16,      /* Hexadecimal digits of the id. */
-    CREDENTIAL_SECRET = 64,  /* Hexadecimal digits of the secret. */
+    CREDENTIAL_ID = 16,     /* Hexadecimal digits of the id. */
+    CREDENTIAL_SECRET = 64, /* Hexadecimal digits of the secret. */
     CREDENTIAL_TEXT = sizeof CREDENTIAL_PREFIX - 1 + CREDENTIAL_ID + 1 + CREDENTIAL_SECRET,
-    CREDENTIAL_HASH = 32,    /* Bytes of the secret's hash. */
+    CREDENTIAL_HASH = 32, /* Bytes of the secret's hash. */
     CREDENTIAL_FILE_MAX = 4096,
     CREDENTIAL_ERROR_MAX = 320,
 };
 
 /* What identifies a credential without revealing it. */
-struct credential_mark {
+struct credential_digest {
     uint64_t id;
     uint8_t hash[CREDENTIAL_HASH];
 };
@@ -37,7 +37,7 @@ bool credential_make(char ret_text[CREDENTIAL_TEXT + 1]);
 
 /* Parses a credential, in upper or lower case, into its id and hash.  Returns false if the text
  * isn't a credential. */
-bool credential_parse(const char *text, size_t size, struct credential_mark *ret_mark);
+bool credential_parse(const char *text, size_t size, struct credential_digest *ret_digest);
 
 /* Reads the only credential in a file.  Ignores blanks, empty lines, lines that begin with '#',
  * and byte-order marks.  On failure it returns false, and `ret_error` has the reason, but never

@@ -62,19 +62,19 @@ static bool write_lines(BIO *to, const char *text, const char *end)
 
 static bool read_bytes(const char *path, BIO *to, char ret_error[TLS_ERROR_MAX])
 {
-    char part[4096];
+    char chunk[4096];
     size_t total = 0, size = 0;
     bool good = true;
     FILE *file = fopen(path, "re");
     if (file == NULL) {
         return tls_refuse(ret_error, path, "%s", strerror(errno));
     }
-    while (good && (size = fread(part, 1, sizeof part, file)) > 0) {
+    while (good && (size = fread(chunk, 1, sizeof chunk, file)) > 0) {
         total += size;
         good = total > TLS_FILE_MAX
-                   ? tls_refuse(ret_error, path, "larger than such a file may be (%d bytes)",
+                   ? tls_refuse(ret_error, path, "the file is too large (at most %d bytes)",
                                 TLS_FILE_MAX)
-                   : BIO_write(to, part, (int)size) == (int)size;
+                   : BIO_write(to, chunk, (int)size) == (int)size;
     }
     if (good && ferror(file)) {
         good = tls_refuse(ret_error, path, "%s", strerror(errno));

@@ -157,22 +157,20 @@ static const char *text_of(unsigned bits)
         unsigned bits;
         const char *text;
     } texts[] = {
-        {TLS_FLAW_REVOKED, "the certificate, or that of a CA above it, was revoked"},
-        {TLS_FLAW_EXPIRED, "the certificate, or that of a CA above it, has expired"},
+        {TLS_FLAW_REVOKED, "the certificate, or a CA certificate above it, was revoked"},
+        {TLS_FLAW_EXPIRED, "the certificate, or a CA certificate above it, has expired"},
         {TLS_FLAW_EARLY,
-         "the certificate, or that of a CA above it, isn't valid yet; compare the clocks"},
-        {TLS_FLAW_NO_SERVER,
-         "the certificate isn't meant for a server; it needs serverAuth and "
-         "digitalSignature in its key usages"},
+         "the certificate, or a CA certificate above it, isn't valid yet; compare the clocks"},
+        {TLS_FLAW_NO_SERVER, "the certificate isn't meant for a server; it needs serverAuth and "
+                             "digitalSignature in its key usages"},
         {TLS_FLAW_NO_CLIENT,
          "the certificate isn't meant for a client, which this replica is to others; it needs "
          "clientAuth and digitalSignature in its key usages"},
         {TLS_FLAW_UNTRUSTED,
          "other replicas would refuse the certificate: it leads to no CA in \"ca\"; add its "
          "intermediate CAs to this file, or its CA to \"ca\" on all replicas"},
-        {TLS_FLAW_UNLISTED,
-         "other replicas would refuse the certificate, because its CA has no "
-         "list in \"crl\""},
+        {TLS_FLAW_UNLISTED, "other replicas would refuse the certificate, because its CA has no "
+                            "list in \"crl\""},
         {TLS_FLAW_KEY, "TLS can't use the certificate's kind of key"},
         {TLS_FLAW_OTHER_CA | TLS_FLAW_ALONE,
          "clients may refuse the certificate: unlike the one before, it comes without its CAs; "

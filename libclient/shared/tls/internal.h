@@ -46,7 +46,7 @@ struct tls_context {
     STACK_OF(X509) * cas;    /* The file `ca`. */
     /* This side's certificate and the CAs above it; borrowed from `bundle` and `cas`. */
     STACK_OF(X509) * chain;
-    struct tls_lists *lists; /* NULL: there is no file `crl`. */
+    struct tls_lists *lists;                          /* NULL: there is no file `crl`. */
     _Atomic(STACK_OF(X509) *) chains[TLS_CHAINS_MAX]; /* The clients' chains; see tickets.c. */
 };
 
@@ -131,7 +131,7 @@ struct tls_loading {
     bool mutual;
     /* Take the certificate and key from this context; NULL: from the files. */
     const struct tls_context *own_from;
-    STACK_OF(X509_CRL) * earlier;       /* Lists that were in use; may be NULL. */
+    STACK_OF(X509_CRL) * earlier; /* Lists that were in use; may be NULL. */
 };
 
 struct tls_context *tls_context_load(const struct tls_files *files,
@@ -206,7 +206,7 @@ bool tls_prefer_fast_groups(SSL_CTX *context);
 /* names.c */
 /* Whether the certificate has the URI `uri`.  Without `exact`, whether it has a longer URI that
  * begins with `uri`. */
-bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool whole);
+bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool exact);
 bool tls_certificate_has_host(X509 *certificate, const char *host);
 bool tls_certificate_name(X509 *certificate, size_t at, char ret_name[TLS_NAME_MAX]);
 const char *tls_certificate_names(X509 *certificate, char ret_names[TLS_NAMES_MAX]);

@@ -20,7 +20,7 @@
 
 enum { CARRIED_MAX = 64 };
 
-struct list {
+struct revocation_list {
     X509_CRL *crl;
     X509 *signer;            /* NULL if the signer isn't among the known CAs. */
     AUTHORITY_KEYID *key_id; /* May be NULL. */
@@ -39,7 +39,7 @@ struct known {
 };
 
 struct tls_lists {
-    struct list *lists;
+    struct revocation_list *lists;
     size_t count;
     struct known *known;
     size_t known_count;
@@ -48,7 +48,7 @@ struct tls_lists {
 /* ------------------------------------------------------------------ signers */
 
 /* Whether a CA with this name and key id, which may be NULL, could have signed the list. */
-static bool may_be_from(const struct list *list, const X509_NAME *name,
+static bool may_be_from(const struct revocation_list *list, const X509_NAME *name,
                         const ASN1_OCTET_STRING *key_id)
 {
     return X509_NAME_cmp(X509_CRL_get_issuer(list->crl), name) == 0 &&
@@ -56,7 +56,7 @@ static bool may_be_from(const struct list *list, const X509_NAME *name,
             ASN1_OCTET_STRING_cmp(key_id, list->key_id->keyid) == 0);
 }
 
-static bool is_from(const struct list *list, const X509 *ca)
+static bool is_from(const struct revocation_list *list, const X509 *ca)
 {
     if (list->signer != NULL) {
         return tls_is_same_ca(list->signer, ca);
@@ -67,7 +67,8 @@ static bool is_from(const struct list *list, const X509 *ca)
 
 /* Whether the list comes from the issuer of the certificate.  `issuer` is NULL if the issuer's
  * certificate isn't available. */
-static bool is_from_issuer(const struct list *list, X509 *certificate, const X509 *issuer)
+static bool is_from_issuer(const struct revocation_list *list, X509 *certificate,
+                           const X509 *issuer)
 {
     return issuer != NULL         ? is_from(list, issuer)
            : list->signer != NULL ? tls_has_issued(list->signer, certificate)
@@ -88,7 +89,7 @@ static bool is_named(const struct tls_lists *l, X509 *certificate, const X509 *i
 {
     bool named = false;
     for (size_t i = 0; i < l->count && !named; i++) {
-        const struct list *list = &l->lists[i];
+        const struct revocation_list *list = &l->lists[i];
         X509_REVOKED *entry = NULL;
         /* The lookup also compares the issuer's name, and returns 2 if the certificate is valid
          * again.  A CA with a new key may list the certificates of its old key, or restart its
@@ -190,13 +191,13 @@ static void add_known(struct tls_lists *l, STACK_OF(X509) * certificates, bool t
  * from a known CA that hasn't signed it. */
 static bool add_list(struct tls_lists *l, X509_CRL *crl, bool carried)
 {
-    struct list *list = &l->lists[l->count++];
+    struct revocation_list *list = &l->lists[l->count++];
     bool claims = false;
     (void)X509_CRL_up_ref(crl);
     /* Sort the entries now.  Otherwise the first lookup would sort them while other threads
      * read them. */
     sk_X509_REVOKED_sort(X509_CRL_get_REVOKED(crl));
-    *list = (struct list){
+    *list = (struct revocation_list){
         .crl = crl,
         .key_id = X509_CRL_get_ext_d2i(crl, NID_authority_key_identifier, NULL, NULL),
         .carried = carried};
@@ -215,7 +216,7 @@ static void drop_last(struct tls_lists *l)
     AUTHORITY_KEYID_free(l->lists[l->count].key_id);
 }
 
-static bool is_same_ca(const struct list *one, const struct list *other)
+static bool is_same_ca(const struct revocation_list *one, const struct revocation_list *other)
 {
     if (one->signer != NULL || other->signer != NULL) {
         return one->signer != NULL && other->signer != NULL &&
@@ -227,19 +228,19 @@ static bool is_same_ca(const struct list *one, const struct list *other)
 
 /* Returns the list's issuing distribution point, by which a CA may partition its list.  Returns
  * NULL for a list that covers all certificates of its CA. */
-static const ASN1_OCTET_STRING *part_of(const struct list *list)
+static const ASN1_OCTET_STRING *scope_of(const struct revocation_list *list)
 {
     const int at = X509_CRL_get_ext_by_NID(list->crl, NID_issuing_distribution_point, -1);
     return at < 0 ? NULL : X509_EXTENSION_get_data(X509_CRL_get_ext(list->crl, at));
 }
 
 /* Whether this is a delta list, which has only the changes since a complete list. */
-static bool is_delta(const struct list *list)
+static bool is_delta(const struct revocation_list *list)
 {
     return X509_CRL_get_ext_by_NID(list->crl, NID_delta_crl, -1) >= 0;
 }
 
-static struct tls_term term_of(const struct list *list)
+static struct tls_term term_of(const struct revocation_list *list)
 {
     return tls_term_between(X509_CRL_get0_lastUpdate(list->crl),
                             X509_CRL_get0_nextUpdate(list->crl));
@@ -247,13 +248,13 @@ static struct tls_term term_of(const struct list *list)
 
 /* Whether `list`, from the file, replaces `old`.  Even an older list of the same kind replaces
  * it, so that an operator can undo a revocation. */
-static bool replaces(const struct list *list, const struct list *old)
+static bool replaces(const struct revocation_list *list, const struct revocation_list *old)
 {
     const bool includes = is_delta(list) == is_delta(old) ||
                           (is_delta(old) && term_of(list).from_s >= term_of(old).from_s);
     return !list->carried && includes && is_same_ca(list, old) &&
-           (part_of(list) == NULL ||
-            (part_of(old) != NULL && ASN1_OCTET_STRING_cmp(part_of(list), part_of(old)) == 0));
+           (scope_of(list) == NULL ||
+            (scope_of(old) != NULL && ASN1_OCTET_STRING_cmp(scope_of(list), scope_of(old)) == 0));
 }
 
 static void carry_over(struct tls_lists *l, STACK_OF(X509_CRL) * earlier)
@@ -349,10 +350,10 @@ X509 *tls_lists_unlisted(const struct tls_lists *l)
 X509 *tls_lists_lost(const struct tls_lists *l)
 {
     for (size_t i = 0; l != NULL && i < l->count; i++) {
-        const struct list *list = &l->lists[i];
+        const struct revocation_list *list = &l->lists[i];
         bool lost = list->carried && list->signer != NULL && is_in_use(l, list->signer);
         for (size_t j = 0; j < l->count && lost; j++) {
-            const struct list *other = &l->lists[j];
+            const struct revocation_list *other = &l->lists[j];
             lost = other->carried || !is_same_ca(other, list) ||
                    (is_delta(other) && !is_delta(list));
         }

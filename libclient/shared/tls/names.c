@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool whole)
+bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool exact)
 {
     bool found = false;
     GENERAL_NAMES *names =
@@ -21,7 +21,7 @@ bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool whole)
         const ASN1_IA5STRING *text =
             name->type == GEN_URI ? name->d.uniformResourceIdentifier : NULL;
         const size_t size = text != NULL ? (size_t)ASN1_STRING_length(text) : 0;
-        found = (whole ? size == strlen(uri) : size > strlen(uri)) &&
+        found = (exact ? size == strlen(uri) : size > strlen(uri)) &&
                 memcmp(ASN1_STRING_get0_data(text), uri, strlen(uri)) == 0;
     }
     GENERAL_NAMES_free(names);

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 enum {
-    BASE64_MIN = 40,   /* The shortest keys have 32 bytes, which are 43 characters. */
+    BASE64_MIN = 40, /* The shortest keys have 32 bytes, which are 43 characters. */
     /* Capitals among BASE64_MIN characters.  Random bytes give 16, and the header of a key
      * more. */
     CAPITALS_MIN = 12,

@@ -21,7 +21,7 @@ enum { RETRY_S_MIN = 2, RETRY_S_MAX = 60 };
 
 /* Enough of a file's status to notice that it was changed or replaced.  All zeros if the file
  * is missing. */
-struct file_mark {
+struct file_version {
     uint64_t device, inode, size, changed_ns;
 };
 
@@ -34,9 +34,9 @@ struct tls_source {
     char *paths[PATHS]; /* NULL: none. */
     struct tls_needs needs;
     struct judged current;
-    struct file_mark used[FILES];  /* The files when the current CAs and lists were loaded. */
-    struct file_mark tried[FILES]; /* The files as they were last loaded, or refused. */
-    struct file_mark seen[FILES];  /* The files as the last update saw them. */
+    struct file_version used[FILES];  /* The files when the current CAs and lists were loaded. */
+    struct file_version tried[FILES]; /* The files as they were last loaded, or refused. */
+    struct file_version seen[FILES];  /* The files as the last update saw them. */
     /* Why the changed files can't be used; "" if they are in use. */
     char refusal[TLS_ERROR_MAX];
     /* When the files were first refused, and when they are tried again. */
@@ -55,13 +55,13 @@ struct tls_load {
 
 /* ------------------------------------------------------------------ loading */
 
-static void look_at_files(const struct tls_source *s, struct file_mark ret_marks[FILES])
+static void look_at_files(const struct tls_source *s, struct file_version ret_versions[FILES])
 {
     for (size_t i = 0; i < FILES; i++) {
         struct stat status;
-        ret_marks[i] = (struct file_mark){0};
+        ret_versions[i] = (struct file_version){0};
         if (s->paths[i] != NULL && stat(s->paths[i], &status) == 0) {
-            ret_marks[i] = (struct file_mark){
+            ret_versions[i] = (struct file_version){
                 .device = status.st_dev,
                 .inode = status.st_ino,
                 .size = (uint64_t)status.st_size,
@@ -105,7 +105,7 @@ static struct judged load(const struct tls_source *s, const struct tls_context *
         how.earlier != NULL ? tls_context_load(&files, &how, ret_error) : NULL;
     sk_X509_CRL_pop_free(how.earlier, X509_CRL_free);
     if (c != NULL && how.mutual &&
-        !tls_certificate_has_uri(sk_X509_value(c->chain, 0), s->needs.uri, /* whole= */ true)) {
+        !tls_certificate_has_uri(sk_X509_value(c->chain, 0), s->needs.uri, /* exact= */ true)) {
         tls_refuse(ret_error, files.cert,
                    "this certificate doesn't have the name %s as a URI in its subjectAltName, "
                    "so it would be refused",
@@ -289,13 +289,13 @@ struct tls_load *tls_source_begin_update(struct tls_source *s, enum tls_update w
     if (now_s < s->current.flaws.found_s || now_s > s->current.flaws.until_s) {
         s->current.flaws = tls_find_flaws(s->current.context, &s->needs);
     }
-    struct file_mark marks[FILES];
-    look_at_files(s, marks);
-    const bool settled = memcmp(marks, s->seen, sizeof marks) == 0;
+    struct file_version versions[FILES];
+    look_at_files(s, versions);
+    const bool settled = memcmp(versions, s->seen, sizeof versions) == 0;
     const bool changed =
-        when == TLS_UPDATE_ALWAYS || memcmp(marks, s->tried, sizeof marks) != 0;
+        when == TLS_UPDATE_ALWAYS || memcmp(versions, s->tried, sizeof versions) != 0;
     const bool retry = s->refusal[0] != '\0' && (now_s > s->retry_s || now_s < s->refused_s);
-    memcpy(s->seen, marks, sizeof marks);
+    memcpy(s->seen, versions, sizeof versions);
     if ((!changed && !retry) || (when == TLS_UPDATE_SETTLED && !settled)) {
         return NULL;
     }
@@ -305,7 +305,7 @@ struct tls_load *tls_source_begin_update(struct tls_source *s, enum tls_update w
         (void)tls_context_share(s->current.context);
         load->next.remembered = s->remembered != NULL ? tls_context_share(s->remembered) : NULL;
         load->next.refused_s = changed || now_s < s->refused_s ? now_s : s->refused_s;
-        memcpy(load->next.tried, marks, sizeof marks);
+        memcpy(load->next.tried, versions, sizeof versions);
     }
     return load;
 }

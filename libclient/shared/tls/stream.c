@@ -228,7 +228,7 @@ size_t tls_stream_receive(struct tls_stream *stream, const void *received, size_
     size_t total = 0;
     stream->received = received;
     stream->received_size = size;
-    if (stream->state == TLS_SHAKING) {
+    if (stream->state == TLS_HANDSHAKING) {
         shake_hands(stream);
     }
     if (stream->state == TLS_READY) {
@@ -247,10 +247,10 @@ bool tls_stream_send(struct tls_stream *stream, const void *content, size_t size
     if (stream->state != TLS_READY && stream->state != TLS_ENDED) {
         return false;
     }
-    for (size_t sent = 0, part = 0; sent < size; sent += part) {
+    for (size_t sent = 0, chunk = 0; sent < size; sent += chunk) {
         forget_errors();
         const int rc =
-            SSL_write_ex(stream->ssl, (const char *)content + sent, size - sent, &part);
+            SSL_write_ex(stream->ssl, (const char *)content + sent, size - sent, &chunk);
         if (rc != 1) {
             fail(stream, SSL_get_error(stream->ssl, rc));
             return false;
@@ -307,13 +307,13 @@ void tls_stream_trim(struct tls_stream *stream)
 bool tls_stream_has_uri(const struct tls_stream *stream, const char *uri)
 {
     return tls_certificate_has_uri(SSL_get0_peer_certificate(stream->ssl), uri,
-                                   /* whole= */ true);
+                                   /* exact= */ true);
 }
 
 bool tls_stream_has_uri_below(const struct tls_stream *stream, const char *beginning)
 {
     return tls_certificate_has_uri(SSL_get0_peer_certificate(stream->ssl), beginning,
-                                   /* whole= */ false);
+                                   /* exact= */ false);
 }
 
 bool tls_stream_name(const struct tls_stream *stream, size_t at, char ret_name[TLS_NAME_MAX])

@@ -179,7 +179,7 @@ struct tls_ticket *tls_stream_take_ticket(struct tls_stream *stream);
 void tls_stream_free(struct tls_stream *stream); /* Takes NULL. */
 
 enum tls_state {
-    TLS_SHAKING, /* The handshake has not ended. */
+    TLS_HANDSHAKING, /* The handshake has not ended. */
     TLS_READY,
     TLS_ENDED,  /* The other side has ended its output properly. */
     TLS_FAILED, /* See tls_stream_why().  There may be output left: the alert with the cause. */

@@ -3,7 +3,8 @@
  * why.c -- explains failures of TLS to the people who must repair them.
  *
  * Each text completes a sentence about the other side of the connection.  Both sides log one:
- * the side that refuses knows the cause, and the other learns it from an alert.
+ * the side that refuses knows the cause, and the other learns it from an alert.  lockctl's
+ * identity_advice() chooses its advice by phrases of these texts.
  */
 #include "libclient/shared/tls/internal.h"
 
@@ -19,17 +20,15 @@ struct reason {
 static const struct reason refused[] = {
     {X509_V_ERR_CERT_HAS_EXPIRED, "its certificate has expired"},
     {X509_V_ERR_CERT_NOT_YET_VALID, "its certificate isn't valid yet; compare the clocks"},
-    {X509_V_ERR_CERT_REVOKED, "its certificate was revoked, or that of a CA above it"},
+    {X509_V_ERR_CERT_REVOKED, "its certificate was revoked, or a CA above it was"},
     {X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT,
      "its certificate is self-signed, and from no CA that is trusted here"},
-    {X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
-     "its certificate is from no CA that is trusted here"},
+    {X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, "its certificate is from no CA that is trusted here"},
     {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
      "its certificate is from no CA that is trusted here"},
     {X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE,
      "its certificate is from no CA that is trusted here"},
-    {X509_V_ERR_UNABLE_TO_GET_CRL,
-     "the CA of its certificate has no list in the CRL file here"},
+    {X509_V_ERR_UNABLE_TO_GET_CRL, "the CA of its certificate has no list in the CRL file here"},
     {X509_V_ERR_INVALID_PURPOSE,
      "its certificate isn't meant for this side of a connection (extended key usage)"},
 };

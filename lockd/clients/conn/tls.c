@@ -262,7 +262,7 @@ static void on_step(void *owner, const void *content, size_t size)
     const uint64_t now_ms = clock_boottime_ms();
     c->step = NULL;
     c->active_ms = now_ms;
-    if (tls_stream_state(c->tls) == TLS_SHAKING) {
+    if (tls_stream_state(c->tls) == TLS_HANDSHAKING) {
         await_client(c);
     } else if (tls_stream_state(c->tls) == TLS_FAILED) {
         log_failure(c, now_ms, tls_stream_why(c->tls));
@@ -342,7 +342,7 @@ struct iovec conn_tls_seal(struct conn *c)
 {
     const enum tls_state state = tls_stream_state(c->tls);
     if (c->sealed == 0 && conn_unsent(c) > 0 &&
-        (state == TLS_SHAKING || state == TLS_FAILED || !seal_output(c))) {
+        (state == TLS_HANDSHAKING || state == TLS_FAILED || !seal_output(c))) {
         conn_kill(c, "TLS failed");
         return (struct iovec){.iov_base = NULL};
     }

@@ -275,7 +275,7 @@ static bool open_session(struct noisy *n, struct link *l)
 static bool shake_hands(struct noisy *n, struct link *l)
 {
     l->tls = tls_stream_connect(n->tls, n->host, /* uri= */ NULL, /* ticket= */ NULL);
-    while (l->tls != NULL && flush(l, 0) && tls_stream_state(l->tls) == TLS_SHAKING &&
+    while (l->tls != NULL && flush(l, 0) && tls_stream_state(l->tls) == TLS_HANDSHAKING &&
            take(n, l, n->in, 0) >= 0) {
     }
     return l->tls != NULL && tls_stream_state(l->tls) == TLS_READY;

@@ -201,7 +201,7 @@ def _():
     with shared_cell(count=1) as cell:
         ok(cell.lockctl("put", "f", "1", endpoints=f" {cell.endpoints}\r\n, "))
         refused(cell.lockctl("get", "f", endpoints=f"{cell.endpoints},a:x"), "endpoint 2: the port")
-        refused(cell.lockctl("get", "f", endpoints=f"[{cell.endpoints}]"), "stands in brackets")
+        refused(cell.lockctl("get", "f", endpoints=f"[{cell.endpoints}]"), "goes in brackets")
 
 
 @case("variables work with blanks and line ends around them, and in any case of letters")

@@ -223,8 +223,8 @@ def _():
                 (b"", "there is no credential in it"),
                 (b"\n \n", "there is no credential in it"),
                 (f"{text}\n{text}\n".encode(), "more than one line"),
-                (text[:-1].encode(), "this is no credential"),
-                (text.replace("_", "-").encode(), "this is no credential"),
+                (text[:-1].encode(), "this is not a credential"),
+                (text.replace("_", "-").encode(), "this is not a credential"),
                 (b"x" * 5000, "too large"),
                 (None, "No such file"),
         ):

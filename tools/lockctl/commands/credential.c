@@ -78,15 +78,15 @@ static enum exit_code prepare(const struct lockctl *ctl)
 static enum exit_code store(const struct lockctl *ctl, const char *credential,
                             const char *principal, char ret_name[NAME_SIZE])
 {
-    struct credential_mark mark;
+    struct credential_digest digest;
     char hash[2 * CREDENTIAL_HASH + 1], content[CONTENT_MAX];
     struct lockd_answer *answer = NULL;
-    if (!credential_parse(credential, strlen(credential), &mark)) {
+    if (!credential_parse(credential, strlen(credential), &digest)) {
         return EXIT_OTHER;
     }
-    hex_encode(mark.hash, sizeof mark.hash, hash);
+    hex_encode(digest.hash, sizeof digest.hash, hash);
     hash[sizeof hash - 1] = '\0';
-    snprintf(ret_name, NAME_SIZE, DIRECTORY "/%016" PRIx64, mark.id);
+    snprintf(ret_name, NAME_SIZE, DIRECTORY "/%016" PRIx64, digest.id);
     const int size = snprintf(content, sizeof content, "%s sha256:%s", principal, hash);
     const enum lockd_rc rc =
         lockd_put(ctl->client, /* session= */ NULL, ret_name, content, (size_t)size,

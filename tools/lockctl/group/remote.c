@@ -79,10 +79,10 @@ uint64_t remote_credential_id(const struct remote *r)
 {
     const char *path = r->all->ctl->credential;
     char text[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX];
-    struct credential_mark mark;
+    struct credential_digest digest;
     return path != NULL && credential_read(path, text, error) &&
-                   credential_parse(text, strlen(text), &mark)
-               ? mark.id
+                   credential_parse(text, strlen(text), &digest)
+               ? digest.id
                : 0;
 }
 

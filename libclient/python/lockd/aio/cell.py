@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cell, for asyncio.  The calls are those of lockd.Cell, with `await`."""
+"""A cell, for asyncio.  It has the calls of lockd.Cell, with `await`."""
 
 from __future__ import annotations
 
@@ -40,10 +40,10 @@ class Cell:
              lock_delay: float = 0.0, places: Optional[int] = None) -> Request[Held]:
         """`async with cell.lock("backup", timeout=30) as held:` runs the block under the lock.
 
-        Waits up to `timeout` seconds, or for ever; 0 is a try.  Raises NotAcquired.  If the lock is
+        Waits up to `timeout` seconds, or forever; 0 is a try.  Raises NotAcquired.  If the lock is
         about to be lost, the block is cancelled before the cell can grant the lock to another
         client, and raises LockLost.  That takes a block that awaits; see `held.valid_for`.  With
-        `places`, so many clients can hold the lock at once."""
+        `places`, the lock is a semaphore that this many clients can hold at once."""
         return Request(self._connected(), Held,
                        core.LockOptions(name, shared, lock_delay, places=places), timeout)
 
@@ -67,7 +67,7 @@ class Cell:
                 raise unavailable(self._connected().client, name) from None
 
     async def valid(self, sequencer: str, timeout: Optional[float] = None) -> bool:
-        """Whether a lock is held now as `held.sequencer` says.  For what the lock protects."""
+        """Whether a lock is held now as `held.sequencer` states.  For the protected resource."""
         return await self._run(calls.valid, sequencer, timeout=timeout)
 
     # ---------------------------------------------------------------- files
@@ -105,7 +105,7 @@ class Cell:
         """Deletes a file, or a directory that is empty.
 
         Raises NotAcquired if another client, thread or task holds or awaits its lock.  The caller's
-        own lock, or that of `if_lock`, ends with the file: `lost` is set, and its block ends
+        own lock, or the lock `if_lock`, ends with the file: `lost` is set, and its block ends
         normally."""
         await self._run(writes.delete, Delete(name, if_generation, if_lock), timeout=timeout)
 
@@ -114,7 +114,7 @@ class Cell:
                   timeout: Optional[float] = None) -> Committed:
         """Executes several operations at once, or none: Put, Create, Delete and Get.
 
-        If a condition of `when` fails, executes those of `otherwise`, and the result is false."""
+        If a condition of `when` fails, executes `otherwise` instead, and the result is false."""
         return await self._run(writes.txn, then, when, otherwise, timeout=timeout)
 
     async def mkdir(self, name: str, timeout: Optional[float] = None, *, exist_ok: bool = True
@@ -138,7 +138,7 @@ class Cell:
               since: Optional[int] = None) -> Watch:
         """Iterates over the changes of a node, or of all below it, from the first `await` on.
 
-        `kinds` are those of `lockctl watch`.  To read and then follow a file without a gap, pass
+        `kinds` are as for `lockctl watch`.  To read and then follow a file without a gap, pass
         the revision of get() as `since`."""
         return Watch(self._connected(), core.WatchOptions(name, recursive, calls.kinds_of(kinds),
                                                           since))
@@ -186,6 +186,6 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
             credential: PathLike = None) -> Cell:
-    """A cell.  The arguments are those of lockd.connect().  Never waits."""
+    """A cell.  It takes the arguments of lockd.connect().  Never waits."""
     return Cell(make_options(endpoints, timeout, lease, label, ca=ca, cert=cert, key=key,
                              tls_name=tls_name, credential=credential))

@@ -12,8 +12,8 @@ from typing import Awaitable, Callable, Optional, TypeVar
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
 from lockd.errors import NotAcquired
-from lockd.jobs import (arguments_for, calls_one, check_every, futures_in, is_done, mark_of, now,
-                        parts_of, refusal, refuse_unfinished)
+from lockd.jobs import (arguments_for, calls_one, check_every, futures_in, is_done, items_in, now,
+                        record_of, refusal, refuse_unfinished)
 
 R = TypeVar("R")
 
@@ -52,13 +52,13 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
         _log.info("%s is being done by another host: %s", name, error)
         return None
     async with held:
-        mark = await cell.get(name)
-        if is_done(mark, every, called):
+        record = await cell.get(name)
+        if is_done(record, every, called):
             return None
         result = await job(held)
-        parts = parts_of(result)
-        await asyncio.gather(*map(asyncio.wrap_future, futures_in(parts)), return_exceptions=True)
-        refuse_unfinished(name, parts, awaitable=False)
+        items = items_in(result)
+        await asyncio.gather(*map(asyncio.wrap_future, futures_in(items)), return_exceptions=True)
+        refuse_unfinished(name, items, awaitable=False)
         held.check()
-        await cell.put(name, mark_of(called), if_generation=mark.generation)
+        await cell.put(name, record_of(called), if_generation=record.generation)
         return result

@@ -78,7 +78,7 @@ class Link:
             steps.close()
 
     def listen(self, listener: Callable[[Any], None]) -> Tuple[Any, int]:
-        """A note whose news go to the listener, and its tag for forget()."""
+        """A note whose news goes to the listener, and its tag for forget()."""
         self._last_tag += 1
         self._listeners[self._last_tag] = listener
         return self.inbox.note(self._last_tag), self._last_tag
@@ -87,9 +87,9 @@ class Link:
         self._listeners.pop(tag, None)
 
     def hold(self, session: Session, holder: Holder) -> None:
-        """Has the lock ended when the session is about to end."""
+        """Arranges for the lock to end when the session is about to end."""
         session.holders.add(holder)
-        session.end_if_due()  # The timer may be that of the next session already.
+        session.end_if_due()  # The timer may already belong to the next session.
 
     async def close(self) -> None:
         """Ends the session, which gives back its locks, and all waits."""
@@ -153,7 +153,7 @@ class Link:
             timer.cancel()
 
     async def _need(self, deadline: Deadline) -> Session:
-        """The session.  All who need it wait for the same one to open."""
+        """Returns the session.  All tasks that need one wait for the same session to open."""
         while True:
             if self.closed:  # Meanwhile, by another task.
                 raise error_of(lib.LOCKD_E_CLOSED, "session")
@@ -186,7 +186,7 @@ class Link:
     # ------------------------------------------------------------- the loop
 
     def _turn(self) -> None:
-        """There is something to do for the library."""
+        """Lets the library do the work that is due."""
         lib.lockd_process(self.client.pointer)
         news, inbox = self._news, self.inbox.pointer
         while lib.inbox_take(inbox, 0, news):

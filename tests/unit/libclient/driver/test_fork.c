@@ -481,13 +481,13 @@ static void test_fork_with_a_thread_inside(void **state)
 static void test_child_of_clone(void **state)
 {
     (void)state;
-    struct fork_mark *mark = fork_mark_new();
+    struct fork_stamp *stamp = fork_stamp_new();
     const pid_t child = (pid_t)syscall(SYS_clone, (long)SIGCHLD, 0L, 0L, 0L, 0L);
     if (child == 0) {
-        syscall(SYS_exit_group, fork_mark_is_set(mark) ? 1L : 0L);
+        syscall(SYS_exit_group, fork_stamp_is_set(stamp) ? 1L : 0L);
     }
     assert_child_succeeds(child);
-    fork_mark_free(mark);
+    fork_stamp_free(stamp);
 }
 
 /* This is what the text of LOCKD_E_FORKED advises. */

@@ -433,15 +433,15 @@ static void test_endpoints(void **state)
         {"[::1", 1, "without ]", NULL},
         {"[]:1", 1, "no host", NULL},
         {":1", 1, "no host", NULL},
-        {"[10.0.0.1:7400]", 1, "stands in brackets", NULL},
+        {"[10.0.0.1:7400]", 1, "goes in brackets", NULL},
         {"[\"10.0.0.1:7400\"]", 1, "quotes", NULL},
         {"10.0.0.1:7400;10.0.0.2:7400", 1, "with commas", NULL},
         {"[a:1,b:1]", 1, "without ]", NULL},
         {"\"a\"", 1, "quotes", NULL},
         {"a/b", 1, "path", NULL},
-        {"unix:", 1, "whole path", NULL},
-        {"unix:/", 1, "whole path", NULL},
-        {"unix:lockd.sock", 1, "whole path", NULL},
+        {"unix:", 1, "absolute path", NULL},
+        {"unix:/", 1, "absolute path", NULL},
+        {"unix:lockd.sock", 1, "absolute path", NULL},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint32_t number = 99;

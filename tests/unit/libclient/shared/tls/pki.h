@@ -315,7 +315,7 @@ static inline const char *refusal_of(struct tls_context *server, struct tls_cont
 {
     static char why[TLS_WHY_MAX];
     struct tls_stream *stream = meet(server, client, /* ticket= */ NULL);
-    assert_int_not_equal(tls_stream_state(stream), TLS_SHAKING);
+    assert_int_not_equal(tls_stream_state(stream), TLS_HANDSHAKING);
     snprintf(why, sizeof why, "%s", tls_stream_why(stream));
     tls_stream_free(stream);
     return why;

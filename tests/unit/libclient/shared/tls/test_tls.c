@@ -184,7 +184,7 @@ static void wrong_files_are_named_with_the_reason(void **state)
         {{.cert = server.key, .key = server.key}, "no certificate in PEM format"},
         {{.cert = path, .key = server.key}, "wrong.pem: its certificate is damaged"},
         {{.cert = server.cert, .key = server.cert}, "no valid private key in PEM format"},
-        {{.cert = server.cert, .key = client.key}, "belongs to another certificate"},
+        {{.cert = server.cert, .key = client.key}, "does not match the certificate"},
         {{.cert = server.cert, .key = encrypted}, "the key is encrypted"},
         {{.ca = server.key}, "no certificate in PEM format"},
         {{.ca = path}, "damaged"},

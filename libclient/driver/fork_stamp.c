@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fork_mark.c -- see fork_mark.h.
+ * fork_stamp.c -- see fork_stamp.h.
  */
-#include "libclient/driver/fork_mark.h"
+#include "libclient/driver/fork_stamp.h"
 
 #include <pthread.h>
 #include <stddef.h>
@@ -11,17 +11,17 @@
 
 /* The low half is the pid.  The high half counts forks, because a process may get the pid of an
  * ancestor that has ended. */
-_Atomic uint64_t fork_mark_process;
+_Atomic uint64_t fork_stamp_process;
 
 /* Updates the process's identity, once in each process, however many threads call this
  * function.  A program's own fork handler may set a stamp before our handler runs, and that
  * stamp must stay set. */
 static void identify_process(void)
 {
-    const uint64_t known = fork_mark_process;
+    const uint64_t known = fork_stamp_process;
     const uint32_t pid = (uint32_t)getpid();
     if ((uint32_t)known != pid) {
-        fork_mark_process = ((known >> 32) + 1) << 32 | pid;
+        fork_stamp_process = ((known >> 32) + 1) << 32 | pid;
     }
 }
 
@@ -29,8 +29,8 @@ static void identify_process(void)
 static bool register_handler(void)
 {
     static atomic_bool registered;
-    if (!registered && pthread_atfork(/* prepare= */ NULL, /* parent= */ NULL,
-                                      identify_process) != 0) {
+    if (!registered &&
+        pthread_atfork(/* prepare= */ NULL, /* parent= */ NULL, identify_process) != 0) {
         return false;
     }
     registered = true;
@@ -42,35 +42,35 @@ static size_t page_size(void)
     return (size_t)sysconf(_SC_PAGESIZE);
 }
 
-struct fork_mark *fork_mark_new(void)
+struct fork_stamp *fork_stamp_new(void)
 {
     if (!register_handler()) {
         return NULL;
     }
-    struct fork_mark *mark = mmap(NULL, page_size(), PROT_READ | PROT_WRITE,
-                                  MAP_PRIVATE | MAP_ANONYMOUS, /* fd= */ -1, 0);
-    if (mark == MAP_FAILED) {
+    struct fork_stamp *stamp = mmap(NULL, page_size(), PROT_READ | PROT_WRITE,
+                                    MAP_PRIVATE | MAP_ANONYMOUS, /* fd= */ -1, 0);
+    if (stamp == MAP_FAILED) {
         return NULL;
     }
-    (void)madvise(mark, page_size(), MADV_WIPEONFORK);
-    fork_mark_set(mark);
-    return mark;
+    (void)madvise(stamp, page_size(), MADV_WIPEONFORK);
+    fork_stamp_set(stamp);
+    return stamp;
 }
 
-void fork_mark_free(struct fork_mark *mark)
+void fork_stamp_free(struct fork_stamp *stamp)
 {
-    if (mark != NULL) {
-        (void)munmap(mark, page_size());
+    if (stamp != NULL) {
+        (void)munmap(stamp, page_size());
     }
 }
 
-void fork_mark_set(struct fork_mark *mark)
+void fork_stamp_set(struct fork_stamp *stamp)
 {
     identify_process();
-    mark->process = fork_mark_process;
+    stamp->process = fork_stamp_process;
 }
 
-void fork_mark_clear(struct fork_mark *mark)
+void fork_stamp_clear(struct fork_stamp *stamp)
 {
-    mark->process = 0;
+    stamp->process = 0;
 }

@@ -9,32 +9,32 @@
  *     qemu.
  *   - A pthread_atfork() handler changes the identity, but not after clone() or _Fork().
  */
-#ifndef LIBCLIENT_DRIVER_FORK_MARK_H
-#define LIBCLIENT_DRIVER_FORK_MARK_H
+#ifndef LIBCLIENT_DRIVER_FORK_STAMP_H
+#define LIBCLIENT_DRIVER_FORK_STAMP_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-struct fork_mark {
+struct fork_stamp {
     uint64_t process; /* 0: not set. */
 };
 
-extern _Atomic uint64_t fork_mark_process; /* Only for fork_mark_is_set(). */
+extern _Atomic uint64_t fork_stamp_process; /* Only for fork_stamp_is_set(). */
 
 /* Returns a new stamp that is already set, or NULL if out of memory. */
-struct fork_mark *fork_mark_new(void);
+struct fork_stamp *fork_stamp_new(void);
 
 /* Takes NULL. */
-void fork_mark_free(struct fork_mark *mark);
+void fork_stamp_free(struct fork_stamp *stamp);
 
-void fork_mark_set(struct fork_mark *mark);
-void fork_mark_clear(struct fork_mark *mark);
+void fork_stamp_set(struct fork_stamp *stamp);
+void fork_stamp_clear(struct fork_stamp *stamp);
 
 /* Whether this process has set the stamp. */
-static inline bool fork_mark_is_set(const struct fork_mark *mark)
+static inline bool fork_stamp_is_set(const struct fork_stamp *stamp)
 {
-    return mark->process == atomic_load_explicit(&fork_mark_process, memory_order_relaxed);
+    return stamp->process == atomic_load_explicit(&fork_stamp_process, memory_order_relaxed);
 }
 
 #endif
