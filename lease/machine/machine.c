@@ -38,6 +38,7 @@ struct lease_state *lease_new(const struct lease_allocator *allocator,
         .counts = {.nodes = 1, .memory_bytes = sizeof *l},
         .counters = {.instances = ROOT_INSTANCE},
     };
+    list_init(&l->dirty);
     l->scratch = memory_allocate(l, RECORD_VALUE_MAX);
     l->root = node_new(l, LEASE_DIRECTORY, bytes_of(NULL, 0));
     /* No ACLs: every principal may do everything. */

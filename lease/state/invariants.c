@@ -328,11 +328,11 @@ static void check_records(const struct lease_state *l, enum record_kind kind, st
 static void check_dirty(const struct lease_state *l, struct sums *sums)
 {
     uint64_t dirty = 0;
-    const struct record *previous = NULL;
-    for (struct record *record = l->dirty_first; record != NULL; record = record->dirty_next) {
+    const struct list *previous = &l->dirty;
+    LIST_FOR_EACH(record, &l->dirty, struct record, dirty_at) {
         assert(record->dirty);
-        assert(record->dirty_prev == previous);
-        previous = record;
+        assert(record->dirty_at.prev == previous);
+        previous = &record->dirty_at;
         if (record->removed) {
             assert(record->stored);
             assert(record->row_size == RECORD_KEY_SIZE);
@@ -342,7 +342,7 @@ static void check_dirty(const struct lease_state *l, struct sums *sums)
             dirty++;
         }
     }
-    assert(previous == l->dirty_last);
+    assert(previous == l->dirty.prev);
     assert(dirty == sums->dirty);
     assert(l->dirty_bytes == sums->dirty_bytes);
 }

@@ -240,11 +240,11 @@ void check_openers(const struct lease_state *l, const struct node *node, struct 
     assert(node->ephemeral || node->openers == NULL);
     assert(!node->ephemeral || node != l->root);
     assert(!node_abandoned(node) || is_loading(l) || reserved_node(l, node));
-    const struct opener *previous = NULL;
+    struct opener *const *link = &node->openers;
     for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
         assert(opener->node == node);
-        assert(opener->prev == previous);
-        previous = opener;
+        assert(opener->link == link);
+        link = &opener->next;
         sums->openers_of_nodes++;
     }
 }

@@ -178,7 +178,7 @@ struct lock *lock_ensure(struct lease_state *l, struct node *node)
 }
 
 /* Appends the claim to the list of its node. */
-static void list_append(struct lease_state *l, struct claim *claim)
+static void queue_append(struct lease_state *l, struct claim *claim)
 {
     struct lock *lock = lock_ensure(l, claim->node);
     claim->prev = lock->last;
@@ -190,7 +190,7 @@ static void list_append(struct lease_state *l, struct claim *claim)
     lock->last = claim;
 }
 
-static void list_remove(struct lease_state *l, struct claim *claim)
+static void queue_remove(struct lease_state *l, struct claim *claim)
 {
     struct lock *lock = claim->node->lock;
     if (claim->prev == NULL) {
@@ -310,7 +310,7 @@ void claim_link(struct lease_state *l, struct session *session, struct claim *cl
     if (session != NULL) {
         tree_insert(&session->claims, &key, &claim->by_handle, compare_handle);
     }
-    list_append(l, claim);
+    queue_append(l, claim);
     /* Holders and delayed claims are at the front of the list. */
     assert(claim->state == CLAIM_WAITS || claim->node->lock->waiting_count == 0);
     enter_state(l, session, claim);
@@ -392,7 +392,7 @@ static void remove_claim(struct lease_state *l, const struct lease_at *at,
                          struct session *session, struct claim *claim, bool failed)
 {
     detach(l, at, session, claim, failed);
-    list_remove(l, claim);
+    queue_remove(l, claim);
     record_removed(l, &claim->record);
 }
 
@@ -460,7 +460,7 @@ void lock_export_claim(struct lease_state *l, struct claim *claim)
         tree_remove(&session->claims, &claim->by_handle);
     }
     leave_state(l, session, claim);
-    list_remove(l, claim);
+    queue_remove(l, claim);
     record_removed(l, &claim->record);
 }
 

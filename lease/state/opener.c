@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lease/state/opener.h"
 
+#include "paxos/base/list.h"
 #include "paxos/base/pure.h"
 
 static struct node_handle key_of(const struct opener *opener)
@@ -46,12 +47,7 @@ void opener_link(struct lease_state *l, struct opener *opener)
     tree_insert(&session->openers, &key, &opener->by_handle, compare_handle);
     session->openers_count++;
 
-    struct node *node = opener->node;
-    opener->next = node->openers;
-    if (node->openers != NULL) {
-        node->openers->prev = opener;
-    }
-    node->openers = opener;
+    LIST_THIN_PUSH_FRONT(&opener->node->openers, opener, next, link);
     l->counts.opens++;
 }
 
@@ -79,14 +75,7 @@ void opener_close(struct lease_state *l, struct opener *opener)
     session->openers_count--;
     l->counts.opens--;
 
-    if (opener->prev == NULL) {
-        opener->node->openers = opener->next;
-    } else {
-        opener->prev->next = opener->next;
-    }
-    if (opener->next != NULL) {
-        opener->next->prev = opener->prev;
-    }
+    LIST_THIN_REMOVE(opener, next, link);
     record_removed(l, &opener->record);
 }
 

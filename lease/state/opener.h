@@ -16,7 +16,7 @@ struct opener {
     struct record record;       /* Key: the node's instance, and the opener's number. */
     struct tree_link by_handle; /* In its session's `openers`. */
     struct node *node;
-    struct opener *prev, *next; /* In the list of the node, newest first. */
+    struct opener *next, **link; /* In the thin list of the node, newest first. */
     struct session *session;
     uint64_t handle;
 };

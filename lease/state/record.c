@@ -173,14 +173,7 @@ static void dirty_append(struct lease_state *l, struct record *record)
 {
     assert(!record->dirty);
     record->dirty = true;
-    record->dirty_prev = l->dirty_last;
-    record->dirty_next = NULL;
-    if (l->dirty_last == NULL) {
-        l->dirty_first = record;
-    } else {
-        l->dirty_last->dirty_next = record;
-    }
-    l->dirty_last = record;
+    list_push_back(&l->dirty, &record->dirty_at);
     l->dirty_bytes += record->row_size;
 }
 
@@ -188,19 +181,8 @@ static void dirty_unlink(struct lease_state *l, struct record *record)
 {
     assert(record->dirty);
     assert(l->dirty_bytes >= record->row_size);
-    if (record->dirty_prev == NULL) {
-        l->dirty_first = record->dirty_next;
-    } else {
-        record->dirty_prev->dirty_next = record->dirty_next;
-    }
-    if (record->dirty_next == NULL) {
-        l->dirty_last = record->dirty_prev;
-    } else {
-        record->dirty_next->dirty_prev = record->dirty_prev;
-    }
+    list_unlink(&record->dirty_at);
     record->dirty = false;
-    record->dirty_prev = NULL;
-    record->dirty_next = NULL;
     l->dirty_bytes -= record->row_size;
 }
 
@@ -370,16 +352,14 @@ uint64_t lease_rows_bytes(const struct lease_state *l)
 void lease_rows_visit(const struct lease_state *l,
                       void (*visit)(void *context, const struct lease_row *row), void *context)
 {
-    for (const struct record *record = l->dirty_first; record != NULL;
-         record = record->dirty_next) {
+    LIST_FOR_EACH(record, &l->dirty, struct record, dirty_at) {
         visit_row(l, record, visit, context);
     }
 }
 
 void lease_rows_mark_stored(struct lease_state *l)
 {
-    while (l->dirty_first != NULL) {
-        struct record *record = l->dirty_first;
+    LIST_FOR_EACH(record, &l->dirty, struct record, dirty_at) {
         dirty_unlink(l, record);
         record->stored = true;
         if (record->removed) {

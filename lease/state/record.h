@@ -11,6 +11,7 @@
 #include "lease/lease.h"
 #include "lease/state/tree.h"
 #include "paxos/base/bytes.h"
+#include "paxos/base/list.h"
 
 /* The first byte of a key. Rows are loaded in order of their kinds. */
 enum record_kind {
@@ -66,8 +67,7 @@ struct record_key {
 /* Embedded in every struct that is replicated. */
 struct record {
     struct tree_link by_key;   /* In lease.records[kind], until it is removed. */
-    struct record *dirty_prev; /* In the list from lease.dirty_first, while `dirty`. */
-    struct record *dirty_next;
+    struct list dirty_at;      /* In lease_state.dirty, while `dirty`. */
     struct record_key key;
     uint64_t hash;     /* Its part of the digest. */
     uint32_t row_size; /* Bytes of key and value. */

@@ -123,8 +123,7 @@ struct lease_state {
      * If `chunk` is NULL, they must be searched. */
     struct lease_history_place newest_events;
 
-    struct record *dirty_first; /* Changed records, in the order of their first change. */
-    struct record *dirty_last;
+    struct list dirty; /* Changed records, in the order of their first change. */
     uint64_t dirty_bytes;
 
     struct record_key loaded; /* Key of the last loaded row; kind 0: none. */
