@@ -510,7 +510,7 @@ static void test_stretch(void **state)
     wrong.epoch = 1;
     assert_int_equal(apply(l, wrong).rc, LEASE_OLD_EPOCH);
     wrong = stretch;
-    wrong.lease_ms = LEASE_SESSION_MS_MAX + 1;
+    wrong.stretch_ms = LEASE_SESSION_MS_MAX + 1;
     assert_int_equal(apply(l, wrong).rc, LEASE_LIMIT);
     assert_int_equal(lease_stretch_ms(l), 30000);
     assert_int_equal(lease_position(l).revision, 5);
