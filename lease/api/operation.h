@@ -24,7 +24,7 @@ enum operation_trait {
     OP_IS_ADMIN = 128,   /* Concerns the cell and its replicas, not the replicated state. */
     OP_NAMES_NODE = 256, /* Requires the name of a node. */
     OP_GROWS = 512,      /* Needs space, so it is refused when disk or memory are low. */
-    OP_MAY_GROW = 1024,  /* The same, but only if the request may create the node. */
+    OP_MAY_GROW = 1024,  /* Like OP_GROWS, if the request may create the node. */
     OP_FREES = 2048,     /* May free what others wait for, so it is never refused for load. */
     OP_IS_LARGE = 4096,  /* The reply can be much larger than the request. */
     OP_NEEDS_RESERVE = 8192, /* Needs little space: refused only when that is critical. */

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * salvage.c -- see salvage.h.
+ * salvage.c -- rebuilds a state from the rows that survive in a damaged store; see salvage.h.
  *
- * Each row passes the checks of load.c, so what it refers to is replaced first: the counters,
- * the root, its directory, the group's map.  A row of a session that has lost a part is refused
- * there and dropped; all sessions end anyway.  History and reservations aren't loaded, because
- * a new cell keeps neither.
+ * Each row must pass the checks of load.c, so anything missing that the row refers to is
+ * replaced first: the counters, the root, the row's directory, the group's map.  A row of a
+ * session that has lost other rows is refused by those checks and dropped; all sessions end
+ * anyway.  History and reservations aren't loaded, because a new cell keeps neither.
  */
 #include "lease/load/salvage_internal.h"
 
@@ -94,7 +94,7 @@ static bool fits(const struct lease_state *l, const struct node *parent,
            node_path(parent, path) + 1 + name.size <= LEASE_PATH_MAX;
 }
 
-/* Creates a lost directory in its old place or, if that isn't known, as lost-INSTANCE. */
+/* Recreates a lost directory at its old path or, if that isn't known, as lost-INSTANCE. */
 static void add_directory(struct lease_salvage *s, uint64_t instance)
 {
     struct lease_state *l = s->l;

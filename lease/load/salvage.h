@@ -19,9 +19,10 @@
 
 enum lease_loss {
     LEASE_LOST_FILE,
-    LEASE_LOST_DIRECTORY,   /* It exists again, without its content, owner and ACL names. */
+    LEASE_LOST_DIRECTORY,   /* A directory was recreated without its content, owner and ACL
+                             * names. */
     LEASE_LOST_TIMER,       /* The file doesn't expire. */
-    LEASE_LOST_QUOTA,       /* Of a directory. */
+    LEASE_LOST_QUOTA,       /* A directory's quota is lost. */
     LEASE_LOST_LIST,        /* An ACL is missing; an empty one stands in for it. */
     LEASE_LOST_RIGHTS,      /* Only root has rights on the node. */
     LEASE_LOST_OWNER_QUOTA, /* This and those below have no path. */

@@ -2,9 +2,10 @@
  *
  * salvage_acl.c -- keeps a salvaged state from granting rights that lost rows had denied.
  *
- * The ACL names of a lost node are unknown, and may have been stricter than its directory's. So
- * what takes its place names an ACL without principals.  A missing ACL grants nothing, but each
- * principal that may write in acl/ could create it.  So an empty file takes its name.
+ * The ACL names of a lost node are unknown, and may have been stricter than its directory's.
+ * So the node that replaces it names an ACL without principals.  A missing ACL grants nothing,
+ * but any principal that may write in acl/ could create it.  So an empty file is created under
+ * each lost ACL's name.
  */
 #include "lease/load/salvage_internal.h"
 

@@ -17,7 +17,7 @@ enum { SALVAGE_NAME_MAX = 32 }; /* A word and a number. */
 /* What history or a damaged row shows about a record that may be lost. */
 struct clue {
     struct tree_link by_key;
-    struct record_key key; /* Of a node, `sub` is 0. */
+    struct record_key key; /* For a node, `sub` is 0. */
     uint64_t parent;       /* 0: not known. */
     bool is_directory, is_ephemeral;
     bool is_name;   /* `text` is only the last component of the path. */
@@ -32,11 +32,11 @@ struct lease_salvage {
     lease_loss_report *report;
     void *context;
     struct tree clues;
-    struct counters least; /* What the rows show that the counters have reached. */
+    struct counters least; /* Lower bounds for the counters, derived from the rows. */
     uint8_t *map;          /* The last content of GROUP_FILE in history; NULL: none. */
     size_t map_size;
     bool saw_acls;         /* History or a damaged row shows that the cell uses ACLs. */
-    bool loading;          /* The counters are in place. */
+    bool loading;          /* The counters have been loaded or replaced. */
     bool group_refused;    /* The group's row exists, but couldn't be loaded. */
     bool closes;           /* The cell uses ACLs, so `closed` is set. */
     uint64_t unidentified; /* Lost rows without a clue. */
@@ -91,8 +91,8 @@ struct node *salvage_add_node(struct lease_state *l, struct node *parent, struct
 /* Closes the directories that stand in for lost ones; call this before the log is applied. */
 void salvage_close_directories(struct lease_salvage *s);
 
-/* Closes what the log may have created in the place of a lost node, and the names of lost ACLs.
- */
+/* Restricts access to the nodes that replaying the log may have created at the paths of lost
+ * nodes, and occupies the names of lost ACLs. */
 void salvage_close_rest(struct lease_salvage *s);
 
 #endif

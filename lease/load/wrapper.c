@@ -21,11 +21,11 @@
 enum {
     WRAPPER_VERSION = 1,
     SEAL_INDEX = WRAPPER_CARRIERS_MAX, /* The lowest byte of a seal's id. */
-    SEAL_SIZE = 96,                    /* Of its key and value. */
+    SEAL_SIZE = 96,                    /* Bytes of a seal's key and value. */
     WORD_BYTES = 6,                    /* Carried by each end of a range. */
     RANGE_BYTES = 2 * WORD_BYTES,
     RANGES_MAX = WRAPPER_CARRIER_BYTES / RANGE_BYTES,
-    HEAD_MAX = 512, /* Of key and value without content or ranges. */
+    HEAD_MAX = 512, /* Bytes of a key and value, without content or ranges. */
 };
 
 static_assert(RANGES_MAX <= 1280 && LEASE_CONTENT_MAX == 256 * 1024 &&
@@ -37,10 +37,10 @@ static_assert(RANGES_MAX <= 1280 && LEASE_CONTENT_MAX == 256 * 1024 &&
 struct wrapping {
     const struct wrapper_source *source;
     struct writer *out;
-    uint64_t digest;   /* Of the rows written. */
+    uint64_t digest;   /* The digest of the rows written so far. */
     uint32_t carriers; /* Written. */
     size_t size;
-    uint8_t carried[WRAPPER_CARRIER_BYTES]; /* For the next carrier. */
+    uint8_t carried[WRAPPER_CARRIER_BYTES]; /* Bytes collected for the next carrier. */
 };
 
 static void begin_row(struct writer *w, enum record_kind kind, uint64_t id)

@@ -25,7 +25,7 @@
 
 enum {
     WRAPPER_CARRIER_BYTES = 12 * 1024, /* What one carrier holds. */
-    WRAPPER_CARRIERS_MAX = 255,        /* Of one piece. */
+    WRAPPER_CARRIERS_MAX = 255,        /* The most carriers in one piece. */
 };
 
 /* Reads a row in the encoding of snapshot pieces.  It is borrowed from the input. */
@@ -40,9 +40,9 @@ static inline struct lease_row wrapper_read_row(struct reader *r)
 /* A piece of a snapshot. */
 struct wrapper_source {
     struct bytes rows;
-    uint32_t number; /* Of the piece, from 0. */
-    uint64_t digest; /* Of the whole state. */
-    uint32_t level;  /* Of the cell. */
+    uint32_t number; /* The piece's index, from 0. */
+    uint64_t digest; /* The digest of the whole state. */
+    uint32_t level;  /* The cell's level. */
 };
 
 /* Room that suffices for wrapping `size` bytes of rows. */

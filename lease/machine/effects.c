@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * effects.c -- finds which nodes a command may change, before it is applied.
+ * effects.c -- predicts which nodes a command may change, before it is applied.
  *
- * Client caches must drop these nodes before the command is proposed. Earlier commands may
- * still be applied before this one, and only the caller knows them. It answers whether one of
- * them may create or delete a node. Such a node may then be missing or ephemeral. Content and
- * ACLs don't influence which nodes may change.
+ * Clients' caches must drop these nodes before the command is proposed. Earlier commands may
+ * still be applied before this one, and only the caller tracks them. So the caller is asked
+ * whether one of them may create or delete a node. Such a node may then be missing or
+ * ephemeral. Content and ACLs don't influence which nodes may change.
  *
- * The forecast for each command stands next to the code that executes it.
+ * The prediction for each type of command is next to the code that executes the command.
  */
 #include "lease/machine/machine.h"
 #include "lease/state/node.h"
 #include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 
-/* The command that ends a reservation has no forecast of its own. */
+/* Returns whether the node may be created or deleted before the command is applied. That
+ * includes the commit of a reserved cross-cell transaction, whose effects aren't predicted
+ * again. */
 static bool may_be_replaced(const struct effects_context *f, struct bytes path)
 {
     return f->caller->may_create_or_delete(f->caller->context, path) ||

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * machine.h -- the functions that execute a command, and that forecast what it may change.
+ * machine.h -- the functions that execute a command, and those that predict which nodes it may
+ * change.
  */
 #ifndef LEASE_MACHINE_MACHINE_H
 #define LEASE_MACHINE_MACHINE_H
@@ -49,7 +50,8 @@ enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_c
 /* The right that an OPEN needs on its node. */
 enum lease_right right_to_open(const struct lease_state *l, const struct lease_command *c);
 
-/* Does the command expect another instance than that of `node`? NULL: the node is missing. */
+/* Returns whether the command expects a different instance from that of `node`, which is NULL
+ * if the node is missing. */
 bool machine_stale(const struct lease_command *c, const struct node *node);
 
 /* ----------------------------------------------------------------- effects */
@@ -82,7 +84,8 @@ void effects_add_deletion(const struct effects_context *f, struct bytes path);
  * be deleted. */
 void effects_add_abandonment(const struct effects_context *f, const struct node *node);
 
-/* The same for the node of this instance. False: it is missing. */
+/* Like effects_add_abandonment(), for the node with this instance. Returns false if there is no
+ * such node. */
 bool effects_add_instance_abandonment(const struct effects_context *f, uint64_t instance);
 
 #endif

@@ -18,7 +18,7 @@ struct acl_change {
     struct tree_link by_key; /* In lease_state.acl_changes. */
     struct key key;
     const struct chunk *chunk;
-    uint32_t offset; /* Of the event in the chunk. */
+    uint32_t offset; /* The event's offset in the chunk. */
 };
 
 /* ------------------------------------------------------------------- index */
@@ -169,7 +169,8 @@ static void add_guard(struct lease_guards *guards, const struct lease_event *eve
     }
 }
 
-/* False: the index has no event for the key, or only one from before `event`. */
+/* Looks up the indexed ACL change for `key`.  Returns false if there is none, or if it is older
+ * than `event`. */
 static bool find_later(const struct lease_state *l, const struct key *key,
                        const struct lease_event *event, struct lease_event *ret_later)
 {

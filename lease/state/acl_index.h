@@ -22,7 +22,7 @@ struct acl_files {
 struct acl_index {
     struct tree_link by_file; /* In lease_state.acl_indexes. */
     const struct node *file;
-    struct acl_files included; /* Those that exist. */
+    struct acl_files included; /* The included ACLs whose files exist. */
     uint32_t capacity;
     uint32_t entries[]; /* Offset and size in the file's content; 0: unused. */
 };
@@ -43,7 +43,7 @@ void acl_indexes_release(struct lease_state *l);
 /* ---------------------------------------------------------------- from acl.c */
 
 enum {
-    ACL_WORK_BYTES = 256,  /* Of lines, which cost as much as one more line. */
+    ACL_WORK_BYTES = 256,  /* This many bytes of lines cost as much as one more line. */
     ACL_WORK_INCLUDED = 8, /* To look up an included ACL. */
 };
 

@@ -2,12 +2,12 @@
  *
  * longest.h -- the locks in the order in which their holdings or their queues began.
  *
- * An operator looks first at what is held or awaited for longest. Two heaps answer that without
- * a pass over all locks. Newcomers are the last in order, so to add one costs O(1). The heaps
- * are an index: they are neither stored nor part of the digest.
+ * An operator looks first at the locks that have been held or awaited longest. Two heaps find
+ * them without a pass over all locks. A new entry is the last in the order, so adding one costs
+ * O(1). The heaps are an index: they are neither stored nor part of the digest.
  *
- * A lock with places has the place of its first holder, which counts from its acquire: that is
- * what its token tells.
+ * A semaphore (a lock with `places`) is ordered by its first holder, whose time counts from its
+ * acquire, because that is the revision that its fencing token records.
  */
 #ifndef LEASE_STATE_LONGEST_H
 #define LEASE_STATE_LONGEST_H

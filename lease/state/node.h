@@ -7,8 +7,8 @@
 
 #include "lease/state/state.h"
 
-/* The names of a node's three ACLs, and its owner. Most nodes have those of their directory, so
- * all nodes with the same names share one struct. */
+/* The names of a node's three ACLs, and its owner. Most nodes inherit the names from their
+ * directory, so all nodes with the same names and owner share one struct. */
 struct acls {
     struct tree_link by_names; /* In lease.acls. */
     struct owner *owner;       /* The principal that created these nodes; NULL: not known. */
@@ -35,15 +35,15 @@ struct node {
     uint64_t checksum;
     uint64_t revision;
     uint64_t modified_wall_ms;
-    struct tree children;   /* Of a directory, by name. */
+    struct tree children;   /* A directory's children, by name. */
     struct lock *lock;      /* NULL while the node has no claims. */
-    struct opener *openers; /* Of an ephemeral node; NULL: no session has it open. */
-    uint8_t *content;       /* Of a file; content_capacity(content_size) bytes. */
+    struct opener *openers; /* The handles that have an ephemeral node open; NULL: none. */
+    uint8_t *content;       /* Allocated with content_capacity(content_size) bytes. */
     uint32_t content_size;
     uint32_t children_count;
     uint8_t kind;
     bool ephemeral : 1;
-    bool timed : 1;   /* It has a timer. */
+    bool timed : 1;   /* The node has a time to live, and so a timer. */
     bool expired : 1; /* The timer has run out: the node is deleted like an ephemeral one. */
     bool limited : 1; /* A directory with a quota. */
     uint8_t name_size;
@@ -66,19 +66,20 @@ enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
  * LEASE_NOT_A_DIRECTORY. */
 enum lease_rc node_find(const struct lease_state *l, struct bytes path, struct node **ret_node);
 
-/* By `key.id`. NULL: there is no such node. */
+/* Returns the node whose `key.id` is `instance`, or NULL if there is none. */
 struct node *node_find_instance(const struct lease_state *l, uint64_t instance);
 
 /* A node that is not in the tree yet. It has no parent and no ACLs, and all its numbers are 0.
  * Call node_set_content() for a file, even if that is empty, because this sets the checksum. */
 struct node *node_new(struct lease_state *l, enum lease_kind kind, struct bytes name);
 
-/* Do the cell's limits and the quotas allow the current command to create a node with so many
- * bytes of content in this directory? LEASE_OK, LEASE_LIMIT or LEASE_QUOTA. */
+/* Checks whether the cell's limits and the quotas allow the current command to create a node
+ * with this many bytes of content in the directory. Returns LEASE_OK, LEASE_LIMIT or
+ * LEASE_QUOTA. */
 enum lease_rc node_create_allowed(const struct lease_state *l, const struct node *directory,
                                   uint64_t content_size);
 
-/* The same for a node whose content changes to `new_size` bytes. */
+/* Like node_create_allowed(), for an existing node whose content changes to `new_size` bytes. */
 enum lease_rc node_size_allowed(const struct lease_state *l, const struct node *node,
                                 uint64_t new_size);
 
@@ -88,7 +89,8 @@ struct node *node_create(struct lease_state *l, const struct lease_at *at,
                          const struct node_lookup *lookup, enum lease_kind kind, bool ephemeral,
                          struct bytes content);
 
-/* The same with these ACLs and this owner. Takes over the reference. */
+/* Like node_create(), but with the given ACLs and owner. Takes over the caller's reference to
+ * them. */
 struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
                               const struct node_lookup *lookup, enum lease_kind kind,
                               bool ephemeral, struct bytes content, struct acls *acls);
@@ -158,7 +160,7 @@ static inline bool node_abandoned(const struct node *node)
            node->children_count == 0;
 }
 
-/* Has the node content? A directory has some once it was written. */
+/* Returns whether the node has content. A file always has; a directory has once it was written. */
 static inline bool node_has_content(const struct node *node)
 {
     return node->content_generation > 0;
@@ -180,8 +182,8 @@ void node_delete_if_abandoned(struct lease_state *l, const struct lease_at *at,
  * and this owner, and adds a reference. acls_unref() accepts NULL. */
 struct acls *acls_intern(struct lease_state *l, const struct bytes names[LEASE_RIGHTS],
                          struct bytes owner);
-/* Those of a node that the current command creates: the names of its directory, and the
- * command's principal. */
+/* Returns the ACLs for a node that the current command creates: its directory's ACL names, with
+ * the command's principal as the owner. */
 struct acls *acls_for_new(struct lease_state *l, struct acls *directory);
 struct acls *acls_ref(struct acls *acls);
 void acls_unref(struct lease_state *l, struct acls *acls);
@@ -216,8 +218,8 @@ struct granted {
     uint32_t count;
 };
 
-/* The same as lease_check_right(), for a node and for a path. They read ACLs as commands of
- * this version do. `granted` may be NULL. */
+/* Check a right like lease_check_right(), for a node or for a path. ACLs are interpreted as
+ * commands of `version` interpret them. `granted` may be NULL. */
 bool acl_allows(const struct lease_state *l, const struct node *node, struct bytes principal,
                 enum lease_right right, unsigned version);
 enum lease_rc acl_check_path(const struct lease_state *l, struct bytes path,

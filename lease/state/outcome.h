@@ -2,9 +2,9 @@
  *
  * outcome.h -- outcomes of requests, stored until the client has acknowledged them.
  *
- * When a master fails, its reply to a request may be lost. The client then retries the request
- * at the next master, under the same id. It must receive the same outcome, with the same place
- * in the log.
+ * When a master fails, its reply to a request may be lost.  The client then retries the request
+ * at the next master, under the same id.  The client must receive the same outcome, with the
+ * same position in the log.
  */
 #ifndef LEASE_STATE_OUTCOME_H
 #define LEASE_STATE_OUTCOME_H
@@ -35,8 +35,9 @@ struct outcome {
     bool created;
     bool has_stat;
     bool has_results;
-    struct lease_stat stat[]; /* One if `has_stat`, else none.  If `has_results`, those of a
-                               * transaction follow; see outcome_results(). */
+    /* One element if `has_stat`, otherwise none.  If `has_results`, a transaction's results
+     * follow; see outcome_results(). */
+    struct lease_stat stat[];
 };
 
 struct outcome *outcome_find(const struct lease_state *l, const struct session *session,

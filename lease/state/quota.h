@@ -16,7 +16,7 @@
 
 struct usage {
     uint64_t nodes;
-    uint64_t bytes; /* Of content. */
+    uint64_t bytes; /* Bytes of content. */
 };
 
 /* A principal that owns nodes or has a quota. */
@@ -33,10 +33,10 @@ struct owner {
  * principal. These numbers come from the counter of instances, so no key is used twice. */
 struct quota {
     struct record record;
-    struct node *directory; /* NULL: it limits `owner`. */
+    struct node *directory; /* NULL if the quota limits the principal `owner`. */
     struct owner *owner;
     struct usage most; /* LEASE_QUOTA_NONE: no limit. */
-    struct usage used; /* Below `directory`. That of a principal is in `owner`. */
+    struct usage used; /* The usage below `directory`. A principal's usage is in `owner`. */
 
     /* What the operations of a transaction will add, while they are checked. */
     struct quota *planned_next; /* In lease.planned_quotas, if `is_planned`. */
@@ -77,7 +77,8 @@ void quota_plan(struct lease_state *l, const struct node *directory, struct byte
                 int64_t nodes, int64_t bytes);
 void quota_plan_end(struct lease_state *l);
 
-/* The same for a reservation, until the call with the opposite amounts. */
+/* Counts the space that a prepared cross-cell transaction may need against the quotas. A call
+ * with the opposite amounts releases it. */
 void quota_reserve(struct lease_state *l, const struct node *directory, struct bytes owner,
                    int64_t nodes, int64_t bytes);
 

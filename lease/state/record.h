@@ -46,8 +46,8 @@ enum {
     RECORD_VERSION = 4,
     RECORD_VERSION_SETTINGS = 5,  /* Counters with settings: PAXOS_LEVEL_SETTINGS. */
     RECORD_VERSION_PRINCIPAL = 6, /* Delayed claims with principals: PAXOS_LEVEL_PRINCIPALS. */
-    /* PAXOS_LEVEL_TRANSACTIONS: counters with a clock, nodes with an owner, directories with
-     * content, claims on a place, outcomes with results. */
+    /* From PAXOS_LEVEL_TRANSACTIONS on: counters with a clock, nodes with an owner, directories
+     * with content, claims on a semaphore, outcomes with results. */
     RECORD_VERSION_TRANSACTIONS = 7,
     RECORD_VERSION_ENDING = 8, /* Sessions that are ending: PAXOS_LEVEL_ENDING. */
 };
@@ -69,7 +69,7 @@ struct record {
     struct tree_link by_key;   /* In lease.records[kind], until it is removed. */
     struct list dirty_at;      /* In lease_state.dirty, while `dirty`. */
     struct record_key key;
-    uint64_t hash;     /* Its part of the digest. */
+    uint64_t hash;     /* The record's contribution to the digest. */
     uint32_t row_size; /* Bytes of key and value. */
     bool dirty;        /* Changed since the last lease_rows_mark_stored(). */
     bool stored;       /* The tables have a row of this key. */

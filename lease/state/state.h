@@ -35,7 +35,7 @@ struct counters {
     uint64_t openers;       /* The last number given to an opener. */
     uint32_t stretch_ms;    /* Ceiling for stretched leases; 0: none. */
     uint32_t closed_ms;     /* How long all locks are closed; 0: they are open. */
-    uint64_t history_bytes; /* The size of history; 0: that of the limits. */
+    uint64_t history_bytes; /* The size of history; 0: the default from the limits. */
     uint64_t clock_ms;      /* See timer.h. */
 };
 
@@ -75,7 +75,7 @@ struct lease_state {
     struct tree records[RECORD_KIND_LAST + 1]; /* All records, by kind and then by key. */
     uint64_t digest;                           /* Sum of all records' hashes. */
     struct tree acls;                          /* All structs acls in use, by names. */
-    uint64_t acls_named;                       /* Those of them that name an ACL. */
+    uint64_t acls_named;                       /* How many structs in `acls` name any ACL. */
     struct tree acl_indexes;                   /* By the key of their file. */
     struct tree acl_changes;                   /* See acl_history.h. */
     struct tree owners;                        /* By name. */
@@ -87,7 +87,7 @@ struct lease_state {
     struct group *group;                       /* NULL if the cell was never in a group. */
     struct twophase_index twophase;
 
-    unsigned version;                   /* Of the current command. */
+    unsigned version;                   /* The version of the current command. */
     uint8_t cause[LEASE_PRINCIPAL_MAX]; /* See machine_set_cause(). */
     uint32_t cause_size;
 
@@ -111,11 +111,12 @@ struct lease_state {
     const struct quota *refused_by; /* Why the last command was refused, if a quota did it. */
     bool is_txn;      /* Abandoned nodes are deleted at the end of the transaction. */
     uint64_t entry_reads; /* Content that transactions of the present entry have returned. */
-    uint8_t *results;     /* Of the last transaction. */
+    uint8_t *results;     /* The results of the last transaction. */
     uint32_t results_size;
     uint32_t results_capacity;
 
-    uint8_t ended_label[LEASE_LABEL_MAX]; /* Of the last session that has ended. */
+    /* The label of the session that ended last. */
+    uint8_t ended_label[LEASE_LABEL_MAX];
     uint32_t ended_label_size;
 
     struct chunk *history; /* Takes the next event; NULL: there are no events. */

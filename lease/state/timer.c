@@ -160,7 +160,7 @@ enum lease_rc machine_node_old(struct lease_state *l, const struct lease_at *at,
     (void)ret_result;
     struct node *node = node_find_instance(l, c->node_old.instance);
     if (node == NULL || !node->timed || node->content_generation != c->node_old.generation) {
-        return LEASE_OK; /* It was written or deleted in the meantime. */
+        return LEASE_OK; /* The file was written or deleted in the meantime. */
     }
     if (!node->expired) {
         node->expired = true;

@@ -2,11 +2,11 @@
  *
  * timer.h -- files that are deleted when they were not written for a time.
  *
- * The master's keeper counts that time, and then proposes LEASE_CMD_NODE_OLD. It would begin
- * anew with each master, and a file that may live for a month would never expire in a cell
- * whose master changes every week. So the cell has a clock: now and then the master proposes
- * how much time has passed (LEASE_CMD_CLOCK). It never runs ahead of real time, and a timer
- * stores what it showed at the last write. The next master continues from there:
+ * The master's keeper counts that time, and then proposes LEASE_CMD_NODE_OLD. The count would
+ * restart with each master, and a file that may live for a month would never expire in a
+ * cell whose master changes every week. So the cell has a clock: now and then the master
+ * proposes how much time has passed (LEASE_CMD_CLOCK). That clock never runs ahead of real time,
+ * and a timer stores its value at the last write. The next master continues from there:
  *
  *          written            CLOCK                CLOCK            new master
  *     --------|-----------------|--------------------|------------------|-------->
@@ -34,12 +34,12 @@ struct timer {
  * timer. A time outside of the limits becomes the nearest one within. */
 void timer_written(struct lease_state *l, struct node *node, uint64_t ttl_ms);
 
-/* Begins all timers anew, also those that have run out. For a new cell: the old one may have
- * written any of these files later than this state shows. */
+/* Restarts all timers, including those that have run out. Call for a restored cell, because the
+ * old cell may have written any of these files later than this state shows. */
 void timers_renew(struct lease_state *l);
 
-/* For a file that moves between cells: how much of its time has certainly passed, and a timer
- * that goes on from there. */
+/* For a file that migrates between cells: how much of its time to live has certainly passed in
+ * the source cell, and a timer that continues from there in the destination cell. */
 uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer);
 void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
                   bool expired);

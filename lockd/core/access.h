@@ -14,13 +14,15 @@ bool access_listed(struct service *s, uint32_t principal, struct bytes acl);
 
 enum access_answer { ACCESS_LISTED, ACCESS_UNLISTED, ACCESS_UNKNOWN };
 
-/* The same within a budget, from which it subtracts the cost of lease_acl_search().
- * ACCESS_UNKNOWN: the decision isn't cached, and nothing is left. */
+/* Like access_listed(), but within a budget, from which it subtracts the cost of
+ * lease_acl_search().  Returns ACCESS_UNKNOWN if the decision isn't cached and the budget is
+ * used up. */
 enum access_answer access_try(struct service *s, uint32_t principal, struct bytes acl,
                               int64_t *work_left);
 
-/* Returns the number of a principal.  It is valid as long as a read or a watch has it: these
- * parts call access_keep() for each number that they have. */
+/* Returns a small number that stands for a principal.  The number stays valid as long as a read
+ * or a watch uses it: those modules call access_keep() for each number in use when unused ones
+ * are collected. */
 uint32_t access_principal(struct service *s, struct bytes principal);
 void access_keep(struct service *s, uint32_t principal);
 struct bytes access_name(const struct service *s, uint32_t principal);
@@ -29,7 +31,8 @@ struct bytes access_name(const struct service *s, uint32_t principal);
  * LEASE_DENIED. */
 enum lease_rc access_read(const struct service *s, uint32_t principal, struct bytes path);
 
-/* The same for the names of the node's ACLs.  The right to change the ACLs also suffices. */
+/* Like access_read(), for the names of the node's ACLs.  The right to change the ACLs also
+ * suffices. */
 enum lease_rc access_acl(const struct service *s, uint32_t principal, struct bytes path);
 
 /* May the principal see this lock in a list of all locks? */

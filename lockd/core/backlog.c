@@ -30,13 +30,13 @@ enum {
     RISE_MS = 1000, /* The time in which `write_ms` may rise by 1. */
 };
 
-/* What a client has sent recently.  Two clients may share a place in the table.  That affects
+/* What a client has sent recently.  Two clients may share a slot of the table.  That affects
  * only their priority, never the order of their commands. */
 struct usage {
     uint64_t client;
-    uint64_t finish; /* Of its last command that has left the backlog. */
+    uint64_t finish; /* The finish of the client's last command that left the backlog. */
     uint32_t queued; /* The cost of its commands in the queue. */
-    bool was_bulk;   /* Its last command. */
+    bool was_bulk;   /* The client's last command counted as bulk. */
 };
 
 struct flow_key {
@@ -48,7 +48,7 @@ struct flow_key {
 struct flow {
     struct hash_link by_key;
     struct flow_key key;
-    uint64_t finish; /* Of its newest command. */
+    uint64_t finish; /* The finish of the flow's newest command. */
     uint32_t count;
     struct list refusable; /* Of a client: its commands in `by_age`, oldest first. */
 };
@@ -115,7 +115,7 @@ static struct flow *flow_join(struct service *s, uint64_t id, bool is_session)
     return flow;
 }
 
-/* Takes NULL. */
+/* `flow` may be NULL. */
 static void flow_leave(struct service *s, struct flow *flow)
 {
     if (flow != NULL && --flow->count == 0) {
@@ -323,7 +323,7 @@ static uint64_t refuse_at_ms(const struct backlog *b)
  * wait too long in turn, and the client would pay for all and get none executed. */
 static void refuse_client(struct service *s, struct flow *client)
 {
-    client->count++; /* It must outlive its last command. */
+    client->count++; /* Keep the flow alive while its last command is removed. */
     while (!list_empty(&client->refusable)) {
         struct delayed *d = LIST_ELEMENT(client->refusable.next, struct delayed, by_client);
         refuse(s, &d->pending, SERVICE_OVERLOADED);
@@ -381,7 +381,7 @@ void backlog_settled(struct service *s, const struct pending *pending)
     }
 }
 
-/* ----------------------------------------------------------- for other parts */
+/* ---------------------------------------------------------- for other modules */
 
 uint32_t backlog_count(const struct service *s)
 {
@@ -407,7 +407,7 @@ void backlog_lost(struct service *s)
     }
 }
 
-/* The commands are still executed. */
+/* Call after clients have disconnected.  Their commands are still executed. */
 void backlog_forget(struct service *s)
 {
     for (size_t i = 0; i < s->backlog->heap.count; i++) {

@@ -14,7 +14,7 @@ void commands_request(struct service *s, const struct service_request *request,
 /* Does the request exceed the limit of a member? */
 bool commands_too_large(const struct service_request *request);
 
-/* The command for a request.  Its strings are borrowed from there. */
+/* Builds the command for a request.  The command's strings are borrowed from the request. */
 void commands_make(const struct service_request *request, struct bytes path,
                    struct lease_command *ret_command);
 
@@ -22,8 +22,9 @@ void commands_make(const struct service_request *request, struct bytes path,
 enum queued commands_queue(struct service *s, const struct service_request *request,
                            const struct lease_command *command);
 
-/* The same for a command that no client waits for.  If caches hold it, it keeps back only those
- * with the same `order`.  False: it is refused. */
+/* Queues a command that no client waits for.  If the command must wait for cache invalidations,
+ * it holds back only later commands with the same key `order`.  Returns false if the command is
+ * refused. */
 bool commands_queue_own(struct service *s, const struct lease_command *command, uint64_t order);
 
 /* Appends a command to the queue, which must have room for it.  `pending->size` is the size

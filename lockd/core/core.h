@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core.h -- what all parts of the service share.
+ * core.h -- what all modules of the service share.
  *
- * Each part owns its state, which no other part can see, and has a header with its functions:
+ * Each module owns its state, which no other can see, and has a header with its functions:
  *
  *     commands.h       commands from their arrival to their outcome
  *     backlog.h        fair queueing of commands
@@ -22,7 +22,7 @@
  *     first_admin.h    the first access lists of a new cell
  *     ownership.h      sessions and locks in the log
  *     overview.h       what an operator looks at first
- *     group.h          the cell as a part of a group
+ *     group.h          the cell as a member of a group
  *     twophase/        two-phase commit for cross-cell transactions
  *     members.h        changes of the members and of the master
  *     snapshots.h      snapshot pieces, trimming of the log
@@ -59,26 +59,26 @@ struct service {
     uint64_t epoch;          /* Of this replica's mastership while it serves; 0: it doesn't. */
     paxos_id master;         /* The replica to ask instead; 0: unknown. */
     bool stateless;          /* This replica has no state yet and waits for a snapshot. */
-    uint8_t versions_back;   /* For new commands; see struct lease_command. */
+    uint8_t versions_back;   /* The version of new commands; see struct lease_command. */
     uint32_t level;          /* The feature level that all members support. */
     uint64_t cell_id;        /* 0: not known yet. */
-    unsigned shortages;      /* Of this replica: bits of enum paxos_shortage. */
-    unsigned cell_shortages; /* What limits the whole cell. */
+    unsigned shortages;      /* This replica's shortages: bits of enum paxos_shortage. */
+    unsigned cell_shortages; /* The shortages that limit the whole cell. */
     bool closing;            /* A clean shutdown has begun. */
     bool final_set;          /* In a shutdown: the last checkpoint was taken, or none was needed. */
     bool released;           /* In a shutdown: paxos was asked to hand the mastership over. */
     uint64_t release_by_ms;
 
     bool awaits_lists;    /* See first_admin.h. */
-    uint64_t lists_epoch; /* In which this replica has proposed them. */
+    uint64_t lists_epoch; /* The epoch in which this replica proposed the first ACLs. */
 
-    /* Of the applied state; see group_refresh(). */
+    /* The cell's group, cached from the applied state by group_refresh(). */
     bool in_group;                     /* A map is in force, or the cell is sealed. */
     bool may_join;                     /* This replica has queued an order of a mover. */
     bool sealed;                       /* A change of the map is under way. */
     enum group_membership group_membership;
-    uint64_t group_epoch;              /* Of the map in force; 0: there is none. */
-    char group_name[SERVICE_CELL_MAX]; /* Of the map in force; "": there is none. */
+    uint64_t group_epoch;              /* The epoch of the map in force; 0: there is no map. */
+    char group_name[SERVICE_CELL_MAX]; /* The group's name; "": there is no map. */
 
     /* The keeper has the deadlines of sessions while `epoch` is not 0, and always those of
      * lock-delays.  NULL while the log is replayed. */
@@ -86,7 +86,7 @@ struct service {
 
     uint64_t clock_begun_ms;   /* When this master began to serve. */
     uint64_t clock_counted_ms; /* From when on the next step of the cell's clock counts. */
-    bool clock_proposed;       /* The command for it isn't applied yet. */
+    bool clock_proposed;       /* A CLOCK command is proposed, but not applied yet. */
 
     struct access *access;
     struct backlog *backlog;
@@ -129,7 +129,7 @@ struct service {
     uint64_t wake_at_ms; /* When the last turn asked to be called again; 0: there was none. */
     uint64_t paxos_wake_ms;
     uint64_t heard_ms;       /* See service_heard(). */
-    uint64_t members_number; /* Of the configuration that the last output reported. */
+    uint64_t members_number; /* The number of the membership that the last output reported. */
     struct service_status status;
     bool status_asked;
     uint64_t forgotten[FORGOTTEN_MAX]; /* Disconnected clients, ascending. */
@@ -145,7 +145,7 @@ struct service {
 struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag, unsigned op,
                                 enum service_outcome outcome);
 
-/* The same for a request that is answered at once. */
+/* Like reply_add(), for a request that is answered at once. */
 struct service_reply *reply_to(struct service *s, const struct service_request *request,
                                enum service_outcome outcome);
 void refuse_request(struct service *s, const struct service_request *request, enum lease_rc rc);
@@ -188,7 +188,7 @@ void table_free(struct service *s, void *table, size_t count, size_t size);
 void *table_grow(struct service *s, void *table, size_t used, size_t *capacity, size_t wanted,
                  size_t size);
 
-/* Allocates the state of a part, zero-initialised. */
+/* Allocates the zero-initialised state of a module of the service. */
 void *module_new(struct service *s, size_t size);
 void module_free(struct service *s, void *module, size_t size);
 

@@ -18,31 +18,32 @@
 
 enum {
     BUCKETS = 4096, /* Of the hash table of accounts. */
-    SLOTS_PER_BUCKET = 8, /* A client can have one of so many places in the table. */
-    MEAN_DIVISOR = 16,    /* A request changes the mean by this part of the difference. */
+    SLOTS_PER_BUCKET = 8, /* A client's retry slot is one of this many in the table. */
+    MEAN_DIVISOR = 16,    /* A request moves the mean by the difference divided by this. */
 };
 
 #define MS_NS UINT64_C(1000000)
-#define BURST_NS (1000 * MS_NS) /* What a full bucket holds. */
+#define BURST_NS (1000 * MS_NS) /* The time for which a full bucket lasts. */
 
 struct account {
     struct hash_link by_principal;
     struct list used; /* In limits.used, unless it has a rule of its own. */
     uint64_t per_second[LIMITS_KINDS];
     uint64_t full_ns[LIMITS_KINDS];
-    uint64_t upkeep_ns[LIMITS_KINDS]; /* The same for upkeep alone, at half of the rate. */
+    uint64_t upkeep_ns[LIMITS_KINDS]; /* Like `full_ns`, for upkeep alone, at half the rate. */
     uint64_t mean_ns[LIMITS_KINDS];   /* How long the limits take to allow another request. */
-    uint64_t queue_ns; /* The time of the last place that was given to a refused client. */
-    uint64_t period;   /* The last one with a refusal. */
+    uint64_t queue_ns; /* The latest retry time given to a refused client. */
+    uint64_t period;   /* The last period with a refusal. */
     uint32_t reported; /* Index in limits.refused of that period. */
     uint8_t size;
     uint8_t principal[LEASE_PRINCIPAL_MAX];
 };
 
-/* The place of a refused client in the queue of its principal. */
+/* A refused client's position in its principal's queue of retries, as the time at which its
+ * turn is due. */
 struct retry_slot {
     uint64_t client;
-    uint64_t due_ns;  /* 0: it has none. */
+    uint64_t due_ns;  /* 0: the client isn't queued. */
     uint64_t told_ns; /* When its last refused request may come back. */
 };
 
@@ -122,7 +123,7 @@ static struct account *open_account(struct limits *l, struct bytes principal, ui
     return a;
 }
 
-/* NULL: the principal has no limits. */
+/* Returns the principal's account, or NULL if the principal has no limits. */
 static struct account *account_of(struct limits *l, struct bytes principal, uint64_t now_ns)
 {
     struct account *a = find(l, principal);
@@ -164,7 +165,7 @@ struct limits *limits_init(void *memory, const struct limits_rule *rules, uint32
 
 /* ------------------------------------------------------------------ buckets */
 
-/* How long the limit takes to allow so much; 0: there is no limit. */
+/* Returns how long the limit takes to allow this amount, or 0 if there is no limit. */
 static uint64_t cost_ns(const struct account *a, enum limits_kind kind, uint64_t amount)
 {
     return a->per_second[kind] == 0 ? 0 : amount * BURST_NS / a->per_second[kind];
@@ -209,8 +210,8 @@ static void accept(struct account *a, uint64_t bytes, uint64_t now_ns)
 
 /* ----------------------------------------------------------------- refusals */
 
-/* A client that finds no room takes that of one that is due, or will be first.  Such a client
- * has probably gone. */
+/* Returns the client's retry slot.  A client without one takes over the slot that is due first
+ * in its hash bucket, because that slot's client has probably gone. */
 static struct retry_slot *slot_of(struct limits *l, uint64_t client)
 {
     const uint64_t table_bucket =
@@ -234,9 +235,9 @@ static uint64_t reserved_ns(const struct account *a, uint64_t now_ns)
     return a->queue_ns > now_ns ? min_of((a->queue_ns - now_ns) / 2, BURST_NS / 2) : 0;
 }
 
-/* Returns when a refused client should come back.  It gets a place at the end of the queue, or
- * keeps the one that it has while that isn't due.  Its further requests are spread behind that,
- * within LIMITS_RETRY_MS. */
+/* Returns when a refused client should retry.  The client joins the end of its principal's
+ * queue, or keeps its position while its turn isn't due yet.  Its further requests are spread
+ * out behind that position, within LIMITS_RETRY_MS. */
 static uint64_t retry_after_ms(struct account *a, struct retry_slot *slot, uint64_t enough_ns,
                                uint64_t now_ns)
 {
@@ -306,8 +307,9 @@ static bool is_never_refused(enum operation op)
            op == OP_CELL_STATUS;
 }
 
-/* `enough_ns`: when the buckets have enough for the request.  Places matter only while refused
- * clients wait. */
+/* Returns whether a request may be accepted now.  `enough_ns` is the time at which the buckets
+ * have enough for the request.  The queue of retries matters only while refused clients are
+ * waiting. */
 static bool may_accept(struct limits *l, const struct account *a, uint64_t client,
                        uint64_t enough_ns, uint64_t now_ns)
 {

@@ -12,7 +12,7 @@
  * The empty principal has no account.  It stands for a client without an identity, which may
  * request only cell.status, and for one that has lost its identity before a reply.
  *
- * A refused client is told when to come back.  It keeps its place in a queue, and new requests
+ * A refused client is told when to come back.  It keeps its position in a queue, and new requests
  * leave it its share.  So clients of one principal get equal shares, and a client that ignores
  * its refusals gets no more than the others.
  */
@@ -30,7 +30,7 @@ enum {
     LIMITS_RETRY_SLOTS = 65536,    /* Size of the table of refused clients. */
     LIMITS_RETRY_MS = 1000,   /* A refused client is told to wait longer only if it must. */
     LIMITS_RETRY_QUEUE_MS = 60000,  /* The longest queue of refused clients. */
-    LIMITS_PERIOD_MS = 10000, /* Refusals are counted for so long. */
+    LIMITS_PERIOD_MS = 10000, /* Refusals are counted in periods of this length. */
     LIMITS_REPORTED_MAX = 8,  /* Principals that are reported in a period. */
 };
 
@@ -63,7 +63,7 @@ struct limits_refused {
     struct bytes principal;
     enum limits_kind kind;
     uint64_t per_second;
-    uint64_t requests; /* That were refused within a period. */
+    uint64_t requests; /* Requests that were refused within a period. */
 };
 
 struct limits;
@@ -72,7 +72,8 @@ struct limits;
 size_t limits_size(void);
 struct limits *limits_init(void *memory, const struct limits_rule *rules, uint32_t count);
 
-/* False: the request is refused.  `now_ms` never goes back. */
+/* Counts a request against its principal's limits.  Returns false if the request is refused.
+ * `now_ms` must never decrease. */
 bool limits_admit(struct limits *l, uint64_t now_ms, const struct limits_request *request,
                   struct limits_refusal *ret_refusal);
 

@@ -15,9 +15,9 @@ void members_configure(struct service *s, const struct service_request *request)
 /* Answers the operator whose change is in force now. */
 void members_changed(struct service *s, const struct paxos_status *status, enum paxos_end end);
 
-/* For which shortages must the cell save space?  Disks count if the voters with space are no
- * majority, or if this replica's is short.  Memory counts if any voter is short of it, because
- * all hold the whole state. */
+/* Returns the shortages because of which the cell must save space.  Disk space counts if the
+ * voters that have enough aren't a majority, or if this replica is short of it.  Memory counts
+ * if any voter is short of it, because all hold the whole state. */
 unsigned members_shortages(const struct service *s, const struct paxos_status *status);
 
 /* How many more replicas may fail before the majority is lost; 0 if this isn't the master. */

@@ -11,15 +11,15 @@
 /* True for root, and for every principal in a cell without access lists. */
 bool is_unrestricted(const struct service *s, struct bytes principal);
 
-/* The same, or the client has identified itself as a principal on the list of operators.  That
- * gives it no right on any node. */
+/* True if is_unrestricted() is, or if the client has identified itself as a principal on the
+ * list of operators.  Being an operator gives no right on any node. */
 bool is_operator(const struct service *s, const struct service_request *request);
 
 /* Like is_operator(), but also refuses the request, with the reason and the remedy. */
 bool operators_admit(struct service *s, const struct service_request *request);
 
-/* The same for what only the master executes.  Another replica redirects the client instead,
- * because its state or its configuration may lack the operator. */
+/* Like operators_admit(), for requests that only the master executes.  Any other replica
+ * redirects the client instead, because its state or its configuration may lack the operator. */
 bool operators_admit_at_master(struct service *s, const struct service_request *request);
 
 #endif

@@ -139,13 +139,13 @@ static void list_masters(struct service *s)
 
 /* ----------------------------------------------------------------- sessions */
 
-/* For whom an overview is made. */
+/* The client for which an overview is made. */
 struct viewer {
     struct service *s;
     uint32_t principal;
     bool sees_all;
     uint32_t limit;
-    uint32_t claims_left; /* That may still be checked. */
+    uint32_t claims_left; /* How many more claims may be checked for this client. */
 };
 
 static bool is_listed(void *context, struct bytes acl)

@@ -9,7 +9,7 @@
 
 #include "paxos/base/pure.h"
 
-enum { LINES_SECOND = 20 }; /* Of each class. */
+enum { LINES_SECOND = 20 }; /* Log lines per second, for each class. */
 
 enum class { ROUTINE, LOSS, CLASSES };
 
@@ -22,10 +22,11 @@ struct ownership_text {
 struct ownership {
     uint64_t revision; /* Events up to this revision were handled. */
     uint64_t second;
-    uint32_t lines[CLASSES]; /* In this second. */
+    uint32_t lines[CLASSES]; /* Lines logged in the current second. */
     uint64_t omitted[CLASSES];
     uint32_t count;
-    struct service_ownership entries[CLASSES * LINES_SECOND]; /* Of this turn. */
+    /* The entries of the current turn. */
+    struct service_ownership entries[CLASSES * LINES_SECOND];
     struct ownership_text texts[CLASSES * LINES_SECOND];      /* To which they point. */
 };
 

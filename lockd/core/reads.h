@@ -13,7 +13,7 @@ struct pending_read {
     uint64_t client;
     uint64_t tag;
     uint64_t round;
-    uint64_t epoch;           /* Of the mastership to which the round belongs. */
+    uint64_t epoch;           /* The epoch of the mastership to which the round belongs. */
     uint64_t denied_session;  /* Refuse the request, because its secret doesn't belong to this
                                * session; 0: don't. */
     uint64_t caching_session; /* GET, STAT: asks to cache the answer; 0: none. */
@@ -25,7 +25,7 @@ struct pending_read {
     uint64_t page_cursor;    /* LOCK_LIST without a name, SESSION_LIST. */
     uint32_t skip;           /* LOCK_LIST with a name. */
     uint32_t limit;
-    uint32_t principal; /* Of access_principal(). */
+    uint32_t principal; /* The principal's number from access_principal(). */
     uint16_t path_size;
     uint16_t after_size;
     uint8_t op;   /* 0: the client has disconnected. */

@@ -11,8 +11,8 @@
  * turn that has. */
 enum { SESSION_LIST_WORK = 2048 };
 
-/* Answers a SESSION_LIST at the master, and adds its cost to `*work`.  An empty `principal` is
- * no filter. */
+/* Answers a SESSION_LIST at the master, and adds its cost to `*work`.  If `principal` is empty,
+ * the list isn't filtered by principal. */
 enum lease_rc session_list_answer(struct service *s, const struct pending_read *read,
                                   struct bytes path, struct bytes principal,
                                   struct service_reply *reply, uint32_t *work);

@@ -20,7 +20,7 @@ bool cache_grant(struct service *s, uint64_t client, uint64_t session, struct by
  * Returns the lease, which runs from now on; 0: none. */
 uint32_t cache_lease(struct service *s, uint64_t client, uint64_t session);
 
-/* The same for a session that this client has just opened with this lease. */
+/* Like cache_lease(), for a session that this client has just opened with this session lease. */
 uint32_t cache_opened(struct service *s, uint64_t client, uint64_t session, uint32_t lease_ms);
 
 /* Answers a CACHE_BEGIN after its round. */
@@ -39,7 +39,10 @@ void caches_names_arrived(struct service *s);
 void caches_applied(struct service *s, uint64_t slot);
 void cache_session_over(struct service *s, uint64_t session);
 void caches_begin(struct service *s); /* Call when this replica begins to serve as master. */
-void caches_lost(struct service *s);  /* Call when that ends.  Refuses held commands. */
+
+/* Call when the mastership ends.  Refuses held commands. */
+void caches_lost(struct service *s);
+
 void caches_forget(struct service *s, uint64_t client);
 uint64_t caches_wake_ms(const struct service *s);
 bool caches_ready(const struct service *s); /* The next turn has work to do at once. */
@@ -51,7 +54,10 @@ void caches_check(const struct service *s);
 /* The number of commands that are held now, and the commands held since the last turn. */
 uint32_t caches_held(const struct service *s);
 const struct service_held *caches_held_in_turn(const struct service *s, uint32_t *ret_count);
-void caches_note_held(struct service *s, const struct pending *asker); /* Adds one of these. */
+
+/* Adds a request to those reported as held in this turn. */
+void caches_note_held(struct service *s, const struct pending *asker);
+
 void caches_status(const struct service *s, struct service_status *status);
 
 /* Call before a command is queued.  QUEUE_JOINED: no client caches what the command may change,
@@ -61,7 +67,8 @@ void caches_status(const struct service *s, struct service_status *status);
 enum queued cache_admit_request(struct service *s, struct pending *asker,
                                 const struct lease_command *command);
 
-/* The same for a command of the keeper, which must return it again if it isn't admitted. */
+/* Like cache_admit_request(), for a command of the keeper.  If it is not admitted, the keeper
+ * must return it again later. */
 bool cache_admit_due(struct service *s, const struct lease_command *command);
 
 /* Call when the outcome of a command from the queue is known. */
@@ -77,8 +84,9 @@ void cache_release(struct service *s);
 /* All admitted commands of the keeper were proposed, the last one in `slot`. */
 void intents_proposed(struct service *s, uint64_t slot);
 
-/* Postponed commands of the keeper retain their marks until the keeper has returned them again
- * or not.  Take the intents before asking the keeper, and free them afterwards. */
+/* The intents of the keeper's postponed commands still block caching of their names until it is
+ * clear whether the keeper returns those commands again.  So take the intents before asking the
+ * keeper, and free them afterwards. */
 struct intent *intents_take_postponed(struct service *s);
 void intents_free(struct service *s, struct intent *first);
 void intents_forget(struct service *s);

@@ -160,7 +160,8 @@ static void dismiss(struct service *s, const struct member *member, const struct
         watcher_enter(s, c, WATCHER_BOARDING);
         return;
     }
-    /* A watcher for which the stage had nothing left keeps its place. */
+    /* A watcher that got no work done, because the stage's budget was used up, keeps its
+     * position in the queue. */
     if (advanced || (has_time && all->acl_work > 0)) {
         watcher_queue(s, c, /* newcomer= */ false);
     }

@@ -71,7 +71,8 @@ static bool is_attached(const struct watcher *c, enum walk_kind kind)
                              : c->state == WATCHER_SWEPT || c->state == WATCHER_BOARDING;
 }
 
-/* False: the watcher must be evicted. */
+/* Reports the change to one watcher's matching watches.  Returns false if the watcher must be
+ * evicted from the walk. */
 static bool serve(struct service *s, const struct pass *pass, struct interest *interest,
                   struct change *change, const struct match *match)
 {
@@ -90,7 +91,8 @@ static bool serve(struct service *s, const struct pass *pass, struct interest *i
            notify_watches(s, interest->watches, change, match) == NULL;
 }
 
-/* False: the pass has ended before all interests were visited. */
+/* Reports the change to all interests in one target.  Returns false if the pass ran out of
+ * steps before all were visited. */
 static bool visit_target(struct service *s, const struct pass *pass, struct change *change,
                          const struct match *match)
 {
@@ -113,7 +115,8 @@ static bool visit_target(struct service *s, const struct pass *pass, struct chan
     return true;
 }
 
-/* True: the walk has reached the state's revision. */
+/* Advances a walk through the history within the budget.  Returns true if it has reached the
+ * state's revision. */
 static bool advance(struct service *s, enum walk_kind kind, uint32_t budget)
 {
     struct watches *all = s->watches;
@@ -134,7 +137,7 @@ static bool advance(struct service *s, enum walk_kind kind, uint32_t budget)
             all->steps_max = all->steps + STEPS_CHANGE;
         }
         if (change.event.change == LEASE_RELOCATED) {
-            evict_all(s, walk, change.after.position); /* It may concern any watch. */
+            evict_all(s, walk, change.after.position); /* A migration may concern any watch. */
         }
         for (uint32_t i = 0; i < change.matches_count; i++) {
             if (!visit_target(s, &pass, &change, &change.matches[i])) {
