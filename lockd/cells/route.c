@@ -158,7 +158,7 @@ static void open_client(struct route *r, uint64_t now_ms)
     const enum lockd_rc rc = engine_new(&config, &r->engine);
     if (rc == LOCKD_E_INVALID) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "its endpoints in the group's map are malformed or local; run `lockctl group add`");
+             "the map has malformed or local endpoints for that cell; run `lockctl group add`");
     } else if (rc != LOCKD_OK || driver_init(&r->driver, r->engine) != LOCKD_OK) {
         fail(r, now_ms, ROUTE_SILENT, "can't open a connection: %s", strerror(errno));
         engine_free(r->engine);

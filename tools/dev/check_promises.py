@@ -23,7 +23,7 @@ FOLDERS = ("paxos", "lease", "lockd", "libclient", "tools", "tests", "docs")
 VERDICTS = ("yes", "partly", "not yet", "no")
 SPAN = re.compile(r"`([^`]+)`")
 # The places where a check names the rule that failed.
-FAILS = re.compile(r"(?:\b(?:world_fail|op_fail|fail_span|fail|accuse|judge_tokens)\([^\"]*"
+FAILS = re.compile(r"(?:\b(?:world_fail|op_fail|fail_twophase|fail|accuse|judge_tokens)\([^\"]*"
                    r"|\brule = )\"([a-z-]+)\"")
 
 

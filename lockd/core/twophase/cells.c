@@ -126,9 +126,9 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
     const size_t size = TWOPHASE_WHY_MAX + GROUP_NAME_MAX + DETAIL_TEXT_MAX;
     struct writer w = writer_over(keep_bytes(s, size), size);
     const struct bytes name = cell_in_map(s, cell)->name;
-    write_text(&w, "the transaction was not executed, because it needs the cell ");
+    write_text(&w, "the transaction needs the cell ");
     write_raw(&w, name.data, name.size);
-    write_text(&w, ": ");
+    write_text(&w, ", and was not executed: ");
     write_text(&w, other->why[0] != '\0' ? other->why : "it hasn't answered yet");
     write_u8(&w, '\0');
     assert(!w.failed);
