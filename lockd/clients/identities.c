@@ -14,7 +14,7 @@ enum { BUCKETS_FIRST = 64 };
 
 static struct identity *identity_at(const struct hash_link *link)
 {
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct identity, by_client);
+    return HASH_ELEMENT(link, struct identity, by_client);
 }
 
 static uint64_t hash_of_identity(const void *context, const struct hash_link *link)
@@ -33,8 +33,9 @@ struct identity *identities_find(const struct identities *all, uint64_t client)
     if (all->table.count == 0) {
         return NULL; /* Saves each request the hash, where no client identifies itself. */
     }
-    return identity_at(
-        hash_table_find(&all->table, hash64(&client, sizeof client), has_client, &client));
+    const struct hash_link *link =
+        hash_table_find(&all->table, hash64(&client, sizeof client), has_client, &client);
+    return link == NULL ? NULL : identity_at(link);
 }
 
 struct identity *identities_add(struct identities *all, uint64_t client)

@@ -37,7 +37,7 @@ static char lower(char c)
 bool credential_parse(const char *text, size_t size, struct credential_digest *ret_digest)
 {
     const size_t prefix = strlen(CREDENTIAL_PREFIX);
-    char folded[CREDENTIAL_TEXT];
+    char folded[CREDENTIAL_TEXT] = {0};
     uint8_t secret[CREDENTIAL_SECRET / 2];
     if (size != CREDENTIAL_TEXT) {
         return false;

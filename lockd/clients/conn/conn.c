@@ -348,7 +348,7 @@ void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag)
 static bool make_room(struct conns *all)
 {
     while (!list_empty(&all->without_request)) {
-        struct conn *c = LIST_FRONT(&all->without_request, struct conn, no_request_at);
+        struct conn *c = LIST_ELEMENT(all->without_request.next, struct conn, no_request_at);
         if (!c->held && c->state == CONN_OPEN) {
             conn_read(c);
         }

@@ -279,7 +279,7 @@ static void send_some(struct conns *all)
     uint32_t count = 0;
     for (size_t used = 0;
          !list_empty(&all->dirty) && count < SOCKETS_MAX && used < CONN_VECTORS;) {
-        struct conn *c = LIST_FRONT(&all->dirty, struct conn, dirty_at);
+        struct conn *c = LIST_ELEMENT(all->dirty.next, struct conn, dirty_at);
         unmark_dirty(c);
         if (c->out.failed) {
             conn_kill(c, "out of memory");

@@ -70,9 +70,10 @@ static bool has_stalled(const struct conn *c, uint64_t now_ms)
     return now_ms - c->active_ms >= CONN_STALLED_MS;
 }
 
+/* The queue must not be empty. */
 static struct conn *first_in(const struct list *queue)
 {
-    return LIST_FRONT(queue, struct conn, shaking_at);
+    return LIST_ELEMENT(queue->next, struct conn, shaking_at);
 }
 
 /* Can the first handshake of the queue continue?  A new one needs a slot. */

@@ -179,7 +179,7 @@ static void add_directory_content(struct export_run *e, const char *node,
 /* Writes the oldest piece. */
 static void take_piece(struct export_run *e)
 {
-    struct piece *p = LIST_FRONT(&e->pieces, struct piece, at);
+    struct piece *p = LIST_ELEMENT(e->pieces.next, struct piece, at);
     if (p->stat.kind == LOCKD_DIRECTORY) {
         write_piece(e, p, /* content= */ NULL, /* size= */ 0);
     } else {

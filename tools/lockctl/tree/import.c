@@ -92,7 +92,7 @@ static void free_step(struct step *s)
 /* Waits for the oldest request. */
 static void take_step(struct import_run *i, step_taken *taken)
 {
-    struct step *s = LIST_FRONT(&i->steps, struct step, at);
+    struct step *s = LIST_ELEMENT(i->steps.next, struct step, at);
     call_wait(&s->call);
     taken(i, s);
     i->running--;

@@ -110,7 +110,7 @@ static void report_kept(struct removal *r, const struct deletion *d)
 /* Waits for the oldest request. */
 static void take_outcome(struct removal *r)
 {
-    struct deletion *d = LIST_FRONT(&r->deletions, struct deletion, at);
+    struct deletion *d = LIST_ELEMENT(r->deletions.next, struct deletion, at);
     call_wait(&d->call);
     r->running--;
     /* A node that is missing was deleted by another client, or was ephemeral. */

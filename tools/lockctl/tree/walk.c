@@ -170,11 +170,6 @@ static struct walk_item *first_list(const struct walk *w)
     return LIST_FRONT(&w->lists, struct walk_item, list_at);
 }
 
-static struct walk_item *first_item(const struct walk *w)
-{
-    return LIST_FRONT(&w->items, struct walk_item, at);
-}
-
 /* Takes all lists that have come, and begins others.  The first one is never held up. */
 static void read_ahead(struct walk *w)
 {
@@ -201,10 +196,10 @@ const struct walk_item *walk_next(struct walk *w)
 {
     free_item(w, w->taken);
     w->taken = NULL;
-    struct walk_item *item = first_item(w);
+    struct walk_item *item = LIST_FRONT(&w->items, struct walk_item, at);
     while (item != NULL && item->kind == WALK_LIST && !w->batch->stopped) {
         read_ahead(w);
-        item = first_item(w);
+        item = LIST_ELEMENT(w->items.next, struct walk_item, at);
         if (item->kind == WALK_LIST && item->begun) {
             call_wait(&item->call);
         }

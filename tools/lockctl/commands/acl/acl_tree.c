@@ -319,7 +319,7 @@ static void take_page(struct run *r, struct task *t)
 static void send_waiting(struct run *r)
 {
     while (!list_empty(&r->waiting) && r->running_count < CALLS_MAX) {
-        struct task *t = LIST_FRONT(&r->waiting, struct task, at);
+        struct task *t = LIST_ELEMENT(r->waiting.next, struct task, at);
         list_remove(&t->at);
         list_push_back(&r->running, &t->at);
         r->running_count++;
@@ -331,7 +331,7 @@ static void send_waiting(struct run *r)
 
 static void take_oldest(struct run *r)
 {
-    struct task *t = LIST_FRONT(&r->running, struct task, at);
+    struct task *t = LIST_ELEMENT(r->running.next, struct task, at);
     call_wait(&t->call);
     list_remove(&t->at);
     r->running_count--;
