@@ -20,8 +20,8 @@ banner there are two kinds of comment:
 Within a structure or enumeration, a comment at the end of a line describes that member, and a
 comment on lines of its own describes the members up to the next comment.
 
-A declaration, member or return value without a description is an error.  generate.py explains the
-markup within a comment.
+A declaration, member or return value without a description is an error.  make_pages.py explains
+the markup within a comment.
 """
 
 from __future__ import annotations

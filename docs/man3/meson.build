@@ -1,6 +1,6 @@
 # The manual pages of section 3, generated from the comments in liblockd's headers.  Each page is
 # also installed under the names of its functions.
-generate_man3 = [find_program('python3'), '-B', files('generate.py')]
+generate_man3 = [find_program('python3', native: true), '-B', files('make_pages.py')]
 man3_dir = get_option('mandir') / 'man3'
 listed = run_command(generate_man3, '--list', lockd_headers, check: false)
 if listed.returncode() != 0

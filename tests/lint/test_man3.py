@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/man3/generate.py turns a header's comments into manual pages, and refuses a header that
+"""docs/man3/make_pages.py turns a header's comments into manual pages, and refuses a header that
 leaves something undocumented."""
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import sys
 import tempfile
 import unittest
 
-GENERATE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "man3" / "generate.py"
+MAKE_PAGES = pathlib.Path(__file__).resolve().parents[2] / "docs" / "man3" / "make_pages.py"
 
 HEADER = r"""/* The head of the file. */
 #define LOCKD_API extern
@@ -109,7 +109,7 @@ class Generate(unittest.TestCase):
 
     def generate(self, header: str, *options: str) -> subprocess.CompletedProcess[str]:
         (self.folder / "lockd.h").write_text(header)
-        return subprocess.run([sys.executable, "-B", GENERATE, *options, "lockd.h"],
+        return subprocess.run([sys.executable, "-B", MAKE_PAGES, *options, "lockd.h"],
                               cwd=self.folder, capture_output=True, text=True, check=False)
 
     def test_lists_the_functions_of_each_page(self) -> None:

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""generate.py -- writes the manual pages of section 3 from liblockd's public headers.
+"""make_pages.py -- writes the manual pages of section 3 from liblockd's public headers.
 
-    generate.py --list HEADER...                  print each page's name and its functions
-    generate.py --examples DIR --output DIR HEADER...
+    make_pages.py --list HEADER...    print each page's name and its functions
+    make_pages.py --examples DIR --output DIR HEADER...
 
 header.py explains how the headers are divided into pages.  The markup within a comment is:
 
