@@ -29,6 +29,16 @@ struct wire_text {
 
 enum wire_mode { WIRE_MODE_NONE, WIRE_EXCLUSIVE, WIRE_SHARED };
 
+/* The longest lists in the result of cell.overview. */
+enum {
+    WIRE_OVERVIEW_MAX = 100,         /* Locks, sessions or quotas. */
+    WIRE_OVERVIEW_DEFAULT = 20,      /* Locks, sessions or quotas if the client sets no limit. */
+    WIRE_OVERVIEW_QUEUE = 3,         /* Waiters of each lock. */
+    WIRE_OVERVIEW_MASTERS = 10,      /* Changes of the master. */
+    WIRE_OVERVIEW_RESERVATIONS = 16, /* Reservations of cross-cell transactions. */
+    WIRE_OVERVIEW_NAMES = 8,         /* Names of each reservation. */
+};
+
 #define WIRE_ANY UINT64_MAX /* A number that is absent: no condition, no limit, or not known. */
 
 /* Turns a list of entries into the members of a struct. */

@@ -10,6 +10,8 @@
 #include "lockd/core/access.h"
 #include "lockd/core/exceeded.h"
 #include "lockd/core/operators.h"
+#include "lockd/core/reports.h"
+#include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
 
@@ -18,6 +20,9 @@ enum {
     CLAIMS_CHECKED = 4096, /* Claims searched for one that makes a session visible. */
     NAMES_CHECKED = 1024,  /* Reserved names searched for those that the client may read. */
 };
+
+static_assert((int)WIRE_OVERVIEW_QUEUE == (int)LEASE_WAITERS_SHOWN,
+              "clients know how long a lock's queue can be");
 
 /* A request that waits for the end of its turn, or of a later one. */
 struct asked {
@@ -35,17 +40,17 @@ struct overview {
     uint32_t asked_count;
 
     /* The newest last.  This history is not replicated. */
-    struct service_master masters[SERVICE_MASTERS_MAX];
+    struct wire_overview_master masters[WIRE_OVERVIEW_MASTERS];
     uint32_t masters_count;
 
-    /* What the answer of this turn borrows. */
-    struct service_overview answer;
-    struct service_master newest_first[SERVICE_MASTERS_MAX + 1];
-    struct service_lease sessions[SERVICE_OVERVIEW_MAX];
-    struct service_reservation reservations[SERVICE_RESERVATIONS_MAX];
-    struct lease_lock *held; /* SERVICE_OVERVIEW_MAX elements each. */
-    struct lease_lock *awaited;
-    struct lease_quota *quotas;
+    /* The answer of this turn.  Its other lists and its names are from keep_bytes(). */
+    struct wire_overview answer;
+    struct wire_overview_master newest_first[WIRE_OVERVIEW_MASTERS + 1];
+    struct wire_overview_session sessions[WIRE_OVERVIEW_MAX];
+    struct wire_reservation reservations[WIRE_OVERVIEW_RESERVATIONS];
+    struct wire_reserved_name names[WIRE_OVERVIEW_RESERVATIONS][WIRE_OVERVIEW_NAMES];
+
+    struct lease_lock *found; /* Room for lease_longest(): WIRE_OVERVIEW_MAX elements. */
 };
 
 /* ----------------------------------------------------------------- requests */
@@ -97,12 +102,12 @@ void overviews_forget(struct service *s)
 void overview_applied(struct service *s, const struct paxos_value *value, uint64_t wall_ms)
 {
     struct overview *o = s->overview;
-    struct service_master *last =
+    struct wire_overview_master *last =
         o->masters_count == 0 ? NULL : &o->masters[o->masters_count - 1];
     if (value->kind == PAXOS_COMMANDS) {
         if (last != NULL && value->epoch == last->epoch &&
-            (last->wall_ms == 0 || value->wall_ms < last->wall_ms)) {
-            last->wall_ms = value->wall_ms;
+            (last->since_ms == 0 || value->wall_ms < last->since_ms)) {
+            last->since_ms = value->wall_ms;
         }
         return;
     }
@@ -110,12 +115,12 @@ void overview_applied(struct service *s, const struct paxos_value *value, uint64
     if (!begins || (last != NULL && value->epoch <= last->epoch)) {
         return;
     }
-    if (o->masters_count == SERVICE_MASTERS_MAX) {
-        memmove(o->masters, o->masters + 1, (SERVICE_MASTERS_MAX - 1) * sizeof *o->masters);
+    if (o->masters_count == WIRE_OVERVIEW_MASTERS) {
+        memmove(o->masters, o->masters + 1, (WIRE_OVERVIEW_MASTERS - 1) * sizeof *o->masters);
         o->masters_count--;
     }
-    o->masters[o->masters_count++] = (struct service_master){
-        .epoch = value->epoch, .replica = paxos_epoch_id(value->epoch), .wall_ms = wall_ms};
+    o->masters[o->masters_count++] = (struct wire_overview_master){
+        .epoch = value->epoch, .replica = paxos_epoch_id(value->epoch), .since_ms = wall_ms};
 }
 
 /* The log may no longer have the first entry of the present master. */
@@ -128,9 +133,9 @@ static void list_masters(struct service *s)
     if (status.master != 0 &&
         (o->masters_count == 0 || o->masters[o->masters_count - 1].epoch < status.epoch)) {
         o->newest_first[count++] =
-            (struct service_master){.epoch = status.epoch, .replica = status.master};
+            (struct wire_overview_master){.epoch = status.epoch, .replica = status.master};
     }
-    for (uint32_t i = o->masters_count; i > 0 && count < SERVICE_MASTERS_MAX; i--) {
+    for (uint32_t i = o->masters_count; i > 0 && count < WIRE_OVERVIEW_MASTERS; i--) {
         o->newest_first[count++] = o->masters[i - 1];
     }
     o->answer.masters = o->newest_first;
@@ -160,12 +165,19 @@ static bool add_session(void *context, uint64_t session, uint64_t left_ms)
     struct overview *o = viewer->s->overview;
     const struct lease_state *state = viewer->s->state;
     const struct lease_reader reader = {.context = viewer, .is_listed = is_listed};
-    struct service_lease *lease = &o->sessions[o->answer.sessions_count];
+    struct lease_session found;
     if ((viewer->sees_all ||
          lease_session_shown(state, session, &reader, &viewer->claims_left)) &&
-        lease_session_get(state, session, &lease->session)) {
-        lease->left_ms = left_ms;
-        o->answer.sessions_count++;
+        lease_session_get(state, session, &found)) {
+        o->sessions[o->answer.sessions_count++] = (struct wire_overview_session){
+            .session = found.id,
+            .label = service_wire_text(found.label),
+            .principal = service_wire_text(found.principal),
+            .lease_ms = found.lease_ms,
+            .left_ms = left_ms,
+            .held = found.held,
+            .waiting = found.waiting,
+        };
     }
     return o->answer.sessions_count < viewer->limit && viewer->claims_left > 0;
 }
@@ -173,7 +185,7 @@ static bool add_session(void *context, uint64_t session, uint64_t left_ms)
 /* Only the master knows when leases end. */
 static void list_sessions(struct service *s, struct viewer *viewer)
 {
-    struct service_overview *answer = &s->overview->answer;
+    struct wire_overview *answer = &s->overview->answer;
     answer->has_sessions = s->epoch != 0;
     answer->sessions = s->overview->sessions;
     if (answer->has_sessions) {
@@ -184,28 +196,21 @@ static void list_sessions(struct service *s, struct viewer *viewer)
 
 /* ------------------------------------------------------------- reservations */
 
-void overview_status(const struct service *s, struct service_status *status)
+/* Lists the first names of a reservation that the viewer may read.  Returns how many names it
+ * has checked. */
+static uint32_t list_names(const struct viewer *viewer, const struct lease_reservation *r,
+                           struct wire_reserved_name *ret_names, uint32_t *ret_count)
 {
-    struct lease_reservation oldest;
-    status->twophase = lease_twophase_counts(s->state);
-    if (lease_reservation_next(s->state, /* after= */ 0, &oldest)) {
-        status->reserved_ms = s->wall_ms > oldest.wall_ms ? s->wall_ms - oldest.wall_ms : 0;
-        status->reserved_coordinator = oldest.coordinator;
-    }
-}
-
-/* Returns how many names it has checked. */
-static uint32_t list_names(const struct viewer *viewer, struct service_reservation *r)
-{
-    uint32_t i = 0;
-    r->names_count = 0;
-    for (; i < r->reservation.names && r->names_count < SERVICE_RESERVED_NAMES; i++) {
+    uint32_t i = 0, count = 0;
+    for (; i < r->names && count < WIRE_OVERVIEW_NAMES; i++) {
         const struct lease_reserved_name name =
-            lease_reserved_name(viewer->s->state, r->reservation.number, i);
+            lease_reserved_name(viewer->s->state, r->number, i);
         if (access_read(viewer->s, viewer->principal, name.path) == LEASE_OK) {
-            r->names[r->names_count++] = name;
+            ret_names[count++] = (struct wire_reserved_name){
+                .name = report_name(viewer->s, name.path), .written = name.written};
         }
     }
+    *ret_count = count;
     return i;
 }
 
@@ -215,15 +220,22 @@ static void list_reservations(struct service *s, const struct viewer *viewer)
     struct overview *o = s->overview;
     uint32_t count = 0, checked = 0;
     struct lease_reservation found = {.number = 0};
-    while (count < SERVICE_RESERVATIONS_MAX && count < viewer->limit &&
+    while (count < WIRE_OVERVIEW_RESERVATIONS && count < viewer->limit &&
            lease_reservation_next(s->state, found.number, &found)) {
         if (checked >= NAMES_CHECKED) {
             o->answer.partial = true;
             break;
         }
-        struct service_reservation *r = &o->reservations[count];
-        r->reservation = found;
-        checked += list_names(viewer, r);
+        struct wire_reservation *r = &o->reservations[count];
+        *r = (struct wire_reservation){
+            .home = service_wire_text(found.coordinator),
+            .for_ms = report_elapsed_ms(found.wall_ms, o->answer.now_ms),
+            .label = service_wire_text(found.label),
+            .principal = service_wire_text(found.principal),
+            .names = o->names[count],
+        };
+        checked += list_names(viewer, &found, o->names[count], &r->names_count);
+        r->more_names = found.names - r->names_count;
         count += r->names_count > 0 || viewer->sees_all;
     }
     o->answer.reservations = o->reservations;
@@ -232,19 +244,55 @@ static void list_reservations(struct service *s, const struct viewer *viewer)
 
 /* ------------------------------------------------------------------ answers */
 
-static void list_locks(struct service *s, struct viewer *viewer)
+static struct wire_overview_claim claim_of(const struct lease_claim *claim, uint64_t now_ms)
 {
+    return (struct wire_overview_claim){
+        .session = claim->session,
+        .label = service_wire_text(claim->label),
+        .principal = service_wire_text(claim->principal),
+        .mode = service_wire_mode(claim->mode),
+        .for_ms = report_elapsed_ms(claim->since_wall_ms, now_ms),
+        .delayed = claim->delayed,
+    };
+}
+
+static struct wire_overview_lock lock_of(struct service *s, const struct lease_lock *lock)
+{
+    const uint64_t now_ms = s->overview->answer.now_ms;
+    struct wire_overview_claim *queue = keep_bytes(s, lock->waiters_count * sizeof *queue);
+    for (uint32_t i = 0; i < lock->waiters_count; i++) {
+        queue[i] = claim_of(&lock->waiters[i], now_ms);
+    }
+    struct wire_overview_lock listed = {
+        .name = report_name(s, bytes_of(lock->path, lock->path_size)),
+        .holders = lock->held,
+        .waiters = lock->waiting,
+        .has_holder = lock->has_holder,
+        .queue = queue,
+        .queue_count = lock->waiters_count,
+    };
+    if (lock->has_holder) {
+        listed.holder = claim_of(&lock->holder, now_ms);
+    }
+    return listed;
+}
+
+/* Lists the locks that have been held or awaited for longest, among those that the viewer may
+ * read. */
+static const struct wire_overview_lock *
+list_locks(struct viewer *viewer, enum lease_longest order, uint32_t *ret_count)
+{
+    struct service *s = viewer->s;
     struct overview *o = s->overview;
     const struct lease_reader reader = {.context = viewer, .is_listed = is_listed};
     bool partial = false;
-    o->answer.held = o->held;
-    o->answer.held_count =
-        lease_longest(s->state, LEASE_LONGEST_HELD, &reader, viewer->limit, o->held, &partial);
+    *ret_count = lease_longest(s->state, order, &reader, viewer->limit, o->found, &partial);
     o->answer.partial |= partial;
-    o->answer.awaited = o->awaited;
-    o->answer.awaited_count = lease_longest(s->state, LEASE_LONGEST_AWAITED, &reader,
-                                            viewer->limit, o->awaited, &partial);
-    o->answer.partial |= partial;
+    struct wire_overview_lock *locks = keep_bytes(s, *ret_count * sizeof *locks);
+    for (uint32_t i = 0; i < *ret_count; i++) {
+        locks[i] = lock_of(s, &o->found[i]);
+    }
+    return locks;
 }
 
 /* They name principals and directories that others may not see. */
@@ -253,39 +301,43 @@ static void list_quotas(struct service *s, const struct viewer *viewer, uint64_t
     struct overview *o = s->overview;
     /* No two quotas have the same first number in their keys. */
     struct lease_quota quota = {.key = {after, UINT64_MAX - 1}};
+    struct wire_quota *quotas = keep_bytes(s, viewer->limit * sizeof *quotas);
     uint32_t count = 0;
     while (viewer->sees_all && count < viewer->limit && lease_quota_next(s->state, &quota)) {
-        o->quotas[count++] = quota;
+        quotas[count++] =
+            service_wire_quota(&quota, report_name(s, bytes_of(quota.path, quota.path_size)));
     }
-    o->answer.quotas = o->quotas;
+    o->answer.quotas = quotas;
     o->answer.quotas_count = count;
     o->answer.quotas_next = count == viewer->limit ? quota.key[0] : 0;
 }
 
-static const struct service_overview *make_overview(struct service *s, uint64_t wall_ms,
-                                                    const struct service_request *request)
+static const struct wire_overview *make_overview(struct service *s, uint64_t wall_ms,
+                                                 const struct service_request *request)
 {
     const uint32_t limit = request->limit;
     struct viewer viewer = {
         .s = s,
         .principal = access_principal(s, request->principal),
         .sees_all = is_operator(s, request),
-        .limit = limit == 0                     ? SERVICE_OVERVIEW_DEFAULT
-                 : limit > SERVICE_OVERVIEW_MAX ? SERVICE_OVERVIEW_MAX
-                                                : limit,
+        .limit = limit == 0                  ? WIRE_OVERVIEW_DEFAULT
+                 : limit > WIRE_OVERVIEW_MAX ? WIRE_OVERVIEW_MAX
+                                             : limit,
         .claims_left = CLAIMS_CHECKED,
     };
-    s->overview->answer = (struct service_overview){.wall_ms = wall_ms};
-    list_locks(s, &viewer);
+    struct wire_overview *answer = &s->overview->answer;
+    *answer = (struct wire_overview){.replica = s->config.paxos.self, .now_ms = wall_ms};
+    answer->held = list_locks(&viewer, LEASE_LONGEST_HELD, &answer->held_count);
+    answer->awaited = list_locks(&viewer, LEASE_LONGEST_AWAITED, &answer->awaited_count);
     list_sessions(s, &viewer);
     list_masters(s);
     list_quotas(s, &viewer, request->page_cursor);
     list_reservations(s, &viewer);
-    return &s->overview->answer;
+    return answer;
 }
 
-const struct service_overview *service_overview(struct service *s, uint64_t wall_ms,
-                                                struct bytes principal, uint32_t limit)
+const struct wire_overview *service_overview(struct service *s, uint64_t wall_ms,
+                                             struct bytes principal, uint32_t limit)
 {
     return make_overview(s, wall_ms,
                          &(struct service_request){.principal = principal, .limit = limit});
@@ -316,15 +368,11 @@ bool overviews_answer(struct service *s)
 void overview_init(struct service *s)
 {
     s->overview = module_new(s, sizeof *s->overview);
-    s->overview->held = table_new(s, SERVICE_OVERVIEW_MAX, sizeof *s->overview->held);
-    s->overview->awaited = table_new(s, SERVICE_OVERVIEW_MAX, sizeof *s->overview->awaited);
-    s->overview->quotas = table_new(s, SERVICE_OVERVIEW_MAX, sizeof *s->overview->quotas);
+    s->overview->found = table_new(s, WIRE_OVERVIEW_MAX, sizeof *s->overview->found);
 }
 
 void overview_free(struct service *s)
 {
-    table_free(s, s->overview->held, SERVICE_OVERVIEW_MAX, sizeof *s->overview->held);
-    table_free(s, s->overview->awaited, SERVICE_OVERVIEW_MAX, sizeof *s->overview->awaited);
-    table_free(s, s->overview->quotas, SERVICE_OVERVIEW_MAX, sizeof *s->overview->quotas);
+    table_free(s, s->overview->found, WIRE_OVERVIEW_MAX, sizeof *s->overview->found);
     module_free(s, s->overview, sizeof *s->overview);
 }

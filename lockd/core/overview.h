@@ -17,9 +17,6 @@ bool overviews_answer(struct service *s);
 /* Call for each applied entry.  `wall_ms` is the wall clock; 0: the entry is replayed. */
 void overview_applied(struct service *s, const struct paxos_value *value, uint64_t wall_ms);
 
-/* Fills in what a status has about transactions between cells. */
-void overview_status(const struct service *s, struct service_status *status);
-
 void overview_init(struct service *s);
 void overview_free(struct service *s);
 

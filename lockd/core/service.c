@@ -339,37 +339,6 @@ void service_disconnected(struct service *s, uint64_t client)
 
 /* ------------------------------------------------------------------- status */
 
-void service_status(const struct service *s, uint64_t now_ms, struct service_status *ret_status)
-{
-    now_ms = now_ms > s->now_ms ? now_ms : s->now_ms;
-    *ret_status = (struct service_status){
-        .position = lease_position(s->state),
-        .counts = lease_counts(s->state),
-        .history_floor = lease_history_floor(s->state),
-        .history_max = lease_history_bytes_max(s->state),
-        .digest = lease_digest(s->state),
-        .open = lease_has_no_acls(s->state),
-        .awaits_lists = s->awaits_lists,
-        .shortages = s->shortages,
-        .cell_shortages = s->cell_shortages,
-        .stretch_ms = lease_stretch_ms(s->state),
-        .closed_ms = locks_closed_ms(s, now_ms),
-        .watches = watches_count(s),
-        .group = s->group_name,
-        .group_epoch = s->group_epoch,
-        .sealed = s->sealed,
-        .group_membership = s->group_membership,
-        .now_ms = now_ms,
-    };
-    tables_status(s, ret_status);
-    overview_status(s, ret_status);
-    caches_status(s, ret_status);
-    ret_status->has_age = levels_age(s, now_ms, &ret_status->age_ms);
-    paxos_status(s->paxos, now_ms, &ret_status->paxos);
-    ret_status->paxos.serving = ret_status->paxos.serving && !s->awaits_lists;
-    ret_status->survives = members_survives(s, now_ms, &ret_status->paxos);
-}
-
 const struct lease_state *service_state(const struct service *s)
 {
     return s->state;

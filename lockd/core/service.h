@@ -21,6 +21,7 @@
 #include "lease/twophase/twophase.h"
 #include "lockd/store/store.h"
 #include "lease/api/operation.h"
+#include "lease/api/reports.h"
 #include "paxos/paxos.h"
 
 enum {
@@ -45,11 +46,6 @@ enum {
     SERVICE_PROGRESS_MS = 5000,    /* Interval of the progress events for idle clients. */
     SERVICE_CREDENTIAL_HASH = 32,  /* Bytes. */
     SERVICE_REVOKED_MAX = 64,      /* Credentials that an output lists. */
-    SERVICE_OVERVIEW_MAX = 100,    /* Elements of each list of an overview. */
-    SERVICE_OVERVIEW_DEFAULT = 20, /* The same, without a limit in the request. */
-    SERVICE_RESERVATIONS_MAX = 16, /* Reservations in an overview. */
-    SERVICE_RESERVED_NAMES = 8,    /* Names of each of them. */
-    SERVICE_MASTERS_MAX = 10,      /* Changes of the master that it lists. */
     SERVICE_SESSIONS_PAGE = 250,   /* Sessions in a page of their list. */
     SERVICE_SESSION_CLAIMS = 4,    /* Claims that a page shows of each. */
     SERVICE_SUBJECT_CLAIMS = 100,  /* The same, if the request names one session. */
@@ -308,104 +304,46 @@ enum service_outcome {
 };
 
 struct service_status {
+    /* The result of cell.status, except for the members that depend on the configuration or on
+     * the client, which the gateway adds: see gateway_put_status(). */
+    struct wire_status report;
+
+    /* What the gateway, the metrics and the loop need besides. */
     struct paxos_status paxos;
     struct lease_position position;
     struct lease_counts counts;
     uint64_t digest;
     bool open;               /* No node names an ACL, so every client may do everything. */
     bool awaits_lists;       /* The new cell serves no client before it has its first ACLs. */
-    uint64_t tables_slot;    /* The tables on disk contain the effects of all slots up to this
-                              * one. */
-    uint64_t log_first;      /* The first slot that is still in the log; 0: nothing was
-                              * trimmed since the start. */
     unsigned shortages;      /* Of this replica: bits of enum paxos_shortage. */
-    unsigned cell_shortages; /* Those for which writes that need space are refused. */
-    uint32_t stretch_ms;    /* The ceiling for stretched leases; 0: leases are not stretched. */
-    uint64_t watches;       /* Watches set at this replica. */
-    uint64_t cached;        /* Names in the caches of sessions, as this master has recorded
-                             * them. */
-    uint64_t held;          /* Commands that wait until clients drop cached names. */
-    bool has_age;           /* `age_ms` is known. */
-    uint64_t age_ms;        /* The state of this replica contains everything that was
-                             * acknowledged this long ago. */
-    uint64_t history_floor; /* See lease_history_floor(). */
-    uint64_t history_max;   /* See lease_history_bytes_max(). */
-    uint32_t survives;      /* How many more replicas may fail before the majority is lost,
-                             * as the master sees it; 0 elsewhere. */
-    uint32_t closed_ms;     /* After a restore all locks stay closed for this long.  The
-                             * master reports the time that is left, other replicas the whole
-                             * period. */
-    const char *group;      /* The group whose map is in force; "" or NULL: none. */
-    uint64_t group_epoch;   /* Of that map. */
-    bool sealed;            /* A change of the map is under way. */
-    enum group_membership group_membership;
-    struct lease_twophase_counts twophase;
-    uint64_t reserved_ms;       /* The age of the oldest reservation, by the wall clock. */
-    struct bytes reserved_coordinator; /* That reservation's coordinator cell; borrowed. */
+    unsigned cell_shortages; /* The shortages for which writes that need space are refused. */
     uint64_t now_ms;
 };
 
-/* A session, and what is left of its lease. */
-struct service_lease {
-    struct lease_session session;
-    uint64_t left_ms;
-};
+static inline struct wire_text service_wire_text(struct bytes bytes)
+{
+    return (struct wire_text){.data = (const char *)bytes.data, .size = bytes.size};
+}
 
-/* A lock that a session holds or awaits. */
-struct service_session_claim {
-    struct bytes path;
-    enum lease_mode mode;
-    uint32_t delay_ms; /* The lock-delay of a holder. */
-    bool held;
-};
+static inline enum wire_mode service_wire_mode(enum lease_mode mode)
+{
+    return mode == LEASE_SHARED ? WIRE_SHARED : WIRE_EXCLUSIVE;
+}
 
-struct service_session {
-    struct lease_session session;
-    uint64_t left_ms;        /* Of its lease. */
-    uint64_t renewed_ms_ago; /* UINT64_MAX: this master has not renewed it. */
-    const struct service_session_claim *claims; /* The first ones that the client may see. */
-    uint32_t claims_count;
-};
-
-/* A page of the list of sessions, in the order of their ids. */
-struct service_sessions {
-    const struct service_session *sessions;
-    uint32_t count;
-    uint64_t next; /* `page_cursor` of the next page; 0: this is the last one. */
-};
-
-struct service_master {
-    uint64_t epoch;
-    paxos_id replica;
-    uint64_t wall_ms; /* When it became master; 0: not known. */
-};
-
-/* A reservation, with the first of its names that the principal may read. */
-struct service_reservation {
-    struct lease_reservation reservation;
-    struct lease_reserved_name names[SERVICE_RESERVED_NAMES];
-    uint32_t names_count;
-};
-
-/* What an operator looks at first, as far as the principal may see it. */
-struct service_overview {
-    const struct lease_lock *held; /* See lease_longest(). */
-    const struct lease_lock *awaited;
-    uint32_t held_count;
-    uint32_t awaited_count;
-    bool has_sessions;                    /* Only the master knows them. */
-    const struct service_lease *sessions; /* Those whose leases end next. */
-    uint32_t sessions_count;
-    const struct service_master *masters; /* The newest first. */
-    uint32_t masters_count;
-    bool partial; /* The search ended early, so the lists may lack others. */
-    const struct lease_quota *quotas; /* The first ones; only for an operator. */
-    uint32_t quotas_count;
-    uint64_t quotas_next; /* If their list is full: `page_cursor` of its next page. */
-    const struct service_reservation *reservations; /* The oldest first. */
-    uint32_t reservations_count;
-    uint64_t wall_ms;
-};
+/* A quota as clients see it.  `name` is the full name of the quota's path; it is ignored for the
+ * quota of a principal. */
+static inline struct wire_quota service_wire_quota(const struct lease_quota *quota,
+                                                   struct wire_text name)
+{
+    return (struct wire_quota){
+        .name = quota->principal.size > 0 ? (struct wire_text){.data = ""} : name,
+        .principal = service_wire_text(quota->principal),
+        .nodes = quota->nodes,
+        .bytes = quota->bytes,
+        .used_nodes = quota->used_nodes,
+        .used_bytes = quota->used_bytes,
+    };
+}
 
 /* What a reply has only in a group.  Members that don't apply are 0. */
 struct service_directions {
@@ -475,8 +413,8 @@ struct service_reply {
     uint32_t children_count;
     bool more;                           /* LIST, LOCK_LIST. */
     const struct service_status *status; /* STATUS. */
-    const struct service_overview *overview; /* OVERVIEW. */
-    const struct service_sessions *sessions; /* SESSION_LIST. */
+    const struct wire_overview *overview; /* OVERVIEW. */
+    const struct wire_sessions *sessions; /* SESSION_LIST. */
     uint64_t session;                    /* SESSION_OPEN.  LOCK_ACQUIRE: the session that
                                           * asked. */
     uint32_t lease_ms;                   /* SESSION_OPEN, SESSION_KEEPALIVE. */
@@ -774,7 +712,7 @@ void service_status(const struct service *s, uint64_t now_ms,
 
 /* What the principal may see, with at most `limit` elements in each list; 0: the default.  Call
  * it between service_advance() and the next turn.  Borrowed until the next event or call. */
-const struct service_overview *service_overview(struct service *s, uint64_t wall_ms,
+const struct wire_overview *service_overview(struct service *s, uint64_t wall_ms,
                                                 struct bytes principal, uint32_t limit);
 const struct lease_state *service_state(const struct service *s);
 const struct paxos *service_paxos(const struct service *s);

@@ -10,6 +10,7 @@
 
 #include "lease/group/group.h"
 #include "lockd/core/access.h"
+#include "lockd/core/reports.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -22,11 +23,11 @@ struct page {
     const struct pending_read *read;
     const struct bytes *lock; /* NULL: any session, also one without claims. */
     struct bytes principal;
-    struct service_session *sessions;
+    struct wire_session *sessions;
     uint32_t count;
     uint32_t work;
     size_t paths_bytes;
-    struct service_session_claim claims[SERVICE_SUBJECT_CLAIMS]; /* Of the present session. */
+    struct wire_session_lock claims[SERVICE_SUBJECT_CLAIMS]; /* Of the present session. */
     uint32_t claims_count;
 };
 
@@ -37,10 +38,10 @@ static void add_claim(void *context, struct bytes path, const struct lease_claim
     if (page->read->sees_all || access_lock(page->s, page->read->principal, path)) {
         page->paths_bytes += path.size;
         page->claims[page->claims_count++] =
-            (struct service_session_claim){.path = keep_copy(page->s, path),
-                                           .mode = claim->mode,
-                                           .delay_ms = claim->delay_ms,
-                                           .held = claim->held};
+            (struct wire_session_lock){.name = report_name(page->s, path),
+                                       .mode = service_wire_mode(claim->mode),
+                                       .delay_ms = claim->delay_ms,
+                                       .held = claim->held};
     }
 }
 
@@ -66,12 +67,20 @@ static void add_session(struct page *page, uint64_t id, uint32_t claims_max)
     }
     const uint64_t renewed_ms = keeper_renewed_ms(s->keeper, id);
     const size_t size = page->claims_count * sizeof *page->claims;
-    page->sessions[page->count++] = (struct service_session){
-        .session = session,
+    page->sessions[page->count++] = (struct wire_session){
+        .session = session.id,
+        .label = service_wire_text(session.label),
+        .principal = service_wire_text(session.principal),
+        .opened_ms = session.opened_wall_ms,
+        .lease_ms = session.lease_ms,
         .left_ms = keeper_lease_left_ms(s->keeper, id, s->now_ms),
-        .renewed_ms_ago = renewed_ms == UINT64_MAX ? UINT64_MAX : s->now_ms - renewed_ms,
-        .claims = size == 0 ? NULL : memcpy(keep_bytes(s, size), page->claims, size),
-        .claims_count = page->claims_count,
+        .renewed_ms_ago = renewed_ms == UINT64_MAX ? WIRE_ANY : s->now_ms - renewed_ms,
+        .ending = session.ending,
+        .held = session.held,
+        .waiting = session.waiting,
+        .opens = session.opens,
+        .locks = size == 0 ? NULL : memcpy(keep_bytes(s, size), page->claims, size),
+        .locks_count = page->claims_count,
     };
 }
 
@@ -106,14 +115,15 @@ enum lease_rc session_list_answer(struct service *s, const struct pending_read *
                         .lock = read->named ? &path : NULL,
                         .principal = principal,
                         .sessions = keep_bytes(s, limit * sizeof *page.sessions)};
-    struct service_sessions *list = keep_bytes(s, sizeof *list);
-    *list = (struct service_sessions){.sessions = page.sessions};
+    struct wire_sessions *list = keep_bytes(s, sizeof *list);
+    *list = (struct wire_sessions){.sessions = page.sessions};
     if (target_session != 0) {
         add_session(&page, target_session, SERVICE_SUBJECT_CLAIMS);
     } else {
         list->next = add_sessions(&page, read->page_cursor, limit);
     }
-    list->count = page.count;
+    list->sessions_count = page.count;
+    list->more = list->next != 0;
     reply->sessions = list;
     *work += page.work + limit; /* An empty page takes memory, too. */
     return LEASE_OK;

@@ -113,9 +113,9 @@ void tables_loaded(struct service *s, uint64_t slot)
     s->tables->slot = slot;
 }
 
-void tables_status(const struct service *s, struct service_status *status)
+void tables_status(const struct service *s, struct wire_status *status)
 {
-    status->tables_slot = s->tables->slot;
+    status->slot_tables = s->tables->slot;
     status->log_first = s->tables->log_first;
 }
 

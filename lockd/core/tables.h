@@ -24,7 +24,7 @@ uint64_t tables_slot(const struct service *s); /* The tables on disk contain all
 
 /* Call when the state is restored from the tables, which contain all slots up to this one. */
 void tables_loaded(struct service *s, uint64_t slot);
-void tables_status(const struct service *s, struct service_status *status);
+void tables_status(const struct service *s, struct wire_status *status);
 void tables_init(struct service *s);
 void tables_free(struct service *s);
 

@@ -289,7 +289,7 @@ static void put_list(struct gateway *g, const struct service_reply *in,
 {
     assert(in->children_count <= LEASE_LIST_MAX);
     for (uint32_t i = 0; i < in->children_count; i++) {
-        g->children[i] = (struct wire_child){.name = gateway_wire_text(in->children[i].name),
+        g->children[i] = (struct wire_child){.name = service_wire_text(in->children[i].name),
                                              .stat = gateway_stat(&in->children[i].stat),
                                              .denied = in->children[i].denied};
     }
@@ -305,7 +305,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     switch (in->op) {
     case OP_NODE_GET:
         reply->has_content = true;
-        reply->content = gateway_wire_text(in->content);
+        reply->content = service_wire_text(in->content);
         reply->has_stat = true;
         break;
     case OP_NODE_PUT:
@@ -315,7 +315,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         break;
     case OP_NODE_STAT:
         reply->has_stat = true;
-        reply->owner = gateway_wire_text(in->origin.owner);
+        reply->owner = service_wire_text(in->origin.owner);
         reply->ttl_ms = in->origin.ttl_ms;
         if (in->more_stat != NULL) {
             gateway_put_more(g, in->more_stat, reply);
@@ -336,7 +336,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     case OP_NODE_GET_ACL:
         reply->has_acl = true;
         for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
-            reply->acl[i] = gateway_wire_text(in->acl[i]);
+            reply->acl[i] = service_wire_text(in->acl[i]);
         }
         break;
     case OP_NODE_LIST:
@@ -357,7 +357,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         gateway_put_locks(g, in, reply);
         break;
     case OP_SESSION_LIST:
-        gateway_put_sessions(g, in->sessions, reply);
+        reply->sessions = in->sessions;
         break;
     case OP_LOCK_CHECK:
         reply->valid = in->valid;
@@ -373,12 +373,12 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         gateway_put_overview(g, in->overview, reply);
         break;
     case OP_CLIENT_IDENTIFY:
-        reply->principal = gateway_wire_text(in->principal);
+        reply->principal = service_wire_text(in->principal);
         break;
     case OP_GROUP_ORDER:
     case OP_GROUP_QUERY:
         reply->has_content = true;
-        reply->content = gateway_wire_text(in->content);
+        reply->content = service_wire_text(in->content);
         break;
     case OP_SESSION_BIND:
     case OP_SESSION_END:

@@ -14,7 +14,7 @@ void gateway_put_directions(const struct service_directions *in, struct wire_rep
         (struct wire_ticket){.number = in->ticket.number, .secret = in->ticket.secret};
     out->bind = in->bind;
     out->moves = in->moves.count;
-    out->given = gateway_wire_text(in->moves.in_transit);
+    out->given = service_wire_text(in->moves.in_transit);
 }
 
 static const char *pause_text(enum lease_pause pause)

@@ -10,8 +10,7 @@
  *     watch.c     watches and events
  *     member.c    members, transfers, backups
  *     group.c     directions to other cells of a group
- *     status.c    cell.status
- *     overview.c  cell.overview
+ *     status.c    cell.status and cell.overview
  */
 #ifndef LOCKD_GATEWAY_INTERNAL_H
 #define LOCKD_GATEWAY_INTERNAL_H
@@ -48,21 +47,12 @@ struct gateway {
     struct wire_member members[PAXOS_MEMBERS_MAX];
     struct wire_text warnings[GATEWAY_WARNINGS_MAX];
     struct wire_overview overview;
-    struct wire_overview_lock overview_locks[2 * SERVICE_OVERVIEW_MAX];
-    struct wire_overview_claim overview_queue[2 * SERVICE_OVERVIEW_MAX * LEASE_WAITERS_SHOWN];
-    struct wire_overview_session overview_sessions[SERVICE_OVERVIEW_MAX];
-    struct wire_overview_master overview_masters[SERVICE_MASTERS_MAX];
-    struct wire_reservation reservations[SERVICE_RESERVATIONS_MAX];
-    struct wire_reserved_name reserved_names[SERVICE_RESERVATIONS_MAX][SERVICE_RESERVED_NAMES];
     char cell_id[GATEWAY_HEX_SIZE], digest[GATEWAY_HEX_SIZE];
     struct wire_child children[LEASE_LIST_MAX];
     struct wire_lock locks[LEASE_LIST_MAX];
     struct wire_claim claims[LEASE_LIST_MAX];
     struct wire_claim holder;
-    struct wire_sessions session_list;
-    struct wire_session sessions[SERVICE_SESSIONS_PAGE];
-    struct wire_session_lock session_locks[LEASE_LIST_MAX];
-    struct wire_quota quotas[SERVICE_OVERVIEW_MAX]; /* Of an overview, a node or a refusal. */
+    struct wire_quota quotas[2]; /* Of a node and its owner, or of a refusal. */
     struct wire_result results[LEASE_TXN_MAX];
     struct wire_snapshot_piece piece;
     struct wire_text invalid[SERVICE_INVALIDATE_MAX];
@@ -76,11 +66,6 @@ static inline struct wire_text gateway_text(const char *text)
 {
     return (struct wire_text){.data = text == NULL ? "" : text,
                               .size = text == NULL ? 0 : strlen(text)};
-}
-
-static inline struct wire_text gateway_wire_text(struct bytes bytes)
-{
-    return (struct wire_text){.data = (const char *)bytes.data, .size = bytes.size};
 }
 
 static inline struct bytes gateway_bytes(struct wire_text text)
@@ -104,8 +89,6 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
                           struct service_request *out);
 void gateway_put_session(struct gateway *g, const struct service_reply *in,
                          struct wire_reply *out);
-void gateway_put_sessions(struct gateway *g, const struct service_sessions *in,
-                          struct wire_reply *out);
 void gateway_put_acquired(struct gateway *g, const struct service_reply *in,
                           struct wire_reply *out);
 void gateway_put_locks(struct gateway *g, const struct service_reply *in,
@@ -117,11 +100,6 @@ void gateway_put_delay(struct gateway *g, const struct service_reply *in,
  * use. */
 struct wire_text gateway_name(const struct gateway *g, struct bytes path,
                               char ret_name[GATEWAY_NAME_MAX]);
-
-static inline enum wire_mode gateway_mode(enum lease_mode mode)
-{
-    return mode == LEASE_SHARED ? WIRE_SHARED : WIRE_EXCLUSIVE;
-}
 
 /* ----------------------------------------------------------- txn.c */
 
@@ -175,10 +153,7 @@ void gateway_put_detour(struct gateway *g, const struct service_reply *in,
 
 void gateway_put_status(struct gateway *g, const struct service_status *status,
                         const char *principal, struct wire_reply *out);
-
-/* ------------------------------------------------------- overview.c */
-
-void gateway_put_overview(struct gateway *g, const struct service_overview *overview,
+void gateway_put_overview(struct gateway *g, const struct wire_overview *overview,
                           struct wire_reply *out);
 
 #endif

@@ -148,10 +148,10 @@ static struct wire_claim claim_of(const struct lease_claim *claim, uint64_t left
         .delayed = claim->delayed,
         .delay_ms = claim->delay_ms,
         .left_ms = left_ms,
-        .mode = gateway_mode(claim->mode),
+        .mode = service_wire_mode(claim->mode),
         .places = claim->places,
         .session = claim->session,
-        .label = gateway_wire_text(claim->label),
+        .label = service_wire_text(claim->label),
         .handle = claim->handle,
         .token = claim->token,
         .since_ms = claim->since_wall_ms,
@@ -194,48 +194,4 @@ void gateway_put_delay(struct gateway *g, const struct service_reply *in,
         g->holder = claim_of(in->holder, in->left_ms);
         out->holder = &g->holder;
     }
-}
-
-/* ----------------------------------------------------------- list of sessions */
-
-static struct wire_session session_of(const struct service_session *in)
-{
-    return (struct wire_session){
-        .session = in->session.id,
-        .label = gateway_wire_text(in->session.label),
-        .principal = gateway_wire_text(in->session.principal),
-        .opened_ms = in->session.opened_wall_ms,
-        .lease_ms = in->session.lease_ms,
-        .left_ms = in->left_ms,
-        .renewed_ms_ago = in->renewed_ms_ago,
-        .held = in->session.held,
-        .waiting = in->session.waiting,
-        .opens = in->session.opens,
-        .ending = in->session.ending,
-        .locks_count = in->claims_count,
-    };
-}
-
-void gateway_put_sessions(struct gateway *g, const struct service_sessions *in,
-                          struct wire_reply *out)
-{
-    uint32_t used = 0;
-    assert(in->count <= SERVICE_SESSIONS_PAGE);
-    for (uint32_t i = 0; i < in->count; i++) {
-        const struct service_session *session = &in->sessions[i];
-        assert(session->claims_count <= LEASE_LIST_MAX - used);
-        g->sessions[i] = session_of(session);
-        g->sessions[i].locks = &g->session_locks[used];
-        for (uint32_t k = 0; k < session->claims_count; k++, used++) {
-            const struct service_session_claim *claim = &session->claims[k];
-            g->session_locks[used] = (struct wire_session_lock){
-                .name = gateway_name(g, claim->path, g->names[used]),
-                .held = claim->held,
-                .mode = gateway_mode(claim->mode),
-                .delay_ms = claim->delay_ms,
-            };
-        }
-    }
-    g->session_list = (struct wire_sessions){.sessions = g->sessions, .sessions_count = in->count, .more = in->next != 0, .next = in->next};
-    out->sessions = &g->session_list;
 }

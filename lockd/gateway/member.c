@@ -63,7 +63,7 @@ void gateway_put_part(struct gateway *g, const struct service_reply *in, struct 
         .cell_level = part->members.level,
         .wrapped = in->wrapped,
         .checksum = part->checksum,
-        .data = gateway_wire_text(part->data),
+        .data = service_wire_text(part->data),
     };
     out->piece = &g->piece;
 }

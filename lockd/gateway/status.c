@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * status.c -- translates the reply to `cell.status`.
+ * status.c -- completes the results of cell.status and cell.overview, which the core has
+ * computed, with what only the shell knows.
  */
 #include "lockd/gateway/internal.h"
 
@@ -112,68 +113,34 @@ void gateway_put_status(struct gateway *g, const struct service_status *status,
     for (uint32_t i = 0; i < paxos->members->count; i++) {
         g->members[i] = member_of(g, status, &paxos->members->member[i], principal);
     }
-    g->status = (struct wire_status){
-        .version = gateway_text(LOCKD_VERSION),
-        .cell = gateway_text(g->config.cell),
-        .cell_id = gateway_text(g->cell_id),
-        .group = gateway_text(status->group),
-        .group_epoch = status->group_epoch,
-        .group_sealed = status->sealed,
-        .group_restored = status->group_membership == GROUP_RESTORED,
-        .group_removed = status->group_membership == GROUP_FORMER,
-        .reservations = status->twophase.reservations,
-        .reserved_ms = status->reserved_ms,
-        .reserved_home = gateway_wire_text(status->reserved_coordinator),
-        .decisions = status->twophase.decisions,
-        .replica = g->config.self,
-        .role = gateway_text(role_name(paxos->role)),
-        .serving = paxos->serving,
-        .master = paxos->master,
-        .master_address =
-            paxos->master == 0 ? gateway_text(NULL) : address_of(g, paxos->master, principal),
-        .epoch = paxos->master != 0 ? paxos->epoch : status->position.epoch,
-        .revision = status->position.revision,
-        .slot_chosen = paxos->chosen,
-        .slot_applied = status->position.slot,
-        .slot_last = paxos->last,
-        .slot_tables = status->tables_slot,
-        .log_first = status->log_first,
-        .nodes = status->counts.nodes,
-        .content_bytes = status->counts.content_bytes,
-        .memory_bytes = status->counts.memory_bytes,
-        .digest = gateway_text(may_see_digest(status, principal) ? g->digest : ""),
-        .low_space = (status->cell_shortages & PAXOS_DISK_LOW) != 0,
-        .low_memory = (status->cell_shortages & PAXOS_MEMORY_LOW) != 0,
-        .sessions = status->counts.sessions,
-        .locks_held = status->counts.held,
-        .locks_waiting = status->counts.waiting,
-        .locks_delayed = status->counts.delayed,
-        .opens = status->counts.opens,
-        .watches = status->watches,
-        .history_bytes = status->counts.history_bytes,
-        .history_floor = status->history_floor,
-        .history_max = status->history_max,
-        .cached = status->cached,
-        .held = status->held,
-        .has_age = status->has_age,
-        .age_ms = status->age_ms,
-        .backup_ms_ago =
-            g->config.backup_ms_ago != NULL ? g->config.backup_ms_ago(g->config.context) : 0,
-        .stretch_ms = status->stretch_ms,
-        .survives_known = paxos->serving,
-        .survives = status->survives,
-        .stateless = paxos->stateless,
-        .receiving = paxos->receiving,
-        .closed_ms = status->closed_ms,
-        .changing = paxos->changing,
-        .level = paxos->members->level,
-        .members_number = paxos->members->number,
-        .members = g->members,
-        .members_count = paxos->members->count,
-        .warnings = g->warnings,
-        .warnings_count = put_warnings(g),
-    };
-    out->status = &g->status;
+    struct wire_status *r = &g->status;
+    *r = status->report;
+    r->version = gateway_text(LOCKD_VERSION);
+    r->cell = gateway_text(g->config.cell);
+    r->cell_id = gateway_text(g->cell_id);
+    r->replica = g->config.self;
+    r->role = gateway_text(role_name(paxos->role));
+    r->master_address =
+        paxos->master == 0 ? gateway_text(NULL) : address_of(g, paxos->master, principal);
+    r->digest = gateway_text(may_see_digest(status, principal) ? g->digest : "");
+    r->backup_ms_ago =
+        g->config.backup_ms_ago != NULL ? g->config.backup_ms_ago(g->config.context) : 0;
+    r->members = g->members;
+    r->members_count = paxos->members->count;
+    r->warnings = g->warnings;
+    r->warnings_count = put_warnings(g);
+    out->status = r;
+}
+
+void gateway_put_overview(struct gateway *g, const struct wire_overview *overview,
+                          struct wire_reply *out)
+{
+    g->overview = *overview;
+    if (g->config.totals != NULL) {
+        g->overview.has_totals = true;
+        g->overview.totals = g->config.totals(g->config.context);
+    }
+    out->overview = &g->overview;
 }
 
 void gateway_hide_status(struct wire_reply *reply)

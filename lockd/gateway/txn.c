@@ -154,7 +154,7 @@ void gateway_put_txn(struct gateway *g, const struct service_reply *in, struct w
             .stat = gateway_stat(&result.stat),
             .created = result.created,
             .has_content = result.content.data != NULL,
-            .content = gateway_wire_text(result.content),
+            .content = service_wire_text(result.content),
         };
         if (operation.sequential && result.created) {
             g->results[i].name =
@@ -169,22 +169,13 @@ void gateway_put_txn(struct gateway *g, const struct service_reply *in, struct w
 struct wire_quota gateway_quota(struct gateway *g, const struct lease_quota *quota,
                                 char ret_name[GATEWAY_NAME_MAX])
 {
-    const bool of_principal = quota->principal.size > 0;
-    return (struct wire_quota){
-        .name = of_principal
-                    ? gateway_text("")
-                    : gateway_name(g, bytes_of(quota->path, quota->path_size), ret_name),
-        .principal = gateway_wire_text(quota->principal),
-        .nodes = quota->nodes,
-        .bytes = quota->bytes,
-        .used_nodes = quota->used_nodes,
-        .used_bytes = quota->used_bytes,
-    };
+    return service_wire_quota(
+        quota, gateway_name(g, bytes_of(quota->path, quota->path_size), ret_name));
 }
 
 void gateway_put_more(struct gateway *g, const struct lease_more *more, struct wire_reply *out)
 {
-    out->owner = gateway_wire_text(more->owner);
+    out->owner = service_wire_text(more->owner);
     out->ttl_ms = more->ttl_ms;
     if (more->has_quota) {
         g->quotas[0] = gateway_quota(g, &more->quota, g->names[0]);

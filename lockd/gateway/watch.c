@@ -110,17 +110,17 @@ static struct wire_event event_of(struct gateway *g, const struct service_event 
         .size = e->content_size,
         .ephemeral = e->ephemeral,
         .session = e->session,
-        .mode = gateway_mode(e->mode),
+        .mode = service_wire_mode(e->mode),
         .token = e->token,
         .failed = e->failed,
         .delay_ms = e->delay_ms,
         .wants_content = in->content && gives_content(e),
         .has_content = in->content && e->has_content,
-        .content = gateway_wire_text(e->content),
+        .content = service_wire_text(e->content),
         .wants_old = in->old && gives_old(e),
         .has_old = in->old && e->has_old,
-        .old = gateway_wire_text(e->old),
-        .principal = gateway_wire_text(e->principal),
+        .old = service_wire_text(e->old),
+        .principal = service_wire_text(e->principal),
     };
 }
 

@@ -21,8 +21,8 @@ enum { CONTACT_MS = 5000 }; /* Several elections. */
 /* Is this replica the master, or has it heard from the master lately? */
 static bool is_in_contact(const struct service_status *status)
 {
-    return status->paxos.serving ||
-           (status->paxos.master != 0 && status->has_age && status->age_ms < CONTACT_MS);
+    return status->paxos.serving || (status->paxos.master != 0 && status->report.has_age &&
+                                     status->report.age_ms < CONTACT_MS);
 }
 
 /* ------------------------------------------------------------------- probes */

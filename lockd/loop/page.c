@@ -70,7 +70,6 @@ void loop_put_page(struct loop *l, const struct http_request *request, struct wi
     if (has_state) {
         gateway_reply(l->gateway,
                       &(struct service_reply){.op = OP_CELL_OVERVIEW,
-                                              .group = status.group,
                                               .overview = service_overview(
                                                   l->service, now_ms, name, PAGE_ROWS_MAX + 1)},
                       principal, &replies[1]);

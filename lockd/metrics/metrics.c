@@ -53,7 +53,7 @@ static void put_members(struct scrape *s)
     gauge(s, "lockd_failures_survivable_max", members->count > 0 ? (members->count - 1) / 2 : 0,
           "How many replicas may fail if all are healthy.");
     if (s->is_master) {
-        gauge(s, "lockd_failures_survivable", s->status->survives,
+        gauge(s, "lockd_failures_survivable", (double)s->status->report.survives,
               "How many more replicas may fail before the cell stops. Only the master knows.");
     }
 }
@@ -110,21 +110,22 @@ static void put_cell(struct scrape *s)
             "Log entries that this replica has proposed.");
     counter(s, "lockd_commits_total", (double)(paxos->chosen - s->from->first_chosen),
             "Log entries that this replica has learned to be chosen.");
-    if (s->is_master || s->status->has_age) {
-        gauge(s, "lockd_state_age_seconds", s->is_master ? 0 : (double)s->status->age_ms / 1000,
+    if (s->is_master || s->status->report.has_age) {
+        gauge(s, "lockd_state_age_seconds",
+              s->is_master ? 0 : (double)s->status->report.age_ms / 1000,
               "This replica has everything that was acknowledged this long ago.");
     }
-    gauge(s, "lockd_group_epoch", (double)s->status->group_epoch,
+    gauge(s, "lockd_group_epoch", (double)s->status->report.group_epoch,
           "Number of the group's map that is in force in this cell; 0: it is in no group.");
-    gauge(s, "lockd_group_sealed", s->status->sealed,
+    gauge(s, "lockd_group_sealed", s->status->report.group_sealed,
           "1 while the group's map is being changed, and no top-level name can be created.");
-    gauge(s, "lockd_group_restored", s->status->group_membership == GROUP_RESTORED,
+    gauge(s, "lockd_group_restored", s->status->report.group_restored,
           "1 while a restored cell serves no name, because its group has not added it again.");
-    gauge(s, "lockd_reservations", (double)s->status->twophase.reservations,
+    gauge(s, "lockd_reservations", (double)s->status->report.reservations,
           "Cross-cell transactions that have reserved names in this cell.");
-    gauge(s, "lockd_reservation_oldest_seconds", (double)s->status->reserved_ms / 1000,
+    gauge(s, "lockd_reservation_oldest_seconds", (double)s->status->report.reserved_ms / 1000,
           "How long the oldest cross-cell transaction has waited for its decision.");
-    gauge(s, "lockd_decisions", (double)s->status->twophase.decisions,
+    gauge(s, "lockd_decisions", (double)s->status->report.decisions,
           "Transactions that this cell has committed, and other cells have yet to confirm.");
     put_members(s);
     put_peers(s);
@@ -175,14 +176,16 @@ static void put_clients(struct scrape *s)
             "Sessions closed by their clients.");
     counter(s, "lockd_sessions_expired_total", (double)counts->sessions_expired,
             "Sessions that ended because no KeepAlive came.");
-    gauge(s, "lockd_watches", (double)s->status->watches, "Watches set at this replica.");
+    gauge(s, "lockd_watches", (double)s->status->report.watches,
+          "Watches set at this replica.");
     counter(s, "lockd_watch_events_total", (double)m->events, "Events sent to watches.");
     counter(s, "lockd_watch_gaps_total", (double)m->gaps,
             "Gaps that clients were told of: history no longer had their events.");
     counter(s, "lockd_cache_invalidations_total", (double)m->invalidations,
             "Lists of names that clients had to drop from their caches.");
     if (s->is_master) {
-        gauge(s, "lockd_cached_names", (double)s->status->cached, "Names in clients' caches.");
+        gauge(s, "lockd_cached_names", (double)s->status->report.cached,
+              "Names in clients' caches.");
     }
 }
 

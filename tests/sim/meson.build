@@ -1,7 +1,7 @@
 # locksim: whole cells on virtual time.  tools/dev/mutants.py builds it with deliberate bugs.
 gateway_sources = files(
   '../../lockd/gateway/gateway.c', '../../lockd/gateway/lock.c',
-  '../../lockd/gateway/member.c', '../../lockd/gateway/overview.c',
+  '../../lockd/gateway/member.c',
   '../../lockd/gateway/status.c', '../../lockd/gateway/txn.c',
   '../../lockd/gateway/watch.c', '../../lockd/gateway/group.c',
   '../../lockd/gateway/limit.c', '../../lockd/gateway/siphash.c',

@@ -281,7 +281,4 @@ extern const struct wire_table wire_error_data_table;
 /* The members of `params`.  The record is a struct wire_notification. */
 const struct wire_table *wire_notice_params(enum wire_notice notice);
 
-/* One element of the result of session.list.  The record is a struct wire_session. */
-extern const struct wire_table wire_session_table;
-
 #endif

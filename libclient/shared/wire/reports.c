@@ -84,9 +84,14 @@ static const struct wire_table wire_session_lock_table = TABLE_OF(WIRE_SESSION_L
 #undef WIRE_RECORD
 
 #define WIRE_RECORD struct wire_session
-const struct wire_table wire_session_table = TABLE_OF(WIRE_SESSION_ENTRIES);
+static const struct wire_table wire_session_table = TABLE_OF(WIRE_SESSION_ENTRIES);
 #undef WIRE_RECORD
 
 #define WIRE_RECORD struct wire_sessions
 const struct wire_table wire_sessions_table = TABLE_OF(WIRE_SESSIONS_ENTRIES);
 #undef WIRE_RECORD
+
+void wire_print_listed_session(struct wire_buffer *b, const struct wire_session *session)
+{
+    wire_print_object(b, &wire_session_table, session);
+}

@@ -50,12 +50,6 @@ enum {
     WIRE_ADDRESS_MAX = 127, /* Bytes of a replica's address. */
     WIRE_CURSOR_MAX = 32,    /* Bytes of a place in a snapshot. */
     WIRE_CREDENTIAL_MAX = 128,
-    WIRE_OVERVIEW_MAX = 100,         /* Elements in each list of cell.overview. */
-    WIRE_OVERVIEW_DEFAULT = 20,      /* The same, if the client states no limit. */
-    WIRE_OVERVIEW_QUEUE = 3,         /* Waiters that it lists for each lock. */
-    WIRE_OVERVIEW_MASTERS = 10,      /* Changes of the master that it lists. */
-    WIRE_OVERVIEW_RESERVATIONS = 16, /* Reservations that it lists. */
-    WIRE_OVERVIEW_NAMES = 8,         /* Names that it lists for each of them. */
 };
 
 #define WIRE_NUMBER_MAX ((UINT64_C(1) << 53) - 1)
@@ -469,6 +463,9 @@ struct wire_reply {
 
 /* Appends one line with its newline. */
 void wire_print_reply(struct wire_buffer *b, const struct wire_reply *reply);
+
+/* Prints one element of the result of session.list as a JSON object. */
+void wire_print_listed_session(struct wire_buffer *b, const struct wire_session *session);
 
 /* Prints the error reply to a line that wire_parse_request() refused. */
 void wire_print_refusal(struct wire_buffer *b, const struct wire_refusal *refusal);

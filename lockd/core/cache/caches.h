@@ -58,7 +58,7 @@ const struct service_held *caches_held_in_turn(const struct service *s, uint32_t
 /* Adds a request to those reported as held in this turn. */
 void caches_note_held(struct service *s, const struct pending *asker);
 
-void caches_status(const struct service *s, struct service_status *status);
+void caches_status(const struct service *s, struct wire_status *status);
 
 /* Call before a command is queued.  QUEUE_JOINED: no client caches what the command may change,
  * and none will until the command is applied or refused.  Then the caller queues it, and must

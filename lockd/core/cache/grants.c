@@ -341,7 +341,7 @@ const struct service_held *caches_held_in_turn(const struct service *s, uint32_t
     return s->caches->newly_held;
 }
 
-void caches_status(const struct service *s, struct service_status *status)
+void caches_status(const struct service *s, struct wire_status *status)
 {
     status->cached = s->caches->count;
     status->held = s->caches->held;

@@ -149,11 +149,11 @@ struct tool_request tool_arrived(struct world *w, const struct replica *r,
 }
 
 static void check_own(struct world *w, const struct replica *r,
-                      const struct service_session *listed)
+                      const struct wire_session *listed)
 {
     const char *name = agent_principal(w, AGENT_TOOL);
     const struct bytes principal = bytes_of(name, strlen(name));
-    if (!bytes_equal(listed->session.principal, principal)) {
+    if (!bytes_equal(bytes_of(listed->principal.data, listed->principal.size), principal)) {
         world_fail(w, "rights", "replica %u lists another principal's session", r->index + 1);
     }
 }
@@ -175,7 +175,8 @@ void tool_answered(struct world *w, const struct replica *r, struct tool_request
         }
     }
     for (uint32_t i = 0;
-         !request.may_operate && reply->sessions != NULL && i < reply->sessions->count; i++) {
+         !request.may_operate && reply->sessions != NULL && i < reply->sessions->sessions_count;
+         i++) {
         check_own(w, r, &reply->sessions->sessions[i]);
     }
 }

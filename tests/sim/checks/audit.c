@@ -231,7 +231,8 @@ static void check_fresh(struct world *w, const struct replica *r)
     paxos_slot slot;
     struct service_status status;
     service_status(r->service, replica_now_ms(w, r), &status);
-    if (!status.has_age || !paxos_staleness(service_paxos(r->service), &as_of_ms, &slot)) {
+    if (!status.report.has_age ||
+        !paxos_staleness(service_paxos(r->service), &as_of_ms, &slot)) {
         return;
     }
     const uint64_t age_ms = replica_now_ms(w, r) - as_of_ms;

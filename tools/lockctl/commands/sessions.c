@@ -131,45 +131,21 @@ static const char *mode_of(const struct wire_session_lock *lock)
     return mode_text(lock->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE);
 }
 
-static json_t *string_of(struct wire_text text)
-{
-    return json_stringn(text.data, text.size);
-}
-
+/* Prints the session as session.list has it.  In a group, the cell's name follows the id. */
 void sessions_print_json(const struct sessions *s, const struct wire_session *session)
 {
-    char id[WIRE_SESSION_ID + 1];
-    snprintf(id, sizeof id, "%016" PRIx64, session->session);
-    json_t *object = json_object(), *locks = json_array();
-    set_text(object, "session", id);
+    struct wire_buffer text = {.data = NULL};
+    wire_print_listed_session(&text, session);
+    json_t *listed = json_loadb(text.data, text.size, /* flags= */ 0, /* error= */ NULL);
+    json_t *object = json_object();
+    json_object_set(object, "session", json_object_get(listed, "session"));
     if (s->cells[s->at].name[0] != 0) {
         set_text(object, "cell", s->cells[s->at].name);
     }
-    json_object_set_new(object, "label", string_of(session->label));
-    json_object_set_new(object, "principal", string_of(session->principal));
-    set_number(object, "opened_ms", session->opened_ms);
-    set_number(object, "lease_ms", session->lease_ms);
-    set_number(object, "left_ms", session->left_ms);
-    if (session->renewed_ms_ago != WIRE_ANY) {
-        set_number(object, "renewed_ms_ago", session->renewed_ms_ago);
-    }
-    json_object_set_new(object, "ending", json_boolean(session->ending));
-    set_number(object, "held", session->held);
-    set_number(object, "waiting", session->waiting);
-    set_number(object, "opens", session->opens);
-    for (uint32_t i = 0; i < session->locks_count; i++) {
-        const struct wire_session_lock *lock = &session->locks[i];
-        json_t *one = json_object();
-        json_object_set_new(one, "name", string_of(lock->name));
-        json_object_set_new(one, "held", json_boolean(lock->held));
-        set_text(one, "mode", mode_of(lock));
-        if (lock->delay_ms != 0) {
-            set_number(one, "lock_delay_ms", lock->delay_ms);
-        }
-        json_array_append_new(locks, one);
-    }
-    json_object_set_new(object, "locks", locks);
+    json_object_update(object, listed);
     print_line(object);
+    json_decref(listed);
+    wire_buffer_free(&text);
 }
 
 /* The label comes last, so that it can't pass for one of the other facts. */

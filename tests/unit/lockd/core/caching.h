@@ -210,7 +210,7 @@ static inline bool is_open(const struct cell *cell, uint64_t tag)
 
 static inline uint64_t held_count(const struct cell *cell, uint32_t index)
 {
-    return status_of(cell, index).held;
+    return status_of(cell, index).report.held;
 }
 
 #endif

@@ -513,7 +513,7 @@ static void store_answers(struct cell *cell, uint32_t from, const struct service
         if (answer->reply.op == OP_CELL_STATUS) {
             assert_non_null(answer->reply.status);
             snprintf(answer->content, sizeof answer->content, "survives %u",
-                     answer->reply.status->survives);
+                     (unsigned)answer->reply.status->report.survives);
         }
     }
 }

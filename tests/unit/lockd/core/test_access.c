@@ -595,7 +595,7 @@ static void a_page_is_set_whole_or_not_at_all(void **state)
     settle(w->cell);
     assert_refused(w->cell, 100, LEASE_DENIED);
     assert_true(reply_to(w->cell, 100)->revision > 0);
-    assert_int_equal(status_of(w->cell, 0).watches, 0);
+    assert_int_equal(status_of(w->cell, 0).report.watches, 0);
 
     /* A watch that was removed in the meantime doesn't count. */
     request.tag = 101;
@@ -603,7 +603,7 @@ static void a_page_is_set_whole_or_not_at_all(void **state)
     remove_watch(w, 0, 10 + WRITER, 102, 2);
     settle(w->cell);
     assert_int_equal(outcome_of(w->cell, 101), SERVICE_DONE);
-    assert_int_equal(status_of(w->cell, 0).watches, 1);
+    assert_int_equal(status_of(w->cell, 0).report.watches, 1);
     watching_free(w);
 }
 

@@ -22,7 +22,7 @@ static struct cell *start_cached(uint32_t *ret_master)
     put(cell, *ret_master, 1, "/ls/test/x", "one");
     assert_int_equal(open_cache(cell, *ret_master, 2, R1), CACHE_LEASE);
     assert_true(may_cache(cell, *ret_master, 3, R1, "/ls/test/x"));
-    assert_int_equal(status_of(cell, *ret_master).cached, 1);
+    assert_int_equal(status_of(cell, *ret_master).report.cached, 1);
     return cell;
 }
 
@@ -233,7 +233,7 @@ static void test_what_is_not_cached(void **state)
 
     /* A name that is cached twice counts once. */
     assert_true(may_cache(cell, m, 17, R1, x));
-    assert_int_equal(status_of(cell, m).cached, 1);
+    assert_int_equal(status_of(cell, m).report.cached, 1);
     cell_free(cell);
 }
 
@@ -429,7 +429,7 @@ static void test_many_names_take_several_invalidations(void **state)
     assert_true(is_open(cell, 9));
     acknowledge(cell, m, tag + 3, R1, received.invalidations[1].number);
     assert_int_equal(outcome_of(cell, 9), SERVICE_DONE);
-    assert_int_equal(status_of(cell, m).cached, 0);
+    assert_int_equal(status_of(cell, m).report.cached, 0);
     cell_free(cell);
 }
 
@@ -477,7 +477,7 @@ static void test_a_changed_acl_file_drops_everything(void **state)
     assert_false(may_cache(cell, m, 13, R1, "/ls/test/other")); /* Nothing may be cached now. */
     acknowledge_all(cell, m, 14, R1);
     assert_int_equal(outcome_of(cell, 12), SERVICE_DONE);
-    assert_int_equal(status_of(cell, m).cached, 0);
+    assert_int_equal(status_of(cell, m).report.cached, 0);
     assert_true(may_cache(cell, m, 15, R1, "/ls/test/other"));
     cell_free(cell);
 }

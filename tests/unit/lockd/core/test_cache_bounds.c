@@ -74,7 +74,7 @@ static void check(struct crowd *crowd)
 
 static uint64_t cached(const struct crowd *crowd)
 {
-    return status_of(crowd->cell, crowd->m).cached;
+    return status_of(crowd->cell, crowd->m).report.cached;
 }
 
 /* One more session caches the absence of `count` names in d. */

@@ -306,10 +306,10 @@ static void test_all_locks_open(void **state)
     const uint32_t from = received.count;
     pass(cell, 2100);
     assert_invalidated(&received, R1, from, "*");
-    assert_true(status_of(cell, m).closed_ms > 0);
+    assert_true(status_of(cell, m).report.closed_ms > 0);
     acknowledge_all(cell, m, 3, R1);
     pass(cell, 50);
-    assert_int_equal(status_of(cell, m).closed_ms, 0);
+    assert_int_equal(status_of(cell, m).report.closed_ms, 0);
     assert_true(may_cache(cell, m, 4, R1, "/ls/test"));
     cell_free(cell);
 }

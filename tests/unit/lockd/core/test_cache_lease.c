@@ -68,7 +68,7 @@ static void test_cache_begin_acknowledges(void **state)
     assert_int_equal(begun->cache_ms, CACHE_LEASE);
     assert_int_equal(begun->cache_number, received.invalidations[0].number);
     assert_int_equal(outcome_of(cell, 10), SERVICE_DONE);
-    assert_int_equal(status_of(cell, m).cached, 0);
+    assert_int_equal(status_of(cell, m).report.cached, 0);
     cell_free(cell);
 }
 
@@ -90,7 +90,7 @@ static void test_names_of_another_connection_stay_cached(void **state)
     assert_true(is_open(cell, 13));
     pass(cell, 1);
     assert_int_equal(outcome_of(cell, 13), SERVICE_DONE);
-    assert_int_equal(status_of(cell, m).cached, 1);
+    assert_int_equal(status_of(cell, m).report.cached, 1);
     cell_free(cell);
 }
 
@@ -126,7 +126,7 @@ static void test_an_ended_session_has_no_cache(void **state)
     settle(cell);
     assert_int_equal(outcome_of(cell, 11), SERVICE_DONE);
     assert_int_equal(outcome_of(cell, 10), SERVICE_DONE);
-    assert_int_equal(status_of(cell, m).cached, 0);
+    assert_int_equal(status_of(cell, m).report.cached, 0);
     cell_free(cell);
 }
 
@@ -246,7 +246,7 @@ static void test_held_commands_end_with_the_mastership(void **state)
     pass(cell, 100);
     assert_int_equal(outcome_of(cell, 10), SERVICE_NOT_MASTER);
     assert_int_equal(held_count(cell, old), 0);
-    assert_int_equal(status_of(cell, old).cached, 0);
+    assert_int_equal(status_of(cell, old).report.cached, 0);
     pass(cell, CACHE_LEASE);
     ask(cell, m, OP_NODE_GET, 1, 11, "/ls/test/x", "");
     settle(cell);

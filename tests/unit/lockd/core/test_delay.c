@@ -230,8 +230,8 @@ static void all_closed(void **state)
     try_lock(cell, m, 2, 11);
     assert_refused(cell, 2, LEASE_LOCK_DELAY);
     assert_in_range(reply_to(cell, 2)->left_ms, DELAY_DRIFT - 500, DELAY_DRIFT);
-    assert_in_range(status_of(cell, m).closed_ms, DELAY_DRIFT - 500, DELAY_DRIFT);
-    assert_int_equal(status_of(cell, (m + 1) % 3).closed_ms, DELAY);
+    assert_in_range(status_of(cell, m).report.closed_ms, DELAY_DRIFT - 500, DELAY_DRIFT);
+    assert_int_equal(status_of(cell, (m + 1) % 3).report.closed_ms, DELAY);
 
     uint64_t tag = 100;
     keep_session_alive(cell, m, &tag, 11, DELAY / 2);
@@ -245,7 +245,7 @@ static void all_closed(void **state)
     assert_int_equal(outcome_of(cell, 3), SERVICE_DONE);
     assert_in_range(answer_to(cell, 3)->at_ms, begun_ms + DELAY_DRIFT - 50,
                     begun_ms + DELAY_DRIFT + 500);
-    assert_int_equal(status_of(cell, m).closed_ms, 0);
+    assert_int_equal(status_of(cell, m).report.closed_ms, 0);
     cell_free(cell);
 }
 
@@ -303,11 +303,11 @@ static void stretched(void **state)
     open_long(cell, m, 102, 11000);
     second_of(cell, m, &tag, 20);
     assert_int_equal(lease_after(cell, m, &tag, 100), 12000);
-    assert_int_equal(status_of(cell, m).stretch_ms, 0);
+    assert_int_equal(status_of(cell, m).report.stretch_ms, 0);
 
     second_of(cell, m, &tag, 150);
     second_of(cell, m, &tag, 20);
-    assert_int_equal(status_of(cell, m).stretch_ms, 24000);
+    assert_int_equal(status_of(cell, m).report.stretch_ms, 24000);
     assert_int_equal(lease_after(cell, m, &tag, 100), 24000);
     assert_int_equal(lease_after(cell, m, &tag, 101), 30000);
     assert_int_equal(lease_after(cell, m, &tag, 102), 11000);
@@ -316,7 +316,7 @@ static void stretched(void **state)
     const uint32_t n = await_master(cell);
     const uint64_t begun_ms = cell->now_ms;
     pass(cell, 600);
-    assert_int_equal(status_of(cell, n).stretch_ms, 24000);
+    assert_int_equal(status_of(cell, n).report.stretch_ms, 24000);
     keepalive(cell, n, ++tag, 101);
     pass(cell, 12000);
     assert_false(session_exists(cell, n, 102));
@@ -331,9 +331,9 @@ static void stretched(void **state)
     }
     const uint64_t granted_ms = cell->now_ms;
     assert_int_equal(lease_after(cell, n, &tag, 100), 12000);
-    assert_int_equal(status_of(cell, n).stretch_ms, 24000);
+    assert_int_equal(status_of(cell, n).report.stretch_ms, 24000);
     assert_true(granted_ms < begun_ms + 12600 + 24000);
-    while (status_of(cell, n).stretch_ms != 0) {
+    while (status_of(cell, n).report.stretch_ms != 0) {
         pass(cell, 100);
         assert_true(cell->now_ms < begun_ms + 60000);
         if ((cell->now_ms - granted_ms) % 4000 < 100) {
@@ -358,7 +358,7 @@ static void early_keepalives_stretch_no_lease(void **state)
         keepalive(cell, m, tag, 100);
         pass(cell, 1);
     }
-    assert_int_equal(status_of(cell, m).stretch_ms, 0);
+    assert_int_equal(status_of(cell, m).report.stretch_ms, 0);
     cell_free(cell);
 }
 
@@ -378,8 +378,8 @@ static void late_turns(void **state)
         settle(cell);
         cell->now_ms = cell->replica[m].wake_at_ms + 150;
         settle(cell);
-        assert_true(status_of(cell, m).stretch_ms >= stretch_ms);
-        stretch_ms = status_of(cell, m).stretch_ms;
+        assert_true(status_of(cell, m).report.stretch_ms >= stretch_ms);
+        stretch_ms = (uint32_t)status_of(cell, m).report.stretch_ms;
     }
     assert_int_equal(stretch_ms, LEASE_SESSION_MS_MAX);
     cell_free(cell);

@@ -130,7 +130,7 @@ static void the_mark_is_stored(void **state)
     (void)state;
     struct cell *cell = start_hung(1);
     const uint64_t slot = end(cell, WAITER)->slot;
-    while (status_of(cell, 0).tables_slot < slot) {
+    while (status_of(cell, 0).report.slot_tables < slot) {
         pass(cell, 10);
     }
     replica_stop(&cell->replica[0]);

@@ -82,7 +82,7 @@ static void names_of_the_group(void **state)
     assert_int_equal(sealed->reply.rc, LEASE_PAUSED);
     assert_int_equal(sealed->directions.pause, LEASE_PAUSE_SEALED);
     assert_int_equal(sealed->reply.retry_ms, 100);
-    assert_true(status_of(p.west, 0).sealed);
+    assert_true(status_of(p.west, 0).report.group_sealed);
     open_cell(&p, p.west);
 
     /* A member may lag, so it leaves the decision to the master. */
@@ -105,7 +105,7 @@ static void names_of_the_group(void **state)
         assert_int_equal(reply->group_epoch, 1);
     }
     assert_int_equal(try_name(p.west, OP_NODE_PUT, "/ls/h/w")->reply.outcome, SERVICE_BAD_NAME);
-    assert_false(status_of(p.west, 0).sealed);
+    assert_false(status_of(p.west, 0).report.group_sealed);
     pair_free(&p);
 }
 

@@ -34,7 +34,7 @@ static void watch_from(struct watching *w, uint64_t id, const char *name, uint64
 
 static uint64_t watches_at(const struct cell *cell)
 {
-    return status_of(cell, 0).watches;
+    return status_of(cell, 0).report.watches;
 }
 
 static void end(struct watching *w, struct pair *p)
@@ -126,7 +126,7 @@ static void a_gap_does_not_hide_a_move(void **state)
     move(p.east, p.west);
     const uint64_t moved = revision_of(w, 0);
     p.east->unchecked = true;
-    while (status_of(p.east, 0).history_floor < moved) {
+    while (status_of(p.east, 0).report.history_floor < moved) {
         put_many(w, 0, 500, 1);
     }
     expect_kinds(w, "");

@@ -123,7 +123,7 @@ static void a_status_may_be_requested_with_an_earlier_time(void **state)
     put(cell, m, 1, "a");
     struct service_status status;
     service_status(cell->replica[m].s, before_ms, &status);
-    assert_true(status.has_age && status.age_ms <= 200);
+    assert_true(status.report.has_age && status.report.age_ms <= 200);
     cell_free(cell);
 }
 
@@ -326,7 +326,7 @@ static void a_replica_alone_answers_stale_reads(void **state)
     assert_int_equal(outcome_of(cell, 3), SERVICE_TOO_OLD);
     assert_true(reply_to(cell, 3)->has_age);
     assert_level(cell, 4, SERVICE_STALE, "a");
-    assert_int_equal(status_of(cell, f).age_ms, reply_to(cell, 2)->age_ms);
+    assert_int_equal(status_of(cell, f).report.age_ms, reply_to(cell, 2)->age_ms);
     cell_free(cell);
 }
 
@@ -342,7 +342,7 @@ static void an_unknown_age_is_too_old(void **state)
     replica_stop(&cell->replica[f]);
     replica_start(cell, f);
     cell->replica[f].cut = true;
-    assert_false(status_of(cell, f).has_age);
+    assert_false(status_of(cell, f).report.has_age);
     read_at(cell, f, 2, SERVICE_STALE);
     read_fresh(cell, f, 3, UINT32_MAX);
     struct service_request request = read_of(4, SERVICE_SEQUENTIAL);

@@ -4,17 +4,17 @@
  */
 #include "tests/unit/lockd/core/requests.h"
 
-static const struct service_overview *overview_of(struct cell *cell, uint32_t index,
-                                                  const char *principal, uint32_t limit)
+static const struct wire_overview *overview_of(struct cell *cell, uint32_t index,
+                                               const char *principal, uint32_t limit)
 {
     return service_overview(cell->replica[index].s, /* wall_ms= */ 5000,
                             bytes_of(principal, strlen(principal)), limit);
 }
 
-static void assert_path(const struct lease_lock *lock, const char *path)
+static void assert_text(struct wire_text text, const char *expected)
 {
-    assert_int_equal(lock->path_size, strlen(path));
-    assert_memory_equal(lock->path, path, lock->path_size);
+    assert_int_equal(text.size, strlen(expected));
+    assert_memory_equal(text.data, expected, text.size);
 }
 
 /* Three sessions.  The first two hold locks, and the last one waits for both. */
@@ -44,25 +44,55 @@ static void locks_and_sessions(void **state)
     uint32_t m;
     struct cell *cell = busy_cell(&m);
     for (uint32_t i = 0; i < 3; i++) {
-        const struct service_overview *o = overview_of(cell, i, "q", 0);
+        const struct wire_overview *o = overview_of(cell, i, "q", 0);
         assert_int_equal(o->held_count, 2);
-        assert_path(&o->held[0], "a");
-        assert_path(&o->held[1], "b");
+        assert_text(o->held[0].name, "/ls/test/a");
+        assert_text(o->held[1].name, "/ls/test/b");
         assert_int_equal(o->held[1].holder.session, 12);
         assert_int_equal(o->awaited_count, 2);
-        assert_path(&o->awaited[0], "b");
-        assert_path(&o->awaited[1], "a");
-        assert_int_equal(o->awaited[0].waiters[0].session, 13);
+        assert_text(o->awaited[0].name, "/ls/test/b");
+        assert_text(o->awaited[1].name, "/ls/test/a");
+        assert_int_equal(o->awaited[0].queue[0].session, 13);
         assert_false(o->partial);
         assert_int_equal(o->has_sessions, i == m);
         assert_int_equal(o->sessions_count, i == m ? 3 : 0);
     }
-    const struct service_overview *o = overview_of(cell, m, "q", 2);
+    const struct wire_overview *o = overview_of(cell, m, "q", 2);
     assert_int_equal(o->sessions_count, 2);
-    assert_int_equal(o->sessions[0].session.id, 11);
-    assert_int_equal(o->sessions[1].session.id, 12);
+    assert_int_equal(o->sessions[0].session, 11);
+    assert_int_equal(o->sessions[1].session, 12);
     assert_true(o->sessions[0].left_ms < o->sessions[1].left_ms);
     assert_true(o->sessions[0].left_ms > 0 && o->sessions[0].left_ms < LEASE);
+    cell_free(cell);
+}
+
+/* The status has the counts of the state and the progress of the log. */
+static void status_is_reported(void **state)
+{
+    (void)state;
+    uint32_t m;
+    struct cell *cell = busy_cell(&m);
+    open_session(cell, m, 31, 14);
+    acquire(cell, m, 32, 14, "/ls/test/a");
+    pass(cell, 300);
+    for (uint32_t i = 0; i < 3; i++) {
+        const struct service_status status = status_of(cell, i);
+        const struct wire_status *report = &status.report;
+        assert_int_equal(report->sessions, 4);
+        assert_int_equal(report->locks_held, 2);
+        assert_int_equal(report->locks_waiting, 3);
+        assert_int_equal(report->locks_delayed, 0);
+        assert_int_equal(report->opens, 0);
+        assert_int_equal(report->history_bytes, status.counts.history_bytes);
+        assert_int_equal(report->revision, status.position.revision);
+        assert_int_equal(report->slot_chosen, status.paxos.chosen);
+        assert_int_equal(report->master, m + 1);
+        assert_int_equal(report->epoch, status.paxos.epoch);
+        assert_int_equal(report->level, status.paxos.members->level);
+        assert_int_equal(report->members_number, status.paxos.members->number);
+        assert_int_equal(report->serving, i == m);
+        assert_int_equal(report->survives_known, i == m);
+    }
     cell_free(cell);
 }
 
@@ -88,13 +118,13 @@ static void rights(void **state)
     settle(cell);
     open_session(cell, m, 33, 14); /* Without locks. */
     put_acl(cell, m, 34, "/ls/test/a", "few");
-    const struct service_overview *o = overview_of(cell, m, "q", 0);
+    const struct wire_overview *o = overview_of(cell, m, "q", 0);
     assert_int_equal(o->held_count, 1);
-    assert_path(&o->held[0], "b");
+    assert_text(o->held[0].name, "/ls/test/b");
     assert_int_equal(o->awaited_count, 1);
     assert_int_equal(o->sessions_count, 2);
-    assert_int_equal(o->sessions[0].session.id, 12);
-    assert_int_equal(o->sessions[1].session.id, 13);
+    assert_int_equal(o->sessions[0].session, 12);
+    assert_int_equal(o->sessions[1].session, 13);
     assert_int_equal(overview_of(cell, m, "p", 0)->held_count, 2);
     assert_int_equal(overview_of(cell, m, "p", 0)->sessions_count, 3);
     assert_int_equal(overview_of(cell, m, LEASE_ROOT, 0)->sessions_count, 4);
@@ -106,11 +136,11 @@ static void masters(void **state)
     (void)state;
     struct cell *cell = cell_start(3);
     uint32_t m = await_master(cell);
-    const struct service_overview *o = overview_of(cell, m, "q", 0);
+    const struct wire_overview *o = overview_of(cell, m, "q", 0);
     assert_int_equal(o->masters_count, 1);
     assert_int_equal(o->masters[0].replica, m + 1);
     assert_int_equal(o->masters[0].epoch, status_of(cell, m).paxos.epoch);
-    for (uint32_t change = 2; change < SERVICE_MASTERS_MAX + 3; change++) {
+    for (uint32_t change = 2; change < WIRE_OVERVIEW_MASTERS + 3; change++) {
         const uint32_t old = m;
         cell->replica[old].cut = true;
         m = await_master(cell);
@@ -120,7 +150,7 @@ static void masters(void **state)
         for (uint32_t i = 0; i < 3; i++) {
             o = overview_of(cell, i, "q", 0);
             assert_true(o->masters_count ==
-                        (change < SERVICE_MASTERS_MAX ? change : SERVICE_MASTERS_MAX));
+                        (change < WIRE_OVERVIEW_MASTERS ? change : WIRE_OVERVIEW_MASTERS));
             assert_int_equal(o->masters[0].replica, m + 1);
             assert_int_equal(o->masters[0].epoch, status_of(cell, m).paxos.epoch);
             assert_int_equal(o->masters[1].replica, old + 1);
@@ -160,14 +190,15 @@ static void quotas(void **state)
     ask(cell, m, OP_NODE_PUT, 1, 4, "/ls/test/d/f", "12345");
     pass(cell, 300);
     for (uint32_t i = 0; i < 3; i++) {
-        const struct service_overview *o = overview_of(cell, i, "q", 0);
+        const struct wire_overview *o = overview_of(cell, i, "q", 0);
         assert_int_equal(o->quotas_count, 2); /* Without ACLs, each client is an operator. */
         assert_int_equal(o->quotas[0].nodes, 7);
         assert_int_equal(o->quotas[0].used_nodes, 1);
         assert_int_equal(o->quotas[0].used_bytes, 5);
-        assert_memory_equal(o->quotas[0].path, "d", o->quotas[0].path_size);
+        assert_text(o->quotas[0].name, "/ls/test/d");
         assert_int_equal(o->quotas[1].nodes, 8);
-        assert_true(bytes_equal(o->quotas[1].principal, bytes_of("p", 1)));
+        assert_text(o->quotas[1].principal, "p");
+        assert_text(o->quotas[1].name, "");
         assert_int_equal(o->quotas[1].used_nodes, 4);
         assert_int_equal(overview_of(cell, i, "q", 1)->quotas_count, 1);
     }
@@ -204,6 +235,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(locks_and_sessions),
+        cmocka_unit_test(status_is_reported),
         cmocka_unit_test(rights),
         cmocka_unit_test(masters),
         cmocka_unit_test(quotas),

@@ -331,16 +331,16 @@ static void sets_of_rows(void **state)
     struct replica *r = &cell->replica[m];
     pass(cell, 3000);
     const uint32_t idle = r->disk.sets;
-    assert_int_equal(status_of(cell, m).tables_slot, status_of(cell, m).position.slot);
+    assert_int_equal(status_of(cell, m).report.slot_tables, status_of(cell, m).position.slot);
     pass(cell, 5000);
     assert_int_equal(r->disk.sets, idle); /* Nothing was applied. */
 
     ask(cell, m, OP_NODE_PUT, 1, 1, "/ls/test/f", "x");
     settle(cell);
     const uint64_t slot = answer_to(cell, 1)->reply.slot;
-    assert_true(status_of(cell, m).tables_slot < slot);
+    assert_true(status_of(cell, m).report.slot_tables < slot);
     pass(cell, SERVICE_SET_MS);
-    assert_int_equal(status_of(cell, m).tables_slot, slot);
+    assert_int_equal(status_of(cell, m).report.slot_tables, slot);
     assert_int_equal(r->disk.sets, idle + 1);
     assert_int_equal(r->disk.at.digest, lease_digest(service_state(r->s)));
 
@@ -442,8 +442,8 @@ static void three_replicas(void **state)
     pass(cell, 3000);
     ask(cell, m, OP_NODE_PUT, 1, 99, "/ls/test/f", "y");
     pass(cell, 3000);
-    assert_true(status_of(cell, m).log_first > 1); /* All replicas have the trimmed entries
-                                                    * on disk. */
+    assert_true(status_of(cell, m).report.log_first > 1); /* All replicas have the trimmed
+                                                           * entries on disk. */
     cell_free(cell);
 }
 

@@ -4,6 +4,8 @@
  */
 #include "tests/unit/lockd/core/grouping.h"
 
+enum { PREFIX = sizeof "/ls/test/" - 1 };
+
 /* The last page, as "ID:PATH,PATH ID". */
 static struct {
     char text[8192];
@@ -18,23 +20,24 @@ static void see(void *context, uint32_t index, const struct service_output *outp
     (void)context;
     (void)index;
     for (uint32_t i = 0; i < output->replies_count; i++) {
-        const struct service_sessions *list = output->replies[i].sessions;
+        const struct wire_sessions *list = output->replies[i].sessions;
         if (list == NULL) {
             continue;
         }
         char *at = page.text;
-        page.count = list->count;
+        page.count = list->sessions_count;
         page.next = list->next;
+        assert_int_equal(list->more, list->next != 0);
         page.paths_bytes = 0;
         page.pages_in_turn = ++pages;
         *at = '\0';
-        for (const struct service_session *s = list->sessions; s < list->sessions + page.count;
+        for (const struct wire_session *s = list->sessions; s < list->sessions + page.count;
              s++) {
-            at += sprintf(at, "%s%u", at == page.text ? "" : " ", (unsigned)s->session.id);
-            for (uint32_t k = 0; k < s->claims_count; k++) {
-                at += sprintf(at, "%c%c%s", k == 0 ? ':' : ',', s->claims[k].path.data[0],
-                              s->claims[k].held ? "" : "?");
-                page.paths_bytes += s->claims[k].path.size;
+            at += sprintf(at, "%s%u", at == page.text ? "" : " ", (unsigned)s->session);
+            for (uint32_t k = 0; k < s->locks_count; k++) {
+                at += sprintf(at, "%c%c%s", k == 0 ? ':' : ',', s->locks[k].name.data[PREFIX],
+                              s->locks[k].held ? "" : "?");
+                page.paths_bytes += s->locks[k].name.size - PREFIX;
             }
             page.renewed_ms_ago = s->renewed_ms_ago;
             page.left_ms = s->left_ms;

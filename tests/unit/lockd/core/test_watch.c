@@ -138,7 +138,7 @@ static void reported_once_and_shared(void **state)
     set_one(w, m, 2, 6, &watch);
     put(w, m, 7, W("f"), "c");
     expect(w, "2+3 written f, 1+3 written f =c <b");
-    assert_int_equal(status_of(w->cell, m).watches, 3);
+    assert_int_equal(status_of(w->cell, m).report.watches, 3);
     watching_free(w);
 }
 
@@ -163,7 +163,7 @@ static void removed(void **state)
     remove_watch(w, m, 1, 5, 1);
     put(w, m, 6, W("f"), "b");
     expect(w, "");
-    assert_int_equal(status_of(w->cell, m).watches, 0);
+    assert_int_equal(status_of(w->cell, m).report.watches, 0);
     watching_free(w);
 }
 
@@ -501,7 +501,7 @@ static void refused(void **state)
     assert_int_equal(outcome_of(cell, 3), SERVICE_OVERLOADED);
     assert_int_equal(outcome_of(cell, 4), SERVICE_BAD_NAME);
     assert_int_equal(outcome_of(cell, 5), SERVICE_DONE);
-    assert_int_equal(status_of(cell, m).watches, 2);
+    assert_int_equal(status_of(cell, m).report.watches, 2);
     watching_free(w);
 }
 

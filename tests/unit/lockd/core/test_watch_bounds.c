@@ -175,7 +175,7 @@ static void many(void **state)
         }
     }
     settle(w->cell);
-    assert_int_equal(status_of(w->cell, m).watches, MANY);
+    assert_int_equal(status_of(w->cell, m).report.watches, MANY);
     assert_true(w->cell->allocated - before < (size_t)MANY * 180);
     print_message("# %zu bytes a watch\n", (w->cell->allocated - before) / MANY);
     put(w, m, 5, W("49999"), "");
@@ -185,7 +185,7 @@ static void many(void **state)
     w->cell->unchecked = false;
     put(w, m, 6, W("49999"), "");
     expect(w, "");
-    assert_int_equal(status_of(w->cell, m).watches, 0);
+    assert_int_equal(status_of(w->cell, m).report.watches, 0);
     watching_free(w);
 }
 

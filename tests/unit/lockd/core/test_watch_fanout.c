@@ -689,7 +689,7 @@ static void delayed_replies_have_a_limit(void **state)
     for (uint64_t tag = first; tag <= f->tag; tag++) {
         assert_int_equal(outcome_of(f->cell, tag), SERVICE_DONE);
     }
-    assert_int_equal(status_of(f->cell, 0).watches, 0);
+    assert_int_equal(status_of(f->cell, 0).report.watches, 0);
 
     /* The connection is still slow. */
     add_file(f, 1, 1, 0, LEASE_ANY);
@@ -722,9 +722,9 @@ static void watches_end_over_several_turns(void **state)
             forget_watches(&f->clients[1]);
             step(f);
         }
-        assert_int_equal(status_of(f->cell, 0).watches, WATCHES - FORGET_TURN);
+        assert_int_equal(status_of(f->cell, 0).report.watches, WATCHES - FORGET_TURN);
         finish(f);
-        assert_int_equal(status_of(f->cell, 0).watches, 0);
+        assert_int_equal(status_of(f->cell, 0).report.watches, 0);
         assert_int_equal(answer_to(f->cell, tag) != NULL, deposed);
         fanout_free(f);
     }

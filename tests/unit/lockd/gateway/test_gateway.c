@@ -482,19 +482,20 @@ static void status(void **state)
                   .members = &members,
                   .peers_count = 2,
                   .peers = {{.id = 2, .received_ms = 900, .durable = 6}, {.id = 3}}},
-        .position = {.slot = 7, .revision = 5},
-        .counts = {.sessions = 21,
-                   .held = 22,
-                   .waiting = 23,
-                   .delayed = 24,
+        .report = {.sessions = 21,
+                   .locks_held = 22,
+                   .locks_waiting = 23,
+                   .locks_delayed = 24,
                    .opens = 25,
-                   .history_bytes = 26},
-        .watches = 27,
-        .history_floor = 28,
-        .history_max = 29,
+                   .history_bytes = 26,
+                   .watches = 27,
+                   .history_floor = 28,
+                   .history_max = 29,
+                   .master = 1,
+                   .survives_known = true,
+                   .survives = 1},
         .digest = 0x12,
         .open = true,
-        .survives = 1,
         .now_ms = 1000,
     };
     const struct service_reply reply = {
@@ -512,7 +513,7 @@ static void status(void **state)
            "\"opens\":25,\"watches\":27,\"history_bytes\":26,\"history_floor\":28,"
            "\"history_max\":29,");
     refute(*state, &reply, "\"stretch_ms\"");
-    all.stretch_ms = 24000;
+    all.report.stretch_ms = 24000;
     expect(*state, &reply, "\"stretch_ms\":24000");
     expect(*state, &reply, "\"survives\":1");
     expect(*state, &reply, "\"heard_ms_ago\":100");
@@ -528,7 +529,7 @@ static void status(void **state)
         {PAXOS_PREVOTER, "\"role\":\"candidate\""},
         {PAXOS_PREPARER, "\"role\":\"candidate\""},
     };
-    all.paxos.serving = false;
+    all.paxos.serving = all.report.survives_known = false;
     for (size_t i = 0; i < sizeof roles / sizeof roles[0]; i++) {
         all.paxos.role = roles[i].role;
         expect(*state, &reply, roles[i].name);

@@ -109,7 +109,6 @@ static void status(void **state)
                   .durable = 88,
                   .disk_ms = 3,
                   .disk_stalled_ms = 700,
-                  .changing = true,
                   .members = &members,
                   .peers_count = 2,
                   .peers = {{.id = 2, .received_ms = 1000, .durable = 90, .disk_ms = 4},
@@ -118,7 +117,7 @@ static void status(void **state)
                              .durable = 40,
                              .disk_ms = 5,
                              .shortages = PAXOS_DISK_LOW | PAXOS_MEMORY_LOW}}},
-        .closed_ms = 60000,
+        .report = {.closed_ms = 60000, .changing = true, .level = 2, .members_number = 5},
         .now_ms = 1000,
     };
     const struct service_reply reply = {.op = OP_CELL_STATUS, .status = &all};
@@ -134,8 +133,8 @@ static void status(void **state)
 
     all.paxos.role = PAXOS_FOLLOWER;
     all.paxos.serving = false;
-    all.paxos.stateless = true;
-    all.paxos.receiving = 80;
+    all.report.stateless = true;
+    all.report.receiving = 80;
     expect(*state, &reply, "\"stateless\":true,\"receiving\":80,");
     expect(*state, &reply, "\"heard_ms_ago\":0,\"learner\":true}"); /* The master knows more. */
 }

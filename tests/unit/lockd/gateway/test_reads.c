@@ -117,8 +117,7 @@ static void status(void **state)
         .member = {{.id = 2, .address = "h2:7500"}, {.id = 3, .address = "h3:7500"}}};
     struct service_status all = {
         .paxos = {.role = PAXOS_FOLLOWER, .master = 2, .members = &members, .peers_count = 0},
-        .cached = 31,
-        .held = 32};
+        .report = {.cached = 31, .held = 32}};
     const struct service_reply reply = {
         .op = OP_CELL_STATUS, .outcome = SERVICE_DONE, .status = &all};
     check(*state, &reply, "admins", "\"master\":\"h2:2\"", true);
@@ -127,8 +126,8 @@ static void status(void **state)
     check(*state, &reply, "users", "\"client\":\"h3:1\"", true);
     expect(*state, &reply, "\"cached\":31,\"held\":32");
     refute(*state, &reply, "age_ms");
-    all.has_age = true;
-    all.age_ms = 7;
+    all.report.has_age = true;
+    all.report.age_ms = 7;
     expect(*state, &reply, "\"age_ms\":7");
 }
 

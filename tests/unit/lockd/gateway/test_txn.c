@@ -373,11 +373,13 @@ static void stat_shows_owner_quota_and_time(void **state)
 
 static void overviews_have_quotas(void **state)
 {
-    const struct lease_quota quotas[] = {
-        {.path = "d", .path_size = 1, .nodes = 7, .bytes = LEASE_QUOTA_NONE},
-        {.principal = text("web"), .nodes = LEASE_QUOTA_NONE, .bytes = 9},
-    };
-    struct service_overview overview = {.quotas = quotas, .quotas_count = 2};
+    const struct lease_quota of_directory = {.nodes = 7, .bytes = LEASE_QUOTA_NONE};
+    const struct lease_quota of_principal = {
+        .principal = text("web"), .nodes = LEASE_QUOTA_NONE, .bytes = 9};
+    const struct wire_text name = service_wire_text(text("/ls/a/d"));
+    const struct wire_quota quotas[] = {service_wire_quota(&of_directory, name),
+                                        service_wire_quota(&of_principal, name)};
+    struct wire_overview overview = {.quotas = quotas, .quotas_count = 2};
     const struct service_reply reply = {.op = OP_CELL_OVERVIEW, .overview = &overview};
     expect_reply(*state, &reply,
                  "\"quotas\":[{\"name\":\"/ls/a/d\",\"nodes\":7,\"used_nodes\":0,"
