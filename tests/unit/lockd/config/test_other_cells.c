@@ -54,7 +54,7 @@ static void errors_name_the_member(void **state)
     (void)state;
     static const char *const rows[][2] = {
         {"\"other_cells\": true", "\"other_cells\" must be how to connect"},
-        {"\"other_cells\": {\"ca\": \"a\"}", "it has \"tls\", \"tls_name\" and \"credential\""},
+        {"\"other_cells\": {\"ca\": \"a\"}", "are \"tls\", \"tls_name\" and \"credential\""},
         {"\"other_cells\": {\"tls\": true}", "\"tls\" in \"other_cells\" must be false, or"},
         {"\"other_cells\": {\"tls\": {}}", "must have \"ca\""},
         {"\"other_cells\": {\"tls\": {\"ca\": 1}}",
