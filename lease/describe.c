@@ -267,15 +267,15 @@ static void describe_twophase(struct line *line, const struct lease_command *c)
 {
     struct twophase_message m;
     if (c->type == LEASE_CMD_TWOPHASE_START) {
-        append(line, "span %" PRIu64 "%s", c->twophase.number,
+        append(line, "twophase %" PRIu64 "%s", c->twophase.number,
                c->twophase.refusal != LEASE_OK ? " refused" : "");
     } else if (twophase_message_decode(c->message, &m)) {
-        append(line, "span %s", twophase_step_text(m.step));
+        append(line, "twophase %s", twophase_step_text(m.step));
         append_twophase_id(line, m.id);
         append(line, " reservation %" PRIu64 "%s", m.reservation,
                m.succeeded ? " succeeded" : "");
     } else {
-        append(line, "span (malformed)");
+        append(line, "twophase (malformed)");
     }
     if (lease_command_is_txn(c)) {
         append(line, " ");
@@ -627,7 +627,7 @@ static void describe_twophase_row(struct line *line, struct record_key key, stru
     struct twophase_id id = {.coordinator = read_u64(r)};
     id.epoch = read_u64(r);
     id.number = read_u64(r);
-    append(line, "%s %" PRIu64 " of span",
+    append(line, "%s %" PRIu64 " of twophase",
            key.kind == RECORD_DECISION ? "decision" : "reservation", key.id);
     append_twophase_id(line, id);
     read_raw(r, read_left(r));

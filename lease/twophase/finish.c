@@ -86,7 +86,7 @@ static struct reservation *reservation_for(const struct lease_state *l,
                : NULL;
 }
 
-/* --------------------------------------------------------------------- home */
+/* -------------------------------------------------------------- coordinator */
 
 /* Returns LEASE_OK if the client request behind the coordinator's reservation can still be
  * given an outcome.  Otherwise returns the error that the client receives instead. */

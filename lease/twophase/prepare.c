@@ -216,7 +216,7 @@ static enum lease_rc pause_txn(struct lease_state *l, enum lease_pause why)
     return LEASE_PAUSED;
 }
 
-/* --------------------------------------------------------------------- home */
+/* -------------------------------------------------------------- coordinator */
 
 /* The coordinator's own first phase: votes on its share and reserves it.  Returns LEASE_WAITING
  * if the transaction now awaits its decision. */

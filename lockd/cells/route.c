@@ -264,7 +264,7 @@ void route_flush(struct route *r, uint64_t now_ms)
     }
 }
 
-/* ------------------------------------------------------------------- trouble */
+/* ----------------------------------------------------------------- failures */
 
 void route_heard(struct route *r)
 {

@@ -4,7 +4,7 @@
  * other cell.
  *
  * A route is an ordinary client of that cell. liblockd's engine finds the master, pipelines the
- * messages in order, and repeats unanswered ones after a fail-over. liblockd's driver provides
+ * messages in order, and repeats unanswered ones after a fail-over.  liblockd's driver provides
  * the sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies
  * failures.
  */

@@ -160,7 +160,7 @@ void routes_flush(struct routes *all)
     }
 }
 
-/* ------------------------------------------------------------------- trouble */
+/* ----------------------------------------------------------------- failures */
 
 const char *routes_warning(const struct routes *all, uint32_t at)
 {

@@ -82,7 +82,7 @@ static bool is_aborting(const struct coordinated_txn *txn)
     return txn->abort_reason.pause != LEASE_PAUSE_NONE;
 }
 
-/* ------------------------------------------------------------------- orders */
+/* ------------------------------------------------- messages to participants */
 
 /* Sends ABORT to each participant that has a reservation, except those in the bitmap
  * `participants`, which are to commit.  `is_final` tells them that the client won't retry. */

@@ -39,7 +39,7 @@ uint64_t precedence_key(const struct service *s, uint64_t client,
     return table_hash_pair(s, client, table_hash_path(s, what));
 }
 
-/* ------------------------------------------------------------------ streaks */
+/* --------------------------------------------------------- refusal counters */
 
 static bool is_active(const struct service *s, const struct refusal_counter *counter)
 {
@@ -122,7 +122,7 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
                           : (uint64_t)RETRY_CONFLICT_MS << (counter->count - 1);
 }
 
-/* ---------------------------------------------------------------- favourite */
+/* ---------------------------------------------- the request with precedence */
 
 static bool outranks(struct twophase_rank a, struct twophase_rank b)
 {
