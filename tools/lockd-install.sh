@@ -71,12 +71,13 @@ ask_others() {
         sed 's/{"endpoint":/\n/g' | awk -F '"' -v own="$endpoint" -v cell="$cell" '
             $4 == "status" && !index($0, "\"cell\":\"" cell "\"") {
                 $0 = "\"" $2 "\",\"error\":\"its certificate is that of another cell\""
+                $0 = $0 ",\"certificate_refused\":true"
             }
             /^"/ && $2 != own'
 }
 
 refusals() {
-    grep -E '^"[^"]*","error":"[^"]*(certificate|CA)'
+    grep '^"[^"]*","error":.*"certificate_refused":true'
 }
 
 first_error() {

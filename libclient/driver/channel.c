@@ -62,6 +62,10 @@ static void report(struct channel *c, struct engine *e, enum connection_state be
     if (state == CONNECTION_NONE) {
         char why[CONNECTION_WHY_MAX];
         memcpy(why, c->connection.why, sizeof why);
+        c->shared->fault = c->connection.fault;
+        if (c->shared->advice != NULL) {
+            strncat(why, c->shared->advice(c->shared->fault), sizeof why - strlen(why) - 1);
+        }
         c->link = 0;
         if (c->connection.refused) {
             engine_refused(e, now_ms, link, why);

@@ -18,6 +18,9 @@
 struct channel_shared {
     struct engine *entry_engine; /* Borrowed. */
     struct connection_tls tls;
+    /* See client_tls_fault() and client_set_tls_advice(). */
+    enum tls_fault fault;
+    const char *(*advice)(enum tls_fault fault);
     char input[CONNECTION_INPUT];
 };
 

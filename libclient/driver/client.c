@@ -527,6 +527,17 @@ bool client_is_refused(struct lockd_client *client)
     return CLIENT_READ(client, engine_is_refused(client->engine), /* if_forked= */ false);
 }
 
+enum tls_fault client_tls_fault(struct lockd_client *client)
+{
+    return CLIENT_READ(client, client->driver.shared.fault, /* if_forked= */ TLS_FAULT_NONE);
+}
+
+void client_set_tls_advice(struct lockd_client *client,
+                           const char *(*advice)(enum tls_fault fault))
+{
+    client->driver.shared.advice = advice;
+}
+
 enum lockd_rc client_send_raw(struct lockd_client *client, const struct wire_request *request,
                               int timeout_ms, lockd_done *done, void *context)
 {

@@ -197,6 +197,7 @@ void connection_begin(struct connection *c, const char *address)
     c->state = CONNECTION_OPENING;
     c->why[0] = c->host[0] = 0;
     c->refused = false;
+    c->fault = TLS_FAULT_NONE;
     if (strncmp(address, ENGINE_LOCAL, sizeof ENGINE_LOCAL - 1) == 0) {
         try_local(c, address + sizeof ENGINE_LOCAL - 1);
         return;
@@ -344,6 +345,7 @@ const char *connection_credential(struct connection *c, struct connection_tls *t
 const char *connection_end_reason(struct connection *c)
 {
     c->refused = c->tls != NULL && tls_stream_state(c->tls) == TLS_FAILED;
+    c->fault = c->refused ? tls_stream_fault(c->tls) : TLS_FAULT_NONE;
     return c->refused ? tls_stream_why(c->tls) : "it closed the connection";
 }
 

@@ -58,6 +58,7 @@ struct connection {
     /* The connection failed because of TLS, the credential, or the permissions of a local
      * socket. */
     bool refused;
+    enum tls_fault fault; /* If the connection failed because of TLS, the kind of failure. */
 };
 
 #define CONNECTION_CLOSED(fd) ((struct connection){.epoll = (fd), .socket = -1})

@@ -10,6 +10,7 @@
 #define LIBCLIENT_DRIVER_RAW_H
 
 #include "libclient/engine/engine.h"
+#include "libclient/shared/tls/tls.h"
 
 /* As lockd_client_new().  `notified` may be NULL; see struct engine_config. */
 enum lockd_rc client_new_for(const struct lockd_client_options *options, enum engine_use use,
@@ -22,5 +23,13 @@ enum lockd_rc client_send_raw(struct lockd_client *client, const struct wire_req
 
 /* See engine_is_refused().  The client need not be raw. */
 bool client_is_refused(struct lockd_client *client);
+
+/* How TLS failed on the connection that ended last, or TLS_FAULT_NONE.  Takes any client. */
+enum tls_fault client_tls_fault(struct lockd_client *client);
+
+/* Makes the client append `advice(fault)` to the reason for which a connection ended, so that the
+ * advice stays with that reason in every later message.  Call it before the first request. */
+void client_set_tls_advice(struct lockd_client *client,
+                           const char *(*advice)(enum tls_fault fault));
 
 #endif

@@ -183,14 +183,11 @@ void twophase_call_committed(struct call *c, uint64_t now_ms,
 
 /* ------------------------------------------------------ refusals and timeouts */
 
-/* Returns whether the reply is the refusal of a release that predates cross-cell transactions.
- * Those releases have no error code of their own for this case, and their text can no longer
- * change. */
-static bool is_from_older_build(const struct wire_reply *reply)
+/* Returns whether the reply may be from a release that predates cross-cell transactions.  Such a
+ * cell refuses the request's new parameters while parsing, and has no code of its own for that. */
+static bool may_be_from_older_build(const struct wire_reply *reply)
 {
-    static const char text[] = "node.txn has no parameter";
-    return reply->error == WIRE_INVALID_PARAMS && reply->message.size >= sizeof text - 1 &&
-           memcmp(reply->message.data, text, sizeof text - 1) == 0;
+    return reply->error == WIRE_INVALID_PARAMS && !reply->has_position;
 }
 
 bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
@@ -204,9 +201,12 @@ bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_r
         call_end(c, now_ms, LOCKD_E_UNKNOWN);
         return true;
     }
-    if (is_from_older_build(reply)) {
-        JOIN(c->answer->detail, "the cell ", c->engine->cell,
-             " runs an older lockd, in which a request stays within one top-level directory; "
+    if (may_be_from_older_build(reply)) {
+        char refusal[sizeof c->answer->detail];
+        answer_detail(c->answer, reply->message);
+        JOIN(refusal, c->answer->detail);
+        JOIN(c->answer->detail, refusal, "; if the cell ", c->engine->cell,
+             " runs an older lockd, in which a request stays within one top-level directory, "
              "upgrade all cells of the group");
         call_end(c, now_ms, LOCKD_E_INVALID);
         return true;

@@ -155,15 +155,16 @@ void forget_log(struct lockctl *ctl);
 enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum lockd_rc rc,
                               const struct lockd_answer *answer, bool creates);
 
-/* Prints that no master has answered, why, and what to do.  `trouble` is the client's. */
-enum exit_code report_no_master(const struct lockctl *ctl, const char *name,
-                                const char *trouble);
+/* Prints that no master has answered, why, and what to do.  `trouble` is the client's reason.
+ * `refused`: all endpoints have refused the client, so that reason includes the next step. */
+enum exit_code report_no_master(const struct lockctl *ctl, const char *name, const char *trouble,
+                                bool refused);
 
-/* The options that would remove a client's trouble, as the end of a message that begins with
- * "; ".  "": none is known. */
-const char *option_advice(const struct lockctl *ctl, const char *trouble);
-/* The same for a replica's denial, which is never about the endpoints. */
-const char *identity_advice(const char *trouble);
+/* These return the end of a message, which begins with "; ", or "" if they have no advice.
+ * endpoint_advice() returns `advice`, unless that is "" and the user has given no endpoints.
+ * identity_advice() is for a replica that hasn't accepted any principal for this client. */
+const char *endpoint_advice(const struct lockctl *ctl, const char *advice);
+const char *identity_advice(const struct lockctl *ctl);
 
 /* The result to report for the opening of a session.  If its outcome is unknown, the user's own
  * request was not sent yet, so that certainly had no effect. */

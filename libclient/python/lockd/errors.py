@@ -82,7 +82,9 @@ _NEXT: Dict[int, Tuple[Type[Error], str]] = {
     lib.LOCKD_E_FORKED: (Invalid, "after a fork, connect in the child"),
     lib.LOCKD_E_PROTOCOL: (Error, "is this a replica of lockd?"),
 }
-_LIMITS = (lib.LOCKD_E_TOO_LARGE, lib.LOCKD_E_OVERLOADED, lib.LOCKD_E_BAD_NAME)
+# For these, the general text and next step would mislead if a master has answered.  The detail is
+# then about a rule of groups, or a paused name.
+_EXPLAINED = (lib.LOCKD_E_BAD_NAME, lib.LOCKD_E_UNAVAILABLE)
 
 
 def text_of(value: object) -> str:
@@ -90,8 +92,9 @@ def text_of(value: object) -> str:
     return str(ffi.string(value).decode("utf-8", "backslashreplace"))
 
 
-def error_of(rc: int, subject: str, detail: str = "") -> Exception:
-    """The exception for a result of the library.  `subject` is the name or action that failed."""
+def error_of(rc: int, subject: str, detail: str = "", by_master: bool = False) -> Exception:
+    """The exception for a result of the library.  `subject` is the name or action that failed.
+    `by_master`: the cell's state has refused the request, so the answer has an epoch."""
     why = text_of(lib.lockd_strerror(rc))
     text = f"{subject}: {why}"
     if rc == lib.LOCKD_E_NO_MEMORY:
@@ -99,13 +102,7 @@ def error_of(rc: int, subject: str, detail: str = "") -> Exception:
     if rc == lib.LOCKD_E_SYSTEM:
         return OSError(ffi.errno, f"{subject}: {os.strerror(ffi.errno)}")
     kind, next_step = _NEXT.get(rc, (Error, "see the log"))
-    if "top-level" in detail and rc == lib.LOCKD_E_BAD_NAME:  # A rule of groups, not of names.
-        return kind(f"{subject}: {detail}")
-    if "at most" in detail and rc in _LIMITS:  # It has the limit, and the next step.
-        return kind(f"{subject}: {detail}")
-    if "lockctl group" in detail and rc == lib.LOCKD_E_UNKNOWN:  # It has the next step.
-        return kind(f"{subject}: {detail}")
-    if "not executed" in detail and rc == lib.LOCKD_E_UNAVAILABLE:  # A master has paused it.
+    if detail and (rc == lib.LOCKD_E_TOO_LARGE or by_master and rc in _EXPLAINED):
         return kind(f"{subject}: {detail}")
     if detail and rc == lib.LOCKD_E_CONFLICT:  # `why` lists all reasons, and `detail` the one.
         text = f"{subject}: {detail}"
@@ -126,7 +123,7 @@ def answer_error(answer: object, subject: str) -> Exception:
     if reaches_quota(answer):
         return QuotaReached(f"{subject}: {detail or 'a quota is reached'}; delete some nodes, or "
                             "ask an operator for a larger quota")
-    error = error_of(rc, subject, detail)
+    error = error_of(rc, subject, detail, answer.epoch != 0)  # type: ignore[attr-defined]
     if isinstance(error, NotAcquired) and rc == lib.LOCKD_E_LOCK_DELAY:
         error.retry_after = answer.left_ms / 1000  # type: ignore[attr-defined]
     return error

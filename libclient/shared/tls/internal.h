@@ -61,6 +61,7 @@ struct tls_stream {
     SSL_SESSION *ticket; /* Received by the connecting side; NULL: none. */
     char *uri;           /* The URI that the other side's certificate must have; NULL: none. */
     enum tls_state state;
+    enum tls_fault fault;
     char why[TLS_WHY_MAX];
 };
 

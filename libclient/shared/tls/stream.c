@@ -200,6 +200,11 @@ const char *tls_stream_why(const struct tls_stream *stream)
     return stream->why;
 }
 
+enum tls_fault tls_stream_fault(const struct tls_stream *stream)
+{
+    return stream->fault;
+}
+
 /* -------------------------------------------------------------------- bytes */
 
 static size_t read_content(struct tls_stream *s, char *ret_content, size_t room)

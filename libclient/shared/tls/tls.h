@@ -185,9 +185,23 @@ enum tls_state {
     TLS_FAILED, /* See tls_stream_why().  There may be output left: the alert with the cause. */
 };
 
+/* The kind of a failure, for programs.  tls_stream_why() has the details, for people. */
+enum tls_fault {
+    TLS_FAULT_NONE,
+    TLS_FAULT_PROTOCOL,    /* Any failure that isn't caused by a certificate, except: */
+    TLS_FAULT_NOT_TLS,     /* The other side doesn't speak TLS. */
+    TLS_FAULT_CERTIFICATE, /* Any failure that is caused by a certificate, except: */
+    TLS_FAULT_UNTRUSTED,   /* The other side's certificate is from a CA that isn't trusted. */
+    TLS_FAULT_WRONG_NAME,  /* The other side's certificate is for a different name. */
+    TLS_FAULT_OWN_MISSING, /* The other side requires a certificate, and this side has none. */
+    TLS_FAULT_OWN_REFUSED, /* The other side won't ever accept this side's certificate. */
+};
+
 enum tls_state tls_stream_state(const struct tls_stream *stream);
 /* The reason in the state FAILED; otherwise "". */
 const char *tls_stream_why(const struct tls_stream *stream);
+/* The kind of failure in the state FAILED. */
+enum tls_fault tls_stream_fault(const struct tls_stream *stream);
 
 /* Takes `size` received bytes, and writes their content to `ret_content`, which has room for
  * `size` + TLS_HELD_MAX bytes.  Returns the number of bytes written.  May add output. */

@@ -251,7 +251,8 @@ def _():
             refused(cell.lockctl("get", name), words)
         for name in ("x/" * 63 + "x", ("x" * 200 + "/") * 5 + "x" * 19):
             refused(cell.lockctl("get", name), "no such node", status=NO_NODE)
-        refused(cell.lockctl("put", "file/x", "1"), "or one above it, is a file", status=CONFLICT)
+        refused(cell.lockctl("put", "file/x", "1"), "is a file", "those above it",
+                status=CONFLICT)
         refused(cell.lockctl("get", "/"), "lockctl ls", status=CONFLICT)
         refused(cell.lockctl("get", "file", "--instance", "1"), "--instance", status=CONFLICT)
         ok(cell.lockctl("lock", "held", "true"))

@@ -68,6 +68,19 @@ def _():
         ok(master.lockctl("health"))
 
 
+@case("the status in JSON tells a refused certificate from other errors")
+def _():
+    with shared_cell(**FIRM) as cell:
+        user = protection.certificate(protection.USER)
+        for endpoint, identity, refused in (
+                (cell.addresses[0], only_ca(), True),
+                (cell.addresses[0], {**user, "LOCKD_TLS_NAME": "x"}, True),
+                (f"{cell.host}:1", user, None)):
+            done = ask(endpoint, identity, "--timeout", "3s", "-o", "json", "status")
+            row, = json.loads(done.stdout)["replicas"]
+            assert row["error"] and row.get("certificate_refused") is refused, row
+
+
 @case("what a replica withholds from an unknown credential isn't shown as zeros")
 def _():
     with shared_cell(**FIRM) as cell:

@@ -4,6 +4,7 @@
  */
 #include "libclient/driver/raw.h"
 #include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/client/cell_calls.h"
 #include "tools/lockctl/client/once.h"
 
 #include <errno.h>
@@ -82,6 +83,9 @@ void connect_client(struct lockctl *ctl)
         lockd_client_check(&options, trouble, sizeof trouble);
         ctl->command = NULL; /* It is an option of lockctl itself. */
         exit((int)usage_error(ctl, "%s", trouble));
+    }
+    if (rc == LOCKD_OK) {
+        add_tls_advice(ctl->client);
     }
     if (rc == LOCKD_OK && ctl->command->driver == DRIVER_THREAD) {
         rc = lockd_client_start(ctl->client);

@@ -14,8 +14,6 @@
 
 enum { PAUSE_MS = 100 };
 
-#define DENIED "not allowed" /* The message of a replica that gives no other reason. */
-
 bool admin_request_use_endpoints(struct admin_request *a, const char *endpoints)
 {
     struct cell *cell = cell_new(a->ctl, endpoints, /* with_credential= */ true);
@@ -121,7 +119,8 @@ enum exit_code admin_request_no_master(const struct admin_request *a)
     }
     char text[GROUP_NAME_MAX + CELL_WHY_MAX + 16];
     snprintf(text, sizeof text, "the cell %s: %s", a->followed, trouble);
-    return report_no_master(a->ctl, a->name, a->followed[0] != 0 ? text : trouble);
+    return report_no_master(a->ctl, a->name, a->followed[0] != 0 ? text : trouble,
+                            cell_is_refused(a->cell, CELL_MASTER));
 }
 
 /* --------------------------------------------------------------------- running */
@@ -165,19 +164,21 @@ enum exit_code admin_request_refused(const struct admin_request *a,
     const struct wire_status *master = a->cell_status.master;
     char why[CELL_WHY_MAX];
     snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
-    if (reply->error == WIRE_DENIED && strcmp(why, DENIED) == 0) {
+    const bool denied = reply->error == WIRE_DENIED && master != NULL;
+    if (denied && health_is_withheld(master)) {
+        print_error(ctl, /* name= */ NULL, "%s%s", why, identity_advice(ctl));
+    } else if (denied && cell_status_denies_without_reason(master)) {
         print_error(ctl, /* name= */ NULL,
-                    "only root may, on the machine of the master, replica %" PRIu64
+                    "%s; only root may do this, on the machine of the master, replica %" PRIu64
                     "%s%s: lockctl --endpoints unix:DATA_DIR/lockd.sock %s ...",
-                    master != NULL ? master->replica : a->first_master,
-                    a->followed[0] != 0 ? " of the cell " : "", a->followed,
+                    why, master->replica, a->followed[0] != 0 ? " of the cell " : "", a->followed,
                     command_name(ctl));
     } else {
         print_error(ctl, /* name= */ NULL, "%s%s", why,
                     reply->error == WIRE_NOT_POSSIBLE ? "; see: lockctl member list"
                     : reply->error == WIRE_METHOD_NOT_FOUND
                         ? "; the cell's version is too old for this command"
-                        : identity_advice(why));
+                        : "");
     }
     if (reply->error == WIRE_DENIED) {
         admin_request_note_detour(a);

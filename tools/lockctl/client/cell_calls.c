@@ -26,6 +26,7 @@ struct target {
     enum operation method;
     enum lockd_rc rc;
     bool refused;
+    enum tls_fault fault; /* Of the last request, if that got no reply. */
     struct wire_buffer line;
     char trouble[CELL_WHY_MAX];
 };
@@ -165,7 +166,34 @@ static void on_done(void *context, const struct lockd_answer *answer)
         const bool named = own > 0 && strncmp(trouble, t->address, own) == 0;
         snprintf(t->trouble, sizeof t->trouble, "%s", trouble + (named ? own + 2 : 0));
         t->refused = client_is_refused(t->client);
+        t->fault = t->refused ? client_tls_fault(t->client) : TLS_FAULT_NONE;
     }
+}
+
+static const char *advice_for(enum tls_fault fault)
+{
+    switch (fault) {
+    case TLS_FAULT_NOT_TLS:
+        return "; check the port, or leave out --ca and LOCKD_CA";
+    case TLS_FAULT_UNTRUSTED:
+        return "; check --ca or LOCKD_CA";
+    case TLS_FAULT_WRONG_NAME:
+        return "; use one of those names as the endpoint, or give --tls-name";
+    case TLS_FAULT_OWN_MISSING:
+        return "; give your certificate with --cert and --key, or LOCKD_CERT and LOCKD_KEY";
+    case TLS_FAULT_OWN_REFUSED:
+        return "; ask an administrator for a new certificate";
+    case TLS_FAULT_NONE:
+    case TLS_FAULT_PROTOCOL:
+    case TLS_FAULT_CERTIFICATE:
+        break;
+    }
+    return "";
+}
+
+void add_tls_advice(struct lockd_client *client)
+{
+    client_set_tls_advice(client, advice_for);
 }
 
 /* Sets the target's trouble if the options don't fit its address. */
@@ -189,6 +217,8 @@ static enum lockd_rc make_client(struct cell *c, size_t endpoint)
                        master ? on_notified : NULL, c, &t->client);
     if (rc == LOCKD_E_INVALID) {
         lockd_client_check(&options, t->trouble, sizeof t->trouble);
+    } else if (rc == LOCKD_OK && master) {
+        add_tls_advice(t->client);
     }
     return rc;
 }
@@ -200,6 +230,7 @@ void cell_begin(struct cell *c, size_t endpoint, const struct wire_request *requ
     t->method = request->method;
     t->line.size = 0;
     t->trouble[0] = 0;
+    t->fault = TLS_FAULT_NONE;
     enum lockd_rc rc = t->client != NULL ? LOCKD_OK : make_client(c, endpoint);
     if (rc == LOCKD_OK) {
         lockd_process(t->client); /* The replica may have closed an idle connection. */
@@ -321,6 +352,17 @@ const char *cell_trouble(const struct cell *c, size_t endpoint)
 bool cell_is_refused(const struct cell *c, size_t endpoint)
 {
     return c->targets[endpoint].refused;
+}
+
+const char *cell_tls_advice(const struct cell *c, size_t endpoint)
+{
+    return advice_for(c->targets[endpoint].fault);
+}
+
+bool cell_has_certificate_fault(const struct cell *c, size_t endpoint)
+{
+    const enum tls_fault fault = c->targets[endpoint].fault;
+    return fault != TLS_FAULT_NONE && fault != TLS_FAULT_PROTOCOL && fault != TLS_FAULT_NOT_TLS;
 }
 
 const char *cell_detour(const struct cell *c)

@@ -68,6 +68,16 @@ const char *cell_trouble(const struct cell *c, size_t endpoint);
 /* Is the reason one that a retry doesn't remove, such as a certificate? */
 bool cell_is_refused(const struct cell *c, size_t endpoint);
 
+/* If TLS failed at an endpoint: the options that would help, as the end of a message that begins
+ * with "; ", and otherwise "".  The trouble of CELL_MASTER already includes this advice. */
+const char *cell_tls_advice(const struct cell *c, size_t endpoint);
+
+/* Whether TLS failed at an endpoint because of either side's certificate. */
+bool cell_has_certificate_fault(const struct cell *c, size_t endpoint);
+
+/* Makes a new client add that advice to its own messages about TLS. */
+void add_tls_advice(struct lockd_client *client);
+
 /* If the user has given a follower's local socket, requests to CELL_MASTER go to the master's
  * port if that lets the client in.  The client has another principal there.  Returns "replica N
  * at ADDRESS" once that has happened; otherwise "". */

@@ -36,7 +36,7 @@ static bool store(struct view *view, const struct cell *cell, size_t endpoint,
                   enum cell_outcome outcome)
 {
     struct wire_reply reply;
-    view->answered = false;
+    view->answered = view->denied = false;
     view->line.size = 0;
     if (outcome != CELL_ANSWERED) {
         snprintf(view->trouble, sizeof view->trouble, "%s", cell_trouble(cell, endpoint));
@@ -51,6 +51,7 @@ static bool store(struct view *view, const struct cell *cell, size_t endpoint,
              reply.message.size > 0 ? reply.message.data : "");
     view->status = reply.status;
     view->answered = reply.error == WIRE_OK;
+    view->denied = reply.error == WIRE_DENIED;
     return view->answered;
 }
 
@@ -217,11 +218,13 @@ void cell_status_judge(const struct cell_status *s, const struct cell *cell,
     struct health_answer answers[CELL_ENDPOINTS_MAX];
     for (size_t i = 0; i < s->count; i++) {
         const struct view *view = &s->views[i];
+        const bool withheld = view->answered && health_is_withheld(view->status);
         answers[i] = (struct health_answer){
             .endpoint = cell_endpoint(cell, i),
             .status = view->answered ? view->status : NULL,
             .trouble = view->trouble,
-            .advice = option_advice(ctl, view->trouble),
+            .advice =
+                endpoint_advice(ctl, withheld ? identity_advice(ctl) : cell_tls_advice(cell, i)),
             .refused = !view->answered && (view->line.size > 0 || cell_is_refused(cell, i)),
             .duplicate = view->duplicate,
             .foreign = view->answered && cell_status_is_foreign(s->master, view->status)};
@@ -253,4 +256,11 @@ const struct wire_member *cell_status_member_at(const struct wire_status *master
         }
     }
     return NULL;
+}
+
+bool cell_status_denies_without_reason(const struct wire_status *status)
+{
+    char version[sizeof "255.255.255"];
+    snprintf(version, sizeof version, "%.*s", width(status->version), status->version.data);
+    return strverscmp(version, "0.4.0") < 0;
 }

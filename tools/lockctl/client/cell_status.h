@@ -14,6 +14,7 @@
 /* One endpoint's reply. */
 struct view {
     bool answered;
+    bool denied;             /* The replica has refused to give this client its status. */
     bool duplicate;          /* The same replica has answered at an earlier endpoint. */
     struct wire_buffer line; /* The reply. */
     struct wire_memory memory;
@@ -61,5 +62,9 @@ const struct wire_member *cell_status_member_at(const struct wire_status *master
 /* Does a replica belong to another cell than the master?  Then the user has given endpoints of
  * several cells. */
 bool cell_status_is_foreign(const struct wire_status *master, const struct wire_status *status);
+
+/* Whether the replica is older than 0.4.0, and so doesn't say who may make a request that it
+ * denies.  `status` must not be withheld. */
+bool cell_status_denies_without_reason(const struct wire_status *status);
 
 #endif

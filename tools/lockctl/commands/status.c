@@ -190,8 +190,11 @@ static enum exit_code print_json(struct admin_request *a, const struct health *h
         const struct view *view = &s->views[i];
         const char *endpoint = cell_endpoint(cell, i);
         if (!view->answered) {
-            json_array_append_new(replicas, json_pack("{s:s, s:s}", "endpoint", endpoint,
-                                                      "error", view->trouble));
+            json_t *row = json_pack("{s:s, s:s}", "endpoint", endpoint, "error", view->trouble);
+            if (cell_has_certificate_fault(cell, i) || (view->denied && a->ctl->cert != NULL)) {
+                json_object_set_new(row, "certificate_refused", json_true());
+            }
+            json_array_append_new(replicas, row);
         } else if (!view->duplicate) {
             json_array_append_new(replicas, json_pack("{s:s, s:o}", "endpoint", endpoint,
                                                       "status", json_of(view)));

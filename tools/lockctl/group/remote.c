@@ -217,7 +217,8 @@ enum exit_code remote_ask(struct remote *r, struct wire_request *request,
 {
     return call_at_level(r, request, r->all->ctl->timeout_ms, ret_reply)
                ? EXIT_DONE
-               : report_no_master(r->all->ctl, /* name= */ NULL, r->trouble);
+               : report_no_master(r->all->ctl, /* name= */ NULL, r->trouble,
+                                  remote_is_refused(r));
 }
 
 static enum exit_code refuse_old(const struct remote *r)
@@ -236,7 +237,9 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
     const bool denied = reply->error == WIRE_DENIED;
     char why[CELL_WHY_MAX];
     snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
-    const char *advice = identity_advice(why);
+    /* A read is denied without an epoch only if the port has refused the client. */
+    const bool by_port = denied && reply->epoch == 0 && !operation_is(reply->method, OP_IS_ADMIN);
+    const char *advice = by_port ? identity_advice(r->all->ctl) : "";
     print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,
                 denied && advice[0] == 0
                     ? "; with ACLs, only an administrator may do this (a principal on the list "

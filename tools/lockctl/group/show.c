@@ -23,7 +23,6 @@ struct row {
     const struct mover_cell *cell;
     enum state state;
     const char *trouble; /* In the state UNKNOWN: why the cell refused this client's connection. */
-    const char *advice;
     bool other_acls;
     /* The cell's status, which only show_group() requests; all zero if unknown. */
     struct remote_facts facts;
@@ -165,8 +164,8 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
     const struct bytes name = row->entry->name, endpoints = row->entry->endpoints;
     const struct group_report *report = &row->cell->report;
     if (row->state == UNKNOWN) {
-        advise(v, "%.*s may be up, but refuses this client: %s%s", SHOWN(name),
-               row->trouble, row->advice);
+        advise(v, "%.*s may be up, but refuses this client: %s", SHOWN(name),
+               row->trouble);
     } else if (row->state == DOWN || row->state == REPLACED) {
         advise(
             v,
@@ -342,7 +341,6 @@ static void describe_cells(struct remotes *all, struct group_view *v)
         if (r != NULL && row->state == DOWN && remote_is_refused(r)) {
             row->state = UNKNOWN;
             row->trouble = remote_trouble(r);
-            row->advice = option_advice(all->ctl, row->trouble);
         }
         if (r == NULL || !serves(row) || remote_describe(r, &row->facts) != EXIT_DONE) {
             row->facts = (struct remote_facts){.id = 0};

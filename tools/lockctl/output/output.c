@@ -8,6 +8,7 @@
 #include "tools/lockctl/lockctl.h"
 
 #include "lease/api/group_map.h"
+#include "libclient/driver/raw.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -183,63 +184,46 @@ static enum exit_code exit_code_of(enum lockd_rc rc)
     return EXIT_OTHER;
 }
 
-const char *identity_advice(const char *trouble)
+const char *identity_advice(const struct lockctl *ctl)
 {
-    static const struct {
-        const char *trouble, *advice;
-    } table[] = {
-        {"demands a certificate",
-         "; give your certificate with --cert and --key, or LOCKD_CERT and LOCKD_KEY"},
-        {"identify themselves",
-         "; give your certificate with --cert and --key, or a credential with --credential"},
-        {"compare the clocks", ""},
-        {"refuses the certificate", "; ask an administrator for a new certificate"},
-        {"this credential", "; check --credential, or ask an administrator for a new one"},
-        {"no CA that is trusted here", "; check --ca or LOCKD_CA"},
-        {"its certificate is for", "; use such a name as the endpoint, or give --tls-name"},
-        {"doesn't speak TLS", "; check the port, or leave out --ca and LOCKD_CA"},
-    };
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
-        if (strstr(trouble, table[i].trouble) != NULL) {
-            return table[i].advice;
-        }
+    if (ctl->credential != NULL) {
+        return "; check --credential, or ask an administrator for a new one";
     }
-    return "";
+    return ctl->ca != NULL && ctl->cert == NULL
+               ? "; give your certificate with --cert and --key, or a credential with --credential"
+               : "";
 }
 
-const char *option_advice(const struct lockctl *ctl, const char *trouble)
+const char *endpoint_advice(const struct lockctl *ctl, const char *advice)
 {
-    const char *advice = identity_advice(trouble);
     return advice[0] == 0 && strcmp(ctl->endpoints, DEFAULT_ENDPOINTS) == 0
                ? "; name the cell with --endpoints or LOCKD_ENDPOINTS"
                : advice;
 }
 
-static void put_unreached(const struct lockctl *ctl, const char *trouble)
+static void put_unreached(const struct lockctl *ctl, const char *trouble, bool refused)
 {
     fputs("no master has answered, so nothing was done", stderr);
     if (trouble[0] != 0) {
         fputs("; ", stderr);
         put_clean(trouble);
     }
-    /* The trouble is that of one endpoint, and may have no next step of its own. */
-    const char *advice = option_advice(ctl, trouble);
-    fputs(advice[0] != 0 || strchr(trouble, ';') != NULL ? advice : "; see: lockctl health",
-          stderr);
+    const char *advice = endpoint_advice(ctl, "");
+    fputs(refused ? "" : advice[0] != 0 ? advice : "; see: lockctl health", stderr);
 }
 
-enum exit_code report_no_master(const struct lockctl *ctl, const char *name, const char *trouble)
+enum exit_code report_no_master(const struct lockctl *ctl, const char *name, const char *trouble,
+                                bool refused)
 {
     put_subject(ctl, name);
-    put_unreached(ctl, trouble);
+    put_unreached(ctl, trouble, refused);
     fputc('\n', stderr);
     return EXIT_UNAVAILABLE;
 }
 
 static void put_no_master(const struct lockctl *ctl, const struct lockd_answer *answer)
 {
-    if (answer != NULL && answer->detail != NULL &&
-        strstr(answer->detail, "not executed") != NULL) {
+    if (answer != NULL && answer->epoch != 0) {
         put_clean(answer->detail); /* A master of a group has answered, with `paused`. */
         return;
     }
@@ -250,7 +234,7 @@ static void put_no_master(const struct lockctl *ctl, const struct lockd_answer *
         snprintf(trouble, sizeof trouble, "%s",
                  answer->detail); /* In a group it has the cell. */
     }
-    put_unreached(ctl, trouble);
+    put_unreached(ctl, trouble, client_is_refused(ctl->client));
 }
 
 /* Prints a name for a command that the user can paste into a shell. */
@@ -283,20 +267,11 @@ static void put_unknown(const char *name, const struct lockd_answer *answer)
     }
 }
 
-/* Prints what the answer says.  A directory on the way to the node may be a file instead, but
- * the cell calls that one the node. */
-static void put_detail(const char *name, enum lockd_rc rc, const char *detail)
+/* Whether the name is known to begin with /ls/local, which is valid in every cell. */
+static bool is_local(const char *name)
 {
-    const bool nested = name != NULL && strncmp(name, "/ls/", 4) == 0 &&
-                        strchr(name + 4, '/') != strrchr(name, '/');
-    if (rc == LOCKD_E_WRONG_KIND && strcmp(detail, "the node is a file") == 0 && nested) {
-        fputs("the node, or one above it, is a file", stderr);
-    } else {
-        put_clean(detail);
-    }
-    if (rc == LOCKD_E_WRONG_KIND && strcmp(detail, "the node is a directory") == 0) {
-        fputs("; lockctl ls shows what is in it", stderr);
-    }
+    return name != NULL && (strcmp(name, "/ls/local") == 0 ||
+                            strncmp(name, "/ls/local/", strlen("/ls/local/")) == 0);
 }
 
 static bool is_group_file(const char *name)
@@ -306,13 +281,11 @@ static bool is_group_file(const char *name)
 }
 
 /* Prints why a call failed, and adds what the user can do. */
-static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_answer *answer,
-                        bool creates)
+static void put_refusal(const struct lockctl *ctl, const char *name, enum lockd_rc rc,
+                        const struct lockd_answer *answer, bool creates)
 {
     const bool has_detail = answer != NULL && answer->detail != NULL && answer->detail[0] != 0;
-    const char *reason = has_detail ? answer->detail : lockd_strerror(rc);
-    const bool names_limit = strstr(reason, "at most") != NULL;
-    put_detail(name, rc, reason);
+    put_clean(has_detail ? answer->detail : lockd_strerror(rc));
     if (rc == LOCKD_E_NO_NODE && creates) {
         const char *slash = strrchr(name, '/');
         fputs("; create the directory with: lockctl mkdir -p ", stderr);
@@ -324,38 +297,35 @@ static void put_refusal(const char *name, enum lockd_rc rc, const struct lockd_a
     } else if (rc == LOCKD_E_LOCKED && name != NULL) {
         fputs("; see: lockctl locks ", stderr);
         put_quoted(name, strlen(name));
+    } else if (rc == LOCKD_E_WRONG_KIND) {
+        /* The cell doesn't distinguish the node from a file on the way to it. */
+        fputs("; lockctl ls -l shows the kind of the node and of those above it", stderr);
     } else if (rc == LOCKD_E_NOT_EMPTY) {
         fputs("; lockctl rm -r deletes it with everything in it", stderr);
+    } else if (rc == LOCKD_E_DENIED && has_detail && answer->epoch == 0) {
+        /* The port has refused the client, so the request hasn't reached the cell's state. */
+        fputs(identity_advice(ctl), stderr);
     } else if (rc == LOCKD_E_DENIED && name != NULL && is_group_file(name)) {
         fputs("; in a group this file is the map, which only lockctl group changes", stderr);
-    } else if (rc == LOCKD_E_DENIED && name != NULL &&
-               (!has_detail || strcmp(answer->detail, lockd_strerror(rc)) == 0)) {
-        fprintf(
-            stderr,
-            " for your principal, which lockctl whoami prints; an administrator can list the "
-            "rights with: lockctl acl get %s%s",
-            name, creates ? ", or of its directory if it doesn't exist" : "");
-    } else if (rc == LOCKD_E_DENIED && has_detail) {
-        fputs(identity_advice(answer->detail), stderr);
+    } else if (rc == LOCKD_E_DENIED && name != NULL) {
+        fprintf(stderr,
+                "; lockctl whoami prints your principal, and an administrator can list the rights "
+                "with: lockctl acl get %s%s",
+                name, creates ? ", or on its directory if it doesn't exist" : "");
     } else if (rc == LOCKD_E_NO_ACL) {
         fputs("; create it first, with a principal on each line; see lockctl acl --help",
               stderr);
     } else if (rc == LOCKD_E_TOO_OLD) {
         fputs("; allow a larger --max-age, or ask the master with --level linearizable",
               stderr);
-    } else if (rc == LOCKD_E_BAD_NAME && !names_limit &&
-               !(has_detail && strstr(answer->detail, "top-level") != NULL)) {
-        /* Otherwise the name is valid, and a group has said what it doesn't allow. */
-        fputs("; after /ls/ comes local, or this cell's own name, which lockctl status shows, "
-              "or that of its group",
+    } else if (rc == LOCKD_E_BAD_NAME && !is_local(name) &&
+               (answer == NULL || answer->epoch == 0)) {
+        /* With an epoch, the name was valid, and a rule of groups has refused the request. */
+        fputs("; /ls/ must be followed by local, by this cell's own name, which lockctl status "
+              "shows, or by its group's name",
               stderr);
     } else if (rc == LOCKD_E_TOO_LARGE && !has_detail) {
         fputs("; split it", stderr);
-    } else if (rc == LOCKD_E_TOO_LARGE && !names_limit) {
-        /* A cell of version 0.3.0 doesn't name the limit. */
-        fputs("; a transaction reads at most 256 KiB, and in a group each cell's share of it "
-              "has at most 272 KiB",
-              stderr);
     } else if (rc == LOCKD_E_OVERLOADED && answer != NULL && answer->quota != NULL) {
         fputs("; delete something, or ask an operator to raise it with lockctl quota", stderr);
     }
@@ -383,7 +353,7 @@ enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum 
     } else if (rc == LOCKD_E_UNKNOWN) {
         put_unknown(name, answer);
     } else {
-        put_refusal(name, rc, answer, creates);
+        put_refusal(ctl, name, rc, answer, creates);
     }
     fputc('\n', stderr);
     return exit_code_of(rc);

@@ -57,6 +57,7 @@ struct backup {
     uint64_t progress_ms;        /* When the last progress message was printed. */
     char why[BACKUP_WHY_MAX];    /* The reason of the last failure. */
     char denial[BACKUP_WHY_MAX]; /* The replica's message, with `denied`. */
+    const char *denial_advice;   /* What to append to a denial from `source`. */
 };
 
 /* --------------------------------------------------------------------- progress */
@@ -201,6 +202,17 @@ static void cause_round(const struct backup *b, const struct cell_status *s)
     }
 }
 
+static const char *denial_advice(const struct lockctl *ctl, const struct wire_status *status)
+{
+    if (health_is_withheld(status)) {
+        return identity_advice(ctl);
+    }
+    return cell_status_denies_without_reason(status)
+               ? "; only root may do this, on the machine of any replica: lockctl --endpoints "
+                 "unix:DATA_DIR/lockd.sock backup ..."
+               : "";
+}
+
 /* Chooses a replica to fetch a new snapshot from.  False: none is suitable now. */
 static bool choose_source(struct backup *b)
 {
@@ -216,8 +228,9 @@ static bool choose_source(struct backup *b)
         for (size_t i = s->count; b->tried == 0 && i-- > 0;) {
             if (!s->views[i].answered &&
                 (i + 1 == s->count || cell_is_refused(b->admin_request->cell, i))) {
-                snprintf(b->why, sizeof b->why, "%.100s: %.300s",
-                         cell_endpoint(b->admin_request->cell, i), s->views[i].trouble);
+                snprintf(b->why, sizeof b->why, "%.100s: %.300s%.100s",
+                         cell_endpoint(b->admin_request->cell, i), s->views[i].trouble,
+                         cell_tls_advice(b->admin_request->cell, i));
             }
         }
         b->tried = 0; /* The next call tries them all again. */
@@ -246,6 +259,7 @@ static bool choose_source(struct backup *b)
         return false;
     }
     b->source = best;
+    b->denial_advice = denial_advice(b->ctl, status);
     b->failures = 0;
     b->next.size = 0;
     b->bytes = 0;
@@ -321,7 +335,8 @@ static enum step step_after_error(struct backup *b, const struct wire_reply *rep
     snprintf(b->why, sizeof b->why, "%.*s", width(reply->message), reply->message.data);
     switch ((int)reply->error) {
     case WIRE_DENIED:
-        memcpy(b->denial, b->why, sizeof b->denial);
+        snprintf(b->denial, sizeof b->denial, "%.*s%s", width(reply->message),
+                 reply->message.data, b->denial_advice);
         return DENIED;
     case WIRE_OVERLOADED:
         return RETRY;
@@ -410,13 +425,8 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
             return EXIT_DONE;
         }
     }
-    if (step == DENIED) { /* Replicas before 0.4.0 give no reason. */
-        print_error(b.ctl, /* name= */ NULL, "%s%s",
-                    strcmp(b.denial, "not allowed") != 0
-                        ? b.denial
-                        : "only root may, on the machine of any replica: lockctl --endpoints "
-                          "unix:DATA_DIR/lockd.sock backup ...",
-                    identity_advice(b.denial));
+    if (step == DENIED) {
+        print_error(b.ctl, /* name= */ NULL, "%s", b.denial);
         return EXIT_DENIED;
     }
     if (step == LAST_PIECE || (step == GONE && b.unconfirmed)) {
@@ -427,9 +437,9 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
         return EXIT_AGAIN;
     }
     if (step == GONE) {
-        print_error(
-            b.ctl, /* name= */ NULL, "no replica sent a piece of the snapshot; %s%s",
-            b.why[0] != 0 ? b.why : "none of them answers", option_advice(b.ctl, b.why));
+        print_error(b.ctl, /* name= */ NULL, "no replica sent a piece of the snapshot; %s%s",
+                    b.why[0] != 0 ? b.why : "none of them answers",
+                    is_locked_out(a->cell) ? "" : endpoint_advice(b.ctl, ""));
         return EXIT_UNAVAILABLE;
     }
     print_error(b.ctl, /* name= */ NULL, "%s", b.why);

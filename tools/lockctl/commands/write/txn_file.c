@@ -89,24 +89,24 @@ static const char *advice_for(const char *text, size_t size, const json_error_t 
 {
     const size_t at =
         error->position > 0 && (size_t)error->position <= size ? (size_t)error->position : 0;
-    const char *near = strstr(error->text, "near '");
-    const int next = near != NULL ? near[strlen("near '")] : '\0';
+    /* jansson's position is behind the unexpected character. */
+    const int last = at > 0 ? text[at - 1] : '\0';
     if (size == 0 || strspn(text, " \t\r\n") >= size) {
         return "; it is empty";
     }
-    if (next == '`') {
+    if (last == '`') {
         return "; leave out the line ``` before and after the JSON";
     }
-    if (next == '/' || next == '#') {
+    if (last == '/' || last == '#') {
         return "; JSON has no comments";
     }
-    if (strstr(error->text, "UTF-8") != NULL || strstr(error->text, "decode byte") != NULL) {
+    if (json_error_code(error) == json_error_invalid_utf8) {
         return "; save the file as UTF-8";
     }
-    if (next == '\'' || (at > 0 && memmem(text, at, "\xe2\x80\x9c", 3) != NULL)) {
+    if (last == '\'' || (at > 0 && memmem(text, at, "\xe2\x80\x9c", 3) != NULL)) {
         return "; texts are in plain double quotes";
     }
-    if ((next == ']' || next == '}') && at > 0) {
+    if (last == ']' || last == '}') {
         return "; there may be a comma too many before it";
     }
     return "";
@@ -311,6 +311,21 @@ static void translate(struct txn_file *file, const struct wire_request *request)
         .otherwise_count = request->otherwise_count};
 }
 
+/* Whether an element of the lists refers to a lock of the request's session. */
+static bool names_own_lock(const json_t *params)
+{
+    static const char *const lists[] = {"if", "then", "else"};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        const json_t *list = json_object_get(params, lists[i]);
+        for (size_t k = 0; k < json_array_size(list); k++) {
+            if (json_object_get(json_array_get(list, k), i == 0 ? "lock" : "if_lock") != NULL) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Wraps the parameters in a request, which can be parsed. */
 static bool parse_request(const struct lockctl *ctl, const char *path, json_t *params,
                           struct txn_file *file)
@@ -325,11 +340,11 @@ static bool parse_request(const struct lockctl *ctl, const char *path, json_t *p
     file->line = json_dumps(object, JSON_COMPACT);
     json_decref(object);
     if (!wire_parse_request(&file->memory, text_of(file->line), &request, &refusal)) {
-        const bool own = strstr(refusal.detail, "request's own session") != NULL;
         print_error(ctl, /* name= */ NULL, "%s: %s%s", shown(path), refusal.detail,
-                    own ? " with the sequencer; in the CMD of lockctl lock that is "
-                          "$LOCKD_SEQUENCER"
-                        : "");
+                    names_own_lock(params) ? "; lockctl txn has no session, so give the lock's "
+                                             "sequencer, which is $LOCKD_SEQUENCER in the CMD of "
+                                             "lockctl lock"
+                                           : "");
         return false;
     }
     translate(file, &request);
