@@ -16,8 +16,8 @@ Usage: lockd-install [--root DIR] [--restore BACKUP] [--force] FOLDER
 Install and start the replica of a FOLDER that lockctl setup has written, or
 update its certificates and configuration.  Run it as root.
 
-  --restore BACKUP  make the store from a backup, as the only member of a new cell
-  --root DIR        put all files below DIR, and let them belong to you
+  --restore BACKUP  create the store from a backup, as the only member of a new cell
+  --root DIR        put all files below DIR, owned by you
   --force           skip the checks of machine, ports, the folder's age and certificates
 EOF
 }
@@ -70,7 +70,7 @@ ask_others() {
         --ca "$1/ca.pem" --cert "$1/replica.pem" --key "$1/replica.key" status 2>/dev/null |
         sed 's/{"endpoint":/\n/g' | awk -F '"' -v own="$endpoint" -v cell="$cell" '
             $4 == "status" && !index($0, "\"cell\":\"" cell "\"") {
-                $0 = "\"" $2 "\",\"error\":\"its certificate is that of another cell\""
+                $0 = "\"" $2 "\",\"error\":\"its certificate belongs to a different cell\""
                 $0 = $0 ",\"certificate_refused\":true"
             }
             /^"/ && $2 != own'
@@ -177,7 +177,7 @@ check_config() {
 
 refuse_second_store() {
     die "replica $replica has had a store ($1), which isn't in $store. If its disk isn't" \
-        "mounted, mount it. If it is lost, this id can't be used again; make a folder for a new" \
+        "mounted, mount it. If it is lost, this id can't be used again; create a folder for a new" \
         "one: lockctl setup --dir DIR --remove $endpoint --add $endpoint"
 }
 
@@ -187,7 +187,7 @@ check_never_had_store() {
     answers=$(ask_others "$stage")
     if [ -n "$backup" ]; then
         ! echo "$answers" | grep -q '"serving":true' ||
-            die "the cell $cell still serves; a restored one would grant the same locks"
+            die "the cell $cell is still serving; a restored one would grant the same locks"
     elif [ "$(cat "$files/has-store" 2>/dev/null)" = "$own" ]; then
         refuse_second_store "on this machine"
     elif [ "$joins" = no ]; then
@@ -195,13 +195,13 @@ check_never_had_store() {
             refuse_second_store "its cell has formed"
     elif echo "$answers" | grep -o "{\"id\":$replica,\"peer\":[^}]*" |
         grep -qv '"learner":true'; then
-        refuse_second_store "it has a vote"
+        refuse_second_store "it is a voter"
     fi
     refusal=$(echo "$answers" | refusals | first_error)
     [ -z "$refusal" ] || [ -n "$force$backup" ] ||
         die "can't ask whether replica $replica has had a store: $refusal. If another cell" \
-            "needs that port, give lockctl setup another one, as HOST:PORT. Otherwise copy the" \
-            "newest folder, or stop the replica of an earlier cell there"
+            "needs that port, give lockctl setup a different one, as HOST:PORT. Otherwise copy" \
+            "the newest folder, or stop the replica of an earlier cell there"
 }
 
 # Behind NAT, a machine has none of the cell's addresses.
@@ -218,15 +218,15 @@ check_right_machine() {
 check_place_is_free() {
     if [ -e "$config" ]; then
         if has_store "$(data_dir "$config")" || is_active; then
-            die "$config is that of another replica, and $folder is for $endpoint. Is this the" \
-                "right machine? Only if the other replica is no member any more, stop it" \
+            die "$config belongs to a different replica, and $folder is for $endpoint. Is this" \
+                "the right machine? Only if the other replica is no longer a member, stop it" \
                 "(systemctl stop $unit) and delete its store, $(data_dir "$config")"
         fi
     fi
     if has_store "$store" &&
         ! lockdump --meta "$store" | head -n 2 | tr '\n' ' ' |
         grep -q "^cell $cell .* replica $replica "; then
-        die "the store in $store isn't that of replica $replica of the cell $cell"
+        die "the store in $store doesn't belong to replica $replica of the cell $cell"
     fi
 }
 
@@ -245,8 +245,8 @@ check_ports_are_free() {
                 [ "${wanted##*:}" = "${taken##*:}" ] || continue
                 case " $wanted $taken" in
                 " $taken $taken" | *' [::]:'* | *' 0.0.0.0:'*)
-                    die "the replica of $other has the port ${taken##*:}; give lockctl setup" \
-                        "another one, as HOST:PORT. Only if that replica isn't needed any more," \
+                    die "the replica of $other uses the port ${taken##*:}; give lockctl setup" \
+                        "a different one, as HOST:PORT. Only if that replica is no longer needed," \
                         "stop it and delete its store, $(data_dir "$other")"
                     ;;
                 esac
@@ -270,7 +270,7 @@ check_dropped_have_left() {
         sed -n 's/.*"cell_id":"[0-9a-f]*","replica":\([0-9]*\),.*/\1/p')
     for id in $running; do
         grep -q "\"$id\" *: *\"" "$stage/lockd.json" ||
-            die "$folder drops replica $id, which still runs. First take it out of the cell" \
+            die "$folder drops replica $id, which is still running. First take it out of the cell" \
                 "with lockctl member remove or replace, and stop it; or use --force"
     done
 }
@@ -285,7 +285,7 @@ check_others_agree() {
         first_error)
     [ -z "$refusal" ] ||
         die "these certificates would cut this replica off from $refusal. Finish the previous" \
-            "step of the CA's change on all hosts first, or accept an outage with --force"
+            "step of the CA change on all hosts first, or accept an outage with --force"
 }
 
 # ------------------------------------------------------------------------ changes
@@ -337,10 +337,10 @@ make_store() {
 start_or_reload() {
     done="replica $replica of the cell $cell is ${fresh:+installed}${ran:+up to date}"
     if [ ! -d "$root/run/systemd/system" ]; then
-        echo "$done; ${ran:+unless it runs, }start it: ${run_as}lockd --config $config"
+        echo "$done; ${ran:+unless it is running, }start it: ${run_as}lockd --config $config"
     elif [ -n "$fresh" ]; then
         systemctl enable --quiet --now "lockd-backup@$instance.timer" ||
-            echo "lockd-install: no backups are made, because their timer doesn't start" >&2
+            echo "lockd-install: no backups will be made, because their timer doesn't start" >&2
         systemctl enable --quiet --now "$unit" ||
             die "$done, but doesn't start; see: journalctl -u $unit"
         echo "$done, and runs as $unit"
@@ -351,7 +351,7 @@ start_or_reload() {
             echo "its configuration has changed; when lockctl health exits with 0:" \
                 "systemctl restart $unit"
     else
-        echo "$done, but doesn't run; start it and its backups:" \
+        echo "$done, but isn't running; start it and its backups:" \
             "systemctl enable --now $unit lockd-backup@$instance.timer"
     fi
 }
@@ -370,9 +370,9 @@ while [ $# -gt 0 ]; do
         if [ "$1" = --root ]; then root=$2; else backup=$2; fi
         shift
         ;;
-    -*) misused "there is no such option" ;;
+    -*) misused "unknown option" ;;
     *)
-        [ -z "$folder" ] || misused "one FOLDER is expected"
+        [ -z "$folder" ] || misused "expected one FOLDER"
         folder=$1
         ;;
     esac
@@ -383,7 +383,7 @@ done
 copied='ca.pem crl.pem replica.key replica.pem manifest'
 for name in $copied lockd.json; do
     if [ ! -f "$folder/$name" ] || [ ! -r "$folder/$name" ]; then
-        die "can't read $folder/$name; FOLDER is the one of lockctl setup named after this host"
+        die "can't read $folder/$name; give the folder that lockctl setup wrote for this host"
     fi
 done
 for program in lockd lockdump lockctl; do
@@ -398,7 +398,7 @@ case $root in
 *[\"\'\\#\&\[*[:cntrl:]]*) misused "the path of --root can't have quotes, or any of \\ # & [ *" ;;
 '')
     [ "$(id -u)" = 0 ] || die "run it as root, or install below a folder of yours with --root"
-    id lockd >/dev/null 2>&1 || die "there is no user lockd; make it: useradd --system -U lockd"
+    id lockd >/dev/null 2>&1 || die "there is no user lockd; create it: useradd --system -U lockd"
     run_as='setpriv --reuid lockd --regid lockd --init-groups '
     ;;
 esac
@@ -439,7 +439,7 @@ fi
 [ -n "$known" ] || check_place_is_free
 [ -n "$known$force" ] || check_ports_are_free
 if has_store "$store"; then
-    [ -z "$backup" ] || die "$store has a store; a backup is restored only where none is left"
+    [ -z "$backup" ] || die "$store already has a store; a backup can't be restored over one"
     if [ -z "$force" ] && [ -n "$known" ]; then
         check_dropped_have_left
         check_others_agree

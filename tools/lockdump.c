@@ -88,7 +88,8 @@ static void check_options(struct options *options, struct argp_state *state)
         argp_error(state, "--copy needs the name of a new file after the folder");
     }
     if (options->copy && any_part) {
-        argp_error(state, "--copy copies everything; it excludes --meta, --log and --nodes");
+        argp_error(state, "--copy copies everything, and can't be combined with --meta, --log and "
+                          "--nodes");
     }
     if (!any_part) {
         options->log = options->nodes = options->meta = true;

@@ -34,7 +34,7 @@ struct options {
 
 static const struct argp_option option_table[] = {
     {"no-overlap", KEY_NO_OVERLAP, NULL, 0,
-     "Don't check that holders exclude each other in time; for hosts with different clocks or "
+     "Don't check that holders are mutually exclusive in time; for hosts with different clocks or "
      "long pauses",
      0},
     {"steps", KEY_STEPS, "N", 0, "Limit the search for an order to N steps for each name", 0},

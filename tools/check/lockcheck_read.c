@@ -98,7 +98,7 @@ static uint64_t take_number(struct line *line, const char *key, uint64_t default
         return default_value;
     }
     if (!json_is_integer(value) || json_integer_value(value) < 0) {
-        refuse(line, "\"%s\" must be a whole number, not below 0", key);
+        refuse(line, "\"%s\" must be a non-negative integer", key);
         return default_value;
     }
     return (uint64_t)json_integer_value(value);
@@ -304,7 +304,7 @@ static void refuse_unknown(struct line *line)
             refuse(line, "there is no member \"%.40s\"", key);
         }
     }
-    refuse(line, "it has a member that such a call does not take");
+    refuse(line, "it has a member that this kind of call doesn't take");
 }
 
 static struct application_op take_op(struct line *line)
@@ -373,7 +373,7 @@ bool recording_read(struct recording *recording, FILE *file, char *ret_error, si
         good = is_blank(text, (size_t)size) || read_line(&line, text, (size_t)size);
     }
     if (good && ferror(file)) {
-        refuse(&line, "behind it, reading failed: %s", strerror(errno));
+        refuse(&line, "reading failed after this line: %s", strerror(errno));
         good = false;
     }
     free(text);

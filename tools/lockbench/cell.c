@@ -201,7 +201,7 @@ static bool make_folder(struct cell *c, const char *parent)
     const int size = snprintf(c->folder, sizeof c->folder, "%s/lockbench.XXXXXX", parent);
     if (size < 0 || (size_t)size >= sizeof c->folder || mkdtemp(c->folder) == NULL) {
         c->folder[0] = 0;
-        return bench_fail("can't make a folder in %s: %s", parent, strerror(errno));
+        return bench_fail("can't create a folder in %s: %s", parent, strerror(errno));
     }
     return true;
 }

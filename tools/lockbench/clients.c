@@ -58,7 +58,7 @@ bool clients_open(struct clients *c, const char *endpoints, uint32_t count)
                           .epoll = epoll_create1(EPOLL_CLOEXEC)};
     c->clients = calloc(count, sizeof(struct lockd_client *));
     if (c->epoll < 0 || c->clients == NULL) {
-        return bench_fail("no memory or no descriptor: %s", strerror(errno));
+        return bench_fail("out of memory or descriptors: %s", strerror(errno));
     }
     for (uint32_t i = 0; i < count; i++) {
         if (!add_client(c, endpoints, i)) {

@@ -76,7 +76,7 @@ bool filler_start(struct filler *f, const struct run *run)
         return true;
     }
     if (pipe2(ready, O_CLOEXEC) != 0 || pipe2(end, O_CLOEXEC | O_NONBLOCK) != 0) {
-        return bench_fail("can't make a pipe: %s", strerror(errno));
+        return bench_fail("can't create a pipe: %s", strerror(errno));
     }
     f->pid = fork();
     if (f->pid == 0) {

@@ -77,7 +77,7 @@ bool idle_run(struct run *run)
     struct idle idle = {.clients.epoll = -1,
                         .sessions = calloc(s->clients, sizeof(struct lockd_session *))};
     const bool ok =
-        (idle.sessions != NULL || bench_fail("no memory for %u sessions", s->clients)) &&
+        (idle.sessions != NULL || bench_fail("not enough memory for %u sessions", s->clients)) &&
         clients_open(&idle.clients, run->endpoints,
                      s->connections > 0 ? s->connections : s->clients) &&
         measure(&idle, run);

@@ -49,7 +49,7 @@ static bool set_up(struct load *l, const char *endpoints)
     l->workers = calloc(l->workers_count, sizeof *l->workers);
     l->value = sizes_value(&s->value_bytes);
     if (l->workers == NULL || l->value == NULL) {
-        return bench_fail("no memory for %u clients", l->workers_count);
+        return bench_fail("not enough memory for %u clients", l->workers_count);
     }
     if (!clients_open(&l->clients, endpoints,
                       s->connections > 0 ? s->connections : l->workers_count) ||

@@ -66,7 +66,7 @@ char *sizes_value(const struct sizes *s)
     const size_t size = sizes_largest(s);
     char *value = malloc(size + 1);
     if (value == NULL) {
-        bench_fail("no memory for a value");
+        bench_fail("not enough memory for a value");
         return NULL;
     }
     memset(value, 'v', size);

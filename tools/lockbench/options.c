@@ -88,7 +88,7 @@ static const struct option_row {
     const char *doc;
 } rows[] = {
     {"workload", 'w', "WORKLOAD", 0, &workload_type, FIELD(workload), 0, 0, ALL,
-     "The same as WORKLOAD without an option"},
+     "The same as the argument WORKLOAD"},
     {"clients", 0, "N", 1, &number_type, FIELD(clients), 1, CLIENTS_MAX,
      CLIENTS | BIT(SCALE) | BIT(RECONNECT) | BIT(FAILOVER),
      "Number of clients, each with its own connection (default 1; idle and reconnect 1000, "
@@ -97,8 +97,8 @@ static const struct option_row {
     {"connections", 0, "N", 1, &number_type, FIELD(connections), 1, CLIENTS_MAX,
      CLIENTS | BIT(WATCH), "Share N connections among the clients"},
     {"rate", 0, "N", 1, &number_type, FIELD(rate), 1, ITEMS_MAX, RATE,
-     "Begin N operations a second, and count latencies from when each was due (default: each "
-     "client begins an operation when its previous one has ended)"},
+     "Start N operations per second, and measure latencies from when each was due (default: each "
+     "client starts an operation when its previous one has ended)"},
     {"seconds", 0, "S", 1, &seconds_type, FIELD(seconds), 0.1, 86400, SECONDS,
      "Length of the measured window (default 10)"},
     {"warmup", 0, "S", 1, &seconds_type, FIELD(warmup), 0, 86400, SECONDS,
@@ -132,7 +132,7 @@ static const struct option_row {
     {"trials", 0, "N", 3, &number_type, FIELD(trials), 1, 10000, BIT(FAILOVER) | BIT(RESTART),
      "failover, restart: number of trials (default 10)"},
     {"nodes", 0, "N", 3, &number_type, FIELD(nodes), 0, ITEMS_MAX, BIT(RESTART) | CONTENTS,
-     "Before the run, make N files (restart, scale: default 100000)"},
+     "Before the run, create N files (restart, scale: default 100000)"},
     {"sessions", 0, "N", 3, &number_type, FIELD(sessions), 0, ITEMS_MAX, CONTENTS,
      "Before the run, open N sessions (scale: default 10000)"},
     {"locks", 0, "N", 3, &number_type, FIELD(locks), 0, ITEMS_MAX, CONTENTS,
@@ -153,7 +153,7 @@ static const struct option_row {
     {"tls", 0, "yes|no", 4, &tls_type, FIELD(tls), 0, 0, ALL,
      "Use TLS between clients and replicas, and among replicas"},
     {"lockd", 0, "PATH", 4, &text_type, FIELD(lockd), 0, 0, ALL,
-     "Program of the replicas (default: the lockd beside this program)"},
+     "The replicas' executable (default: the lockd beside this program)"},
     {"dir", 0, "DIR", 4, &text_type, FIELD(dir), 0, 0, ALL,
      "Folder for the files of these replicas (default $TMPDIR, or /tmp)"},
     {"endpoints", 0, "A,B,..", 5, &text_type, FIELD(endpoints), 0, 0, SECONDS,
@@ -235,7 +235,7 @@ static void parse_value(struct argp_state *state, size_t index, const char *text
         return;
     }
     if (row->type->words != NULL) {
-        argp_error(state, "--%s: \"%s\" is none of %s", row->name, text,
+        argp_error(state, "--%s: \"%s\" isn't one of %s", row->name, text,
                    list(row->type->words, UINT32_MAX, words));
     } else if (row->max > 0) {
         argp_error(state, "--%s %s: \"%s\" is not a number from %g to %.0f", row->name,
@@ -267,7 +267,7 @@ static const char *find_missing_contents(const struct settings *s)
         return "--locks need --sessions that hold them";
     }
     if (s->waiters > 0 && (s->locks == 0 || s->sessions < 2)) {
-        return "--waiters need --locks, and --sessions that don't hold these";
+        return "--waiters need --locks, and --sessions that don't hold them";
     }
     if (s->watches > 0 && s->nodes == 0) {
         return "--watches need --nodes";

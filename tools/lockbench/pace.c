@@ -22,7 +22,7 @@ bool pace_open(struct pace *p, uint32_t rate, int epoll)
     *p = (struct pace){.rate = rate,
                        .timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
     return (p->timer >= 0 && epoll_ctl(epoll, EPOLL_CTL_ADD, p->timer, &event) == 0) ||
-           bench_fail("can't make a timer: %s", strerror(errno));
+           bench_fail("can't create a timer: %s", strerror(errno));
 }
 
 void pace_close(struct pace *p)

@@ -137,7 +137,7 @@ static bool open_clients(struct crowd *c, const char *endpoints, uint32_t client
 static bool run_crowd(const char *endpoints, uint32_t clients, int up, int down)
 {
     struct crowd c = {.each = calloc(clients, sizeof *c.each)};
-    return (c.each != NULL || bench_fail("no memory for %u clients", clients)) &&
+    return (c.each != NULL || bench_fail("not enough memory for %u clients", clients)) &&
            open_clients(&c, endpoints, clients) &&
            clients_call_all(&c.clients, "sessions", clients, begin_session, &c) &&
            write(up, "", 1) == 1 && await_kill(&c, down) && read_again(&c) &&
@@ -150,7 +150,7 @@ static bool start_process(struct process *p, const char *endpoints)
 {
     int up[2], down[2];
     if (pipe2(up, O_CLOEXEC) != 0 || pipe2(down, O_CLOEXEC | O_NONBLOCK) != 0) {
-        return bench_fail("can't make a pipe: %s", strerror(errno));
+        return bench_fail("can't create a pipe: %s", strerror(errno));
     }
     p->pid = fork();
     if (p->pid == 0) {
@@ -224,7 +224,8 @@ bool reconnect_run(struct run *run)
     struct process processes[PROCESSES_MAX] = {{0}};
     const uint32_t each = clients_per_process(), clients = run->settings->clients;
     const uint32_t count = (clients + each - 1) / each;
-    bool ok = count <= PROCESSES_MAX || bench_fail("too many clients for so few descriptors");
+    bool ok = count <= PROCESSES_MAX || bench_fail("too many clients for the available "
+                                                   "descriptors");
     uint32_t started = 0;
     int master = -1;
     char byte;

@@ -208,7 +208,7 @@ static double bytes_per_item(const struct scale *s, uint32_t step, uint32_t repl
 
 static void print_steps(const struct scale *s)
 {
-    printf("%-16s %8s %8s  bytes on each replica, and for one item\n", "", "items", "seconds");
+    printf("%-16s %8s %8s  bytes on each replica, and per item\n", "", "items", "seconds");
     for (uint32_t i = 0; i < s->steps_count; i++) {
         const struct step *step = &s->steps[i];
         printf("%-16s %8u %8.1f ", step->what, step->items, step->seconds);
@@ -227,10 +227,11 @@ static void print_steps(const struct scale *s)
 static void print_simple(const struct scale *s)
 {
     print_steps(s);
-    printf("\nmaster     replica %d, killed\n"
+    printf("\n"
+           "master     replica %d, killed\n"
            "write      acknowledged after %.2f s\n"
-           "watches    all set again after %.2f s; %u of the sample had reported after %.2f s; "
-           "%u gaps\n"
+           "watches    all re-established after %.2f s; %u of the sample had reported after %.2f "
+           "s; %u gaps\n"
            "lost       %u of %u sessions, %u of %u locks, %u of %u waiters\n",
            s->master + 1, (double)s->acknowledged_us / 1e6, (double)s->set_us / 1e6,
            s->contents.changed, (double)s->changed_us / 1e6, s->contents.gaps, s->lost.sessions,

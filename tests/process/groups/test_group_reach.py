@@ -109,7 +109,7 @@ def _() -> None:
         group.ctl("group", "move", far, "east")
         group.ctl("put", f"{far}/f", "moved")
         history = group.ctl("history", f"{far}/f", endpoints=group["west"].endpoints)
-        assert "came to its cell" in history and "written" in history, history
+        assert "moved to this cell" in history and "written" in history, history
         assert "of 5 nodes" in ok(group["east"].master().lockctl("quota", far))
         group.ctl("rm", "-r", far)
         assert group.ctl("ls").split() == ["acl", near]

@@ -92,8 +92,8 @@ def _():
 def _():
     with shared_cell(count=1) as cell:
         for suffix in ("tar", "tar.xz"):
-            refuses(cell, bytes(len(exported(cell, suffix))), "damaged", "nothing but zeros")
-        refuses(cell, bytes(20480), "nothing but zeros")
+            refuses(cell, bytes(len(exported(cell, suffix))), "damaged", "only zeros")
+        refuses(cell, bytes(20480), "only zeros")
         for empty in (tar_of({}), bytes(1024), gzip.compress(bytes(20480))):
             imports(cell, empty, {})
 

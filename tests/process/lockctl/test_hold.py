@@ -445,7 +445,7 @@ def _():
             wait_claims(cell, "also-cut", held=1, waiting=0)
         for waiter in waiters:
             output, errors = ended(waiter, 0)
-            assert output == "<ran>" and "waiting on in a new one" in errors, (output, errors)
+            assert output == "<ran>" and "wait in a new session" in errors, (output, errors)
 
 
 main()

@@ -177,7 +177,7 @@ def _():
                 env={**ENVIRONMENT, "ASAN_OPTIONS": "detect_leaks=0"})  # That needs a process.
             if done.returncode == 0:
                 break
-            assert done.returncode == 1 and b"no process could be started" in done.stderr, done
+            assert done.returncode == 1 and b"can't start a process" in done.stderr, done
             assert is_free(cell, f"limit{limit}"), limit
         assert done.returncode == 0 and limit > 3, (limit, done)
 

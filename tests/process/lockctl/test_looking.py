@@ -191,7 +191,8 @@ def _():
         done = cell.lockctl("locks", "--deadlocks")
         text = done.stdout.decode()
         assert done.returncode == CONFLICT and "deadlock of 3 sessions" in text, done
-        assert re.search(rf"session {a.id} \(a\) waits since \S+ for /ls/test/2, which session "
+        assert re.search(rf"session {a.id} \(a\) has been waiting since \S+ for /ls/test/2, "
+                         r"which session "
                          rf"{b.id} holds", text), text
         assert "1 more session waits for these" in text, text
         fails(USAGE, cell.lockctl("locks", "--deadlocks", "1"), "all locks")
@@ -283,7 +284,7 @@ def _():
             circle = deadlocks(cell)
             assert len(circle) == 1 and len(circle[0]) == 4, circle
             text = cell.lockctl("locks", "--deadlocks").stdout.decode()
-            assert text.count("waits for the end of its CMD") == 2, text
+            assert text.count("is waiting for its CMD") == 2, text
 
 
 main()

@@ -90,7 +90,7 @@ def _():
             (("SET", "f", "1"), ["did you mean put?"]),
             (("getAcl", "f"), ["did you mean acl get?"]),
             (("tls", "ca"), ["did you mean cert?"]),
-            (("compact", "5"), ["by itself; see"]),
+            (("compact", "5"), ["automatically; see"]),
             (("restore", "f"), ["did you mean lockd restore?"]),
             (("help", "snapshot"), ["did you mean backup FILE?"]),
             (("frobnicate",), ["unknown command frobnicate;"]),
@@ -243,10 +243,10 @@ def _():
 def _():
     with shared_cell(count=1) as cell:
         ok(cell.lockctl("put", "file", "1"))
-        for name, words in (("./x", "the parts . and .."), ("a/../x", "the parts . and .."),
+        for name, words in (("./x", "components . and .."), ("a/../x", "components . and .."),
                             ("a//x", "two / in a row"), ("/ls/", "the name of a cell"),
                             ("/ls", "the name of a cell"), ("x" * 256, "255 bytes"),
-                            ("x/" * 64 + "x", "64 parts"),
+                            ("x/" * 64 + "x", "64 components"),
                             (("x" * 200 + "/") * 5 + "x" * 20, "1024 bytes")):
             refused(cell.lockctl("get", name), words)
         for name in ("x/" * 63 + "x", ("x" * 200 + "/") * 5 + "x" * 19):

@@ -245,7 +245,7 @@ def _():
             fails(USAGE, cell.admin("rm", "-r", name), "root", "lockctl ls")
         for name in ("acl", "acl/admins", "/ls/test/acl"):
             fails(USAGE, cell.admin("rm", "-r", name), "access lists", "without -r")
-        fails(USAGE, cell.admin("rm", "-r", "--if-generation", "1", "x"), "exclude")
+        fails(USAGE, cell.admin("rm", "-r", "--if-generation", "1", "x"), "exclusive")
         assert names(cell, "acl") == lists
 
 
@@ -446,9 +446,9 @@ def _():
         # Only some are named, unless the user wants all.
         write_tar(path, [(f"../{i}", tarfile.REGTYPE, "", b"") for i in range(50)])
         lines = fails(USAGE, cell.lockctl("import", path, "refused"), "30 more", "--verbose")
-        assert lines.count("..;") + lines.count("by ..") == 20, lines
+        assert lines.count("..;") + lines.count("through ..") == 20, lines
         lines = fails(USAGE, cell.lockctl("-v", "import", path, "refused"))
-        assert lines.count("by ..") == 50, lines
+        assert lines.count("through ..") == 50, lines
 
 
 @case("a folder with something that can't be imported writes nothing, and each is named")
@@ -479,7 +479,7 @@ def _():
     with shared_cell(count=1) as cell, folder() as root:
         write_tar(root / "x.tar", [(f"{i}", tarfile.REGTYPE, "", 5000 * b"x") for i in range(20)])
         tar = (root / "x.tar").read_bytes()
-        for content, why in ((b"secret text\n", "lockctl put"), (b"", "is expected"),
+        for content, why in ((b"secret text\n", "lockctl put"), (b"", "expected a folder"),
                              (tar[:30000], "runcated"), (tar[:5632] + b"?" + tar[5633:], "amaged"),
                              (tar[:1000], "runcated"), (tar[:5 * 5632], "end is missing"),
                              (b"\x1f\x8b\x08" + 500 * b"x", "")):
@@ -506,7 +506,8 @@ def _():
             for name in itertools.islice(itertools.permutations(b"abcdefghi"), 66000):
                 tar.write(header.replace(b"abcdefghi", bytes(name)))
             tar.write(tarfile.TarInfo("../up").tobuf() + bytes(1024))
-        errors = fails(USAGE, cell.lockctl("import", root / "x.tar", "shared", timeout=60), "by ..")
+        errors = fails(USAGE, cell.lockctl("import", root / "x.tar", "shared", timeout=60),
+                       "through ..")
         assert len(errors.splitlines()) == 2, errors
 
 

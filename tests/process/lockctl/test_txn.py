@@ -142,7 +142,7 @@ def _():
     with shared_cell(1) as cell:
         for words in ("motd back soon", "motd back at noon", "/ls/local/motd back at noon",
                       "--if-generation 0 motd back at noon", "motd back /ls/local/at noon"):
-            fails(USAGE, cell.lockctl("put", *words.split()), "quotes", "whole names")
+            fails(USAGE, cell.lockctl("put", *words.split()), "quotes", "full names")
         assert not {"motd", "at"} & set(ok(cell.lockctl("ls")).split())
 
 

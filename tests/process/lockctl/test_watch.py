@@ -164,7 +164,7 @@ def _():
             for writer in writers:
                 stat = client.read("node.stat", name=writer.name)["stat"]
                 check_events(writer, events, stat["generation"])
-        assert watch.stderr.count("set again") >= KILLS, watch.stderr
+        assert watch.stderr.count("watching again") >= KILLS, watch.stderr
         note(f"{len(events)} events over {KILLS} kills of the master")
         cell.wait_settled()
 
@@ -183,7 +183,7 @@ def _():
                     seen.append(watch.event())
                 rest = watch.end(0, signal.SIGINT)
                 assert not rest, rest
-                resume = int(re.search(r"to go on, watch --from (\d+)", watch.stderr)[1])
+                resume = int(re.search(r"to continue, use watch --from (\d+)", watch.stderr)[1])
             for number in range(2):  # While no watch runs.
                 ok(cell.lockctl("put", "resumed", f"{round_} unseen {number}"))
             if round_ == 1:
@@ -318,7 +318,7 @@ def _():
             going.wait_set()
             ok(cell.lockctl("put", "failed", "1"))
             watch.end(7)
-            revision = int(re.search(r"to go on, watch --from (\d+)", watch.stderr)[1])
+            revision = int(re.search(r"to continue, use watch --from (\d+)", watch.stderr)[1])
             ok(cell.lockctl("put", "failed", "2"))
             going.end(0)
         with Watch(cell, "--from", str(revision), "--count", "2", "failed") as again:

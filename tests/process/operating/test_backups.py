@@ -76,7 +76,7 @@ def _():
         scratch.mkdir()
         ok(cell.lockctl("put", "large", stdin=b"x" * 200_000))
         done = shell(replica, f"cd /proc; TMPDIR={scratch} backup -")
-        assert done.returncode == 0 and b"standard output has the cell test" in done.stderr, done
+        assert done.returncode == 0 and b"output contains the cell test" in done.stderr, done
         assert json.loads(ok(verify("-", stdin=done.stdout)))["file_bytes"] == len(done.stdout)
         fails(BAD, verify("-", stdin=done.stdout + b"\n"), "other data follows")
         fails(1, shell(replica, f"TMPDIR={scratch} backup - | true"), "Broken pipe")

@@ -105,7 +105,7 @@ def _():
             done = root(cell, "member", "replace", dead.number, 4, address)
             output = ok(done)
             assert "lockd init --join" in output, output
-            assert (b"is no member: it was removed before" in done.stderr) == again, done
+            assert (b"isn't a member: it was already removed" in done.stderr) == again, done
             now = members(cell)
             assert sorted(now) == sorted({1, 2, 3, 4} - {dead.number}), now
             assert now[4]["learner"] and now[4]["peer"] == address, now
@@ -114,7 +114,7 @@ def _():
         ok(root(cell, "member", "add", 4, address))
         fails(CONFLICT, root(cell, "member", "add", 4, f"{cell.host}:1"), "member already")
         fails(CONFLICT, root(cell, "member", "add", dead.number, address), "used before")
-        fails(CONFLICT, root(cell, "member", "remove", 9), "no member")
+        fails(CONFLICT, root(cell, "member", "remove", 9), "isn't a member")
         ok(root(cell, "member", "remove", 4))
         assert 4 not in members(cell)
 
@@ -159,14 +159,14 @@ def _():
                 (USAGE, "10.0.0.4:7500", "member", "replace", 1, 4, "a4:" + escape),
                 (USAGE, "10.0.0.4:7500", "member", "add", 4, "http://a4:7500"),
                 (USAGE, "10.0.0.4:7500", "member", "add", 4, "::1:7500"),
-                (USAGE, "ID HOST:PORT are expected after add", "member", "add", 4),
+                (USAGE, "expected ID HOST:PORT after add", "member", "add", 4),
                 (USAGE, "ID must be the id of a replica", "member", "remove", escape),
                 (USAGE, "list, add, remove or replace", "member", long),
                 (CONFLICT, "see: lockctl member list", "member", "remove", 9),
                 (CONFLICT, "see: lockctl member list", "transfer", 9),
                 (USAGE, "SIZE must be from 1MiB to 1GiB", "settings", "history=" + long),
                 (USAGE, "the only setting is history=SIZE", "settings", long),
-                (1, "make its folder first", "backup", f"/none/{escape}"),
+                (1, "create its folder first", "backup", f"/none/{escape}"),
                 (1, "FILE is a folder", "backup", cell.folder),
                 (USAGE, "--kinds takes content", "watch", "--kinds", escape, "x"),
                 (66, "see: lockctl acl ls", "acl", "ls", "none"),

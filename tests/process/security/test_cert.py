@@ -156,27 +156,27 @@ def _():
         for status, reason, *arguments in (
                 (USAGE, "ca, replica, client, revoke"),
                 (USAGE, "ca, replica, client, revoke", "server"),
-                (CONFLICT, "there is a CA already", "ca"),
+                (CONFLICT, "a CA already exists", "ca"),
                 (CONFLICT, "there is no old CA", "drop-old-ca"),
-                (USAGE, "has no argument", "new-ca", "x"),
+                (USAGE, "takes no arguments", "new-ca", "x"),
                 (USAGE, "--days takes a number from 1", "--days", "0", "client", "x"),
                 (USAGE, "from 1 to 36500", "--days", "99999", "client", "x"),
                 (USAGE, "at least one HOST", "replica", "a", "1"),
                 (USAGE, "the name of a cell", "replica", "A", "1", "h"),
                 (USAGE, "the ID of a replica", "replica", "a", "65536", "h"),
                 (USAGE, "without its port", "replica", "a", "1", "h:7400"),
-                (USAGE, "without blanks", "client", "a b"),
-                (USAGE, "without blanks", "client", "../bob"),
+                (USAGE, "without spaces", "client", "a b"),
+                (USAGE, "without spaces", "client", "../bob"),
                 (OTHER, "No such file", "revoke", "missing.pem"),
                 (OTHER, "no certificate in PEM format", "revoke", authority.folder / "ca.key"),
-                (OTHER, "has not made this certificate", "revoke",
+                (OTHER, "didn't issue this certificate", "revoke",
                  authority.folder / "client-eve.pem")):
             done = run(LOCKCTL, "cert", "--dir", authority.folder, *arguments)
             assert done.returncode == status, (arguments, done)
             assert reason in done.stderr.decode(), (arguments, done.stderr)
         assert before == {path: path.read_bytes() for path in authority.folder.iterdir()}
         done = run(LOCKCTL, "cert", "--dir", empty, "client", "bob")
-        assert done.returncode == OTHER and b"make the CA first: lockctl cert ca" in done.stderr
+        assert done.returncode == OTHER and b"create the CA first: lockctl cert ca" in done.stderr
         assert not list(Path(empty).iterdir())
 
 

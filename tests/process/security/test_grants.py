@@ -150,12 +150,12 @@ def _():
         make(cell, *lists)
         for status, words, arguments in (
                 (CONFLICT, "its write list is anyone", ("public/new", "web")),
-                (CONFLICT, "isn't that of a grant", ("taken", "web")),
+                (CONFLICT, "doesn't belong to a grant", ("taken", "web")),
                 (CONFLICT, "at most 32", ("taken2", *(f"--list={name[4:]}" for name in lists))),
                 (NO_NODE, "no access list", ("--list", "missing", "x")),
                 (USAGE, "access lists and credentials", ("acl/credentials", "web")),
                 (USAGE, "a principal has", ("x", "web\nlist users")),
-                (USAGE, "are expected", ("x",))):
+                (USAGE, "expected a DIRECTORY", ("x",))):
             fails(status, cell.admin("acl", "grant", *arguments), words)
         acl(cell, "set", "-r", "--read", "anyone", "--write", "admins", "public")
         done = cell.admin("acl", "grant", "public", "web")

@@ -264,7 +264,7 @@ def _():
         assert done.returncode == 65 and b"there are no access lists yet" in done.stderr, done
         assert cell.lockctl("mkdir", "acl").returncode == 0
         done = create()
-        assert done.returncode == 65 and b"the same list must say" in done.stderr, done
+        assert done.returncode == 65 and b"must have the same list" in done.stderr, done
 
         # Whoever can write in such a directory can't become somebody else.
         text = "lockd_" + 16 * "1" + "_" + 64 * "0"

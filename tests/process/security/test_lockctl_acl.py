@@ -300,8 +300,8 @@ def _():
     with Cell(1) as cell:
         cell.start()
         for content, message in (
-                ("ann\nbob smith", "acl/staff: line 2 gives no right: it is neither"),
-                ("x" * 65, "acl/staff: line 1 gives no right"),
+                ("ann\nbob smith", "acl/staff: line 2 grants nothing: it is neither"),
+                ("x" * 65, "acl/staff: line 1 grants nothing"),
                 ("ann".encode("utf-16"), "acl/staff: the file has NUL bytes, as in UTF-16")):
             content = content.encode() if isinstance(content, str) else content
             for arguments in (("put", "acl/staff"), ("acl", "ls", "staff")):
@@ -318,13 +318,13 @@ def _():
         done = as_(cell, ADMIN, "acl", "ls", "staff")
         assert ok(done) == "ann\n", done
         for line in (2, 3, 4):
-            assert f"line {line} gives no right: there is no such list" in done.stderr.decode()
+            assert f"line {line} grants nothing: there is no such list" in done.stderr.decode()
 
         for number in range(33):
             ok(as_(cell, ADMIN, "put", f"acl/{number}", f"p{number}\nlist {number + 1}"))
         done = as_(cell, ADMIN, "acl", "ls", "0")
         assert ok(done).split()[-3:] == ["p31", "list", "31"], done
-        assert "line 2 gives no right: only the first 32 lists count" in done.stderr.decode(), done
+        assert "line 2 grants nothing: only the first 32 lists count" in done.stderr.decode(), done
 
 
 @case("the master's local socket takes every command, a follower's only status and stale reads")

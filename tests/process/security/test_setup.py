@@ -67,15 +67,15 @@ def _():
                 (USAGE, "neither", "b '[::1'"),
                 (USAGE, "neither", "b " + "h." * 61 + "h"),
                 (USAGE, "PORT of h", "b h:65400"),
-                (USAGE, "at h:7400 already", "b h H"),
+                (USAGE, "already has a replica at h:7400", "b h H"),
                 (USAGE, "same port", "b h h:7500"),
                 (USAGE, "same folder", "b h:7401 h_7401"),
                 (USAGE, "loopback", "b localhost h"),
                 (USAGE, "at most 7", "b h{1..8}"),
-                (CONFLICT, "it exists", "a h"),
+                (CONFLICT, "already exists", "a h"),
                 (OTHER, "No such file", "--dir missing/b b h"),
                 (CONFLICT, "a cell a already", "--dir b --ca-from a a h"),
-                (OTHER, "that lockctl setup has made", "--update"),
+                (OTHER, "that lockctl setup created", "--update"),
                 (USAGE, "for a new cell", "--dir a --add h4 h5"),
                 (USAGE, "at h1:7400 already", "--dir a --remove h2 --add h1"),
                 (USAGE, "no replica at h4", "--dir a --remove h1 --remove h4"),
@@ -90,7 +90,7 @@ def _():
                 message = fails(USAGE, site.shell(f"lockctl {arguments}", K=text))
                 assert key.splitlines()[1][48:] not in message, message
         assert before == (site.files(), sorted(site.folder.rglob("*")))
-        for settings, reason in (("{", "line 2"), ('{"replica": 1}', "without cell")):
+        for settings, reason in (("{", "line 2"), ('{"replica": 1}', "except cell")):
             fails(OTHER, site.shell(f"echo '{settings}' >a/settings.json; "
                                     "lockctl setup --dir a --update"), reason)
 
@@ -159,9 +159,9 @@ def _():
         shutil.rmtree(machine.root / "etc")  # A new system disk.
         ok(site.shell(f"cp -r a/{machine.name} first;"
                       f"lockctl setup --dir a --remove {machine.host} --add {machine.host}"))
-        refused("isn't that of replica 2")
+        refused("doesn't belong to replica 2")
         ok(machine.try_install("first"))
-        refused("another replica")
+        refused("a different replica")
         shutil.rmtree(machine.store)
         refused("has had a store", "first")
         ok(machine.try_install())
@@ -179,7 +179,7 @@ def _():
         assert [fields[name] for name in ("listen", "listen_peer", "advertise", "http")] == [
             "0.0.0.0:7400", "0.0.0.0:7500", "192.0.2.1:7400", "127.0.0.1:7600"]
         assert not machine.calls()
-        fails(OTHER, machine.try_install("a"), "named after this host")
+        fails(OTHER, machine.try_install("a"), "wrote for this host")
 
 
 @case("lockd-install refuses the folder of another host")
@@ -204,7 +204,7 @@ def _():
         ok(site.shell(f"lockctl setup a {machine.host}; lockctl setup c {other.host};"
                       f"lockctl setup --ca-from a b {machine.host} {other.host}"))
         machine.install()
-        fails(OTHER, other.try_install(f"b/{other.name}"), "of another cell", "HOST:PORT")
+        fails(OTHER, other.try_install(f"b/{other.name}"), "belongs to a different cell", "HOST:PORT")
         machine.stop()
         fails(OTHER, machine.try_install(f"b/{machine.name}"), "a.json", "HOST:PORT")
         config = machine.config

@@ -90,14 +90,14 @@ def _():
         ok(site.admin("lockctl put service/motd hello; lockctl backup copy"))
         second.wipe()
         fails(OTHER, second.try_install(), "has had a store (its cell has formed)")
-        fails(OTHER, second.try_install(options="--restore copy"), "still serves")
+        fails(OTHER, second.try_install(options="--restore copy"), "is still serving")
         ok(site.shell(f"cp -r a/{second.name} old"))
         change_members(site, f"--remove {second.host} --add {second.host}")
         for machine in (first, second, third):
             assert "restart" not in machine.install()
         site.wait_healthy(3)
         second.wipe()
-        fails(OTHER, second.try_install(), "replica 4 has had a store (it has a vote)")
+        fails(OTHER, second.try_install(), "replica 4 has had a store (it is a voter)")
         for machine in (first, third):
             wait_for("the revocation", lambda: b"revoked" in site.shell(
                 f"lockctl --endpoints {machine.host} --ca old/ca.pem --cert old/replica.pem "
@@ -123,7 +123,7 @@ def _():
         ok(site.shell(f"lockctl setup --dir a --remove {second.host} --remove {third.host}"))
         manifest = first.config.with_suffix("") / "manifest"  # As if they had joined later.
         manifest.write_text(re.sub(",.*", "", manifest.read_text()))
-        fails(OTHER, first.try_install(), "which still runs", "lockctl member remove")
+        fails(OTHER, first.try_install(), "is still running", "lockctl member remove")
         ok(site.admin("lockctl transfer 1; lockctl member remove 2; lockctl member remove 3"))
         second.stop()
         third.stop()

@@ -132,9 +132,9 @@ MALFORMED = (
     ('"op" must be a string', {"name": "x", "start": 1, "end": 2}),
     ('"op" can\'t be "erase"', call("erase", 1, 2)),
     ('"name" must be a string', {"op": "read", "start": 1, "end": 2, "value": "1"}),
-    ('"start" must be a whole number, not below 0', call("read", -1, 2, value="1")),
-    ('"start" must be a whole number, not below 0', call("read", 1.5, 2, value="1")),
-    ('"end" must be a whole number, not below 0',
+    ('"start" must be a non-negative integer', call("read", -1, 2, value="1")),
+    ('"start" must be a non-negative integer', call("read", 1.5, 2, value="1")),
+    ('"end" must be a non-negative integer',
      {"op": "read", "name": "x", "start": 1, "value": "1"}),
     ("it ends before it starts", call("read", 3, 2, value="1")),
     ('"outcome" can\'t be "lost"', call("read", 1, 2, outcome="lost")),
@@ -144,17 +144,17 @@ MALFORMED = (
     ('"expect" must be a string, or null where there is no file',
      call("cas", 1, 2, expect=7, value="1")),
     ('"mode" can\'t be "both"', call("hold", 1, 2, mode="both")),
-    ('"token" must be a whole number, not below 0', call("access", 1, 2)),
+    ('"token" must be a non-negative integer', call("access", 1, 2)),
     ('there is no member "colour"', call("write", 1, 2, value="1", colour="red")),
     ('a transaction needs a name in "expect", "read" or "write"', txn(1, 2, read={})),
     ('"write" must be an object of names and values', txn(1, 2, write="a")),
     ('"read" must be a string, or null where there is no file', txn(1, 2, read={"a": 1})),
     ('a transaction of unknown outcome can\'t have "read" anything',
      txn(1, 2, read={"a": "1"}, outcome="unknown")),
-    ('"token" must be a whole number, not below 0', call("write", 1, 2, value="1", lock="l")),
-    ("it has a member that such a call does not take",
+    ('"token" must be a non-negative integer', call("write", 1, 2, value="1", lock="l")),
+    ("it has a member that this kind of call doesn't take",
      call("read", 1, 2, value="1", expect="2")),
-    ("it has a member that such a call does not take",
+    ("it has a member that this kind of call doesn't take",
      call("write", 1, 2, value="1", outcome="unknown", token=7)),
 )
 
@@ -177,7 +177,7 @@ def _():
     assert done.returncode == 65
     assert done.stderr == b"lockcheck: /nowhere/none: No such file or directory\n", done.stderr
     done = run(LOCKCHECK, "/")
-    assert done.returncode == 65 and b"line 0: behind it, reading failed: " in done.stderr
+    assert done.returncode == 65 and b"line 0: reading failed after this line: " in done.stderr
 
 
 class Recorder:

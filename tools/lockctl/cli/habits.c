@@ -11,11 +11,11 @@
 #include <string.h>
 #include <strings.h>
 
-#define USE_EPHEMERAL "lockctl open --ephemeral keeps a node as long as its lease"
+#define USE_EPHEMERAL "lockctl open --ephemeral keeps a node for as long as the lease lasts"
 #define READS_DIRECTORY "lockctl ls -r lists a directory, and lockctl export copies it"
 #define GETS_CONTENT "lockctl get prints nothing but the content"
 #define IS_EXCLUSIVE "a lock is exclusive unless -s is given"
-#define IS_RELEASED "a lock is released when CMD ends, or lockctl itself if it has no CMD"
+#define IS_RELEASED "a lock is released when CMD ends or, without CMD, when lockctl exits"
 #define LISTS_ALL "lockctl ls lists all names"
 
 /* In any case of letters.  `advice` is for those that no command replaces. */
@@ -29,10 +29,10 @@ static const struct {
     {"campaign", "elect", NULL},
     {"cat", "get", NULL},
     {"cluster-info", "status", NULL},
-    {"compact", NULL, "the cell does that by itself"},
-    {"compaction", NULL, "the cell does that by itself"},
+    {"compact", NULL, "the cell does that automatically"},
+    {"compaction", NULL, "the cell does that automatically"},
     {"config", "settings, or member for the replicas", NULL},
-    {"defrag", NULL, "the cell does that by itself"},
+    {"defrag", NULL, "the cell does that automatically"},
     {"del", "rm", NULL},
     {"delete", "rm", NULL},
     {"delquota", "quota --remove NAME", NULL},

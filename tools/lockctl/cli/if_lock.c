@@ -53,8 +53,8 @@ static bool take_if_lock(const struct option_input *in)
     ctl->if_held = ctl->found_held;
     if (ctl->if_held == NULL) {
         usage_error(ctl,
-                    "--if-lock: this doesn't run in the CMD of lockctl lock %s; elsewhere, "
-                    "give the sequencer, which lockctl lock prints",
+                    "--if-lock: not running in the CMD of lockctl lock %s; outside of it, give the "
+                    "sequencer that lockctl lock prints",
                     in->argument);
     }
     free(name);

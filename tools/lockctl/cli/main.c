@@ -121,7 +121,7 @@ static enum exit_code run(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (optind == argc) {
-        return usage_error(ctl, "no command is given");
+        return usage_error(ctl, "missing command");
     }
     ctl->command = find_command(argv[optind]);
     if (ctl->command == NULL) {

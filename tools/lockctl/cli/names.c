@@ -43,25 +43,25 @@ static const char *check_name(const char *name)
 {
     const char *at = name + strlen("/ls/");
     if (*at == 0) {
-        return "after /ls/ comes the name of a cell; / alone is the root of yours";
+        return "/ls/ must be followed by the name of a cell; use / for the root of your cell";
     }
     const char *path = strchr(at, '/');
     if (path != NULL && strlen(path + 1) > PATH_SIZE_MAX) {
-        return "the name has more than 1024 bytes";
+        return "the name is longer than 1024 bytes";
     }
     for (unsigned parts = 0;; at++, parts++) { /* The first one is the cell. */
         const size_t size = strcspn(at, "/");
         if (size == 0) {
-            return "the name has two / in a row; a single / stands between its parts";
+            return "the name has two / in a row; separate its components with a single /";
         }
         if (strncmp(at, ".", size) == 0 || strncmp(at, "..", size) == 0) {
-            return "a name can't have the parts . and ..; all names begin at the root";
+            return "a name can't have the components . and ..; all names begin at the root";
         }
         if (size > PART_MAX) {
-            return "a part of the name has more than 255 bytes";
+            return "a component of the name is longer than 255 bytes";
         }
         if (parts > PARTS_MAX) {
-            return "the name has more than 64 parts";
+            return "the name has more than 64 components";
         }
         at += size;
         if (*at == 0) {
@@ -123,7 +123,7 @@ char *full_new_name(const struct lockctl *ctl, const char *text, bool sequential
 char *take_name(const struct lockctl *ctl, int argc, char **argv)
 {
     if (argc - optind != 1) {
-        usage_error(ctl, argc == optind ? "no NAME is given" : "more than one NAME is given");
+        usage_error(ctl, argc == optind ? "missing NAME" : "expected only one NAME");
         return NULL;
     }
     return full_name(ctl, argv[optind]);
@@ -138,7 +138,7 @@ bool take_arguments(const struct lockctl *ctl, int argc, char **argv, char **ret
     }
     const bool has_command = optind + count < argc;
     if (count == 0) {
-        usage_error(ctl, "no NAME is given");
+        usage_error(ctl, "missing NAME");
         return false;
     }
     if (has_command && optind + count + 1 == argc) {

@@ -102,8 +102,8 @@ static bool parse(const struct lockctl *ctl, struct acl_list *list, const char *
         const char *included = included_list(text);
         if (is_text && included == NULL && !acl_can_be_principal(text)) {
             print_error(ctl, list->path,
-                        "line %zu gives no right: it is neither \"list NAME\" nor a principal, "
-                        "which has no blanks",
+                        "line %zu grants nothing: it is neither \"list NAME\" nor a principal, "
+                        "which can't contain spaces",
                         line);
         }
         if (text[0] != 0 && (is_text || strchr(text, NUL_MARK) == NULL)) {
@@ -177,7 +177,7 @@ static enum lockd_rc include(const struct lockctl *ctl, const char *directory,
         return LOCKD_OK;
     }
     if (lists->count == ACL_LISTS_MAX) {
-        print_error(ctl, from->path, "line %zu gives no right: only the first %d lists count",
+        print_error(ctl, from->path, "line %zu grants nothing: only the first %d lists count",
                     entry->line, ACL_LISTS_MAX);
         return LOCKD_OK;
     }
@@ -187,7 +187,7 @@ static enum lockd_rc include(const struct lockctl *ctl, const char *directory,
         valid ? add_list(ctl, directory, entry->text, lists, &answer) : LOCKD_E_BAD_NAME;
     lockd_answer_free(answer);
     if (rc == LOCKD_E_NO_NODE || rc == LOCKD_E_WRONG_KIND || rc == LOCKD_E_BAD_NAME) {
-        print_error(ctl, from->path, "line %zu gives no right: there is no such list",
+        print_error(ctl, from->path, "line %zu grants nothing: there is no such list",
                     entry->line);
         return LOCKD_OK;
     }

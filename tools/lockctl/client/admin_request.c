@@ -190,8 +190,8 @@ void admin_request_note_detour(const struct admin_request *a)
 {
     if (cell_detour(a->cell)[0] != 0) {
         print_error(a->ctl, /* name= */ NULL,
-                    "this local socket is a follower's, so the request went to the port of the "
-                    "master, %s; to be root, use the local socket on its machine",
+                    "this local socket belongs to a follower, so the request went to the port of "
+                    "the master, %s; to be root, use the local socket on its machine",
                     cell_detour(a->cell));
     }
 }
@@ -271,6 +271,6 @@ enum exit_code admin_request_run(struct admin_request *a, struct wire_request *r
     }
     print_error(a->ctl, /* name= */ NULL,
                 "the outcome is unknown: no answer came, and it may or may not have been done; "
-                "look with: lockctl status");
+                "check with: lockctl status");
     return EXIT_UNKNOWN;
 }

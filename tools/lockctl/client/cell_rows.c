@@ -57,7 +57,7 @@ static void list_unreachable(const struct wire_member *member, struct cell_row *
              member->peer.data);
     snprintf(row->trouble, sizeof row->trouble, "%s",
              member->heard
-                 ? "its client address is not known, but the master has contact with it"
+                 ? "its client address is unknown, but the master is in contact with it"
                  : "the master has no contact with it");
 }
 

@@ -58,7 +58,7 @@ static enum exit_code prepare(const struct lockctl *ctl)
     }
     if (rc == LOCKD_E_NO_NODE) {
         print_error(ctl, /* name= */ NULL,
-                    "there are no access lists yet, so every client could make credentials; make "
+                    "there are no access lists yet, so any client could create credentials; create "
                     "the first list as \"lockctl acl --help\" shows");
         code = EXIT_CONFLICT;
     } else if (rc != LOCKD_OK) {
@@ -66,8 +66,8 @@ static enum exit_code prepare(const struct lockctl *ctl)
     } else if (answer->acl->write[0] == '\0' ||
                strcmp(answer->acl->write, answer->acl->change) != 0) {
         print_error(ctl, /* name= */ NULL,
-                    "the same list must say who may write acl/credentials and change its lists, "
-                    "such as: lockctl acl set --write admins --change admins acl/credentials");
+                    "acl/credentials must have the same list for write and change, for example: "
+                    "lockctl acl set --write admins --change admins acl/credentials");
         code = EXIT_CONFLICT;
     }
     lockd_answer_free(answer);
@@ -106,7 +106,7 @@ static FILE *open_output(const struct lockctl *ctl, const char *path)
     FILE *out = fd >= 0 ? fdopen(fd, "we") : NULL;
     if (out == NULL) {
         print_error(ctl, /* name= */ NULL, "%s: %s",
-                    path == NULL ? "standard output" : "the file can't be made",
+                    path == NULL ? "standard output" : "can't create the file",
                     strerror(errno));
     }
     return out;
@@ -127,7 +127,7 @@ static enum exit_code make(const struct lockctl *ctl, const char *principal, FIL
 {
     char credential[CREDENTIAL_TEXT + 1], name[NAME_SIZE];
     if (!credential_make(credential)) {
-        print_error(ctl, /* name= */ NULL, "there are no random numbers");
+        print_error(ctl, /* name= */ NULL, "can't get random numbers");
         return EXIT_OTHER;
     }
     enum exit_code code = store(ctl, credential, principal, name);
@@ -156,8 +156,8 @@ static enum exit_code create_credential(struct lockctl *ctl, int argc, char **ar
         return EXIT_USAGE;
     }
     if (argc - optind != 1 || !is_principal(argv[optind])) {
-        return usage_error(ctl, "one PRINCIPAL is expected: 1 to %d printable characters without "
-                                "blanks and #, neither \"*\" nor \"root\"",
+        return usage_error(ctl, "expected one PRINCIPAL: 1 to %d printable characters without "
+                                "spaces and #, neither \"*\" nor \"root\"",
                            PRINCIPAL_MAX);
     }
     enum exit_code code = prepare(ctl);
@@ -245,7 +245,7 @@ static enum exit_code list_credentials(struct lockctl *ctl, int argc, char **arg
 {
     parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
-        return usage_error(ctl, "at most one PRINCIPAL is expected");
+        return usage_error(ctl, "expected at most one PRINCIPAL");
     }
     struct walk w = {.ctl = ctl, .principal = optind < argc ? argv[optind] : NULL};
     return visit_all(&w);
@@ -266,7 +266,7 @@ static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **a
 {
     parse_no_options(ctl, argc, argv);
     if (argc - optind != 1) {
-        return usage_error(ctl, "one ID or PRINCIPAL is expected");
+        return usage_error(ctl, "expected one ID or PRINCIPAL");
     }
     const char *whose = argv[optind];
     char id[CREDENTIAL_ID + 1];
@@ -274,7 +274,7 @@ static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **a
     if (strncmp(whose, CREDENTIAL_PREFIX, strlen(CREDENTIAL_PREFIX)) == 0 &&
         strlen(whose) == CREDENTIAL_TEXT) {
         return usage_error(ctl, "give the id of the credential, which is the part between the "
-                                "underscores, and never the whole");
+                                "underscores, and never the whole credential");
     }
     enum exit_code code = take_id(whose, id) ? visit(&w, id) : EXIT_DONE;
     if (code == EXIT_DONE && w.count == 0) {
@@ -344,7 +344,7 @@ static enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv)
     struct admin_request a;
     parse_no_options(ctl, argc, argv);
     if (argc > optind) {
-        return usage_error(ctl, "no argument is expected");
+        return usage_error(ctl, "expected no arguments");
     }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;

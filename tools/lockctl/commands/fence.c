@@ -83,11 +83,11 @@ static enum exit_code cmd_fence(struct lockctl *ctl, int argc, char **argv)
     parse_no_options(ctl, argc, argv);
     const int count = argc - optind;
     if (count < 2 || count > 3) {
-        return usage_error(ctl, "give FILE, and NAME and TOKEN or a SEQUENCER");
+        return usage_error(ctl, "expected FILE NAME TOKEN, or FILE SEQUENCER");
     }
     struct check c = {.path = argv[optind], .name = argv[optind + 1]};
     if (count == 3 && (!parse_number(argv[optind + 2], &c.token) || c.token == 0)) {
-        return usage_error(ctl, "the token is not a number above 0");
+        return usage_error(ctl, "the token must be a number above 0");
     }
     return check(ctl, &c);
 }

@@ -68,7 +68,7 @@ static enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
     struct admin_request a;
     parse_no_options(ctl, argc, argv);
     if (argc != optind) {
-        return usage_error(ctl, "no argument is expected");
+        return usage_error(ctl, "expected no arguments");
     }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;

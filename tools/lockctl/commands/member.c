@@ -36,7 +36,7 @@ static bool take_address(const struct lockctl *ctl, const char *text)
     if (address.host_end == 0 || address.port <= 0 ||
         host_port_has_any(address, address.bracketed ? "/,; \"'" : "/,; \"'[]:")) {
         usage_error(ctl,
-                    "HOST:PORT must be the address where the other replicas find it, as in "
+                    "HOST:PORT must be the address at which the other replicas reach it, as in "
                     "\"peers\", such as 10.0.0.4:7500");
         return false;
     }
@@ -129,12 +129,12 @@ static void print_added(const struct lockctl *ctl, uint64_t id, const char *addr
         printf("{\"replica\":%" PRIu64 ",\"member\":true}\n", id);
         return;
     }
-    printf("replica %" PRIu64 " at %s is a member.  If it doesn't run yet, run lockd-install\n"
+    printf("replica %" PRIu64 " at %s is a member.  If it isn't running yet, run lockd-install\n"
            "on its machine, or with a configuration of your own:\n\n"
-           "  lockd init --join --config FILE    # \"replica\": %" PRIu64
-           ", and the others among \"peers\"\n"
+           "  lockd init --join --config FILE    # \"replica\": %" PRIu64 ", and the others among "
+           "\"peers\"\n"
            "  lockd --config FILE\n\n"
-           "It gets a vote by itself when it has caught up; see: lockctl health\n",
+           "It becomes a voter automatically when it has caught up; see: lockctl health\n",
            id, address, id);
 }
 
@@ -189,10 +189,9 @@ static enum exit_code add(const struct lockctl *ctl, struct admin_request *a, ui
     } else if (!cell_status_member(a->cell_status.master, id)->learner && !is_alive(a, id)) {
         print_error(
             ctl, /* name= */ NULL,
-            "replica %" PRIu64 " has a vote already, but the master has no contact with "
-            "it.  Start it.  If its store is lost, it can't return under this id.  Give "
-            "it one that the cell has never had: lockctl member replace %" PRIu64
-            " NEW HOST:PORT",
+            "replica %" PRIu64 " is already a voter, but the master has no contact with it.  Start "
+            "it.  If its store is lost, it can't return under this id.  Give it one that the cell "
+            "has never had: lockctl member replace %" PRIu64 " NEW HOST:PORT",
             id, id);
         return EXIT_CONFLICT;
     }
@@ -212,7 +211,7 @@ static enum exit_code remove_member(const struct lockctl *ctl, struct admin_requ
     if (code == EXIT_DONE && ctl->output == OUTPUT_JSON) {
         printf("{\"replica\":%" PRIu64 ",\"member\":false}\n", id);
     } else if (code == EXIT_DONE) {
-        printf("replica %" PRIu64 " is no member any more, and its id is never used again\n",
+        printf("replica %" PRIu64 " is no longer a member, and its id is never used again\n",
                id);
     }
     return code;
@@ -237,14 +236,13 @@ static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a
     if (cell_status_member(master, old) == NULL) {
         /* If the user mistyped the id, the dead replica is still a member. */
         print_error(ctl, /* name= */ NULL,
-                    "replica %" PRIu64 " is no member: it was removed before, or never was "
-                    "one; see: lockctl member list",
+                    "replica %" PRIu64 " isn't a member: it was already removed, or never was one; "
+                    "see: lockctl member list",
                     old);
     } else if (has_other(master, new, address)) {
         print_error(ctl, /* name= */ NULL,
-                    "replica %" PRIu64
-                    " is a member already, at another address, so nothing was "
-                    "changed; see: lockctl member list",
+                    "replica %" PRIu64 " is a member already, at a different address, so nothing "
+                    "was changed; see: lockctl member list",
                     new);
         return EXIT_CONFLICT;
     } else {
@@ -264,13 +262,13 @@ static enum exit_code refuse_arguments(const struct lockctl *ctl, const char *ve
 {
     static const struct {
         const char *verb, *arguments;
-    } verbs[] = {{"list", "no argument is"},
-                 {"add", "ID HOST:PORT are"},
-                 {"remove", "one ID is"},
-                 {"replace", "OLD NEW HOST:PORT are"}};
+    } verbs[] = {{"list", "no arguments"},
+                 {"add", "ID HOST:PORT"},
+                 {"remove", "one ID"},
+                 {"replace", "OLD NEW HOST:PORT"}};
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
         if (strcmp(verb, verbs[i].verb) == 0) {
-            return usage_error(ctl, "%s expected after %s", verbs[i].arguments, verb);
+            return usage_error(ctl, "expected %s after %s", verbs[i].arguments, verb);
         }
     }
     return expect_verb(ctl);
@@ -298,7 +296,7 @@ static enum exit_code run_member(const struct lockctl *ctl, struct admin_request
             return EXIT_USAGE;
         }
         return new > id ? replace(ctl, a, id, new, arguments[3])
-                        : usage_error(ctl, "the new id must be higher than any before");
+                        : usage_error(ctl, "the new id must be higher than any earlier one");
     }
     return refuse_arguments(ctl, verb);
 }
@@ -374,7 +372,7 @@ static enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
     uint64_t to = 0;
     parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
-        return usage_error(ctl, "more than one ID is given");
+        return usage_error(ctl, "expected at most one ID");
     }
     if (argc > optind && !take_id(ctl, "ID", argv[optind], &to)) {
         return EXIT_USAGE;

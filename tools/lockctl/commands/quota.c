@@ -193,8 +193,8 @@ static enum exit_code show(struct quota *q)
         puts("{\"more\":true}");
     } else if (code == EXIT_DONE && q->omits_cells && !q->is_set) {
         print_error(q->ctl, /* name= */ NULL,
-                    "the answer is incomplete: it has the quotas of the cell %s only; repeat "
-                    "this in the other cells of: lockctl group show",
+                    "the answer is incomplete: it has the quotas of the cell %s only; repeat the "
+                    "command in the other cells; see: lockctl group show",
                     q->cell);
     }
     if (code == EXIT_DONE && q->found == 0 && !q->is_set) {
@@ -283,13 +283,13 @@ static bool take_line(struct quota *q, int argc, char **argv)
         return false;
     }
     if (q->removes && (q->sets_nodes || q->sets_bytes)) {
-        usage_error(ctl, "--remove goes with neither --nodes nor --bytes");
+        usage_error(ctl, "--remove can't be combined with --nodes or --bytes");
         return false;
     }
     q->sets_nodes |= q->removes;
     q->sets_bytes |= q->removes;
     if (argc > optind && q->principal != NULL) {
-        usage_error(ctl, "a quota is that of a NAME or a --principal, not of both");
+        usage_error(ctl, "give either a NAME or --principal, not both");
         return false;
     }
     if (argc > optind) {
@@ -297,7 +297,7 @@ static bool take_line(struct quota *q, int argc, char **argv)
         return q->name != NULL;
     }
     if (q->sets_nodes && q->principal == NULL) {
-        usage_error(ctl, "name the directory or the --principal that this limits");
+        usage_error(ctl, "give the directory or the --principal to limit");
         return false;
     }
     return true;

@@ -72,11 +72,11 @@ static bool check_options(struct reading *r)
     const enum lockd_level level = r->options.level;
     const bool may_be_stale = level == LOCKD_SEQUENTIAL || level == LOCKD_STALE;
     if (r->options.max_age_ms > 0 && !may_be_stale) {
-        usage_error(r->ctl, "--max-age goes only with --level sequential or stale");
+        usage_error(r->ctl, "--max-age needs --level sequential or stale");
         return false;
     }
     if (r->cache && level != LOCKD_LINEARIZABLE) {
-        usage_error(r->ctl, "--cache and --level exclude each other: cached reads are "
+        usage_error(r->ctl, "--cache and --level are mutually exclusive: cached reads are "
                             "linearizable");
         return false;
     }
@@ -111,7 +111,7 @@ static enum exit_code check_read(const struct reading *r, enum lockd_rc rc,
     if (has_instance && (rc == LOCKD_E_NO_NODE || (rc == LOCKD_OK && answer->has_stat &&
                                                    answer->stat.instance != r->instance))) {
         print_error(r->ctl, r->name,
-                    "the instance of --instance was deleted, or the name never had it");
+                    "the instance given with --instance was deleted, or never had this name");
         return EXIT_CONFLICT;
     }
     return rc == LOCKD_OK ? EXIT_DONE
@@ -155,7 +155,7 @@ static enum exit_code cmd_get(struct lockctl *ctl, int argc, char **argv)
     } else if (r.instance == LOCKD_ANY) {
         code = read_repeatedly(&r);
     } else {
-        code = usage_error(ctl, "--instance and --every exclude each other");
+        code = usage_error(ctl, "--instance and --every are mutually exclusive");
     }
     free(r.name);
     return code;

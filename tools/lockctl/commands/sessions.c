@@ -259,8 +259,8 @@ static bool take_id(const struct lockctl *ctl, const char *text, uint64_t *ret_i
                         strspn(text, "0123456789abcdefABCDEF") == WIRE_SESSION_ID;
     *ret_id = is_hex ? strtoull(text, NULL, 16) : 0;
     if (*ret_id == 0) {
-        usage_error(ctl, "end, or the ID of a session is expected: 16 hexadecimal digits, as "
-                         "lockctl sessions and lockctl locks show them");
+        usage_error(ctl, "expected end, or the ID of a session: 16 hexadecimal digits, as lockctl "
+                         "sessions and lockctl locks show them");
     }
     return *ret_id != 0;
 }
@@ -268,14 +268,14 @@ static bool take_id(const struct lockctl *ctl, const char *text, uint64_t *ret_i
 static const char *check_line(const struct line *line, int operands)
 {
     if (!line->ends) {
-        return line->waits    ? "--wait goes only with end"
-               : operands > 1 ? "give one ID at most"
+        return line->waits    ? "--wait is only for sessions end"
+               : operands > 1 ? "expected at most one ID"
                               : NULL;
     }
     return line->principal != NULL || line->label != NULL || line->lock != NULL
                ? "end takes only IDs; list the sessions first"
            : operands == 0      ? "the ID of a session is missing; see: lockctl sessions"
-           : operands > IDS_MAX ? "give 1000 IDs at most"
+           : operands > IDS_MAX ? "expected at most 1000 IDs"
                                 : NULL;
 }
 

@@ -129,7 +129,8 @@ static enum exit_code end(struct sessions *s, struct target *t)
         code = code == EXIT_DONE ? next : code;
     }
     if (!t->exists && code != EXIT_DONE) {
-        print_error(s->ctl, t->id_text, "not ended; a cell that may have it gave no list");
+        print_error(s->ctl, t->id_text, "not ended; a cell that may have the session didn't list "
+                                        "its sessions");
         return code;
     }
     if (!t->exists) {
@@ -152,8 +153,8 @@ static void name_sibling(struct sessions *s, const struct wire_session *session,
     if (!session->ending && session->held + session->waiting > 0 &&
         text_equals(session->label, text_of(t->label))) {
         print_error(s->ctl, t->id_text,
-                    "a session with the same label has locks in the cell %s; if it is of the "
-                    "same program and stays, run: lockctl sessions end %016" PRIx64,
+                    "a session with the same label has locks in the cell %s; if it belongs to the "
+                    "same program and doesn't end, run: lockctl sessions end %016" PRIx64,
                     s->cells[s->at].name, session->session);
     }
 }
@@ -226,7 +227,7 @@ static enum exit_code await_all(struct sessions *s, struct target *targets, size
         code = targets[i].is_ended ? await_delays(s, &targets[i]) : EXIT_DONE;
     }
     if (code != EXIT_DONE) {
-        print_error(s->ctl, /* name= */ NULL, "the wait has failed, but the ending goes on");
+        print_error(s->ctl, /* name= */ NULL, "the wait failed, but the sessions are still ending");
     }
     return code;
 }

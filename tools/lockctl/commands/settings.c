@@ -58,7 +58,7 @@ static enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv)
     struct admin_request a;
     parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
-        return usage_error(ctl, "more than one setting is given");
+        return usage_error(ctl, "expected at most one setting");
     }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;

@@ -59,7 +59,7 @@ static void print_cell(const struct wire_status *status)
         printf("members    a change is under way\n");
     }
     if (status->closed_ms > 0) {
-        printf("locks      none is granted for %.1f s yet, because the cell was restored\n",
+        printf("locks      none is granted for another %.1f s, because the cell was restored\n",
                (double)status->closed_ms / 1000);
     }
     if (status->low_space) {
@@ -244,7 +244,7 @@ static enum exit_code show(struct admin_request *a)
         print_error(ctl, /* name= */ NULL, "%s%s",
                     s->master == NULL ? "no master has answered; " : "", health.summary);
     } else if (s->master == NULL) {
-        print_error(ctl, /* name= */ NULL, "no master serves at any of these endpoints");
+        print_error(ctl, /* name= */ NULL, "no master is serving at any of these endpoints");
     }
     health_free(&health);
     return s->master == NULL ? EXIT_UNAVAILABLE : code;
@@ -280,7 +280,7 @@ static enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (optind != argc) {
-        return usage_error(ctl, "no argument is expected");
+        return usage_error(ctl, "expected no arguments");
     }
     struct admin_request a;
     if (!admin_request_begin(&a, ctl)) {

@@ -203,7 +203,7 @@ static void run_command(struct watch *w)
                                       .input = input,
                                       .lockctl_group = getpgrp()};
     if (input < 0 || !child_start(&w->child, &start)) {
-        print_error(w->ctl, w->name, "no process could be started: %s", strerror(errno));
+        print_error(w->ctl, w->name, "can't start a process: %s", strerror(errno));
         w->code = EXIT_OTHER;
         w->over = true;
     }
@@ -284,7 +284,7 @@ static void on_accepted(void *context, const struct lockd_answer *answer)
         print_verbose(w->ctl, w->name, "watching from revision %llu",
                       (unsigned long long)answer->revision);
         missing_begin(&w->missing, w->ctl, w->watch, w->name,
-                      w->options.instance != 0 ? "a new one will have another instance"
+                      w->options.instance != 0 ? "a new one will have a different instance"
                                                : "lockctl waits until it is created");
     } else if (!w->over) {
         w->code = report_failure(w->ctl, w->name, answer->rc, answer, /* creates= */ false);
@@ -301,7 +301,7 @@ static void note_silence(struct watch *w)
     }
     w->lost_ms = 0;
     lockd_client_trouble(w->ctl->client, trouble, sizeof trouble);
-    print_error(w->ctl, w->name, "no events come any more, lockctl goes on trying%s%s",
+    print_error(w->ctl, w->name, "no more events are arriving; lockctl keeps trying%s%s",
                 trouble[0] == '\0' ? "" : "; ", trouble);
 }
 
@@ -315,8 +315,8 @@ static void note_failover(struct watch *w)
     w->current = current;
     w->lost_ms = current ? 0 : clock_now_ms();
     print_verbose(w->ctl, w->name,
-                  current ? "set again, from revision %llu"
-                          : "the master is lost; events received up to revision %llu",
+                  current ? "watching again, from revision %llu"
+                          : "lost the master; events received up to revision %llu",
                   (unsigned long long)lockd_watch_revision(w->watch));
 }
 
@@ -349,7 +349,7 @@ static void run_watch(struct watch *w)
         turn(w);
     }
     if (w->accepted) {
-        print_verbose(w->ctl, w->name, "to go on, watch --from %llu",
+        print_verbose(w->ctl, w->name, "to continue, use watch --from %llu",
                       (unsigned long long)resume_from(w));
     }
     missing_end(w->missing);
@@ -374,8 +374,8 @@ static bool take_kind(struct watch *w, const char *word, size_t size)
         }
     }
     usage_error(w->ctl,
-                "--kinds takes content, child, acl, lock, delete, conflict or all, and commas "
-                "between several");
+                "--kinds takes content, child, acl, lock, delete, conflict or all, separated by "
+                "commas");
     return false;
 }
 
@@ -400,7 +400,7 @@ static bool take_scope(const struct option_input *in)
     const enum lockd_scope scope =
         strcmp(in->row->name, "children") == 0 ? LOCKD_SCOPE_CHILDREN : LOCKD_SCOPE_SUBTREE;
     if (w->options.scope != 0 && w->options.scope != scope) {
-        usage_error(w->ctl, "--children and --recursive exclude each other");
+        usage_error(w->ctl, "--children and --recursive are mutually exclusive");
         return false;
     }
     w->options.scope = scope;
@@ -446,7 +446,7 @@ static bool take_line(struct watch *w, int argc, char **argv)
         return false;
     }
     if (optind == argc) {
-        usage_error(w->ctl, "no NAME is given");
+        usage_error(w->ctl, "missing NAME");
         return false;
     }
     argc -= optind;
@@ -458,7 +458,7 @@ static bool take_line(struct watch *w, int argc, char **argv)
     const bool has_dashes = optind > 1 && strcmp(argv[optind - 1], "--") == 0;
     if (has_dashes != (optind < argc)) { /* Without --, it may be a second NAME. */
         usage_error(w->ctl, has_dashes ? "no CMD follows --"
-                                       : "one NAME is expected, and CMD after --");
+                                       : "expected one NAME; put -- before CMD");
         return false;
     }
     w->command = has_dashes ? argv + optind : NULL;

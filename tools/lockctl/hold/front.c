@@ -100,7 +100,7 @@ bool front_begin(struct front *f, const struct loop *loop, int *ret_status)
     const bool connected = pipe2(ends, O_CLOEXEC) == 0;
     const pid_t pid = connected ? fork() : -1;
     if (pid < 0) {
-        print_error(loop->ctl, /* name= */ NULL, "no process could be started: %s",
+        print_error(loop->ctl, /* name= */ NULL, "can't start a process: %s",
                     strerror(errno));
         *ret_status = EXIT_OTHER;
         return false;

@@ -175,7 +175,7 @@ static void run_command(struct hold *h)
         h->command_status = STATUS_KILLED; /* Unless the job reports another one. */
         return;
     }
-    print_error(h->ctl, h->name, "no process could be started: %s", strerror(errno));
+    print_error(h->ctl, h->name, "can't start a process: %s", strerror(errno));
     hold_release(h, EXIT_OTHER);
 }
 
@@ -220,7 +220,7 @@ static void check_limits(struct hold *h)
         return;
     }
     if (h->phase == HOLD_HELD) {
-        print_error(h->ctl, h->name, "releasing %s at the end of --max-hold", h->kind->what);
+        print_error(h->ctl, h->name, "releasing %s because --max-hold is over", h->kind->what);
     }
     hold_release(h, STATUS_MAX_HOLD);
 }
@@ -269,7 +269,7 @@ static void on_job(struct hold *h)
     for (enum job_event event; (event = job_next(&h->job, &number)) != JOB_NO_EVENT;) {
         switch (event) {
         case JOB_FAILED:
-            print_error(h->ctl, h->name, "no process could be started: %s", strerror(number));
+            print_error(h->ctl, h->name, "can't start a process: %s", strerror(number));
             h->command_status = EXIT_OTHER;
             h->min_end_ms = 0; /* Nothing has run, so another host may try. */
             break;
@@ -335,7 +335,7 @@ static void on_changed(void *context, struct lockd_session *session, enum lockd_
                     (unsigned long long)lockd_session_valid_for_ms(session));
     } else if (state == LOCKD_SAFE && h->warned) {
         h->warned = false;
-        print_error(h->ctl, h->name, "the cell answers again");
+        print_error(h->ctl, h->name, "the cell is answering again");
     }
 }
 

@@ -114,7 +114,7 @@ static bool take_also(const struct option_input *in)
 {
     struct locking *l = in->target;
     if (l->count > ALSO_MAX) {
-        usage_error(l->hold.ctl, "--also can be given %d times at most", ALSO_MAX);
+        usage_error(l->hold.ctl, "--also can be given at most %d times", ALSO_MAX);
         return false;
     }
     l->locks[l->count].name = full_name(l->hold.ctl, in->argument);
@@ -163,12 +163,12 @@ static bool prepare(struct locking *l)
     qsort(l->order, l->count, sizeof l->order[0], compare);
     for (size_t i = 1; i < l->count; i++) {
         if (compare(&l->order[i - 1], &l->order[i]) == 0) {
-            usage_error(h->ctl, "the lock %s is given twice", l->order[i]->name);
+            usage_error(h->ctl, "the lock %s was given twice", l->order[i]->name);
             return false;
         }
     }
     if (h->lock_options.places > 0 && l->mode_given) {
-        usage_error(h->ctl, "-n and the modes -s and -x exclude each other");
+        usage_error(h->ctl, "-n can't be combined with -s or -x");
         return false;
     }
     h->lock_options.mode = h->lock_options.places > 0 ? 0 : h->lock_options.mode;
@@ -236,7 +236,7 @@ static enum exit_code cmd_check(struct lockctl *ctl, int argc, char **argv)
 {
     parse_no_options(ctl, argc, argv);
     if (argc - optind != 1) {
-        return usage_error(ctl, "one SEQUENCER is expected");
+        return usage_error(ctl, "expected one SEQUENCER");
     }
     const char *sequencer = argv[optind];
     bool valid = false;

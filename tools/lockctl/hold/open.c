@@ -79,7 +79,7 @@ static enum exit_code open_node(struct opening *o, const char *value)
     }
     if (o->options.create == LOCKD_DIRECTORY) {
         free(o->hold.name);
-        return usage_error(ctl, "a directory has no VALUE");
+        return usage_error(ctl, "a directory takes no VALUE");
     }
     char *content = read_value(ctl, value, &o->options.content_size);
     if (content == NULL) {

@@ -41,7 +41,7 @@ void hold_init(struct hold *h, struct lockctl *ctl, const struct hold_kind *kind
 static bool check_wait(const struct hold *h)
 {
     if (h->try_given && h->timeout_given) {
-        usage_error(h->ctl, "--try and --timeout exclude each other");
+        usage_error(h->ctl, "--try and --timeout are mutually exclusive");
         return false;
     }
     return true;
@@ -134,7 +134,7 @@ static bool take_command(struct hold *h, char **rest, bool after_dashes)
         return false;
     }
     if (*rest != NULL && h->command != NULL) {
-        usage_error(h->ctl, "CMD and -c exclude each other");
+        usage_error(h->ctl, "CMD and -c are mutually exclusive");
         return false;
     }
     h->command = *rest != NULL ? rest : h->command;
@@ -147,14 +147,14 @@ bool hold_arguments(struct hold *h, int argc, char **argv, const char **ret_valu
         return false;
     }
     if (optind == argc) {
-        usage_error(h->ctl, "no NAME is given");
+        usage_error(h->ctl, "missing NAME");
         return false;
     }
     const char *name = argv[optind];
     if (ret_value != NULL) {
         *ret_value = ++optind < argc && strcmp(argv[optind], "--") != 0 ? argv[optind] : NULL;
         if (*ret_value == NULL) {
-            usage_error(h->ctl, "no VALUE is given; observers receive it while you lead");
+            usage_error(h->ctl, "missing VALUE, which observers receive while you lead");
             return false;
         }
         if (!check_value(h->ctl, *ret_value)) {
@@ -170,7 +170,7 @@ bool hold_arguments(struct hold *h, int argc, char **argv, const char **ret_valu
     }
     if (ret_value != NULL && argv[0][0] == '-' && argv[0][1] != 0 && optind < argc &&
         after_dashes == 0) {
-        usage_error(h->ctl, "VALUE stands right after NAME; if it begins with -, CMD needs --");
+        usage_error(h->ctl, "VALUE must come right after NAME; if it begins with -, CMD needs --");
         return false;
     }
     h->name = full_name(h->ctl, name);

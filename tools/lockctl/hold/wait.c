@@ -263,7 +263,7 @@ static void request_again(struct hold *h)
         return;
     }
     if (!h->quiet && lockd_session_id(h->session)[0] != 0) {
-        print_error(h->ctl, awaited(h), "%s; waiting on in a new one",
+        print_error(h->ctl, awaited(h), "%s; continuing to wait in a new session",
                     lockd_session_was_ended(h->session) ? "an operator has ended the session"
                                                         : "the session has expired");
     }
@@ -327,8 +327,8 @@ static void on_claims(void *context, const struct lockd_answer *answer)
         h->limit_misplaced = false;
         print_error(
             h->ctl, awaited(h),
-            "waiting without a limit: --timeout before %s only limits each exchange with "
-            "the cell; for the wait, put it after %s",
+            "waiting without a limit: --timeout before %s only limits each exchange with the cell; "
+            "to limit the wait, put it after %s",
             h->ctl->command->name, h->ctl->command->name);
     }
     if (listed && h->explains &&

@@ -67,8 +67,8 @@ __attribute__((noreturn)) static void execute(const struct child *c,
     eventfd_write(c->unexecuted, 1);
     if (strchr(start->argv[0], ' ') != NULL) { /* A line for a shell, perhaps with secrets. */
         fprintf(stderr,
-                "lockctl: %s: %s: give CMD and its arguments as separate words, or to a shell: "
-                "sh -c 'CMD ARG...'\n",
+                "lockctl: %s: %s: give CMD and its arguments as separate words, or use a shell: sh "
+                "-c 'CMD ARG...'\n",
                 start->subcommand, strerror(error));
     } else {
         fprintf(stderr, "lockctl: %s: %s: %s\n", start->subcommand, start->argv[0],

@@ -262,7 +262,7 @@ static void put_unknown(const char *name, const struct lockd_answer *answer)
         fputs(")", stderr);
     }
     if (name != NULL) {
-        fputs("; look with: lockctl stat ", stderr);
+        fputs("; check with: lockctl stat ", stderr);
         put_quoted(name, strlen(name));
     }
 }
@@ -313,7 +313,7 @@ static void put_refusal(const struct lockctl *ctl, const char *name, enum lockd_
                 "with: lockctl acl get %s%s",
                 name, creates ? ", or on its directory if it doesn't exist" : "");
     } else if (rc == LOCKD_E_NO_ACL) {
-        fputs("; create it first, with a principal on each line; see lockctl acl --help",
+        fputs("; create it first, with one principal per line; see lockctl acl --help",
               stderr);
     } else if (rc == LOCKD_E_TOO_OLD) {
         fputs("; allow a larger --max-age, or ask the master with --level linearizable",
@@ -335,7 +335,7 @@ static void put_refusal(const struct lockctl *ctl, const char *name, enum lockd_
 static void put_system_error(int error)
 {
     fprintf(stderr, "%s%s", error != 0 ? strerror(error) : "the operating system refused",
-            error == EMFILE ? "; the limit is that of ulimit -n" : "");
+            error == EMFILE ? "; raise the limit with ulimit -n" : "");
 }
 
 enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum lockd_rc rc,

@@ -71,9 +71,9 @@ static bool open_tar(struct archive_file *f)
     return lib.archive_read_open(f->archive, f, /* open= */ NULL, feed_tar,
                                  /* close= */ NULL) == ARCHIVE_OK ||
            archive_fail(f->why,
-                        "a folder, or a tar or zip archive, is expected (lockctl put writes a "
-                        "single file): it is damaged, or has another format, or another "
-                        "compression than gzip, bzip2, xz or zstd");
+                        "expected a folder, or a tar or zip archive (lockctl put writes a single "
+                        "file): this is damaged, has a different format, or isn't compressed with "
+                        "gzip, bzip2, xz or zstd");
 }
 
 static bool finish_tar(struct archive_file *f)
@@ -89,7 +89,7 @@ static bool finish_tar(struct archive_file *f)
         size = feed_tar(f->archive, f, &data);
     } while (size > 0);
     const char *how = tar_seal_is_wiped(f->seal) && !unpack_is_compressed(f->input)
-                          ? "it has nothing but zeros"
+                          ? "it contains only zeros"
                           : tar_seal_check(f->seal, (uint64_t)entries_size);
     return size == 0 && (how == NULL || archive_fail_damaged(f->why, how));
 }
@@ -171,7 +171,7 @@ static const char *other_text(struct archive_entry *entry)
     case AE_IFDIR:
         return NULL;
     case AE_IFLNK:
-        return "a symbolic link; replace it by what it names, as tar -h does";
+        return "a symbolic link; replace it with its target, as tar -h does";
     default:
         return "a device, pipe or socket; leave it out";
     }

@@ -26,7 +26,7 @@ bool archive_fail(char why[ARCHIVE_WHY_MAX], const char *format, ...)
 
 bool archive_fail_damaged(char why[ARCHIVE_WHY_MAX], const char *how)
 {
-    return archive_fail(why, "the archive is damaged or truncated (%s); copy or make it again",
+    return archive_fail(why, "the archive is damaged or truncated (%s); copy or create it again",
                         how != NULL ? how : "it can't be decoded");
 }
 

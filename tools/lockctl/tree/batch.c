@@ -197,7 +197,7 @@ enum exit_code batch_end(struct batch *b, bool repeat)
             b->code == EXIT_UNAVAILABLE || b->code == EXIT_UNKNOWN || b->code == EXIT_AGAIN;
         print_error(b->ctl, /* name= */ NULL,
                     "not finished; repeat the command to do the rest%s",
-                    late ? " (over a slow line with a longer --timeout)" : "");
+                    late ? " (on a slow network, with a longer --timeout)" : "");
     }
     return b->code;
 }

@@ -76,7 +76,7 @@ static bool open_target(struct export_run *e)
     const bool is_folder =
         strcmp(e->target, "-") != 0 && stat(e->target, &old) == 0 && S_ISDIR(old.st_mode);
     if (!is_folder && size > 4 && strcasecmp(e->target + size - 4, ".zip") == 0) {
-        fail_target(e, "", "zip archives are read, but not written; use .tar.gz");
+        fail_target(e, "", "zip archives can be imported, but not exported; use .tar.gz");
         return false;
     }
     if (!is_folder && archive_target_is_named(e->target, &filter)) {
@@ -89,7 +89,7 @@ static bool open_target(struct export_run *e)
     e->folder = folder_open(e->target);
     if (e->folder < 0) {
         fail_target(e, "",
-                    errno == EWOULDBLOCK ? "another lockctl export writes to it"
+                    errno == EWOULDBLOCK ? "another lockctl export is writing to it"
                     : errno == ENOTDIR || errno == EEXIST
                         ? "it is neither a folder nor named like an archive (.tar, .tar.gz)"
                         : strerror(errno));
@@ -323,11 +323,11 @@ static enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
 {
     parse_no_options(ctl, argc, argv);
     if (argc - optind != 2) {
-        return usage_error(ctl, "NAME, and a FOLDER or FILE.tar, are expected");
+        return usage_error(ctl, "expected NAME, then a FOLDER or FILE.tar");
     }
     struct export_run e = {.ctl = ctl, .target = argv[optind + 1], .folder = -1};
     if (strcmp(e.target, "-") == 0 && isatty(STDOUT_FILENO)) {
-        return usage_error(ctl, "an archive is not for a terminal: name a file or a pipe");
+        return usage_error(ctl, "can't write an archive to a terminal: name a file or a pipe");
     }
     char *name = full_name(ctl, argv[optind]);
     if (name == NULL) {

@@ -151,7 +151,7 @@ static void compare(struct import_run *i)
     i->found = rc;
     if (rc == LOCKD_OK && answer->stat.kind != LOCKD_DIRECTORY) {
         batch_refuse(&i->batch, i->target, EXIT_CONFLICT,
-                     "it is a file, and a directory is expected");
+                     "it is a file, not a directory");
     } else if (rc != LOCKD_OK && rc != LOCKD_E_NO_NODE && rc != LOCKD_E_DENIED) {
         batch_failed(&i->batch, i->target, rc, answer, /* creates= */ false);
     }
@@ -400,8 +400,7 @@ static bool write_at_once(struct import_run *i)
     }
     if (!fits && i->atomic && i->batch.failures == 0) {
         batch_refuse(&i->batch, i->target, EXIT_USAGE,
-                     "it is too much to be written at one moment: %d nodes and %d KiB are "
-                     "possible",
+                     "too large to be written atomically: the limit is %d nodes and %d KiB",
                      TXN_MAX, TXN_BYTES_MAX / 1024);
     }
     const bool written = fits && commit(i, a) == LOCKD_OK;
@@ -506,11 +505,11 @@ static enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (argc - optind != 2) {
-        return usage_error(ctl, "a FOLDER or FILE.tar, and NAME, are expected");
+        return usage_error(ctl, "expected a FOLDER or FILE.tar, then NAME");
     }
     const char *source = argv[optind];
     if (strcmp(source, "-") == 0 && isatty(STDIN_FILENO)) {
-        return usage_error(ctl, "no archive comes from a terminal: name a file or use a pipe");
+        return usage_error(ctl, "can't read an archive from a terminal: name a file or use a pipe");
     }
     char *name = full_name(ctl, argv[optind + 1]);
     if (name == NULL) {

@@ -53,7 +53,7 @@ static const char *check_name(const struct import_list *list, const char *path)
         }
         snprintf(component, sizeof component, "%.*s", (int)size, at);
         if (strcmp(component, "..") == 0) {
-            return "it leads out of the folder, by ..";
+            return "its name leads out of the folder through ..";
         }
         if (lease_path_check(bytes_of_text(component)) != LEASE_OK) {
             return "the name is not UTF-8, or has control characters; rename it";
@@ -90,7 +90,7 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
     free(full);
     if (foreign && !list->has_acl) {
         refuse(list, "acl",
-               "these would be the cell's access lists; import them alone, to acl, or delete "
+               "these would be the cell's access lists; import them separately, to acl, or delete "
                "them");
         list->has_acl = true; /* One message is enough. */
     }
@@ -104,7 +104,7 @@ static const char *check_limits(const struct import_list *list)
         return IMPORT_TOO_MANY;
     }
     if (list->path_bytes > PATH_BYTES_MAX) {
-        return "the paths of an import have at most 1 GiB in all; split it";
+        return "the paths of an import may total at most 1 GiB; split it";
     }
     if (list->bytes + list->path_bytes > list->size_max) {
         return "it expands beyond the limit of 256 MiB and 100 times its size; if you trust "
@@ -177,7 +177,7 @@ static bool add_local(struct import_list *list, const char *path)
     } else if (S_ISREG(found.st_mode)) {
         add_local_file(list, path, local, (uint64_t)found.st_size);
     } else if (S_ISLNK(found.st_mode)) {
-        refuse(list, path, "a symbolic link; replace it by what it names, as cp -rL does");
+        refuse(list, path, "a symbolic link; replace it with its target, as cp -rL does");
     } else {
         refuse(list, path, "a device, pipe or socket; leave it out");
     }
@@ -381,7 +381,7 @@ static void remove_repeated(struct import_list *list)
         }
         if (last->kind != LOCKD_DIRECTORY || list->entries[i].kind != LOCKD_DIRECTORY) {
             refuse(list, last->path,
-                   "it is there more than once; unpack the archive, and import the folder");
+                   "it occurs more than once; unpack the archive, and import the folder");
         }
         free_entry(&list->entries[i]);
     }
@@ -453,7 +453,7 @@ bool import_list_read(const struct import_list *list, const struct import_entry 
     const bool ok = size >= 0 && size <= IMPORT_FILE_MAX;
     if (!ok) {
         batch_refuse(list->batch, name, EXIT_OTHER, "%s",
-                     size < 0 ? strerror(errno) : "it has grown above 256 KiB meanwhile");
+                     size < 0 ? strerror(errno) : "it has grown beyond 256 KiB during the import");
     }
     free(name);
     *ret_size = ok ? (size_t)size : 0;

@@ -332,8 +332,8 @@ static bool may_remove_tree(const struct lockctl *ctl, const char *name)
                     name);
     } else if (name_is_acl(name)) {
         usage_error(ctl,
-                    "acl has the cell's access lists; without its list, a node is open only "
-                    "to root; delete single lists without -r");
+                    "acl contains the cell's access lists; without its list, a node is open only "
+                    "to root; delete individual lists without -r");
     } else {
         return true;
     }
@@ -385,7 +385,7 @@ static enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (line.recursive && line.if_generation != LOCKD_ANY) {
-        return usage_error(ctl, "--recursive and --if-generation exclude each other");
+        return usage_error(ctl, "--recursive and --if-generation are mutually exclusive");
     }
     char *name = take_name(ctl, argc, argv);
     if (name == NULL) {

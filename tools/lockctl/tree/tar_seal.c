@@ -117,7 +117,7 @@ const char *tar_seal_check(const struct tar_seal *s, uint64_t entries_size)
         return s->marked && s->size % RECORD != 0 ? "its checksum is missing" : NULL;
     }
     if (!s->has_seal) {
-        return "data follow its end, as if two archives were joined";
+        return "data follows its end, as if two archives were joined";
     }
     return s->seal_matches ? NULL : "its checksum is wrong";
 }

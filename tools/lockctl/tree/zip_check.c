@@ -189,9 +189,9 @@ bool zip_check(int fd, uint64_t size, struct zip_counts *ret_counts, char why[AR
     *ret_counts = (struct zip_counts){.files = 0};
     const bool ok = read_end(z, size)
                         ? check_headers(z, ret_counts, why)
-                        : archive_fail(why, "a folder, or a tar or zip archive, is expected "
-                                            "(lockctl put writes a single file): it is no zip "
-                                            "archive, or a damaged or truncated one");
+                        : archive_fail(why, "expected a folder, or a tar or zip archive (lockctl "
+                                            "put writes a single file): this isn't a zip archive, "
+                                            "or is damaged or truncated");
     free(z);
     return ok;
 }

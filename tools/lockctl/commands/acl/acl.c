@@ -129,10 +129,10 @@ static enum exit_code set_acl(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (line.acl.read == NULL && line.acl.write == NULL && line.acl.change == NULL) {
-        return usage_error(ctl, "none of --read, --write and --change is given");
+        return usage_error(ctl, "expected at least one of --read, --write and --change");
     }
     if (line.recursive && line.if_generation != LOCKD_ANY) {
-        return usage_error(ctl, "--recursive and --if-generation exclude each other");
+        return usage_error(ctl, "--recursive and --if-generation are mutually exclusive");
     }
     char *name = take_name(ctl, argc, argv);
     if (name == NULL) {
@@ -238,7 +238,7 @@ static enum exit_code list_acls(struct lockctl *ctl, int argc, char **argv)
 {
     parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
-        return usage_error(ctl, "at most one ACL is expected");
+        return usage_error(ctl, "expected at most one ACL");
     }
     char *directory = full_name(ctl, "acl");
     if (directory == NULL) {

@@ -64,19 +64,19 @@ static bool take_grant(struct grant *g, int argc, char **argv)
     }
     for (int i = optind + 1; i < argc; i++) {
         if (argv[i][0] == 0 || !acl_can_be_principal(argv[i]) || strchr(argv[i], '#') != NULL) {
-            usage_error(g->ctl, "a principal has 1 to 64 printable characters, without blanks "
-                                "and #; for the principals of an ACL, use --list");
+            usage_error(g->ctl, "a principal has 1 to 64 printable characters, without spaces and "
+                                "#; for the principals of an ACL, use --list");
             return false;
         }
         g->grantees[g->count++] = batch_join(argv[i], "");
     }
     if (optind == argc || g->count == 0) {
-        usage_error(g->ctl, "a DIRECTORY and a PRINCIPAL or --list are expected");
+        usage_error(g->ctl, "expected a DIRECTORY, and a PRINCIPAL or --list");
         return false;
     }
     g->name = full_name(g->ctl, argv[optind]);
     if (g->name != NULL && name_is_acl(g->name)) {
-        usage_error(g->ctl, "acl has the cell's access lists and credentials; to add an "
+        usage_error(g->ctl, "acl contains the cell's access lists and credentials; to add an "
                             "administrator, add a line to the list that protects it");
         return false;
     }
@@ -113,7 +113,7 @@ static enum exit_code read_lists(struct grant *g)
         code = grant_list_read(g->ctl, name, list);
         if (list->generation != 0 && (list->path == NULL || strcmp(list->path, g->path) != 0)) {
             print_error(g->ctl, g->name,
-                        "the list acl/%s exists, and isn't that of a grant on this directory: "
+                        "the list acl/%s exists, but doesn't belong to a grant on this directory: "
                         "its first line must be \"# lockctl acl grant %s\"",
                         name, g->path);
             code = EXIT_CONFLICT;
@@ -361,7 +361,7 @@ static enum exit_code apply(struct grant *g)
     }
     if (g->revives) {
         print_error(g->ctl, g->name,
-                    "earlier grants on this name apply again; lockctl acl revoke ends them");
+                    "earlier grants on this name apply again; lockctl acl revoke removes them");
     }
     if (!g->gives[READ]) {
         print_error(g->ctl, g->name, "every principal may read it: its read list is anyone");
@@ -411,7 +411,7 @@ static void warn_of_other_rights(const struct grant *g, const char *grantee)
         const struct grant_list *list = &g->lists[right];
         if (list->path != NULL && acl_list_includes(g->ctl, list->name, grantee)) {
             print_error(g->ctl, g->name,
-                        "%s may still %s it by another list; see: lockctl acl ls %s", grantee,
+                        "%s may still %s it through another list; see: lockctl acl ls %s", grantee,
                         right_names[right], list->name);
             return;
         }

@@ -241,7 +241,7 @@ static bool choose_source(struct backup *b)
     b->unconfirmed =
         b->slot_min == 0 && !health_is_withheld(status) && keeps_waiting(b, status);
     if (b->unconfirmed) {
-        snprintf(b->why, sizeof b->why, "waits until a master confirms the replica's state");
+        snprintf(b->why, sizeof b->why, "waiting for a master to confirm the replica's state");
         cause_round(b, s);
         return false;
     }
@@ -297,12 +297,12 @@ static bool is_requested(const struct backup *b, const struct wire_snapshot_piec
 static enum step store_piece(struct backup *b, const struct wire_snapshot_piece *part)
 {
     if (!is_requested(b, part)) {
-        snprintf(b->why, sizeof b->why, "the replica went on with another snapshot");
+        snprintf(b->why, sizeof b->why, "the replica continued with a different snapshot");
         return GONE;
     }
     if (part->slot < b->slot_min) { /* Replicas before 0.3.0 send whichever one is open. */
         snprintf(b->why, sizeof b->why,
-                 "the replica still has an older snapshot open; repeat this in a minute");
+                 "the replica still has an older snapshot open; try again in a minute");
         return GONE;
     }
     if (b->facts.slot == 0) {
@@ -432,8 +432,8 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
     if (step == LAST_PIECE || (step == GONE && b.unconfirmed)) {
         print_error(
             b.ctl, /* name= */ NULL,
-            "no master serves, or the replica is cut off from it, so a backup might lack "
-            "the newest writes; none is written; see `lockctl health`");
+            "no master is serving, or the replica is cut off from it, so a backup might lack the "
+            "newest writes; no backup was written; see `lockctl health`");
         return EXIT_AGAIN;
     }
     if (step == GONE) {
@@ -448,7 +448,7 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
 
 /* ---------------------------------------------------------------------- reports */
 
-#define NOT_NOTED "the cell hasn't noted this backup, so its metric shows an older one: %s"
+#define NOT_NOTED "the cell hasn't recorded this backup, so its metric shows an older one: %s"
 
 /* EXIT_OTHER: the replica is older than 0.4.0. */
 static enum exit_code report(struct admin_request *a, size_t endpoint, uint64_t age_ms,
@@ -503,7 +503,7 @@ enum exit_code backup_report_anywhere(struct admin_request *a, const char *cell_
             text_equals(s->views[i].status->cell_id, text_of(cell_id))) {
             code = report(a, i, age_ms, why);
         } else if (s->views[i].answered && code == EXIT_UNAVAILABLE) {
-            snprintf(why, sizeof why, "it is a backup of a cell with another id");
+            snprintf(why, sizeof why, "it is a backup of a cell with a different id");
             code = EXIT_CONFLICT;
         }
     }

@@ -120,11 +120,11 @@ static bool take_options(struct lockctl *ctl, int argc, char **argv, struct opti
     const int count = argc - optind;
     const char *wrong = NULL;
     if (o->verify + o->record + (o->keep > 0) > 1) {
-        wrong = "only one of --verify, --record and --keep is possible";
+        wrong = "--verify, --record and --keep are mutually exclusive";
     } else if (o->keep > 0 && (count != 1 || strcmp(argv[optind], "-") == 0)) {
-        wrong = "one DIRECTORY is expected after --keep N";
+        wrong = "expected one DIRECTORY after --keep N";
     } else if (count == 0 || (count > 1 && !o->verify) || argv[optind][0] == '\0') {
-        wrong = "one FILE is expected";
+        wrong = "expected one FILE";
     }
     if (wrong != NULL) {
         usage_error(ctl, "%s", wrong);
@@ -227,8 +227,8 @@ static void print_result(const struct lockctl *ctl, const char *path,
         json_decref(file);
     } else {
         fprintf(out,
-                "%s has the cell %s as of revision %" PRIu64 ", slot %" PRIu64 ": %" PRIu64
-                " rows, %" PRIu64 " bytes\n",
+                "%s contains the cell %s as of revision %" PRIu64 ", slot %" PRIu64 ": %" PRIu64 " "
+                "rows, %" PRIu64 " bytes\n",
                 shown_name(path, "standard output"), facts->cell, result->revision, facts->slot,
                 result->rows, fetched->bytes);
     }
@@ -274,8 +274,8 @@ static enum exit_code fill(struct admin_request *a, const struct options *o, con
     if (fetched.facts.maybe_old) {
         print_error(
             a->ctl, /* name= */ NULL,
-            "no master served meanwhile, or the replica is cut off from it, so the newest "
-            "writes may be missing; repeat it when `lockctl health` shows a master");
+            "no master served meanwhile, or the replica is cut off from it, so the newest writes "
+            "may be missing; try again when `lockctl health` shows a master");
         return EXIT_MAYBE_OLD;
     }
     if (result.durable) {

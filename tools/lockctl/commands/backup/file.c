@@ -66,9 +66,8 @@ static bool fail_sql(const struct backup_file *f, char ret_why[BACKUP_WHY_MAX])
     if (f->is_short) {
         snprintf(ret_why, BACKUP_WHY_MAX,
                  NOT_WRITTEN
-                 ": it would leave less free than %" PRIu64 " MiB and its own size, "
-                 "which a replica on this disk needs; free some space, or delete older "
-                 "backups",
+                 ": it would leave less free space than %" PRIu64 " MiB plus its own size, which a "
+                 "replica on this disk needs; free some space, or delete older backups",
                  f->free_min >> 20);
         return false;
     }
@@ -120,7 +119,7 @@ static bool create_file(struct backup_file *f, const char *path, char ret_why[BA
     if (strcmp(path, "-") == 0) {
         f->scratch = backup_scratch_open(SQLITE_OPEN_READWRITE, &f->db);
         return f->scratch >= 0 ||
-               fail(ret_why, "no scratch file can be made; set TMPDIR to a writable folder",
+               fail(ret_why, "can't create a scratch file; set TMPDIR to a writable folder",
                     strerror(errno));
     }
     const char *obstacle = find_obstacle(path);
@@ -130,7 +129,7 @@ static bool create_file(struct backup_file *f, const char *path, char ret_why[BA
     /* Only the owner may read it, because it has content that ACLs protect. */
     return new_file_begin(&f->new_file, path, 0600) ||
            fail(ret_why, NOT_WRITTEN,
-                errno == ENOENT ? "No such file or directory; make its folder first"
+                errno == ENOENT ? "No such file or directory; create its folder first"
                                 : strerror(errno));
 }
 

@@ -53,7 +53,7 @@ static enum exit_code make_ca(struct maker *m, char **arguments)
     char path[PATH_MAX];
     struct stat status;
     if (arguments[0] != NULL) {
-        return usage_error(m->ctl, "ca has no argument");
+        return usage_error(m->ctl, "ca takes no arguments");
     }
     if (mkdir(m->folder.dir, S_IRWXU) != 0 && errno != EEXIST) {
         print_error(m->ctl, m->folder.dir, "%s", strerror(errno));
@@ -69,7 +69,7 @@ static enum exit_code make_ca(struct maker *m, char **arguments)
         }
         if (lstat(path, &status) == 0) {
             print_error(m->ctl, path,
-                        "there is a CA already; to change it: lockctl cert new-ca");
+                        "a CA already exists; to change it: lockctl cert new-ca");
             return EXIT_CONFLICT;
         }
     }
@@ -79,7 +79,7 @@ static enum exit_code make_ca(struct maker *m, char **arguments)
 static enum exit_code make_new_ca(struct maker *m, char **arguments)
 {
     if (arguments[0] != NULL) {
-        return usage_error(m->ctl, "new-ca has no argument");
+        return usage_error(m->ctl, "new-ca takes no arguments");
     }
     if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
         return EXIT_OTHER;
@@ -125,7 +125,7 @@ static int name_dependants(struct maker *m, struct certificate ca)
 static enum exit_code drop_old_ca(struct maker *m, char **arguments)
 {
     if (arguments[0] != NULL) {
-        return usage_error(m->ctl, "drop-old-ca has no argument");
+        return usage_error(m->ctl, "drop-old-ca takes no arguments");
     }
     if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
         return EXIT_OTHER;
@@ -171,8 +171,8 @@ static enum exit_code make_client(struct maker *m, char **arguments)
 {
     char file[CERT_FILE_SIZE];
     if (arguments[0] == NULL || arguments[1] != NULL || !cert_is_principal(arguments[0])) {
-        return usage_error(m->ctl, "client needs one NAME, of 1 to 64 printable characters "
-                                   "without blanks, # and /");
+        return usage_error(m->ctl, "client needs one NAME, of 1 to 64 printable characters without "
+                                   "spaces, # and /");
     }
     return print_made(m, file, cert_issue_client(&m->folder, arguments[0], m->days, file));
 }
@@ -195,7 +195,7 @@ static enum exit_code revoke_files(struct maker *m, char **arguments)
         return EXIT_OTHER;
     }
     const int count = cert_folder_count_revoked(&m->folder);
-    printf("%s/crl.pem lists %d revoked certificate%s; replicas read it by themselves\n",
+    printf("%s/crl.pem lists %d revoked certificate%s; replicas reload it automatically\n",
            m->folder.dir, count, count == 1 ? "" : "s");
     return EXIT_DONE;
 }

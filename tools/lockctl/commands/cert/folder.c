@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define NO_CA "; make the CA first: lockctl cert ca"
+#define NO_CA "; create the CA first: lockctl cert ca"
 
 static const struct {
     const char *name, *suffix; /* Of the CA's file. */
@@ -124,7 +124,7 @@ static bool read_file(const struct cert_folder *f, const char *path, enum cert_i
     ERR_clear_error();
     if (good && (damaged || *ret_items == NULL)) {
         print_error(f->ctl, path,
-                    damaged ? "a %s is damaged" : "there is no %s in PEM format in it",
+                    damaged ? "a %s is damaged" : "it contains no %s in PEM format",
                     kinds[kind].noun);
         return false;
     }
@@ -322,7 +322,7 @@ static bool add_revoked(struct cert_folder *f, const char *path, X509 *revoked)
 {
     const struct certificate ca = find_issuer(f, revoked);
     if (ca.x509 == NULL) {
-        print_error(f->ctl, path, "the CA in %s has not made this certificate", f->dir);
+        print_error(f->ctl, path, "the CA in %s didn't issue this certificate", f->dir);
         return false;
     }
     if (X509_cmp(revoked, ca.x509) == 0) {

@@ -41,7 +41,7 @@ bool cert_check_cell(const struct lockctl *ctl, const char *name)
 {
     if (name[0] == 0 || strlen(name) > CERT_CELL_MAX_BYTES ||
         strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != strlen(name)) {
-        usage_error(ctl, "the name of a cell has up to %d letters a-z, digits, -, _ and .",
+        usage_error(ctl, "the name of a cell has up to %d characters: a-z, digits, -, _ and .",
                     CERT_CELL_MAX_BYTES);
         return false;
     }
@@ -142,7 +142,7 @@ static enum exit_code explain(const struct cert_folder *f, const char *file,
 {
     if (code == EXIT_CONFLICT) {
         print_error(f->ctl, subject,
-                    "%s/%s.pem is the certificate of another subject; move it and its key away",
+                    "%s/%s.pem is the certificate of a different subject; move it and its key away",
                     f->dir, file);
     }
     return code;

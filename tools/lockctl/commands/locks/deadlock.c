@@ -173,21 +173,22 @@ static void print_party(const struct party *party)
     const struct party *next = next_party(party);
     char since[32];
     if (wait == NULL) {
-        printf("  session %s (%s) waits for the end of its CMD, with session %s\n", party->id,
+        printf("  session %s (%s) is waiting for its CMD, which has the session %s\n", party->id,
                party->label, next->id);
         return;
     }
     time_text(wait->claim->since_ms, since);
-    printf("  session %s (%s) waits since %s for %s, which ", party->id, party->label, since,
+    printf("  session %s (%s) has been waiting since %s for %s, "
+           "which ", party->id, party->label, since,
            wait->name);
     if (next == party) {
         printf("it holds itself");
     } else {
         printf("session %s %s", next->id,
-               blocker->claim->held ? "holds" : "awaits, too, and gets first");
+               blocker->claim->held ? "holds" : "is also waiting for, and will get first");
     }
     if (wait->claim->places > 1) {
-        printf("; all its %u places are taken by sessions that wait", wait->claim->places);
+        printf("; all its %u places are taken by waiting sessions", wait->claim->places);
     }
     putchar('\n');
 }

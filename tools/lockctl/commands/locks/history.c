@@ -201,7 +201,7 @@ static void put_holding(const struct history *h, const struct row *row)
         printf(", after a wait of %.1f s", (double)row->waited_ms / 1000);
     }
     if (event->change == LOCKD_RELEASED) {
-        printf(", which had it when history began");
+        printf(", which already held it when history began");
     } else if (row->end == NULL) {
         const uint64_t held_ms =
             h->now_ms > event->modified_ms ? h->now_ms - event->modified_ms : 0;
@@ -307,7 +307,7 @@ static void print_begin(const struct history *h)
         return;
     }
     if (past->moved) {
-        printf("history begins at revision %llu, when the name came to its cell\n",
+        printf("history begins at revision %llu, when the name moved to this cell\n",
                (unsigned long long)past->floor);
         return;
     }
@@ -367,8 +367,8 @@ static bool take_since(const struct option_input *in)
         }
     }
     usage_error(h->ctl,
-                "--since takes a time back from now, such as 2h or 3d, or a time in UTC "
-                "such as 2026-01-31T08:00");
+                "--since takes a duration before now, such as 2h or 3d, or a time in UTC such as "
+                "2026-01-31T08:00");
     return false;
 }
 
@@ -406,7 +406,8 @@ static enum exit_code read_history(struct history *h)
     lockd_answer_free(answer);
     code = code == EXIT_DONE ? past_read(h->ctl, h->name, h->tree, &h->past) : code;
     if (code == EXIT_DONE && missing && h->past.count == 0) {
-        print_error(h->ctl, h->name, "there is no such node, and history has no change of one");
+        print_error(h->ctl, h->name, "there is no such node, and the history has no changes under "
+                                     "this name");
         return EXIT_NO_NODE;
     }
     return code;

@@ -171,7 +171,7 @@ static void explain_closed(const struct lockctl *ctl)
     const struct wire_status *master = admin_request_find_master(&a);
     if (master != NULL && master->closed_ms > 0) {
         print_error(ctl, /* name= */ NULL,
-                    "no lock is granted for %.0f s yet, because the cell was restored",
+                    "no lock is granted for another %.0f s, because the cell was restored",
                     in_seconds(master->closed_ms));
     }
     admin_request_end(&a);
@@ -196,7 +196,7 @@ static enum exit_code cmd_locks(struct lockctl *ctl, int argc, char **argv)
     }
     if (line.deadlocks) {
         return argc > optind
-                   ? usage_error(ctl, "--deadlocks looks at all locks, without a NAME")
+                   ? usage_error(ctl, "--deadlocks checks all locks, and takes no NAME")
                    : deadlock_print(ctl);
     }
     if (argc > optind) {

@@ -136,8 +136,8 @@ bool folders_read_settings(struct folders *f)
     }
     if (!good) {
         print_error(f->plan.ctl, path,
-                    "an object with fields of lockd.conf(5) is expected, but without cell, "
-                    "replica, peers and data_dir");
+                    "expected an object with fields of lockd.conf(5), except cell, replica, peers "
+                    "and data_dir");
     }
     return good;
 }

@@ -75,8 +75,8 @@ bool plan_parse_host(const struct lockctl *ctl, const char *text, struct plan_ho
         /* A short text with a dot or colon is hardly a secret. */
         const bool shown = size < INET6_ADDRSTRLEN && strpbrk(text, ".:,") != NULL;
         usage_error(ctl,
-                    "%s is neither a machine's address nor a DNS name of up to %d bytes; give "
-                    "each as an argument of its own: HOST, HOST:PORT or [IPV6]:PORT",
+                    "%s is neither a machine's address nor a DNS name of up to %d bytes; give each "
+                    "as a separate argument: HOST, HOST:PORT or [IPV6]:PORT",
                     shown ? text : "a HOST", PLAN_HOST_SIZE - 1);
         return false;
     }
@@ -143,16 +143,16 @@ static bool fits(const struct plan *plan, const struct plan_host *one,
     char texts[2][PLAN_ADDRESS_SIZE];
     const char *trouble = NULL;
     if (plan_same_host(one, other)) {
-        usage_error(plan->ctl, "the cell has a replica at %s already",
+        usage_error(plan->ctl, "the cell already has a replica at %s",
                     plan_address(one, 0, texts[0]));
         return false;
     }
     if ((one->kind == HOST_LOOPBACK) != (other->kind == HOST_LOOPBACK)) {
-        trouble = "can't be in one cell, because other machines don't reach a loopback address";
+        trouble = "can't be in one cell, because other machines can't reach a loopback address";
     } else if (share_port(one, other)) {
-        trouble = "need the same port; a replica takes its PORT, PORT+100 and PORT+200";
+        trouble = "need the same port; a replica uses its PORT, PORT+100 and PORT+200";
     } else if (strcmp(plan_folder(one, texts[0]), plan_folder(other, texts[1])) == 0) {
-        trouble = "would have the same folder; give one of them another PORT";
+        trouble = "would have the same folder; give one of them a different PORT";
     }
     if (trouble != NULL) {
         usage_error(plan->ctl, "%s and %s %s", plan_address(one, 0, texts[0]),
@@ -256,7 +256,7 @@ bool plan_read(struct plan *plan, const char *path)
     json_decref(root);
     if (!good) {
         print_error(plan->ctl, path,
-                    "lockctl setup has not written this; restore it from a copy");
+                    "lockctl setup didn't write this file; restore it from a copy");
     }
     return good;
 }

@@ -127,8 +127,8 @@ static enum exit_code plan_cell(struct setup *s, char **arguments)
                                    "\"local\", or begin with . or -");
     }
     if (!cert_is_principal(admin) || strcmp(admin, "root") == 0 || strcmp(admin, "*") == 0) {
-        return usage_error(s->ctl, "--admin takes 1 to 64 printable characters without blanks, "
-                                   "# and /, but not root or *");
+        return usage_error(s->ctl, "--admin takes 1 to 64 printable characters without spaces, # "
+                                   "and /, but not root or *");
     }
     snprintf(plan->cell, sizeof plan->cell, "%s", arguments[0]);
     snprintf(plan->admin, sizeof plan->admin, "%s", admin);
@@ -161,7 +161,8 @@ static enum exit_code load_shared_ca(struct setup *s)
     for (size_t i = 0; i < f->plan.count; i++) {
         if (issue_is_id_used(&s->folders, f->plan.replicas[i].id)) {
             print_error(s->ctl, s->ca_from,
-                        "this CA has certificates for a cell %s already; choose another name",
+                        "this CA already has certificates for a cell named %s; choose a different "
+                        "name",
                         f->plan.cell);
             return EXIT_CONFLICT;
         }
@@ -256,13 +257,14 @@ static enum exit_code create(struct setup *s, char **arguments)
     /* A shell would stay behind in the folder that is replaced. */
     if (!is_empty_folder(home) || (realpath(".", here) != NULL && strcmp(here, home) == 0)) {
         print_error(s->ctl, s->dir,
-                    "it exists; name a new folder with --dir, or change its cell with --add, "
-                    "--remove, --renew or --update");
+                    "it already exists; name a new folder with --dir, or change its cell with "
+                    "--add, --remove, --renew or --update");
         return EXIT_CONFLICT;
     }
     code = build(s, home);
     if (code == EXIT_DONE) {
-        printf("%s has the cell %s: its CA, the administrator %s, and a folder for each host\n",
+        printf("%s contains the cell %s: its CA, the administrator %s, and a folder for each "
+               "host\n",
                s->dir, s->folders.plan.cell, s->folders.plan.admin);
         print_next_steps(s);
     } else if (made) {
@@ -282,7 +284,7 @@ static enum exit_code load(struct setup *s)
         return EXIT_OTHER;
     }
     if (access(path, R_OK) != 0) {
-        print_error(s->ctl, path, "%s; --dir must name a folder that lockctl setup has made",
+        print_error(s->ctl, path, "%s; --dir must name a folder that lockctl setup created",
                     strerror(errno));
         return EXIT_OTHER;
     }
@@ -356,7 +358,7 @@ static enum exit_code change(struct setup *s)
     }
     if (write_folders(s, home) != EXIT_DONE) {
         print_error(s->ctl, s->dir,
-                    "not all folders are written; correct that, and use --update");
+                    "some folders weren't written; fix the cause, and use --update");
         return EXIT_OTHER;
     }
     printf("the folders in %s are up to date\n", s->dir);
@@ -423,7 +425,7 @@ static enum exit_code run(struct setup *s, int argc, char **argv)
                            "each host");
     }
     if (s->days > 0 && !s->renew && s->to_add.count == 0) {
-        return usage_error(s->ctl, "--days goes with a new cell, --add or --renew");
+        return usage_error(s->ctl, "--days is only for a new cell, --add or --renew");
     }
     return change(s);
 }

@@ -45,7 +45,7 @@ static void take_overview(struct top_data *data, struct cell *cell, uint64_t dea
     struct wire_reply reply;
     const size_t endpoint = choose_endpoint(&data->status);
     if (endpoint == CELL_ENDPOINTS_MAX) {
-        snprintf(data->trouble, sizeof data->trouble, "no replica with a state has answered");
+        snprintf(data->trouble, sizeof data->trouble, "no replica that has a state has answered");
     } else if (cell_call(cell, endpoint, &request, deadline_ms, &reply) != CELL_ANSWERED) {
         snprintf(data->trouble, sizeof data->trouble, "%s: %s", cell_endpoint(cell, endpoint),
                  cell_trouble(cell, endpoint));

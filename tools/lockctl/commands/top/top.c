@@ -257,7 +257,7 @@ static enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (optind != argc) {
-        return usage_error(ctl, "no argument is expected");
+        return usage_error(ctl, "expected no arguments");
     }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;

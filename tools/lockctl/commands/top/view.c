@@ -70,7 +70,7 @@ static void draw_title(struct frame *f, const struct top_data *data, uint64_t la
         frame_addf(f, "cell ");
         frame_add(f, status->cell);
         if (status->group.size > 0) {
-            frame_addf(f, " only, of the group ");
+            frame_addf(f, " only, in the group ");
             frame_add(f, status->group);
         }
     }
@@ -114,13 +114,13 @@ static const char *state_of(const struct cell_row *row, const struct wire_member
         return row->trouble;
     }
     if (row->status->stateless) {
-        return row->status->receiving > 0 ? "fetches the state" : "has no state yet";
+        return row->status->receiving > 0 ? "is fetching the state" : "has no state yet";
     }
     if (member != NULL && (member->low_space || member->low_memory)) {
         return member->low_space ? "its disk is nearly full" : "has little memory left";
     }
     if (member != NULL && member->learner) {
-        return "catches up, and has no vote yet";
+        return "is catching up, and isn't a voter yet";
     }
     if (row->status->serving) {
         return "serves";

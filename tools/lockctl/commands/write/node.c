@@ -83,11 +83,11 @@ static const struct option_row create_options[] = {
 static bool check_line(const struct writing *w)
 {
     if (w->count < 1) {
-        usage_error(w->ctl, "no NAME is given");
+        usage_error(w->ctl, "missing NAME");
         return false;
     }
     if (w->op.kind == LOCKD_DIRECTORY && w->op.ttl_ms != 0) {
-        usage_error(w->ctl, "--dir and --ttl exclude each other: directories don't expire");
+        usage_error(w->ctl, "--dir and --ttl are mutually exclusive: directories don't expire");
         return false;
     }
     for (int i = 0; i < w->count && w->op.kind != LOCKD_DIRECTORY && !w->op.sequential;
@@ -96,7 +96,7 @@ static bool check_line(const struct writing *w)
         if (*typed != 0 && typed[strlen(typed) - 1] == '/') {
             usage_error(w->ctl, "only the name of a directory ends with /; %s",
                         w->op.type == LOCKD_PUT
-                            ? "--dir writes the content of one"
+                            ? "--dir writes a directory's own content"
                             : "--dir creates one, and --sequential a numbered file in it");
             return false;
         }
@@ -158,7 +158,7 @@ static void report_unreadable(const struct lockctl *ctl, const char *path)
         print_error(ctl, /* name= */ NULL, "standard input: %s", reason);
     } else {
         print_error(ctl, /* name= */ NULL,
-                    "%s: %s; if it isn't a file, but the VALUE, begin it with @@",
+                    "%s: %s; if this is the VALUE and not a file, begin it with @@",
                     strchr(path, '/') != NULL ? path : "the file after @", reason);
     }
 }
@@ -248,14 +248,14 @@ static bool check_pairs(const struct writing *w)
     for (int i = 0; i < w->count; i += 2) {
         if (strncmp(w->words[i], "/ls/", strlen("/ls/")) != 0) {
             usage_error(w->ctl,
-                        "there is more than one VALUE; put quotes around a VALUE with blanks, "
-                        "or write several files under whole names such as /ls/local/motd");
+                        "there is more than one VALUE; put quotes around a VALUE with spaces, or "
+                        "write several files under full names such as /ls/local/motd");
             return false;
         }
     }
     if (w->count % 2 != 0) {
-        usage_error(w->ctl, "a VALUE is missing, or there is one too many; put quotes around "
-                            "a VALUE with blanks");
+        usage_error(w->ctl, "a VALUE is missing, or there is one too many; put quotes around a "
+                            "VALUE with spaces");
     } else if (w->op.generation_given) {
         usage_error(w->ctl, "--if-generation is for one file; lockctl txn has conditions for "
                             "several");
@@ -272,7 +272,7 @@ static bool is_new_name(const struct writing *w, const struct lockd_op *operatio
 {
     for (size_t i = 0; i < at; i++) {
         if (strcmp(operations[i].name, operations[at].name) == 0) {
-            usage_error(w->ctl, "%s is given twice", operations[at].name);
+            usage_error(w->ctl, "%s was given twice", operations[at].name);
             return false;
         }
     }
@@ -371,7 +371,7 @@ static enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
     }
     if (w.count > 2) {
         return usage_error(ctl, "there is more than one VALUE; put quotes around a VALUE with "
-                                "blanks");
+                                "spaces");
     }
     size_t size = 0;
     char *name = full_new_name(ctl, w.words[0], w.op.sequential);

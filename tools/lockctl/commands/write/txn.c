@@ -135,8 +135,8 @@ static enum exit_code report_size(const struct lockctl *ctl, const struct lockd_
         }
     }
     print_error(ctl, /* name= */ NULL,
-                "together, the contents are too large: a request has at most 768 KiB as JSON, "
-                "so some 384 KiB can be written at once; split the transaction");
+                "together, the contents are too large: a request has at most 768 KiB as JSON, so "
+                "about 384 KiB can be written at once; split the transaction");
     return EXIT_USAGE;
 }
 
@@ -186,10 +186,10 @@ static enum exit_code cmd_txn(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     if (argc - optind > 1) {
-        return usage_error(ctl, "more than one FILE is given");
+        return usage_error(ctl, "expected at most one FILE");
     }
     if (argc > optind && argv[optind][0] == '{') {
-        return usage_error(ctl, "the JSON comes from FILE or standard input");
+        return usage_error(ctl, "give the JSON in a FILE or on standard input");
     }
     const char *path = argc > optind && strcmp(argv[optind], "-") != 0 ? argv[optind] : NULL;
     enum exit_code code = EXIT_USAGE;

@@ -104,10 +104,10 @@ static const char *advice_for(const char *text, size_t size, const json_error_t 
         return "; save the file as UTF-8";
     }
     if (last == '\'' || (at > 0 && memmem(text, at, "\xe2\x80\x9c", 3) != NULL)) {
-        return "; texts are in plain double quotes";
+        return "; strings need plain double quotes";
     }
     if (last == ']' || last == '}') {
-        return "; there may be a comma too many before it";
+        return "; there may be an extra comma before it";
     }
     return "";
 }
@@ -162,8 +162,7 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
         json_object_get(item, "content_base64") != NULL) {
         print_error(
             ctl, /* name= */ NULL,
-            "%s: %s[%zu]: \"content_file\" is the name of a file, and takes the place of "
-            "\"content\"",
+            "%s: %s[%zu]: \"content_file\" is the name of a file, and replaces \"content\"",
             shown(path), part, at);
         return false;
     }
@@ -365,8 +364,8 @@ bool txn_file_read(const struct lockctl *ctl, const char *path, struct txn_file 
     char *text = read_file(path, INPUT_MAX, &size);
     if (text == NULL) {
         return refuse_file(ctl, path,
-                           errno == EFBIG ? "it has more than 4 MiB, and a request at most 768 "
-                                            "KiB; split the transaction"
+                           errno == EFBIG ? "it is larger than 4 MiB, and a request may have at "
+                                            "most 768 KiB; split the transaction"
                                           : strerror(errno));
     }
     const bool decoded = decode(&text, &size) || refuse_file(ctl, path, "it is damaged UTF-16");
