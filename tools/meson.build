@@ -3,7 +3,7 @@ mover_lib = static_library('mover',
   'lockctl/group/mover/migrate.c', 'lockctl/group/mover/change.c', 'lockctl/group/mover/decide.c',
   'lockctl/group/mover/mover.c', 'lockctl/group/mover/names.c', 'lockctl/group/mover/prepare.c',
   'lockctl/group/mover/settle.c', 'lockctl/group/mover/survey.c', 'lockctl/group/mover/target.c',
-  'lockctl/group/mover/window.c',
+  'lockctl/group/mover/window.c', 'lockctl/group/mover/goal.c',
   include_directories: root)
 
 # It contains the client library, because commands for operators use its raw clients.

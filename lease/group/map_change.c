@@ -220,12 +220,12 @@ static void keep_overrides_of(struct lease_state *l, uint64_t seal)
  * created without an owner and without ACLs. */
 static void write_map(struct lease_state *l, const struct lease_at *at, struct bytes text)
 {
-    struct node_lookup place = {.parent = l->root, .name = group_file_name()};
-    struct node *file = node_child(l->root, place.name);
+    struct node_lookup lookup = {.parent = l->root, .name = group_file_name()};
+    struct node *file = node_child(l->root, lookup.name);
     if (file == NULL) {
         struct acls *open =
             acls_intern(l, (const struct bytes[LEASE_RIGHTS]){0}, bytes_of(NULL, 0));
-        file = node_create_with(l, at, &place, LEASE_FILE, /* ephemeral= */ false, text, open);
+        file = node_create_with(l, at, &lookup, LEASE_FILE, /* ephemeral= */ false, text, open);
     } else {
         const struct lease_command put = {.type = LEASE_CMD_PUT, .content = text};
         node_write(l, at, &put, file);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * migration.c -- executes the orders that migrate a top-level directory from one cell (the source)
- * to another (the destination).  The orders come from the mover, the program behind `lockctl
- * group`, in this sequence:
+ * to another (the destination).  The orders come from the mover, the program behind
+ * `lockctl group`, in this sequence:
  *
  *     source        ANNOUNCE --> FREEZE m ------------------------> GIVE m ----------> ACK m
  *     destination                     EXPECT t --> PIECE t --> FULL t      --> TAKE t

@@ -45,10 +45,10 @@ struct lease_migrations lease_group_migrations(const struct lease_state *l)
     if (g == NULL) {
         return (struct lease_migrations){0};
     }
-    const bool given = g->outgoing.phase == GROUP_COMMITTED;
+    const bool handed_over = g->outgoing.phase == GROUP_COMMITTED;
     return (struct lease_migrations){.count = g->relocations,
-                                     .in_transit =
-                                         given ? top_text(&g->outgoing.name) : bytes_of(NULL, 0),
+                                     .in_transit = handed_over ? top_text(&g->outgoing.name)
+                                                               : bytes_of(NULL, 0),
                                      .stale = g->membership == GROUP_RESTORED};
 }
 

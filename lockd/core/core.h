@@ -95,7 +95,7 @@ struct service {
     struct caches *caches;
     struct commands *commands;
     struct credentials *credentials;
-    struct group *group;
+    struct group_names *group;
     struct orders *orders;
     struct locks *locks;
     struct members *members;

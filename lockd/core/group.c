@@ -22,7 +22,7 @@ enum {
 
 static_assert((int)GROUP_NAME_MAX < (int)SERVICE_CELL_MAX, "it stands where a cell's name does");
 
-struct group {
+struct group_names {
     /* During a map change: the group's name (element 0) and the cells' names in the next map.
      * Cells switch to that map one at a time, so clients may use these names before this cell has
      * switched. */
@@ -57,7 +57,7 @@ static struct group_report query_next_map(const struct service *s, uint8_t *room
 
 static void update_from_report(struct service *s)
 {
-    struct group *g = s->group;
+    struct group_names *g = s->group;
     uint8_t *room = table_new(s, GROUP_MESSAGE_MAX, 1);
     const struct group_report report = query_next_map(s, room);
     struct group_map next;

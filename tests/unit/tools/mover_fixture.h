@@ -30,13 +30,13 @@ struct cell {
 struct world {
     struct cell cells[CELLS];
     unsigned names;   /* The files n0, n1 and so on; each has its name as content. */
-    unsigned watched; /* So many of them must never have two cells. */
+    unsigned watched; /* This many of the files are checked never to have two cells. */
     uint64_t now_ms, last_id;
     struct rng rng;
-    unsigned loss_percent; /* Of orders, and again of answers. */
+    unsigned loss_percent; /* The chance of losing an order, and of losing its answer. */
     uint64_t orders, steps[GROUP_STEP_LAST + 1], copies;
     void (*before)(struct world *w, struct cell *to, const struct group_order *order);
-    char notes[NOTES_SIZE]; /* The first ones, and the text of the end. */
+    char notes[NOTES_SIZE]; /* The mover's first progress messages, and its final message. */
     struct mover_totals totals;
 };
 
@@ -151,7 +151,8 @@ static inline void keep_note(struct world *w, const char *note)
     }
 }
 
-/* One action.  A wait lasts at most `wait_ms_max`.  NULL: the mover hasn't ended. */
+/* Performs one action of the mover, waiting at most `wait_ms_max`.  Returns the final action, or
+ * NULL if the mover hasn't ended. */
 static inline const struct mover_action *act(struct world *w, struct mover *m,
                                              uint64_t wait_ms_max)
 {
@@ -175,7 +176,7 @@ static inline const struct mover_action *act(struct world *w, struct mover *m,
 
 enum { KILLED = -1 };
 
-/* Returns the outcome, or KILLED if the mover hasn't ended after so many orders. */
+/* Returns the outcome, or KILLED if the mover hasn't ended after this many orders. */
 static inline int run_for(struct world *w, struct mover_goal goal, uint64_t orders)
 {
     struct mover *m = mover_create(&goal);
@@ -198,7 +199,7 @@ static inline int run(struct world *w, struct mover_goal goal)
     return run_for(w, goal, ACTIONS_MAX);
 }
 
-/* The mover must end so, with these words in a note or at its end. */
+/* Runs a mover, and asserts its outcome and that one of its messages contains `words`. */
 static inline void expect(struct world *w, struct mover_goal goal, enum mover_outcome outcome,
                           const char *words)
 {
@@ -249,7 +250,7 @@ static inline struct mover_goal rebalancing(const struct world *w)
     return goal_of(w, MOVER_REBALANCE, "", A);
 }
 
-/* The first `members` cells form a group with so many names. */
+/* The first `members` cells form a group with this many names. */
 static inline void form(struct world *w, unsigned members, unsigned names)
 {
     world_begin(w);
@@ -262,7 +263,7 @@ static inline void form(struct world *w, unsigned members, unsigned names)
     }
 }
 
-/* The first name in this cell. */
+/* Returns the first test name that this cell serves. */
 static inline unsigned first_in(const struct world *w, unsigned cell)
 {
     unsigned number = 0;
@@ -294,7 +295,7 @@ static inline void open_locks(struct cell *cell)
     must(cell->l, delay_over(0, 0, lease_position(cell->l).epoch));
 }
 
-/* All members have one map with so many cells, and nothing is under way. */
+/* Asserts that all members have the same map with this many cells, and nothing is under way. */
 static inline const struct group_map *assert_quiet(struct world *w, unsigned member,
                                                    unsigned cells)
 {

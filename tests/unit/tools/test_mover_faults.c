@@ -145,7 +145,7 @@ static void test_two_movers_that_lose_messages(void **state)
 
 /* ------------------------------------------------------------- lost cells */
 
-/* Stops a move of n0 from b to c after so many orders.  False: it had ended. */
+/* Stops a migration of n0 from b to c after this many orders.  Returns false if it had ended. */
 static bool interrupt_move(struct world *w, uint64_t orders)
 {
     form(w, 3, NAMES);
@@ -201,7 +201,7 @@ static void test_restore_of_two_cells_during_a_removal(void **state)
     }
 }
 
-/* The name survives whenever the other cell has it whole. */
+/* The name survives whenever the other cell has the directory or its complete payload. */
 static void test_loss_of_either_cell_during_a_move(void **state)
 {
     (void)state;

@@ -11,7 +11,7 @@ enum { NAMES = 12, REFUSALS = 5 };
 static struct {
     struct cell *cell;
     enum group_step step;
-    unsigned refusals; /* So many more orders of that step find the reservation. */
+    unsigned refusals; /* This many more orders of that step find the reservation. */
 } plot;
 
 static void apply_message(struct cell *cell, struct lease_command command,

@@ -14,7 +14,7 @@ enum { MOVER = 77, SECRET = 0x5ec7e7 };
 
 struct pair {
     struct cell *east, *west;
-    uint64_t epoch; /* Of the last map. */
+    uint64_t epoch; /* The epoch of the latest map. */
 };
 
 /* Above the tags that tests choose. */
@@ -196,7 +196,7 @@ static inline void freeze(struct cell *from, struct cell *to, uint32_t ms)
     order(from, freeze_of(to, ms));
 }
 
-/* Copies the frozen directory.  Returns the order that gives it. */
+/* Copies the frozen directory.  Returns the GIVE order that hands it over. */
 static inline struct group_order copy_payload(struct cell *from, struct cell *to)
 {
     const struct group_report old = look(from);

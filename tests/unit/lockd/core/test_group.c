@@ -32,7 +32,7 @@ static void bad_orders_take_no_slot(void **state)
     assert_int_equal(execute(p.east, &take)->reply.outcome, SERVICE_NOT_POSSIBLE);
     assert_int_equal(slot_of(p.east), slot);
 
-    /* Once a node names an ACL, only root is an operator.  Any client may take. */
+    /* Once a node names an ACL, only root is an operator.  Any client may send TAKE. */
     change_map(&p, "");
     make_directory(p.east, "/ls/g/acl");
     try_name(p.east, OP_NODE_PUT, "/ls/g/acl/none");

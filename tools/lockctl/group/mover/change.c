@@ -314,6 +314,7 @@ static void assign_next(struct mover *m)
         }
     }
     m->change.next = 0;
+    m->change.open_turn = OPEN_STAYING;
     open_next(m);
 }
 
@@ -331,10 +332,6 @@ static void on_opened(struct mover *m)
     }
 }
 
-/* The sequence in which cells switch to the new map.  Remaining members go first, so that they have
- * raised their revisions above those of the departing cells before these leave. */
-enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
-
 static enum open_turn turn_of(const struct mover *m, const struct peer *peer)
 {
     if (!stays(m, peer)) {
@@ -345,16 +342,17 @@ static enum open_turn turn_of(const struct mover *m, const struct peer *peer)
 
 static void open_next(struct mover *m)
 {
-    const uint32_t count = m->change.count;
-    for (; m->change.next < OPEN_TURNS * count; m->change.next++) {
-        struct peer *peer = m->change.peers[m->change.next % count];
-        if (turn_of(m, peer) == m->change.next / count) {
-            const struct group_order open = {.step = GROUP_OPEN,
-                                             .open.seal = peer->seal,
-                                             .open.revision_floor = m->change.floor,
-                                             .open.adopt = peer->adopt};
-            mover_send(m, peer, open, on_opened);
-            return;
+    for (; m->change.open_turn < OPEN_TURNS; m->change.open_turn++, m->change.next = 0) {
+        for (; m->change.next < m->change.count; m->change.next++) {
+            struct peer *peer = m->change.peers[m->change.next];
+            if (turn_of(m, peer) == m->change.open_turn) {
+                const struct group_order open = {.step = GROUP_OPEN,
+                                                 .open.seal = peer->seal,
+                                                 .open.revision_floor = m->change.floor,
+                                                 .open.adopt = peer->adopt};
+                mover_send(m, peer, open, on_opened);
+                return;
+            }
         }
     }
     mover_note(m, "the map of epoch %" PRIu64 " is in force", m->change.target.map.epoch);

@@ -3,7 +3,8 @@
  * internal.h -- the state and the functions shared by the files of the mover, the state machine
  * that changes a group's shard map and migrates directories by sending "orders" to cells.
  *
- * The mover works in rounds.  Each round reads the state of all cells again, and then acts:
+ * After goal.c has validated its goal, the mover works in rounds.  Each round reads the state of
+ * all cells again, and then acts:
  *
  *     survey.c       reads the reports and maps of all cells
  *     settle.c       completes or cancels the migrations that it finds in progress
@@ -92,6 +93,10 @@ struct window_slot {
      * it hasn't had to wait. */
     uint64_t unbound_ms;
 };
+
+/* The sequence in which cells switch to the new map.  Remaining members go first, so that they have
+ * raised their revisions above those of the departing cells before these leave. */
+enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
 
 enum migration_result {
     MIGRATION_DONE,
@@ -190,6 +195,7 @@ struct mover {
         struct peer *peers[MOVER_PEERS_MAX];
         uint32_t count, next;
         size_t next_copy;
+        enum open_turn open_turn;
         uint64_t floor;
         mover_step *on_copies;
         uint8_t assignments[GROUP_PIECE_MAX];
@@ -255,6 +261,9 @@ MOVER_PRINTF(3)
 void mover_end(struct mover *m, enum mover_outcome outcome, const char *format, ...);
 void mover_done(struct mover *m);
 void mover_out_of_memory(struct mover *m);
+
+/* Ends the mover with MOVER_REFUSED and a formatted message, and evaluates to false. */
+#define REFUSE(m, ...) (mover_end(m, MOVER_REFUSED, __VA_ARGS__), false)
 
 MOVER_PRINTF(2) void mover_note(struct mover *m, const char *format, ...);
 
