@@ -263,19 +263,20 @@ static void append_twophase_id(struct line *line, struct twophase_id id)
     append(line, " %016" PRIx64 ".%" PRIu64 ".%" PRIu64, id.coordinator, id.epoch, id.number);
 }
 
+/* lockdump prints a cross-cell transaction as "span", and scripts may search for that word. */
 static void describe_twophase(struct line *line, const struct lease_command *c)
 {
     struct twophase_message m;
     if (c->type == LEASE_CMD_TWOPHASE_START) {
-        append(line, "twophase %" PRIu64 "%s", c->twophase.number,
+        append(line, "span %" PRIu64 "%s", c->twophase.number,
                c->twophase.refusal != LEASE_OK ? " refused" : "");
     } else if (twophase_message_decode(c->message, &m)) {
-        append(line, "twophase %s", twophase_step_text(m.step));
+        append(line, "span %s", twophase_step_text(m.step));
         append_twophase_id(line, m.id);
         append(line, " reservation %" PRIu64 "%s", m.reservation,
                m.succeeded ? " succeeded" : "");
     } else {
-        append(line, "twophase (malformed)");
+        append(line, "span (malformed)");
     }
     if (lease_command_is_txn(c)) {
         append(line, " ");
@@ -622,12 +623,13 @@ static void describe_group_row(struct line *line, struct record_key key, struct 
 }
 
 /* See lease/twophase/records.c. */
+/* lockdump prints a cross-cell transaction as "span", and scripts may search for that word. */
 static void describe_twophase_row(struct line *line, struct record_key key, struct reader *r)
 {
     struct twophase_id id = {.coordinator = read_u64(r)};
     id.epoch = read_u64(r);
     id.number = read_u64(r);
-    append(line, "%s %" PRIu64 " of twophase",
+    append(line, "%s %" PRIu64 " of span",
            key.kind == RECORD_DECISION ? "decision" : "reservation", key.id);
     append_twophase_id(line, id);
     read_raw(r, read_left(r));
