@@ -34,23 +34,49 @@ bool wire_refuse_member(struct wire_input *in, const char *name)
 
 /* ----------------------------------------------------------- finding members */
 
-/* The value of a CONTENT row in base64; NULL: the object has none. */
-static const struct wire_value *find_base64(const struct wire_field *field,
-                                            const struct wire_value *object)
+/* The members of an object that a row may still match.  lockd prints members in the order of the
+ * rows, so the parser usually finds a row's member at `first`, and then drops it from the range. */
+struct members {
+    const struct wire_value *first, *end;
+};
+
+static struct members members_of(const struct wire_value *object)
 {
-    char name[WIRE_KEY_MAX + sizeof WIRE_BASE64_SUFFIX];
-    memcpy(name, field->name, field->name_size);
-    memcpy(name + field->name_size, WIRE_BASE64_SUFFIX, sizeof WIRE_BASE64_SUFFIX);
-    return wire_member(object, name);
+    return wire_is(object, WIRE_TYPE_OBJECT)
+               ? (struct members){.first = wire_first(object), .end = wire_next(object)}
+               : (struct members){.first = NULL};
 }
 
-/* The value of a row; NULL: the object has none. */
-static const struct wire_value *find_value(const struct wire_field *field,
-                                           const struct wire_value *object)
+/* The value of a CONTENT row in base64; NULL: there is none. */
+static const struct wire_value *find_base64(const struct wire_field *field, struct members in)
+{
+    enum { SUFFIX = sizeof WIRE_BASE64_SUFFIX - 1 };
+    for (const struct wire_value *value = in.first; value != in.end; value = wire_next(value)) {
+        if (value->name.size == (size_t)field->name_size + SUFFIX &&
+            memcmp(value->name.data, field->name, field->name_size) == 0 &&
+            memcmp(value->name.data + field->name_size, WIRE_BASE64_SUFFIX, SUFFIX) == 0) {
+            return value;
+        }
+    }
+    return NULL;
+}
+
+/* The value of a row; NULL: there is none. */
+static inline const struct wire_value *find_value(const struct wire_field *field,
+                                                  struct members in)
 {
     const struct wire_value *base64 =
-        field->type == WIRE_FIELD_CONTENT ? find_base64(field, object) : NULL;
-    return base64 != NULL ? base64 : wire_member_sized(object, field->name, field->name_size);
+        field->type == WIRE_FIELD_CONTENT ? find_base64(field, in) : NULL;
+    if (base64 != NULL) {
+        return base64;
+    }
+    for (const struct wire_value *value = in.first; value != in.end; value = wire_next(value)) {
+        if (value->name.size == field->name_size && value->name.data[0] == field->name[0] &&
+            memcmp(value->name.data, field->name, field->name_size) == 0) {
+            return value;
+        }
+    }
+    return NULL;
 }
 
 /* ---------------------------------------------------------- the scratch block */
@@ -81,20 +107,23 @@ static size_t list_size(const struct wire_table *table, const struct wire_value 
 /* The rows' conditions are ignored, so the sum may be more than parsing takes. */
 size_t wire_scratch_size(const struct wire_table *table, const struct wire_value *object)
 {
+    if (table->pointer_free) {
+        return 0;
+    }
+    const struct members all = members_of(object);
+    const struct wire_field *end = table->fields + table->count;
     size_t size = 0;
-    for (uint32_t i = 0; i < table->count && !table->pointer_free; i++) {
-        const struct wire_field *field = &table->fields[i];
-        size += field->by_pointer ? aligned(field->table->record_size) : 0;
+    for (const struct wire_field *field = table->fields; field < end; field++) {
         if (field->type == WIRE_FIELD_BASE64) {
-            size += aligned(wire_base64_bound(wire_length(find_value(field, object))));
+            size += aligned(wire_base64_bound(wire_length(find_value(field, all))));
         } else if (field->type == WIRE_FIELD_CONTENT) {
-            size += aligned(wire_base64_bound(wire_length(find_base64(field, object))));
-        } else if (field->type == WIRE_FIELD_INLINE) {
-            size += wire_scratch_size(field->table, object);
-        } else if (field->type == WIRE_FIELD_OBJECT) {
-            size += wire_scratch_size(field->table, find_value(field, object));
+            size += aligned(wire_base64_bound(wire_length(find_base64(field, all))));
         } else if (field->type == WIRE_FIELD_LIST) {
-            size += list_size(field->table, find_value(field, object));
+            size += list_size(field->table, find_value(field, all));
+        } else if (field->table != NULL) {
+            const bool is_inline = field->type == WIRE_FIELD_INLINE;
+            size += field->by_pointer ? aligned(field->table->record_size) : 0;
+            size += wire_scratch_size(field->table, is_inline ? object : find_value(field, all));
         }
     }
     return size;
@@ -142,18 +171,15 @@ static void *take_zeroed(struct wire_input *in, size_t size)
     return memset(wire_take_scratch(in, size), 0, size);
 }
 
-/* Parses the members of an OBJECT or INLINE row into its struct, which is `member` or else is
- * created for `member` to point to. */
-static bool parse_nested(struct wire_input *in, const struct wire_field *field,
-                         const struct wire_value *object, void *member)
+/* The struct of an OBJECT or INLINE row.  If the record only points to it, it is created. */
+static void *make_nested(struct wire_input *in, const struct wire_field *field, void *record)
 {
-    void *record = member;
-    if (field->by_pointer) {
-        record = take_zeroed(in, field->table->record_size);
-        *(void **)member = record;
+    void **member = wire_at(record, field->member);
+    if (!field->by_pointer) {
+        return member;
     }
-    return wire_is(object, WIRE_TYPE_OBJECT) &&
-           wire_parse_members(in, field->table, object, record);
+    *member = take_zeroed(in, field->table->record_size);
+    return *member;
 }
 
 static bool parse_list(struct wire_input *in, const struct wire_field *field,
@@ -186,8 +212,11 @@ static bool store(void *record, const struct wire_field *field, uint64_t number)
     return true;
 }
 
-bool wire_parse_value(struct wire_input *in, const struct wire_field *field,
-                      const struct wire_value *value, void *record)
+/* Inline, because parse_rows() runs it for every member of every reply. */
+static inline __attribute__((always_inline)) bool parse_value(struct wire_input *in,
+                                                              const struct wire_field *field,
+                                                              const struct wire_value *value,
+                                                              void *record)
 {
     void *member = wire_at(record, field->member);
     struct wire_text text;
@@ -214,7 +243,8 @@ bool wire_parse_value(struct wire_input *in, const struct wire_field *field,
                                                    : wire_json_text(value, member);
     case WIRE_FIELD_OBJECT:
     case WIRE_FIELD_INLINE:
-        return parse_nested(in, field, value, member);
+        return wire_is(value, WIRE_TYPE_OBJECT) &&
+               wire_parse_members(in, field->table, value, make_nested(in, field, record));
     case WIRE_FIELD_LIST:
         return parse_list(in, field, value, record);
     case WIRE_FIELD_CONSTANT:
@@ -226,6 +256,12 @@ bool wire_parse_value(struct wire_input *in, const struct wire_field *field,
     return false;
 }
 
+bool wire_parse_value(struct wire_input *in, const struct wire_field *field,
+                      const struct wire_value *value, void *record)
+{
+    return parse_value(in, field, value, record);
+}
+
 /* ------------------------------------------------------------------- members */
 
 static bool is_parsed(const struct wire_field *field, const struct wire_value *object,
@@ -235,36 +271,52 @@ static bool is_parsed(const struct wire_field *field, const struct wire_value *o
            (field->parse_when == NULL || field->parse_when(record, object));
 }
 
-static bool parse_member(struct wire_input *in, const struct wire_field *field,
-                         const struct wire_value *object, void *record)
+static bool parse_rows(struct wire_input *in, const struct wire_table *table,
+                       const struct wire_value *object, struct members *rest, void *record);
+
+static bool parse_row(struct wire_input *in, const struct wire_field *field,
+                      const struct wire_value *object, struct members *rest, void *record)
 {
     if (field->type == WIRE_FIELD_INLINE) {
-        return (field->presence == WIRE_OPTIONAL && find_value(field, object) == NULL) ||
-               wire_parse_value(in, field, object, record);
+        if (field->presence == WIRE_OPTIONAL && find_value(field, *rest) == NULL) {
+            return true;
+        }
+        if (field->flag.size != 0) {
+            wire_store(record, field->flag, true);
+        }
+        return parse_rows(in, field->table, object, rest, make_nested(in, field, record));
     }
-    const struct wire_value *value = find_value(field, object);
-    if (value != NULL) {
-        return wire_parse_value(in, field, value, record);
+    const struct wire_value *value = find_value(field, *rest);
+    if (value == NULL) {
+        if (field->unset != 0) {
+            wire_store(record, field->member, field->unset);
+        }
+        return field->presence != WIRE_REQUIRED;
     }
-    if (field->unset != 0) {
-        wire_store(record, field->member, field->unset);
+    if (value == rest->first) {
+        rest->first = wire_next(value);
     }
-    return field->presence != WIRE_REQUIRED;
+    return parse_value(in, field, value, record);
+}
+
+static bool parse_rows(struct wire_input *in, const struct wire_table *table,
+                       const struct wire_value *object, struct members *rest, void *record)
+{
+    const struct wire_field *end = table->fields + table->count;
+    for (const struct wire_field *field = table->fields; field < end; field++) {
+        if (is_parsed(field, object, record) && !parse_row(in, field, object, rest, record)) {
+            /* If a nested table has named a member, that name is more precise. */
+            return in->refused == NULL && wire_refuse_member(in, field->name);
+        }
+    }
+    return table->finish == NULL || table->finish(in, object, record);
 }
 
 bool wire_parse_members(struct wire_input *in, const struct wire_table *table,
                         const struct wire_value *object, void *record)
 {
-    static const struct wire_value empty = {.type = WIRE_TYPE_OBJECT};
-    object = wire_is(object, WIRE_TYPE_OBJECT) ? object : &empty;
-    const struct wire_field *end = table->fields + table->count;
-    for (const struct wire_field *field = table->fields; field < end; field++) {
-        if (is_parsed(field, object, record) && !parse_member(in, field, object, record)) {
-            /* A nested table has already named the member, more precisely. */
-            return in->refused == NULL && wire_refuse_member(in, field->name);
-        }
-    }
-    return table->finish == NULL || table->finish(in, object, record);
+    struct members rest = members_of(object);
+    return parse_rows(in, table, object, &rest, record);
 }
 
 /* ------------------------------------------------------------- a server's line */

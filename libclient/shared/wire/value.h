@@ -76,9 +76,10 @@ static inline const struct wire_value *wire_next(const struct wire_value *value)
 }
 
 /* The member of this name; NULL: there is none, or `object` is not an object. */
-static inline const struct wire_value *wire_member_sized(const struct wire_value *object,
-                                                         const char *name, size_t size)
+static inline const struct wire_value *wire_member(const struct wire_value *object,
+                                                   const char *name)
 {
+    const size_t size = strlen(name);
     const uint32_t count = wire_is(object, WIRE_TYPE_OBJECT) ? object->count : 0;
     const struct wire_value *member = wire_first(object);
     for (uint32_t i = 0; i < count; i++, member = wire_next(member)) {
@@ -87,12 +88,6 @@ static inline const struct wire_value *wire_member_sized(const struct wire_value
         }
     }
     return NULL;
-}
-
-static inline const struct wire_value *wire_member(const struct wire_value *object,
-                                                   const char *name)
-{
-    return wire_member_sized(object, name, strlen(name));
 }
 
 /* Appends a value to the list; NULL: out of memory.  The values before it may move. */

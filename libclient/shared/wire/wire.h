@@ -296,43 +296,46 @@ void wire_print_request(struct wire_buffer *b, const struct wire_request *reques
 
 /* ----------------------------------------------------------------- replies */
 
+/* The tables in results.c, records.c and notification.c say what each member of the following
+ * structs means in JSON, and when it is printed.  The structs of cell.status, cell.overview and
+ * session.list are in lease/api/reports.h. */
+
 struct wire_stat {
     enum wire_kind kind;
     uint64_t instance, generation, lock_generation, acl_generation;
-    uint64_t checksum; /* In JSON 16 hexadecimal digits. */
+    uint64_t checksum;
     uint64_t revision;
     uint64_t modified_ms; /* Unix time, for information only. */
     uint64_t size, children;
-    uint64_t lock_token; /* Of the current holding; 0, and not printed: not locked. */
-    bool ephemeral;      /* Printed when true. */
+    uint64_t lock_token; /* The fencing token of the current holding; 0: not locked. */
+    bool ephemeral;
 };
 
 /* The result of an operation of a transaction. */
 struct wire_result {
     bool has_stat;
     struct wire_stat stat;
-    bool created; /* Printed when true. */
+    bool created;
     bool has_content;
     struct wire_text content;
-    struct wire_text name; /* Of a numbered node; else empty, and not printed. */
+    struct wire_text name; /* The name of a numbered node; otherwise empty. */
 };
 
 struct wire_child {
     struct wire_text name;
     struct wire_stat stat;
-    /* The client may not read this child.  Printed as `"denied":true` beside name and kind. */
-    bool denied;
+    bool denied; /* The client may not read this child, so `stat` has only its kind. */
 };
 
 /* A holder or waiter of a lock, or a former holder whose lock-delay runs. */
 struct wire_claim {
     bool held;
-    bool delayed;      /* Failed, and its lock-delay runs.  Printed when true. */
-    uint64_t delay_ms; /* If held or delayed: `lock_delay_ms`; 0 is not printed. */
+    bool delayed;      /* The holder has failed, and its lock-delay runs. */
+    uint64_t delay_ms; /* If held or delayed: the lock-delay. */
     uint64_t left_ms;  /* If delayed: how long the lock stays closed. */
     enum wire_mode mode;
-    uint64_t places;  /* Of the lock; 0 is not printed. */
-    uint64_t session; /* Public id; in JSON 16 hexadecimal digits. */
+    uint64_t places;  /* The capacity of a semaphore; 0: an ordinary lock. */
+    uint64_t session; /* The session's public id. */
     struct wire_text label;
     uint64_t handle;
     uint64_t token;    /* If held or delayed. */
@@ -349,7 +352,7 @@ struct wire_lock {
     bool more; /* There are more claims than these. */
 };
 
-/* Is the replica part of a cell that has not been founded yet? */
+/* Whether the replica belongs to a cell that hasn't been founded yet. */
 bool wire_is_forming(const struct wire_status *status);
 
 /* A piece of a snapshot: the result of cell.backup. */
@@ -357,12 +360,11 @@ struct wire_snapshot_piece {
     uint64_t slot, position; /* The last command that the state contains. */
     uint64_t digest;         /* Of that state. */
     uint64_t members_number;
-    struct wire_snapshot_cursor at,
-        next;          /* `next` is empty, and not printed, for the last piece. */
-    uint64_t total;    /* Only in the last piece: the sum of all checksums. */
-    uint64_t cell_level; /* 0, and not printed: the replica is older than 0.4.0. */
-    bool wrapped;        /* The rows belong to a wrapper.  Printed when true. */
-    uint64_t checksum;   /* Of `data`. */
+    struct wire_snapshot_cursor at, next; /* `next` is empty in the last piece. */
+    uint64_t total;                       /* Only in the last piece: the sum of all checksums. */
+    uint64_t cell_level;                  /* 0: the replica is older than 0.4.0. */
+    bool wrapped;                         /* The rows belong to a wrapper. */
+    uint64_t checksum;                    /* Of `data`. */
     struct wire_text data;
 };
 
@@ -384,12 +386,11 @@ struct wire_reply {
     uint64_t retry_ms;               /* OVERLOADED: when to retry; 0: not stated. */
     uint64_t left_ms;                /* LOCK_DELAY: how long the lock stays closed. */
     const struct wire_claim *holder; /* LOCK_DELAY: the holder that failed; NULL: not known. */
-    uint64_t places; /* CONFLICT: the lock has so many places; 0: that isn't the reason. */
-    const struct wire_quota
-        *quota; /* OVERLOADED: the quota that is reached; NULL: it is not one.
-                 * NODE_STAT: that of the directory; NULL: it has none. */
-    /* NODE_TXN: the part that refused the transaction, "if", "then" or "else", and which one of
-     * that part, from 0.  Empty, and not printed: none did. */
+    uint64_t places; /* CONFLICT: the semaphore's capacity, if the request named another. */
+    /* OVERLOADED: the quota that is reached.  NODE_STAT: the directory's quota.  May be NULL. */
+    const struct wire_quota *quota;
+    /* NODE_TXN: the list that refused the transaction ("if", "then" or "else"; empty: none did),
+     * and the index in that list.  The names are those of the JSON members. */
     struct wire_text refused_part;
     uint64_t refused_place;
 
@@ -443,7 +444,7 @@ struct wire_reply {
     bool valid;              /* LOCK_CHECK. */
     bool ending;             /* SESSION_EXPIRED: an operator has ended it.  Printed if true. */
     uint64_t members_number; /* MEMBER_ADD, MEMBER_REMOVE. */
-    const struct wire_snapshot_piece *piece; /* CELL_BACKUP; NULL: it was a report. */
+    const struct wire_snapshot_piece *piece; /* CELL_BACKUP; NULL: a backup was reported. */
     /* CLIENT_IDENTIFY: the client's principal, and what determines it: "port", "certificate" or
      * "credential". */
     struct wire_text principal, identity;
@@ -455,8 +456,8 @@ struct wire_reply {
     uint64_t group_epoch;      /* With every position: of this cell's map. */
     struct wire_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
     uint64_t bind; /* SESSION_KEEPALIVE, PAUSED: the cell to which the session is to be bound. */
-    /* NODE_LIST of the root: a number that grows whenever a name arrives or leaves, and a name
-     * that has left, and may not have arrived. */
+    /* NODE_LIST of the root: a counter of the migrations to and from this cell, and a name that
+     * has left this cell but may not have arrived at its destination. */
     uint64_t moves;
     struct wire_text given;
 };
@@ -492,8 +493,8 @@ struct wire_event {
     uint64_t revision;
     uint64_t first_revision; /* Printed, with `count`, if `count` is above 1. */
     uint64_t count;          /* How many changes the event stands for. */
-    /* A gap has a name only if a move within a group has caused it: the top-level name.  A gap
-     * and MOVED_AWAY have none of the following. */
+    /* A gap has a name only if a migration has caused it: the top-level name.  A gap and
+     * MOVED_AWAY have none of the following. */
     struct wire_text name;
     enum wire_kind kind;     /* In JSON `node_kind`. */
     uint64_t instance;
@@ -534,7 +535,7 @@ struct wire_notification {
     bool all;                      /* INVALIDATE: set by the parser if `names_count` is 0. */
 };
 
-/* Print the two parts of a watch.event line.  The head names the watch; the tail has the event
+/* Print the two halves of a watch.event line.  The head names the watch; the tail has the event
  * and ends with the newline. */
 void wire_print_event_head(struct wire_buffer *b, uint64_t watch);
 void wire_print_event_tail(struct wire_buffer *b, const struct wire_event *event);
