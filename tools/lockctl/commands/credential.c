@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * credential.c -- lockctl credential: makes, lists and revokes what clients identify themselves
- * by; lockctl whoami.
+ * credential.c -- lockctl credential, which creates, lists and revokes the credentials by which
+ * clients authenticate, and lockctl whoami.
  *
- * The cell has a file acl/credentials/ID for each, with the principal and a hash.  The secret
- * itself is only in what `create` prints.
+ * The cell has a file acl/credentials/ID for each credential, with the principal and a hash.
+ * The secret itself is only in what `create` prints.
  */
 #include "libclient/shared/tls/credential.h"
 #include "paxos/base/hex.h"
@@ -42,8 +42,8 @@ static bool is_principal(const char *text)
 
 /* ---------------------------------------------------------------------- create */
 
-/* Makes the directory if it is missing, and checks that not everyone can write there.  The cell
- * doesn't accept what is in it otherwise. */
+/* Creates the directory of credentials if it is missing, and checks that not everyone can write
+ * there.  Otherwise the cell wouldn't accept the credentials in it. */
 static enum exit_code prepare(const struct lockctl *ctl)
 {
     struct lockd_answer *answer = NULL;
@@ -74,7 +74,7 @@ static enum exit_code prepare(const struct lockctl *ctl)
     return code;
 }
 
-/* Writes the file of the cell.  `ret_name` is its name. */
+/* Writes the credential's file in the cell, and its name to `ret_name`. */
 static enum exit_code store(const struct lockctl *ctl, const char *credential,
                             const char *principal, char ret_name[NAME_SIZE])
 {
@@ -98,7 +98,8 @@ static enum exit_code store(const struct lockctl *ctl, const char *credential,
     return code;
 }
 
-/* To `path`, which only the user may read, or if that is NULL, to standard output. */
+/* Opens the new file `path`, which only the user may read, or standard output if `path` is
+ * NULL. */
 static FILE *open_output(const struct lockctl *ctl, const char *path)
 {
     const int fd =
@@ -133,7 +134,7 @@ static enum exit_code make(const struct lockctl *ctl, const char *principal, FIL
     enum exit_code code = store(ctl, credential, principal, name);
     if (code == EXIT_DONE && (fprintf(out, "%s\n", credential) < 0 || fflush(out) != 0)) {
         print_error(ctl, /* name= */ NULL, "can't write the credential: %s", strerror(errno));
-        remove_file(ctl, name); /* Nobody has its secret. */
+        remove_file(ctl, name); /* The secret is lost. */
         code = EXIT_OTHER;
     }
     return code;
@@ -177,7 +178,7 @@ static enum exit_code create_credential(struct lockctl *ctl, int argc, char **ar
 
 struct walk {
     const struct lockctl *ctl;
-    const char *principal; /* NULL: of all. */
+    const char *principal; /* NULL: all principals. */
     bool revoke;
     size_t count;
 };
@@ -198,7 +199,7 @@ static void print_one(const struct walk *w, const char *id, const char *principa
     printf("%s  %s  %s\n", id, time, principal);
 }
 
-/* Takes the credential with this id, if it is one of the principal that is asked for. */
+/* Lists or revokes the credential with this id, if it belongs to the wanted principal. */
 static enum exit_code visit(struct walk *w, const char *id)
 {
     char name[sizeof DIRECTORY + 256];
@@ -223,7 +224,7 @@ static enum exit_code visit(struct walk *w, const char *id)
                 print_one(w, id, principal, answer->stat.modified_ms);
             }
         }
-    } else if (rc != LOCKD_E_NO_NODE) { /* Else it was revoked after it was listed. */
+    } else if (rc != LOCKD_E_NO_NODE) { /* A missing file was revoked after it was listed. */
         code = report_failure(w->ctl, name, rc, answer, /* creates= */ false);
     }
     lockd_answer_free(answer);
@@ -251,7 +252,7 @@ static enum exit_code list_credentials(struct lockctl *ctl, int argc, char **arg
     return visit_all(&w);
 }
 
-/* Writes the id in lower case.  False: it can't be one. */
+/* Copies a credential's id in lower case.  Returns false if the text isn't an id. */
 static bool take_id(const char *text, char ret_id[CREDENTIAL_ID + 1])
 {
     if (strlen(text) != CREDENTIAL_ID ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quota.c -- lockctl quota: shows and sets how much a directory or a principal may have.
+ * quota.c -- lockctl quota: shows and sets the limits of a directory or a principal.
  */
 #include "tools/lockctl/client/admin_request.h"
 
@@ -15,7 +15,7 @@
 struct quota {
     const struct lockctl *ctl;
     struct admin_request request;
-    char *name;            /* Of the directory, in full; malloc'ed; NULL: none. */
+    char *name;            /* The directory's full name; malloc'ed; NULL: none. */
     const char *principal; /* NULL: none. */
     bool sets_nodes, sets_bytes, removes;
     uint64_t nodes, bytes;         /* LOCKD_ANY: no limit. */
@@ -44,7 +44,8 @@ static bool is_single(const struct quota *q)
     return q->name != NULL || q->principal != NULL;
 }
 
-/* Follows the master until --timeout.  Prints why if it fails. */
+/* Sends a request to the master, with retries until --timeout.  Prints the reason for a
+ * failure. */
 static enum exit_code ask(struct quota *q, struct wire_request request,
                           struct wire_reply *ret_reply)
 {
@@ -57,7 +58,8 @@ static enum exit_code ask(struct quota *q, struct wire_request request,
     return ret_reply->error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
 }
 
-/* A master of version 0.3.0 lists only its first quotas.  A directory's stat has its own. */
+/* Handles a quota that may be missing from the list: a master of version 0.3.0 lists only its
+ * first quotas.  A directory's stat has that directory's quota. */
 static enum exit_code read_unlisted(struct quota *q, quota_visit *visit)
 {
     if (q->name == NULL) {
@@ -79,7 +81,7 @@ static enum exit_code read_unlisted(struct quota *q, quota_visit *visit)
     return code;
 }
 
-/* Visits the wanted quotas of one cell.  Prints why if it fails. */
+/* Visits the wanted quotas of one cell.  Prints the reason for a failure. */
 static enum exit_code read_quotas(struct quota *q, quota_visit *visit)
 {
     struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = WIRE_OVERVIEW_MAX};
@@ -210,7 +212,8 @@ static enum exit_code show(struct quota *q)
 
 /* ------------------------------------------------------------------- setting */
 
-/* The status of the cell doesn't show it.  The same request again does no harm. */
+/* The cell's status doesn't show whether a quota was set, and repeating the request does no
+ * harm. */
 static bool is_executed(const struct admin_request *a, const struct wire_request *request)
 {
     (void)a;
@@ -218,7 +221,7 @@ static bool is_executed(const struct admin_request *a, const struct wire_request
     return false;
 }
 
-/* A limit that isn't given stays as it is. */
+/* Keeps the current value of each limit that the command line doesn't give. */
 static void keep_limits(struct quota *q, const struct wire_quota *quota)
 {
     q->nodes = q->sets_nodes ? q->nodes : quota->nodes;

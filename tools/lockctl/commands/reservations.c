@@ -27,7 +27,8 @@ void reservations_print_counts(const struct wire_status *status)
     }
 }
 
-/* The view of the replica to ask.  NULL: none has answered, or it has no reservation. */
+/* Returns the view of the replica to ask for reservations, or NULL if no replica has answered
+ * or that replica has none. */
 static const struct view *choose_view(const struct cell_status *s)
 {
     const struct view *best = s->master != NULL ? &s->views[s->master_endpoint] : NULL;
@@ -41,7 +42,8 @@ static const struct view *choose_view(const struct cell_status *s)
     return best != NULL && best->status->reservations > 0 ? best : NULL;
 }
 
-/* Valid until the next request.  NULL: failed with a message. */
+/* Requests the replica's overview, which is valid until the next request.  Returns NULL, with a
+ * message, on failure. */
 static const struct wire_overview *request_overview(struct admin_request *a,
                                                     const struct view *view)
 {

@@ -103,7 +103,8 @@ static enum exit_code read_pages(struct sessions *s, struct wire_request *reques
     }
 }
 
-/* Has the cell refused a filter?  Then no cell is missing, and no other one would list more. */
+/* Whether the cell has refused the filter itself.  Then no cell is missing, and no other cell
+ * would list more. */
 static bool is_bad_filter(const struct wire_request *filter, enum exit_code code)
 {
     return code == EXIT_USAGE || (code == EXIT_DENIED && filter->name.size > 0);
@@ -199,7 +200,7 @@ static void print_session(const struct sessions *s, const struct wire_session *s
 
 struct line {
     const char *principal, *label; /* NULL: any. */
-    char *lock;                    /* In full; malloc'ed; NULL: any. */
+    char *lock;                    /* The lock's full name; malloc'ed; NULL: any. */
     bool ends, waits;
     uint64_t ids[IDS_MAX];
     size_t ids_count;
@@ -221,7 +222,7 @@ static void show(struct sessions *s, const struct wire_session *session, void *c
     }
 }
 
-/* Continues after a cell that fails. */
+/* Lists the sessions of all cells.  Continues after a cell that fails. */
 static enum exit_code list(struct sessions *s, struct line *line)
 {
     struct wire_request filter = {.subject = line->ids[0]};
@@ -252,7 +253,8 @@ static enum exit_code list(struct sessions *s, struct line *line)
 
 /* ------------------------------------------------------------------- command */
 
-/* The message doesn't repeat the text, which may be a session's key with its secret. */
+/* Parses a session id.  The error doesn't repeat the text, which may be a session's key with
+ * its secret. */
 static bool take_id(const struct lockctl *ctl, const char *text, uint64_t *ret_id)
 {
     const bool is_hex = strlen(text) == WIRE_SESSION_ID &&

@@ -11,35 +11,39 @@
 struct sessions_cell {
     char name[GROUP_NAME_MAX + 1]; /* "" outside a group. */
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
-    bool failed; /* It gave no answer, so it isn't asked again. */
+    bool failed; /* The cell gave no answer, so it isn't asked again. */
 };
 
 struct sessions {
     const struct lockctl *ctl;
     struct admin_request request;
-    /* The first is that of --endpoints. */
+    /* The first cell is the one that --endpoints names. */
     struct sessions_cell cells[GROUP_CELLS_MAX + 1];
     uint32_t cells_count;
     uint32_t at; /* The cell that `request` reaches. */
 };
 
-/* Receives a session of the cell `s->at`.  It is borrowed, and no request may be sent. */
+/* Receives a session of the cell `s->at`.  The session is borrowed, and the callback must not
+ * send a request. */
 typedef void sessions_visit(struct sessions *s, const struct wire_session *session,
                             void *context);
 
-/* Goes on with another cell.  False: failed with a message. */
+/* Directs further requests to the cell with this index.  Returns false, with a message, on
+ * failure. */
 bool sessions_go_to(struct sessions *s, uint32_t cell);
 
-/* Visits the sessions of a cell that a session.list with these filters has.  Prints why if it
- * fails. */
+/* Visits the sessions of a cell that match the filters of a session.list request.  Prints the
+ * reason for a failure. */
 enum exit_code sessions_read(struct sessions *s, uint32_t cell, struct wire_request filter,
                              sessions_visit *visit, void *context);
 
-/* Print a session as a line of JSON, and a label with the end of its line. */
+/* sessions_print_json() prints a session as a line of JSON.  sessions_print_label() prints the
+ * session's cell and label, and ends the line. */
 void sessions_print_json(const struct sessions *s, const struct wire_session *session);
 void sessions_print_label(const struct sessions *s, const struct wire_session *session);
 
-/* Ends the sessions.  With `waits`, it returns when their locks have passed on. */
+/* Ends the sessions.  With `waits`, returns only when they have expired and their lock-delays
+ * are over. */
 enum exit_code sessions_end(struct sessions *s, const uint64_t *ids, size_t count, bool waits);
 
 static inline double seconds_of(uint64_t ms)

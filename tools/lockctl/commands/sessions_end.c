@@ -17,18 +17,18 @@ struct target {
     uint64_t id;
     char id_text[WIRE_SESSION_ID + 1];
     uint32_t cell;
-    bool exists;   /* When it was last looked for. */
+    bool exists;   /* The session existed at the last lookup. */
     bool is_ended; /* The cell has accepted the command. */
     char label[WIRE_LABEL_MAX + 1], principal[WIRE_PRINCIPAL_MAX + 1];
     json_t *delayed;    /* The names of its locks with a lock-delay. */
-    uint64_t delay_ms;  /* The longest of these. */
-    uint64_t closed_ms; /* When that is over at the earliest, once the session has expired. */
+    uint64_t delay_ms;  /* The longest of their lock-delays. */
+    uint64_t closed_ms; /* The earliest end of that delay, once the session has expired. */
 };
 
 /* -------------------------------------------------------------------- ending */
 
-/* Each look records the lock-delays: the session may expire before the next one, and a move may
- * still bring it locks. */
+/* Records what a lookup has found.  Each lookup records the lock-delays: the session may expire
+ * before the next one, and a migration may still bring it locks. */
 static void note(struct sessions *s, const struct wire_session *session, void *context)
 {
     struct target *t = context;
@@ -55,8 +55,9 @@ static enum exit_code look(struct sessions *s, struct target *t, uint32_t cell,
     return sessions_read(s, cell, (struct wire_request){.subject = t->id}, visit, t);
 }
 
-/* A client that isn't an operator sees no session of others, so only session.end itself shows
- * whether that is the reason.  Each cell of a group has its own operators. */
+/* Explains why a session wasn't found.  A client that isn't an operator doesn't see the
+ * sessions of others, and only session.end itself shows whether that is the reason.  Each cell
+ * of a group has its own operators. */
 static enum exit_code report_missing(struct sessions *s, const struct target *t,
                                      const struct wire_request *request)
 {
@@ -81,7 +82,8 @@ static enum exit_code report_missing(struct sessions *s, const struct target *t,
     return EXIT_NO_NODE;
 }
 
-/* The status of the cell doesn't show it.  The same request again does no harm. */
+/* The cell's status doesn't show whether a session was ended, and repeating the request does no
+ * harm. */
 static bool is_executed(const struct admin_request *a, const struct wire_request *request)
 {
     (void)a;
@@ -146,7 +148,8 @@ static enum exit_code end(struct sessions *s, struct target *t)
 
 /* -------------------------------------------------------------- other cells */
 
-/* No cell records which sessions of a group belong together, so the label has to show it. */
+/* Warns of a session in another cell that may belong to the same program.  No cell records
+ * which per-cell sessions belong together, so only the label can suggest it. */
 static void name_sibling(struct sessions *s, const struct wire_session *session, void *context)
 {
     const struct target *t = context;
@@ -191,8 +194,9 @@ static bool shows_claim(const struct wire_reply *reply, uint64_t session)
     return false;
 }
 
-/* A fail-over makes a lock-delay longer, which only the lock shows.  If the operator may not
- * read the lock, or it has moved, the plain time must do. */
+/* Waits until the session's lock-delays are over.  A fail-over makes a lock-delay longer, which
+ * only the lock shows.  If the operator may not read the lock, or the lock has moved, the
+ * nominal delay must do. */
 static enum exit_code await_delays(struct sessions *s, const struct target *t)
 {
     while (clock_until_ms(t->closed_ms) > 0) {

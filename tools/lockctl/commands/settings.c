@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * settings.c -- lockctl settings: shows and changes what holds for the whole cell.
+ * settings.c -- lockctl settings: shows and changes the settings of the whole cell.
  */
 #include "tools/lockctl/client/admin_request.h"
 

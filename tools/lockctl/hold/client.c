@@ -2,7 +2,7 @@
  *
  * client.c -- the client of a process that holds a lock for longer than lockctl runs.
  *
- * Its label names this process and the least time, so that `lockctl locks` explains why the
+ * Its label names this process and the minimum time, so that `lockctl locks` explains why the
  * lock is held although no command runs.
  */
 #include "tools/lockctl/hold/hold.h"

@@ -23,7 +23,7 @@ struct report {
     enum child_interrupt interrupted;
 };
 
-/* Does a descriptor report this event of poll(2) now? */
+/* Whether a descriptor reports this event of poll(2) now. */
 static bool has_event(int file, short event)
 {
     struct pollfd found = {.fd = file, .events = event};
@@ -32,7 +32,8 @@ static bool has_event(int file, short event)
 
 /* ------------------------------------------------------------------- the front */
 
-/* The terminal has stopped the command, and with it the holder. */
+/* Call when the holder has stopped.  If the terminal stopped it with the command, the front
+ * stops too, and continues the holder afterwards. */
 static void suspend(pid_t holder, int number)
 {
     if (number == SIGTSTP || number == SIGTTIN || number == SIGTTOU) {
@@ -134,13 +135,15 @@ void front_report(struct front *f, int status, enum child_interrupt interrupted)
 {
     if (f->pipe >= 0) {
         const struct report report = {.status = status, .interrupted = interrupted};
-        (void)!write(f->pipe, &report, sizeof report); /* The only one, so the pipe has room. */
+        /* It is the only report, so the pipe has room. */
+        (void)!write(f->pipe, &report, sizeof report);
         close(f->pipe);
         f->pipe = -1;
     }
 }
 
-/* Closes what lockctl was started with.  It opens all its own descriptors with FD_CLOEXEC. */
+/* Closes the descriptors that lockctl was started with.  It opens all its own with
+ * FD_CLOEXEC. */
 static void close_inherited(void)
 {
     uint64_t file;
@@ -174,6 +177,6 @@ void front_detach(const struct front *f)
     setpgid(0, f->group);     /* The leader of a process group can't begin a session. */
     setsid();
     if (chdir("/") != 0) {
-        return; /* Then it keeps its folder. */
+        return; /* The process then keeps its folder. */
     }
 }

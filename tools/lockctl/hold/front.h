@@ -25,18 +25,18 @@
 #include <sys/types.h>
 
 struct front {
-    int pipe;    /* To the front; -1: there is none, or it has its report. */
+    int pipe;    /* The pipe to the front; -1 if there is no front, or it has its report. */
     pid_t group; /* The process group that the caller has started. */
 };
 
-/* Without a front: this process is the one that the caller has started. */
+/* Sets up a process without a front: it is the process that the caller has started. */
 void front_none(struct front *f);
 
-/* Forks.  True in the holder.  False in the front, after the holder's report, and after a
- * failure: lockctl must then exit with `ret_status`. */
+/* Forks, and returns true in the holder.  Returns false in the front after the holder's report,
+ * and after a failure; lockctl must then exit with `*ret_status`. */
 bool front_begin(struct front *f, const struct loop *loop, int *ret_status);
 
-/* Has the front died before its report?  True only once. */
+/* Whether the front has died before the report.  Returns true only once. */
 bool front_gone(struct front *f);
 
 /* Makes the front exit with this status. */

@@ -46,7 +46,7 @@ static void arm(struct fuse *fuse, pid_t group)
     }
 }
 
-/* The fuse of a group, else an unused one; NULL: all are in use. */
+/* Returns the fuse of a process group, or else an unused fuse, or NULL if all are in use. */
 static struct fuse *find(pid_t group)
 {
     struct fuse *unused = NULL;

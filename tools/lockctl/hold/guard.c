@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 enum {
-    GRACE_MS = 10000, /* From SIGTERM to SIGKILL at most. */
+    GRACE_MS = 10000, /* The longest time from SIGTERM to SIGKILL. */
     /* Between two rounds of SIGKILL; doubled each time up to the maximum, because the processes
      * that are left may belong to another user. */
     KILL_PAUSE_MS = 1,
@@ -44,7 +44,7 @@ enum {
 
 struct guard {
     const struct guard_start *start;
-    int lockctl; /* The socket to lockctl; -1: it has died. */
+    int lockctl; /* The socket to lockctl; -1 if lockctl has died. */
     struct child child;
     bool signalled; /* The command got a signal that ends processes. */
     bool stopping;  /* All processes got SIGTERM. */
@@ -108,7 +108,7 @@ static void stop_all(struct guard *g, bool lease_ends)
     g->search_at_ms = clock_now_ms() + SEARCH_PAUSE_MS;
 }
 
-/* Returns when to repeat it. */
+/* Sends SIGKILL to all processes of the job.  Returns when to repeat that. */
 static uint64_t kill_all(struct guard *g, uint64_t now)
 {
     if (g->child.pid > 0) {
@@ -122,7 +122,7 @@ static uint64_t kill_all(struct guard *g, uint64_t now)
     return now + g->kill_pause_ms;
 }
 
-/* Does this signal usually end a command? */
+/* Whether this signal usually ends a command. */
 static bool is_ending(int number)
 {
     return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
@@ -154,7 +154,7 @@ static void on_lockctl_died(struct guard *g)
     close(g->lockctl);
     g->lockctl = -1;
     g->stop_at_ms = 0;
-    child_background(&g->child); /* A script around lockctl may go on. */
+    child_background(&g->child); /* A script around lockctl may continue. */
 }
 
 static void receive_messages(struct guard *g)
@@ -176,8 +176,8 @@ static void receive_messages(struct guard *g)
     }
 }
 
-/* Ends the guard.  Disarms the fuses first: their groups may be meant to run on, or their ids
- * may belong to other groups by now. */
+/* Ends the guard.  Disarms the fuses first: their groups may be meant to keep running, or their
+ * ids may belong to other groups by now. */
 __attribute__((noreturn)) static void exit_guard(void)
 {
     fuses_disarm();
@@ -212,7 +212,7 @@ static void report_suspended(const struct guard *g, int number)
     }
 }
 
-/* Handles what has happened to children.  False: none is left. */
+/* Handles the events of child processes.  Returns false if no child is left. */
 static bool handle_children(struct guard *g)
 {
     int number;
@@ -256,8 +256,8 @@ static bool create_timer(timer_t *timer, clockid_t clock, int number)
     return timer_create(clock, &event, timer) == 0;
 }
 
-/* While the machine is suspended, `wake` and `wake_again` go on, but `die` doesn't.  So the
- * guard can end the command itself when the machine resumes. */
+/* While the machine is suspended, `wake` and `wake_again` keep counting, but `die` doesn't.  So
+ * the guard can end the command itself when the machine resumes. */
 static bool create_timers(struct guard *g)
 {
     return create_timer(&g->wake, CLOCK_BOOTTIME, SIGCONT) &&
@@ -265,7 +265,7 @@ static bool create_timers(struct guard *g)
            create_timer(&g->die, CLOCK_MONOTONIC, SIGKILL);
 }
 
-/* UINT64_MAX: never. */
+/* Sets a timer to `at_ms`, or stops it for UINT64_MAX. */
 static void set_timer(timer_t timer, uint64_t at_ms)
 {
     struct itimerspec when = {.it_value = {.tv_nsec = 0}}; /* Stops the timer. */

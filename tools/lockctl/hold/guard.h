@@ -10,7 +10,7 @@
  *
  *     at `stop_at_ms`          SIGTERM to all these processes
  *     at `kill_at_ms`          SIGKILL, until none is left
- *     when lockctl has died    SIGTERM at once, then the same
+ *     when lockctl has died    SIGTERM at once, then SIGKILL as above
  *
  * Processes of other users may not be signalled; terminal.h has what ends them.
  *
@@ -52,7 +52,7 @@ struct guard_start {
     pid_t lockctl;
     int socket;         /* To lockctl. */
     int suspended;      /* The eventfd. */
-    bool leave_running; /* Exit when CMD itself has ended; the other processes run on. */
+    bool leave_running; /* Exit when CMD itself has ended; the other processes keep running. */
 };
 
 /* The exit status of a guard that has ended so that other users' processes get SIGHUP.  Some

@@ -111,7 +111,7 @@ static void reap(struct job *j)
     }
 }
 
-/* Kills the processes that the guard left behind.  False: none is left. */
+/* Kills the processes that the supervisor left behind.  Returns false if none is left. */
 static bool kill_orphans(const struct job *j)
 {
     siginfo_t info;

@@ -21,7 +21,7 @@
 struct lockd_client;
 
 struct job {
-    pid_t guard;   /* Its process; 0: there is no job. */
+    pid_t guard;   /* The supervisor's process; 0: there is no job. */
     int socket;    /* To the guard. */
     int suspended; /* An eventfd; see guard.h. */
     enum {
@@ -37,9 +37,9 @@ struct job {
 };
 
 struct job_lease {
-    uint64_t valid_ms; /* From now. */
+    uint64_t valid_ms; /* How long the lease lasts from now. */
     uint64_t stop_ms;  /* How long before its end the processes get SIGTERM. */
-    uint64_t kill_ms;  /* The same for SIGKILL. */
+    uint64_t kill_ms;  /* How long before its end they get SIGKILL. */
 };
 
 struct job_start {
@@ -49,7 +49,8 @@ struct job_start {
     struct lockd_client *client; /* To free the guard's copy of it. */
 };
 
-/* False: see errno. */
+/* Starts the supervisor, which starts the command.  Returns false, with errno set, on
+ * failure. */
 bool job_start(struct job *j, const struct job_start *start);
 
 /* Sends the guard new deadlines if the lease was renewed or lost. */
@@ -66,16 +67,16 @@ enum job_event {
                     * loop_suspend(), then job_signal() with SIGCONT. */
     JOB_STOPPING,  /* All processes get SIGTERM; `ret_number` is 1 if the lease ends. */
     JOB_ENDED,     /* The command itself has ended, with the exit status `ret_number`. */
-    JOB_UNGUARDED, /* The guard was killed, so all that it guarded is being killed. */
+    JOB_UNGUARDED, /* The supervisor was killed, so all processes of the job are being killed. */
     JOB_OVER,      /* No process is left that the job waits for. */
 };
 
-/* Call it until it returns JOB_NO_EVENT. */
+/* Returns the job's next event.  Call it until it returns JOB_NO_EVENT. */
 enum job_event job_next(struct job *j, int *ret_number);
 
-/* Lists the processes that still run, as "sh (12), sleep (13) and 2 more".  `denied`: only
- * those that neither this process nor the guard can signal, because they belong to another
- * user.  False: there are none. */
+/* Lists the processes that still run, as "sh (12), sleep (13) and 2 more".  With `denied`,
+ * lists only processes that neither this process nor the supervisor can signal, because they
+ * belong to another user.  Returns false if there are none. */
 bool job_names(const struct job *j, bool denied, char *text, size_t size);
 
 /* How soon job_next() must be called even without a signal; UINT64_MAX: only after one. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * messages.c -- what lockctl says about a lock that it holds: its token, and processes of
- * the job that are still to end.
+ * messages.c -- what lockctl prints about a lock that it holds: its token, and processes of the
+ * job that have yet to end.
  */
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/hold/hold.h"
@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 enum {
-    RUNNING_MS = 500, /* Processes that end by themselves so soon are not reported. */
+    RUNNING_MS = 500, /* Processes that end by themselves this soon are not reported. */
     NAMES_SIZE = 200,
 };
 

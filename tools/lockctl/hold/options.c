@@ -3,7 +3,7 @@
  * options.c -- the command line of lock and elect, and the options that open shares.
  *
  * A message names the option and what it takes, but doesn't repeat its argument, which may be a
- * secret that was meant for another place.
+ * secret that was meant for a different option.
  */
 #include "tools/lockctl/hold/hold.h"
 
@@ -115,8 +115,8 @@ const struct option_row hold_session_options[] = {
 
 /* ---------------------------------------------------------------- command line */
 
-/* Parses options up to the next operand.  Returns whether -- has ended them, or -1 after a
- * refusal with a message. */
+/* Parses options up to the next operand.  Returns 1 if -- has ended them, and otherwise 0.
+ * Returns -1, with a message, if they are invalid. */
 static int take_options(struct hold *h, int argc, char **argv)
 {
     const int first = optind > 0 ? optind : 1;

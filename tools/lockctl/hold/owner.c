@@ -11,7 +11,8 @@
 
 enum { EVENTS_MAX = 3 /* Two processes and the reader. */ };
 
-/* EPOLLONESHOT: one event is enough, because neither a process nor a reader comes back. */
+/* Registers a descriptor.  With EPOLLONESHOT, one event is enough, because neither a process
+ * nor a reader comes back. */
 static bool watch(const struct owner *o, int fd, uint32_t events)
 {
     struct epoll_event event = {.events = events | EPOLLONESHOT, .data = {.fd = fd}};
@@ -46,8 +47,8 @@ bool owner_begin(struct owner *o, pid_t process, bool script)
     /* If standard output is a regular file, it has no reader, and epoll refuses it. */
     if (script && watch(o, STDOUT_FILENO, /* events= */ 0)) {
         /* The process that started lockctl has the same session id (getsid(2)), unless lockctl
-         * leads a new session.  So a parent with another id has adopted lockctl as an orphan.
-         */
+         * leads a new session.  So a parent with a different id has adopted lockctl as an
+         * orphan. */
         o->parent_ended = getsid(0) != getpid() && getsid(getppid()) != getsid(0);
         o->parent = o->parent_ended ? -1 : watch_process(o, getppid());
     }

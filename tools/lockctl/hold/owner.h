@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * owner.h -- notices when the script has ended for which lockctl holds a lock.
+ * owner.h -- notices the end of the script for which lockctl holds a lock.
  *
  * A lock without a command belongs to the script that started lockctl.  If the script is
  * killed, lockctl must release the lock.  It assumes that the script has ended if both are
@@ -9,7 +9,7 @@
  *   - The process that started lockctl has ended.  That alone is not enough: a shell may run
  *     `lockctl lock x &` and exit, to leave the lock to other processes.
  *   - The pipe that lockctl prints to has no reader.  That alone is not enough: a script may
- *     read the line with the token, close the pipe and go on.
+ *     read the line with the token, close the pipe and continue.
  */
 #ifndef TOOLS_LOCKCTL_HOLD_OWNER_H
 #define TOOLS_LOCKCTL_HOLD_OWNER_H
@@ -23,14 +23,14 @@ struct owner {
     bool process_ended, parent_ended, reader_gone;
 };
 
-/* Watches `process`, that of --while-pid (0: none).  With `script`, also watches the process
- * that started lockctl and the reader of its output.  False: see errno; ESRCH: there is no such
- * process. */
+/* Watches `process`, which comes from --while-pid (0: none).  With `script`, also watches the
+ * process that started lockctl and the reader of its output.  Returns false, with errno set, on
+ * failure; ESRCH means that there is no such process. */
 bool owner_begin(struct owner *o, pid_t process, bool script);
 /* Stops watching.  owner_gone() then returns NULL, and another call does nothing. */
 void owner_end(struct owner *o);
 
-/* Why lockctl must release the lock, for a message; NULL: the owner still runs. */
+/* Returns why lockctl must release the lock, for a message, or NULL if the owner still runs. */
 const char *owner_gone(struct owner *o);
 
 #endif

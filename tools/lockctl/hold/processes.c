@@ -18,7 +18,7 @@ static struct process list[PROCESSES_MAX];
 
 /* --------------------------------------------------------------------- /proc */
 
-/* Reads a small file of /proc.  False: the process is gone. */
+/* Reads a small file of /proc.  Returns false if the process is gone. */
 static bool read_file(pid_t pid, const char *name, char *text, size_t size)
 {
     char path[64];
@@ -32,7 +32,8 @@ static bool read_file(pid_t pid, const char *name, char *text, size_t size)
     return got > 0;
 }
 
-/* Finds a field of /proc/PID/stat by its number in proc(5), from 3 on; NULL: there is none. */
+/* Finds a field of /proc/PID/stat by its number in proc(5), from 3 on.  Returns NULL if there
+ * is no such field. */
 static const char *stat_field(const char *text, int number)
 {
     /* Field 2, the name in parentheses, may itself have parentheses and blanks. */

@@ -15,7 +15,7 @@
 #include <sys/types.h>
 
 enum {
-    PROCESSES_MAX = 32768, /* Of a list.  To reach every process, list them repeatedly. */
+    PROCESSES_MAX = 32768, /* The longest list.  To reach every process, list them repeatedly. */
     PROCESS_NAME_MAX = 16,
 };
 
@@ -28,20 +28,21 @@ struct process {
  * descendants.  The list is valid until the next call. */
 size_t processes_below(pid_t root, uint64_t since, const struct process **ret_list);
 
-/* When a process started, in clock ticks since boot; 0: it is gone, or /proc hides it. */
+/* Returns when a process started, in clock ticks since boot, or 0 if it is gone or /proc hides
+ * it. */
 uint64_t process_started(pid_t pid);
 
-/* The name of a process, with a question mark for each byte that is not printable ASCII; "?" if
- * the process is gone. */
+/* Writes the name of a process, with a question mark for each byte that is not printable ASCII,
+ * or "?" if the process is gone. */
 void process_name(pid_t pid, char ret_name[PROCESS_NAME_MAX]);
 
-/* Sends a signal to a listed process, but not to another one that has the same pid by now.
- * `number` 0 only checks the permission.  False: this process may not signal it, because it
- * belongs to another user. */
+/* Sends a signal to a listed process, but not to a different process that has the same pid by
+ * now.  A `number` of 0 only checks the permission.  Returns false if this process may not
+ * signal it, because it belongs to another user. */
 bool process_signal(const struct process *process, int number);
 
-/* The process group of a descendant, to kill the group as a whole.  0: the descendant has
- * ended, or its group is `lockctl_group` or that of this process. */
+/* Returns the process group of a descendant, to kill the entire group.  Returns 0 if the
+ * descendant has ended, or is in `lockctl_group` or in this process's own group. */
 pid_t process_group(pid_t pid, pid_t lockctl_group);
 
 /* Sends SIGKILL to all processes that processes_below() lists for this one, and to the process

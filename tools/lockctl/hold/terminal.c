@@ -52,8 +52,8 @@ static bool open_terminal(void)
     return slave >= 0;
 }
 
-/* Makes a process group the terminal's foreground, which gets its signals.  False: the group is
- * in another session, or has ended. */
+/* Makes a process group the terminal's foreground, which gets its signals.  Returns false if
+ * the group is in another session, or has ended. */
 static bool aim_at(pid_t group)
 {
     return leads && open_terminal() && tcsetpgrp(slave, group) == 0;

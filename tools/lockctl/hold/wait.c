@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wait.c -- acquires what lockctl holds, and explains the wait or why there was none.
+ * wait.c -- acquires the lock or leadership that lockctl holds, and explains a wait or a
+ * refusal.
  *
  * A wait ends only with its --timeout.  If its session expires first, it continues in a new
- * one, at the end of the queue.
+ * session, at the end of the queue.
  */
 #include "tools/lockctl/os/clock.h"
 #include "paxos/base/min_max.h"
@@ -28,13 +29,14 @@ static const char *awaited(const struct hold *h)
     return h->awaited != NULL ? h->awaited : h->name;
 }
 
-/* What is left of --timeout; UINT64_MAX: there is none. */
+/* Returns what is left of --timeout, or UINT64_MAX if there is no limit. */
 static uint64_t time_left_ms(const struct hold *h)
 {
     return h->wait_ms < 0 ? UINT64_MAX : clock_until_ms(h->began_ms + (uint64_t)h->wait_ms);
 }
 
-/* Lets hold_resume() request it again.  False: the time is over. */
+/* Schedules hold_resume() to repeat the request.  Returns false if the time is over, or this
+ * kind of hold never waits. */
 static bool resume_soon(struct hold *h)
 {
     if (!h->kind->queues || time_left_ms(h) == 0) {
@@ -76,8 +78,8 @@ void hold_not_acquired(struct hold *h, int exit_code)
     }
 }
 
-/* Gives up because it is held by others, or closed.  Prints "not acquired" and the rest of the
- * sentence, except with --quiet. */
+/* Gives up because the lock is held by others, or closed.  Prints "not acquired" and the rest
+ * of the sentence, except with --quiet. */
 __attribute__((format(printf, 2, 3))) static void refuse(struct hold *h, const char *format,
                                                          ...)
 {
@@ -144,7 +146,8 @@ static void refuse_closed(struct hold *h, const struct lockd_answer *answer)
     }
 }
 
-/* The answer to a timeout doesn't say whether the lock is closed.  The answer to a try does. */
+/* Makes one more try after a timeout, to explain it.  The answer to a timeout doesn't show
+ * whether the lock is closed, but the answer to a try does. */
 static bool try_again(struct hold *h)
 {
     if (h->tried_again || h->quiet) {
@@ -248,7 +251,8 @@ static bool has_expired(const struct hold *h)
     return lockd_session_state(h->session) == LOCKD_EXPIRED;
 }
 
-/* In a group the session may be alive, and have lost only its lease at the lock's cell. */
+/* Repeats the request, in a new session if the old one has expired.  In a group the session may
+ * still be alive, having lost only its lease at the lock's cell. */
 static void request_again(struct hold *h)
 {
     const bool expired = has_expired(h);
@@ -304,7 +308,7 @@ void hold_resume(struct hold *h)
     }
 }
 
-/* Is this session among the waiters?  Else the lock was just granted. */
+/* Whether this session is among the waiters.  If it isn't, the lock was just granted. */
 static bool is_waiting(const struct hold *h, const struct lockd_claims *claims)
 {
     for (size_t i = 0; i < claims->count; i++) {

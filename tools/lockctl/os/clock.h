@@ -17,7 +17,7 @@ static inline uint64_t clock_us(clockid_t clock)
     return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
-/* For deadlines, by the clock that measures leases. */
+/* Returns the time for deadlines, by the clock that measures leases. */
 static inline uint64_t clock_now_ms(void)
 {
     return (uint64_t)steady_ns() / 1000000;
@@ -29,7 +29,7 @@ static inline void clock_sleep_ms(long ms)
     nanosleep(&(struct timespec){.tv_nsec = ms * 1000000}, NULL);
 }
 
-/* How long it is until a time; 0: it has come.  UINT64_MAX: never. */
+/* Returns the time until `at_ms`, or 0 if it has passed.  UINT64_MAX means never, in both. */
 static inline uint64_t clock_until_ms(uint64_t at_ms)
 {
     const uint64_t now_ms = clock_now_ms();

@@ -79,8 +79,8 @@ bool new_file_rename(struct new_file *f, const char *path)
     return copy != NULL;
 }
 
-/* Without it, the file could lose its name if the machine fails.  Not every file system can do
- * it. */
+/* Syncs the file's folder.  Otherwise the file could lose its name if the machine fails.  Not
+ * every file system can sync a folder. */
 static void sync_folder(const char *path)
 {
     char *copy = strdup(path);

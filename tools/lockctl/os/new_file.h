@@ -17,13 +17,15 @@ struct new_file {
     char *temporary; /* Beside `path`; NULL: there is no unfinished file. */
 };
 
-/* Creates the temporary file.  `mode` is for open(2).  False: see errno. */
+/* Creates the temporary file.  `mode` is for open(2).  Returns false, with errno set, on
+ * failure. */
 bool new_file_begin(struct new_file *f, const char *path, mode_t mode);
-/* Changes `path` to another one in the same folder.  False: see errno. */
+/* Changes `path` to a different name in the same folder.  Returns false, with errno set, on
+ * failure. */
 bool new_file_rename(struct new_file *f, const char *path);
-/* Gives the file its name once it is on disk.  False: see errno. */
+/* Syncs the file, and then gives it its name.  Returns false, with errno set, on failure. */
 bool new_file_publish(struct new_file *f);
-/* Closes the file, and deletes it unless it has its name.  Also takes one that is all 0. */
+/* Closes the file, and deletes it unless it was published.  Also accepts a zeroed struct. */
 void new_file_end(struct new_file *f);
 
 #endif

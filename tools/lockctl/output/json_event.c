@@ -50,7 +50,7 @@ static void set_content_event(json_t *object, const struct lockd_event *event, b
     }
 }
 
-/* Few directories have a content. */
+/* Whether the event's node has content.  Few directories do. */
 static bool has_content(const struct lockd_event *event)
 {
     return event->kind == LOCKD_FILE || event->generation > 0 || event->old_content != NULL;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * json_memory.h -- no incomplete JSON if memory runs out.
+ * json_memory.h -- prevents incomplete JSON if memory runs out.
  *
  * jansson's functions fail quietly then: an object lacks members, or nothing is printed, and
- * the subcommand succeeds.  lockctl ends instead.
+ * the subcommand succeeds.  With this allocator, lockctl exits instead.
  */
 #ifndef TOOLS_LOCKCTL_OUTPUT_JSON_MEMORY_H
 #define TOOLS_LOCKCTL_OUTPUT_JSON_MEMORY_H
@@ -24,7 +24,7 @@ static inline void *json_allocate_or_exit(size_t size)
     return memory;
 }
 
-/* Memory that jansson already has can still be freed. */
+/* Installs the allocator.  Memory that jansson already has can still be freed. */
 static inline void json_require_memory(void)
 {
     json_set_alloc_funcs(json_allocate_or_exit, free);

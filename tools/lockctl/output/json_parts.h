@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * json_parts.h -- for the files that print JSON: members that occur in several results.
+ * json_members.h -- for the files that print JSON: members that occur in several results.
  */
 #ifndef TOOLS_LOCKCTL_OUTPUT_JSON_PARTS_H
 #define TOOLS_LOCKCTL_OUTPUT_JSON_PARTS_H
@@ -18,8 +18,8 @@ void set_bytes(json_t *object, const char *key, const void *bytes, size_t size);
 
 json_t *stat_of(const struct lockd_stat *stat);
 
-/* For json_dump_callback().  JSON may have the control characters from U+0080 to U+009F as they
- * are.  But a terminal might interpret them, so they are escaped. */
+/* A callback for json_dump_callback().  JSON allows the control characters from U+0080 to
+ * U+009F unescaped.  But a terminal might interpret them, so this function escapes them. */
 int put_json(const char *text, size_t size, void *file);
 
 /* Prints and frees an object.  main() reports a failed write. */

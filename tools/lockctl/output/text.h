@@ -19,7 +19,8 @@ static inline bool text_equals(struct wire_text a, struct wire_text b)
     return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-/* The part of a node's full name that is the same for local and for the cell's own name. */
+/* Returns what follows /ls/CELL in a node's full name, which is the same for "local" and for
+ * the cell's own name. */
 static inline struct wire_text below_cell(struct wire_text name)
 {
     const size_t prefix = strlen("/ls/");
@@ -30,7 +31,7 @@ static inline struct wire_text below_cell(struct wire_text name)
                                               .size = name.size - (size_t)(slash - name.data)};
 }
 
-/* For "%.*s". */
+/* Returns the precision with which to print the text by "%.*s". */
 static inline int width(struct wire_text text)
 {
     return (int)text.size;

@@ -19,8 +19,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Of the headers of one entry, which libarchive keeps in memory, and of the padding after the
- * last entry. */
+/* The most bytes of one entry's headers, which libarchive keeps in memory, and of the padding
+ * after the last entry. */
 enum { OVERHEAD_MAX = 16 << 20 };
 
 struct archive_file {
@@ -28,12 +28,12 @@ struct archive_file {
     struct unpack *input;
     char *why;
     bool in_entry;
-    /* Of a tar archive: */
+    /* For a tar archive: */
     struct tar_seal *seal; /* NULL: it is a zip archive. */
     bool in_overhead;
     size_t overhead;
-    /* Of a zip archive: */
-    uint64_t zip_size;          /* 0: it is read from the spool. */
+    /* For a zip archive: */
+    uint64_t zip_size;          /* 0: the archive is read from the spool. */
     struct zip_counts expected; /* The entries that have yet to come. */
 };
 
@@ -96,8 +96,8 @@ static bool finish_tar(struct archive_file *f)
 
 /* ------------------------------------------------------------------------ zip */
 
-/* A zip archive may follow a program that unpacks it.  The first name in a tar archive may
- * begin in the same way. */
+/* Whether the input is a zip archive, which may follow a program that unpacks it.  The first
+ * name in a tar archive may begin with the same bytes. */
 static bool is_zip(const struct unpack *input)
 {
     static const char *const magics[] = {"PK", "MZ", "#!", "\177ELF"};
@@ -177,9 +177,10 @@ static const char *other_text(struct archive_entry *entry)
     }
 }
 
-/* Most warnings are about details that can't be decoded, such as an owner's name.  But a pax
- * header that libarchive ignores as malformed may have the entry's name.  libarchive has no
- * error code for that case, so only its message can tell. */
+/* Whether libarchive's result lets the import continue.  Most warnings are about details that
+ * can't be decoded, such as an owner's name.  But a pax header that libarchive ignores as
+ * malformed may have the entry's name.  libarchive has no error code for that case, so only its
+ * message can tell. */
 static bool is_harmless(const struct archive_file *f, int result)
 {
     const char *text = result == ARCHIVE_WARN ? lib.archive_error_string(f->archive) : NULL;

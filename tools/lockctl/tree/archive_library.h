@@ -59,7 +59,7 @@ enum {
     X(archive_entry_set_size)                                                                  \
     X(archive_entry_set_mtime)
 
-/* Of zlib and liblzma, which libarchive loads. */
+/* The functions of zlib and liblzma, which libarchive loads. */
 #define DECODER_FUNCTIONS(X)                                                                   \
     X(inflateInit2_)                                                                           \
     X(inflate)                                                                                 \
@@ -79,7 +79,7 @@ struct archive_library {
 /* Valid after archive_library_load(). */
 extern struct archive_library lib;
 
-/* False: failed, for the reason in `why`. */
+/* Loads the libraries.  Returns false, with the reason in `why`, on failure. */
 bool archive_library_load(char why[ARCHIVE_WHY_MAX]);
 
 /* Writes a reason to `why`, and returns false.  Keeps an earlier reason, because a failure
@@ -87,7 +87,7 @@ bool archive_library_load(char why[ARCHIVE_WHY_MAX]);
 __attribute__((format(printf, 2, 3))) bool archive_fail(char why[ARCHIVE_WHY_MAX],
                                                         const char *format, ...);
 
-/* The same, for an archive that is damaged in the way that `how` describes. */
+/* Like archive_fail(), for an archive that is damaged in the way that `how` describes. */
 bool archive_fail_damaged(char why[ARCHIVE_WHY_MAX], const char *how);
 
 #endif

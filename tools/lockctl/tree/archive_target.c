@@ -231,7 +231,7 @@ static bool finish_compressor(struct archive_target *t)
     return !t->adds_checksum || write_all(t, (const uint8_t *)&checksum, sizeof checksum);
 }
 
-/* The end and the seal go out by one small write.  Otherwise tar(1), which stops at the end,
+/* The end and the seal go out in one small write.  Otherwise tar(1), which stops at the end,
  * could close a pipe before the seal is in it. */
 bool archive_target_finish(struct archive_target *t)
 {

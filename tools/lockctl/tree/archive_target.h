@@ -12,17 +12,17 @@
 
 struct archive_target;
 
-/* Does this name belong to an archive?  `ret_filter` is its compression, or NULL. */
+/* Whether the path names an archive.  Sets `*ret_filter` to its compression, or NULL. */
 bool archive_target_is_named(const char *path, const char **ret_filter);
 
-/* `path` may be "-".  All functions write the reason of a failure to `why`, which must outlive
- * the result.  NULL: failed. */
+/* Begins an archive, or returns NULL on failure.  `path` may be "-".  All functions write the
+ * reason for a failure to `why`, which must outlive the result. */
 struct archive_target *archive_target_begin(const char *path, char why[ARCHIVE_WHY_MAX]);
 bool archive_target_add(struct archive_target *t, const struct archived *entry,
                         const void *content);
 /* Writes the end of the archive, and gives the file its name. */
 bool archive_target_finish(struct archive_target *t);
-/* Frees it, and deletes the file unless it is finished.  Takes NULL. */
+/* Frees the writer, and deletes the file unless it is finished.  Takes NULL. */
 void archive_target_end(struct archive_target *t);
 
 #endif

@@ -23,7 +23,7 @@ void *batch_require(void *memory)
 {
     if (memory == NULL) {
         fputs("lockctl: out of memory\n", stderr);
-        _exit(EXIT_OTHER); /* The client's thread goes on using the client. */
+        _exit(EXIT_OTHER); /* Not exit(): the client's thread is still running. */
     }
     return memory;
 }
@@ -95,7 +95,7 @@ void batch_progress(struct batch *b, uint64_t done, uint64_t found)
 
 /* ------------------------------------------------------------------- failures */
 
-/* Counts a failure.  True: name it. */
+/* Counts a failure.  Returns whether it should be reported by name. */
 static bool count_failure(struct batch *b, enum exit_code code)
 {
     clear_line(b);
@@ -105,7 +105,7 @@ static bool count_failure(struct batch *b, enum exit_code code)
     return ++b->failures <= BATCH_NAMED_MAX || b->ctl->verbose;
 }
 
-/* Does this failure concern only one node? */
+/* Whether this failure concerns only one node. */
 static bool is_of_node(enum lockd_rc rc)
 {
     switch ((int)rc) {
@@ -136,11 +136,12 @@ void batch_failed(struct batch *b, const char *name, enum lockd_rc rc,
     if (b->failures < BATCH_NAMED_MAX || b->ctl->verbose || b->stopped) {
         count_failure(b, report_failure(b->ctl, name, rc, answer, creates));
     } else {
-        count_failure(b, EXIT_OTHER); /* The first one has set the code. */
+        count_failure(b, EXIT_OTHER); /* The first failure has set the code. */
     }
 }
 
-/* Escapes what a terminal could interpret, and bytes that aren't UTF-8.  malloc'ed. */
+/* Escapes what a terminal could interpret, and bytes that aren't UTF-8.  The caller frees the
+ * result. */
 static char *escape(const char *name)
 {
     const size_t size = strlen(name);

@@ -35,7 +35,8 @@ void call_init(struct call *call, struct calls *calls)
     pthread_mutex_unlock(&calls->mutex);
 }
 
-/* On either thread.  The main thread may free the call as soon as `done` is set. */
+/* Ends a call, on either thread.  The main thread may free the call as soon as `done` is
+ * set. */
 static void finish(struct call *call, enum lockd_rc rc, struct lockd_answer *answer)
 {
     struct calls *calls = call->calls;

@@ -21,12 +21,11 @@
 #include <stdatomic.h>
 
 enum {
-    /* A replica works on 64 requests of a connection at a time.  As many again are on their
-     * way.
-     */
+    /* A replica works on 64 requests of a connection at a time.  Another 64 can be in
+     * transit. */
     CALLS_MAX = 128,
-    /* Of content on its way.  More would not be faster, and on a slow line the last call would
-     * reach its timeout. */
+    /* Bytes of content in flight.  More would not be faster, and on a slow line the last call
+     * would reach its timeout. */
     CALLS_BYTES_MAX = 1024 * 1024,
 };
 
@@ -37,7 +36,7 @@ struct calls {
     size_t running; /* Under the mutex. */
 };
 
-/* Must not move until it has ended. */
+/* One call.  It must not move in memory until it has ended. */
 struct call {
     struct calls *calls;
     atomic_bool done;
@@ -50,7 +49,7 @@ void calls_begin(struct calls *calls, struct lockctl *ctl);
 void calls_end(struct calls *calls);
 
 void call_init(struct call *call, struct calls *calls);
-/* `rc` is the result of the asynchronous form. */
+/* Records `rc`, the return value of the asynchronous function. */
 void call_begun(struct call *call, enum lockd_rc rc);
 /* The callback, with the struct call as its context. */
 void call_done(void *context, const struct lockd_answer *answer);

@@ -23,9 +23,9 @@ struct piece {
     struct list at;
     struct call call; /* Only for a file. */
     struct lockd_stat stat;
-    size_t size; /* Of the content, when it was requested. */
-    char *name;  /* In full. */
-    char *path;  /* In the folder or archive. */
+    size_t size; /* The content's size when it was requested. */
+    char *name;  /* The node's full name. */
+    char *path;  /* The path in the folder or archive. */
 };
 
 struct export_run {
@@ -36,10 +36,10 @@ struct export_run {
     const char *target;
     int folder; /* Below 0: the target is an archive. */
     struct archive_target *archive;
-    char why[ARCHIVE_WHY_MAX]; /* The archive can't be written. */
+    char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be written. */
     struct list pieces;
     size_t waiting;
-    size_t bytes; /* On their way from the cell. */
+    size_t bytes; /* Content in flight from the cell. */
     uint64_t found, written, unchanged, directories, ephemeral;
 };
 
@@ -135,7 +135,8 @@ static void free_piece(struct piece *p)
     free(p);
 }
 
-/* `path` is that of the node, or of the file that has the content of a directory. */
+/* Queues a node for the target.  `path` is the node's path, or the path of the file that has a
+ * directory's content. */
 static void add_piece(struct export_run *e, const char *node, const char *path,
                       const struct lockd_stat *stat, enum lockd_kind kind)
 {
@@ -176,7 +177,7 @@ static void add_directory_content(struct export_run *e, const char *node,
     }
 }
 
-/* Writes the oldest piece. */
+/* Waits for the oldest node, and writes it. */
 static void take_piece(struct export_run *e)
 {
     struct piece *p = LIST_ELEMENT(e->pieces.next, struct piece, at);
@@ -230,7 +231,7 @@ static void add_node(struct export_run *e, const struct walk_item *item)
     }
 }
 
-/* The walk has only what is below the root. */
+/* Exports the content of the root itself.  The walk has only what is below the root. */
 static void export_root(struct export_run *e)
 {
     struct lockd_answer *answer = NULL;
@@ -264,7 +265,7 @@ static void export_tree(struct export_run *e)
 
 static void print_counts(const struct export_run *e)
 {
-    /* An archive on standard output must stay whole. */
+    /* An archive on standard output must stay intact. */
     FILE *out = strcmp(e->target, "-") == 0 && e->folder < 0 ? stderr : stdout;
     if (e->ctl->output == OUTPUT_JSON) {
         fprintf(out,

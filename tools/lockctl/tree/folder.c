@@ -46,8 +46,8 @@ int folder_open(const char *path)
     return folder;
 }
 
-/* Opens the directory that consists of the first `size` bytes of `path`.  `create`: creates
- * what is missing of it.  Below 0: see errno. */
+/* Opens the directory that consists of the first `size` bytes of `path`.  With `create`,
+ * creates its missing components.  Returns -1, with errno set, on failure. */
 static int open_directory(int folder, const char *path, size_t size, bool create)
 {
     int directory = fcntl(folder, F_DUPFD_CLOEXEC, 0);

@@ -2,9 +2,9 @@
  *
  * folder.h -- the local folder into which a tree is exported.
  *
- * A file is written under another name in the same folder, and then renamed.  So it is never
- * incomplete under its own name.  Symbolic links below the folder are not followed, so nothing
- * is written outside it.
+ * A file is written under a temporary name in the same folder, and then renamed.  So it is
+ * never incomplete under its own name.  Symbolic links below the folder are not followed, so
+ * nothing is written outside it.
  */
 #ifndef TOOLS_LOCKCTL_TREE_FOLDER_H
 #define TOOLS_LOCKCTL_TREE_FOLDER_H
@@ -18,20 +18,22 @@
 /* The file that has the content of the directory in which it is.  Archives have it, too. */
 #define FOLDER_CONTENT ".lockctl-directory"
 
-/* Is this the last part of the path? */
+/* Whether `name` is the last component of the path. */
 bool folder_is_named(const char *path, const char *name);
 
-/* Opens or creates the folder, and locks it against other exports.  Below 0: see errno;
- * EWOULDBLOCK means that it is locked.  Close the descriptor to release it. */
+/* Opens or creates the folder, and locks it against other exports.  Close the descriptor to
+ * release the lock.  Returns -1, with errno set, on failure; EWOULDBLOCK means that the folder
+ * is locked. */
 int folder_open(const char *path);
 
-/* Creates a directory, and the missing ones above it.  False: see errno. */
+/* Creates a directory and its missing parents.  Returns false, with errno set, on failure. */
 bool folder_add_directory(int folder, const char *path);
 
-/* Does the folder have this file, with the same content? */
+/* Whether the folder has this file, with the same content. */
 bool folder_has(int folder, const char *path, uint64_t size, uint64_t checksum);
 
-/* Writes a file, and creates missing directories above it.  False: see errno. */
+/* Writes a file, and creates its missing parents.  Returns false, with errno set, on
+ * failure. */
 bool folder_write(int folder, const char *path, const void *content, size_t size,
                   uint64_t modified_ms);
 

@@ -23,15 +23,15 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { TXN_BYTES_MAX = 384 * 1024 /* Of content, which grows in JSON. */ };
+enum { TXN_BYTES_MAX = 384 * 1024 /* Bytes of content, which grows in JSON. */ };
 
 /* A request for an entry. */
 struct step {
     struct list at;
     struct call call;
     struct import_entry *entry;
-    size_t size; /* Of the content that it sends. */
-    char *name;  /* In full. */
+    size_t size; /* The bytes of content that the request sends. */
+    char *name;  /* The node's full name. */
 };
 
 struct import_run {
@@ -43,10 +43,12 @@ struct import_run {
     const char *target;
     struct list steps;
     size_t running;
-    size_t bytes;        /* On their way to the cell. */
-    enum lockd_rc found; /* Of a stat of the target.  LOCKD_E_DENIED: it may exist or not. */
+    size_t bytes; /* Content in flight to the cell. */
+    /* The result of a stat of the target.  With LOCKD_E_DENIED, the target may or may not
+     * exist. */
+    enum lockd_rc found;
     uint64_t done, written, unchanged, directories;
-    bool atomic; /* All at one moment, or nothing. */
+    bool atomic; /* Write everything in one transaction, or nothing. */
 };
 
 /* Takes the outcome of a request. */
@@ -54,13 +56,13 @@ typedef void step_taken(struct import_run *i, struct step *step);
 
 /* ----------------------------------------------------------------------- steps */
 
-/* Does this file have the content of its directory? */
+/* Whether this file has the content of its directory. */
 static bool is_content(const struct import_entry *entry)
 {
     return entry->kind == LOCKD_FILE && folder_is_named(entry->path, FOLDER_CONTENT);
 }
 
-/* The full name of the node that the entry is about; malloc'ed. */
+/* Returns the full name of the entry's node, which the caller frees. */
 static char *node_name(const struct import_run *i, const struct import_entry *entry)
 {
     char *name = batch_join(i->target, entry->path);
@@ -167,7 +169,7 @@ static void compare(struct import_run *i)
 
 /* ----------------------------------------------------------------- directories */
 
-/* Creates the directory `target`, and what is missing above it. */
+/* Creates the directory `target` and its missing parents. */
 static void create_target(struct import_run *i)
 {
     char *name = batch_join(i->target, "");
@@ -179,7 +181,7 @@ static void create_target(struct import_run *i)
         name[size] = 0;
         const enum lockd_rc rc = lockd_create(i->ctl->client, i->session, name, LOCKD_DIRECTORY,
                                               (int)i->ctl->timeout_ms, &answer);
-        /* A directory can exist where this user may not create any. */
+        /* The directory may exist although this user can't create it. */
         const bool may_exist =
             rc == LOCKD_E_EXISTS ||
             (rc == LOCKD_E_DENIED && (end != 0 || i->found == LOCKD_E_DENIED));
@@ -212,9 +214,9 @@ static size_t depth_of(const char *path)
     return depth;
 }
 
-/* Creates the directories of one depth; true: there may be deeper ones.  They aren't sent
- * together with what is in them: an overloaded cell could refuse only the directory for now,
- * and the rest would fail. */
+/* Creates the directories of one depth, and returns whether there may be deeper ones.  A
+ * directory isn't sent together with its children: an overloaded cell could refuse only the
+ * directory for now, and the children would fail. */
 static bool create_directories(struct import_run *i, size_t depth)
 {
     bool deeper = false;
@@ -316,7 +318,7 @@ static void add_creation(struct at_once *a, char *name)
                                                   .kind = LOCKD_DIRECTORY};
 }
 
-/* Adds the directory `target`, and what is missing above it. */
+/* Adds the creation of the directory `target` and its missing parents. */
 static void add_target(const struct import_run *i, struct at_once *a)
 {
     const char *name = i->target;
@@ -334,8 +336,8 @@ static void add_target(const struct import_run *i, struct at_once *a)
     }
 }
 
-/* Adds what must be written for an entry.  False: it doesn't fit into a transaction, or can't
- * be read. */
+/* Adds the operation that an entry needs, if any.  Returns false if the entry doesn't fit into
+ * a transaction, or can't be read. */
 static bool add_operation(struct import_run *i, struct at_once *a, struct import_entry *entry,
                           void *content)
 {
@@ -386,7 +388,7 @@ static enum lockd_rc commit(struct import_run *i, const struct at_once *a)
     return rc;
 }
 
-/* Writes everything by one transaction.  False: that isn't possible, so nothing was written. */
+/* Writes everything in one transaction.  Returns false if that fails or isn't possible. */
 static bool write_at_once(struct import_run *i)
 {
     struct at_once *a = batch_allocate(sizeof *a);

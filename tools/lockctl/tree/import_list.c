@@ -22,9 +22,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* An archive with more bytes in files that are refused isn't read to its end. */
+/* An archive isn't read to its end once its refused files exceed this many bytes. */
 #define SKIPPED_MAX (UINT64_C(1) << 30)
-/* The paths are kept in memory. */
+/* The most bytes of paths, which are kept in memory. */
 #define PATH_BYTES_MAX (UINT64_C(1) << 30)
 
 /* Against decompression bombs: an archive may always expand to the first size, and beyond it to
@@ -38,7 +38,7 @@ static struct bytes bytes_of_text(const char *text)
     return (struct bytes){.data = (const uint8_t *)text, .size = strlen(text)};
 }
 
-/* Why a node of the cell can't have this name; NULL: it can. */
+/* Returns why a node of the cell can't have this name, or NULL if it can. */
 static const char *check_name(const struct import_list *list, const char *path)
 {
     char component[LEASE_COMPONENT_MAX + 1];
@@ -81,8 +81,8 @@ static void stop(struct import_list *list, enum exit_code code, const char *why)
     list->batch->stopped = true;
 }
 
-/* Refuses access lists that would come with other files: those of another cell could lock out
- * all users of this one. */
+/* Refuses access lists that would be imported together with other files.  The lists of another
+ * cell could lock out all users of this cell. */
 static bool is_foreign_acl(struct import_list *list, const char *path)
 {
     char *full = batch_join(list->target, path);
@@ -97,7 +97,7 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
     return foreign;
 }
 
-/* The limit that another entry exceeds; NULL: none. */
+/* Returns the message for a limit that one more entry would exceed, or NULL. */
 static const char *check_limits(const struct import_list *list)
 {
     if (list->count == IMPORT_NODES_MAX || list->bytes > IMPORT_BYTES_MAX) {
@@ -113,7 +113,8 @@ static const char *check_limits(const struct import_list *list)
     return NULL;
 }
 
-/* Adds a file or directory unless it can't be imported.  NULL: it was refused. */
+/* Adds a file or directory to the list.  Returns NULL, after a report, if it can't be
+ * imported. */
 static struct import_entry *add_entry(struct import_list *list, const char *path,
                                       enum lockd_kind kind, uint64_t size)
 {
@@ -165,7 +166,7 @@ static void add_local_file(struct import_list *list, const char *path, const cha
     }
 }
 
-/* True: it is a folder. */
+/* Adds a local file or folder to the list.  Returns whether it is a folder. */
 static bool add_local(struct import_list *list, const char *path)
 {
     char *local = batch_join(list->source, path);
@@ -219,7 +220,7 @@ static void stop_archive(struct import_list *list)
     stop(list, list->spool.failed ? EXIT_OTHER : EXIT_USAGE, list->why);
 }
 
-/* Removes what says nothing: repeated slashes, and the name "." */
+/* Returns a copy of the name without repeated slashes and "." components. */
 static char *clean_name(const char *name)
 {
     char *clean = batch_allocate(strlen(name) + sizeof "/");
@@ -238,8 +239,8 @@ static char *clean_name(const char *name)
     return clean;
 }
 
-/* Copies a file's content to the spool file, and returns its size.  Of a file that is too
- * large, it copies only the beginning.  False: stopped. */
+/* Copies a file's content to the spool file, and sets `*ret_size`.  If the file is too large,
+ * it copies only the beginning.  Returns false if the import was stopped. */
 static bool spool_content(struct import_list *list, struct archive_file *archive,
                           uint64_t *ret_size)
 {
@@ -328,7 +329,8 @@ static void list_archive(struct import_list *list, int fd)
 
 /* ------------------------------------------------------------------------ list */
 
-/* Puts equal names side by side, and directories before what is in them. */
+/* Orders entries so that equal names are adjacent, and directories come before their
+ * contents. */
 static int compare(const void *a, const void *b)
 {
     return strcmp(((const struct import_entry *)a)->path,
@@ -343,7 +345,7 @@ static void sort(struct import_list *list)
 }
 
 /* Adds the directories that an archive has only in the names of files.  The list is sorted, so
- * those that an entry shares with the one before it are already there. */
+ * the directories that an entry shares with the one before it are already there. */
 static void add_directories(struct import_list *list)
 {
     const size_t count = list->count;
@@ -427,8 +429,8 @@ void import_list_free(struct import_list *list)
     spool_close(&list->spool);
 }
 
-/* Reads a local file.  One read(2) may return only a part, for instance before an error of the
- * disk.  Below 0: see errno. */
+/* Reads a local file.  One read(2) may return only some of it, for instance before a disk
+ * error.  Returns -1, with errno set, on failure. */
 static ssize_t read_file(const char *name, char *content, size_t size_max)
 {
     const int file = open(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);

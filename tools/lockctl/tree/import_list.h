@@ -20,7 +20,7 @@ struct import_entry {
     char *path; /* Relative, such as "db/host"; malloc'ed. */
     enum lockd_kind kind;
     uint64_t size;
-    uint64_t offset; /* Of the content in the spool file. */
+    uint64_t offset; /* The content's offset in the spool file. */
     bool exists;     /* The cell has a node of this name, and this content: */
     uint64_t cell_size, cell_checksum;
 };
@@ -30,14 +30,15 @@ struct import_list {
     const char *source;        /* As the user has named it. */
     const char *target;        /* The full name of the directory in the cell. */
     struct spool spool;        /* The contents of an archive's files; not open for a folder. */
-    char why[ARCHIVE_WHY_MAX]; /* The archive can't be read. */
+    char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be read. */
     struct import_entry *entries; /* Directories before what is in them. */
     size_t count, room;
-    uint64_t bytes;      /* Of contents. */
-    uint64_t path_bytes; /* Of the entries' paths. */
-    uint64_t size_max;   /* Of both together, for what was read of an archive so far. */
-    uint64_t skipped;    /* Bytes of an archive's files that are refused. */
-    bool has_acl;        /* It was refused. */
+    uint64_t bytes;      /* The total size of the contents. */
+    uint64_t path_bytes; /* The total size of the entries' paths. */
+    /* The limit of both together, given how much of an archive was read so far. */
+    uint64_t size_max;
+    uint64_t skipped; /* Bytes of an archive's files that are refused. */
+    bool has_acl;     /* The directory acl was refused. */
 };
 
 /* Lists the source, which is a folder, an archive or "-".  Reports whatever can't be imported
@@ -46,8 +47,8 @@ void import_list_take(struct import_list *list, struct batch *batch, const char 
                       const char *target);
 void import_list_free(struct import_list *list);
 
-/* Reads a file's content.  `content` has room for IMPORT_FILE_MAX + 1 bytes.  False: reported.
- */
+/* Reads a file's content.  `content` has room for IMPORT_FILE_MAX + 1 bytes.  Returns false,
+ * after a report, on failure. */
 bool import_list_read(const struct import_list *list, const struct import_entry *entry,
                       void *content, size_t *ret_size);
 

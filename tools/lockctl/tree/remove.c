@@ -29,19 +29,19 @@ struct directory {
 struct deletion {
     struct list at;
     struct call call;
-    struct directory *parent;    /* Where the node is. */
+    struct directory *parent;    /* The directory that contains the node. */
     struct directory *directory; /* The node itself; NULL: it is a file. */
     char *name;
 };
 
 struct removal {
     struct lockctl *ctl;
-    bool force; /* A missing node is no error. */
+    bool force; /* A missing node is not an error. */
     struct calls calls;
     struct batch batch;
     struct walk walk;
     struct lockd_session *session;
-    struct list directories;       /* That are not deleted yet. */
+    struct list directories;       /* The directories that are not deleted yet. */
     struct directory *directory;   /* Where the walk is. */
     struct list deletions;         /* In the order in which they were sent. */
     size_t running;
@@ -164,7 +164,7 @@ static void take_item(struct removal *r, enum walk_kind kind, enum lockd_kind no
     }
 }
 
-/* An item of the tree, before it is decided how to delete it. */
+/* An item of the walk, kept until it is decided how to delete the tree. */
 struct noted {
     enum walk_kind kind;
     enum lockd_kind node;
@@ -172,14 +172,14 @@ struct noted {
     bool unread;
 };
 
-/* A small tree: all of it can be deleted at one moment. */
+/* A tree that is small enough to be deleted atomically. */
 struct noted_tree {
     struct noted items[2 * TXN_MAX]; /* Each node, and the ends of directories. */
     size_t count, nodes;
-    bool over; /* The tree was larger, or isn't readable as a whole. */
+    bool over; /* The tree is larger, or not all of it is readable. */
 };
 
-/* False: the tree is not small. */
+/* Records an item of the walk.  Returns false if the tree turns out not to be small. */
 static bool note_item(struct noted_tree *t, const struct walk_item *item)
 {
     const bool is_node = item->kind == WALK_NODE;
@@ -195,9 +195,9 @@ static bool note_item(struct noted_tree *t, const struct walk_item *item)
     return true;
 }
 
-/* Executes the deletion of a small tree as one transaction.  False: the cell has refused it,
- * for instance because the lock of a file is held.  Then everything else must still be deleted.
- */
+/* Deletes a small tree in one transaction.  Returns false if the cell has refused that, for
+ * instance because the lock of a file is held.  The other nodes must then still be deleted, one
+ * by one. */
 static bool delete_at_once(struct removal *r, const struct noted_tree *t, const char *name)
 {
     struct lockd_op operations[TXN_MAX];
@@ -322,7 +322,7 @@ static enum exit_code remove_tree(struct lockctl *ctl, const char *name, bool fo
 
 /* -------------------------------------------------------------------- command */
 
-/* False: refused with a message. */
+/* Refuses, with a message, to delete the cell's root or its access lists. */
 static bool may_remove_tree(const struct lockctl *ctl, const char *name)
 {
     if (name_is_root(name)) {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * spool.h -- the file without a name in TMPDIR to which import copies what it can't read twice.
+ * spool.h -- an unnamed file in TMPDIR, to which import copies what it can't read twice.
  *
- * It never takes more than 16 GiB, or half of the space that was free when it was created.
+ * The file never takes more than 16 GiB, or half of the space that was free when it was
+ * created.
  */
 #ifndef TOOLS_LOCKCTL_TREE_SPOOL_H
 #define TOOLS_LOCKCTL_TREE_SPOOL_H

@@ -27,10 +27,10 @@ enum {
 struct tar_seal {
     XXH3_state_t *hash;
     uint64_t size;
-    uint64_t data_end; /* Of the last block that isn't all zeros. */
+    uint64_t data_end; /* The end of the last block that isn't all zeros. */
     bool marked;
-    /* That last block begins like a seal, and is the right one.  An earlier one doesn't count:
-     * it is in the content of a file that is an archive itself. */
+    /* Whether that last block begins like a seal, and whether it is the right seal.  An earlier
+     * seal doesn't count: it is in the content of a file that is itself an archive. */
     bool has_seal, seal_matches;
 };
 

@@ -7,9 +7,9 @@
  *
  *     first header | ... | two blocks of zeros | "lockctl checksum xxh3 0123456789abcdef\n"
  *
- * A mark in unused bytes of the first header announces the seal, so that its loss is noticed.
- * tar --append and tar --delete keep the mark and drop the seal.  They write whole records of
- * 20 blocks, and a sealed archive never has such a length; so only these may lack their seal.
+ * A flag in unused bytes of the first header announces the seal, so that its loss is noticed.
+ * tar --append and tar --delete keep the flag and drop the seal.  They write whole records of
+ * 20 blocks, and a sealed archive never has such a length; so only they may lack the seal.
  */
 #ifndef TOOLS_LOCKCTL_TREE_TAR_SEAL_H
 #define TOOLS_LOCKCTL_TREE_TAR_SEAL_H
@@ -30,14 +30,15 @@ struct tar_seal *tar_seal_new(void);
 /* Takes NULL. */
 void tar_seal_free(struct tar_seal *s);
 
-/* Takes the next bytes of an archive that is written or read: whole blocks, except at its end.
- */
+/* Hashes the next bytes of an archive that is written or read: full blocks, except at its
+ * end. */
 void tar_seal_add(struct tar_seal *s, const uint8_t *data, size_t size);
 
-/* Marks the first block of an archive that is written.  Call it before tar_seal_add(). */
+/* Announces the seal in the first block of an archive that is written.  Call it before
+ * tar_seal_add(). */
 void tar_seal_mark(uint8_t header[TAR_BLOCK]);
 
-/* The blocks to write after the archive's end.  Returns their size. */
+/* Produces the blocks to write after the archive's end, and returns their size. */
 size_t tar_seal_finish(struct tar_seal *s, uint8_t ret_blocks[TAR_SEAL_MAX]);
 
 /* Whether an archive that was read completely has only zeros, as a crash may leave a file, and
@@ -45,7 +46,7 @@ size_t tar_seal_finish(struct tar_seal *s, uint8_t ret_blocks[TAR_SEAL_MAX]);
 bool tar_seal_is_wiped(const struct tar_seal *s);
 
 /* Checks an archive that was read completely, and whose entries end at `entries_size`.  Returns
- * how it is damaged; NULL: it isn't. */
+ * how it is damaged, or NULL if it is intact. */
 const char *tar_seal_check(const struct tar_seal *s, uint64_t entries_size);
 
 #endif

@@ -16,15 +16,16 @@
 #include <unistd.h>
 
 enum {
-    COMPRESSIONS_MAX = 4, /* One within the other, as after a download with gzip encoding. */
+    COMPRESSIONS_MAX = 4,      /* Nested compressions, as after a download with gzip encoding. */
     XZ_MEMORY_MAX = 256 << 20, /* xz -9 needs 65 MiB. */
     GZIP_WINDOW_BITS = MAX_WBITS + 16,
 };
 
-/* Of each layer.  The tar archive of a full cell with the longest names has 18 GiB. */
+/* The most bytes of each layer.  The tar archive of a full cell with the longest names has 18
+ * GiB. */
 #define LAYER_BYTES_MAX (UINT64_C(20) << 30)
 
-/* Writes up to `size` bytes.  0: the end; below 0: failed. */
+/* Produces up to `size` bytes.  Returns 0 at the end, and less on failure. */
 typedef ssize_t layer_read(struct unpack *u, uint8_t *to, size_t size);
 
 struct unpack {
@@ -35,7 +36,7 @@ struct unpack {
     z_stream gzip;
     lzma_stream xz;
     struct archive *archive;
-    bool between_members; /* Of gzip. */
+    bool between_members; /* A gzip member has ended. */
     bool ended, failed;
     bool unread; /* unpack_next() has yet to return `piece`. */
     uint64_t total;
@@ -193,7 +194,8 @@ static bool begin_zstd(struct unpack *u)
 
 typedef bool layer_begin(struct unpack *u);
 
-/* NULL: the layer's data aren't compressed. */
+/* Returns the function that begins to decompress the layer's data, or NULL if they aren't
+ * compressed. */
 static layer_begin *find_compression(const struct unpack *u)
 {
     static const struct {

@@ -15,14 +15,15 @@
 
 struct unpack;
 
-/* NULL: failed.  All functions write the reason of a failure to `why`, which must outlive the
- * result. */
+/* Begins to read from `fd`, or returns NULL on failure.  All functions write the reason for a
+ * failure to `why`, which must outlive the result. */
 struct unpack *unpack_open(int fd, char why[ARCHIVE_WHY_MAX]);
 
 /* Doesn't close the descriptor.  Takes NULL. */
 void unpack_free(struct unpack *u);
 
-/* Has the first piece these bytes at this offset?  Only before unpack_next(). */
+/* Whether the first piece has these bytes at this offset.  Call it only before
+ * unpack_next(). */
 bool unpack_has(const struct unpack *u, size_t at, const char *magic);
 
 bool unpack_is_compressed(const struct unpack *u);
@@ -31,7 +32,7 @@ bool unpack_is_compressed(const struct unpack *u);
 uint64_t unpack_input_bytes(const struct unpack *u);
 
 /* Returns the size of the next piece, which is valid until the next call.  All pieces but the
- * last have ARCHIVE_BUFFER_SIZE bytes.  0: the end; below 0: failed. */
+ * last have ARCHIVE_BUFFER_SIZE bytes.  Returns 0 at the end, and less on failure. */
 ssize_t unpack_next(struct unpack *u, const void **ret_data);
 
 #endif

@@ -3,11 +3,11 @@
  * walk.c -- see walk.h.
  *
  * `items` is the rest of the output, as far as it is known.  Directories that are still to be
- * read stand in it at their places:
+ * read have placeholders in it:
  *
  *     file a   directory b   [read b]   directory c   [read c]   [read the root from d on]
  *
- * When a list of names has come, it replaces its place by the nodes.
+ * When a listing arrives, its nodes replace the placeholder.
  */
 #include "tools/lockctl/tree/walk.h"
 
@@ -16,12 +16,12 @@
 
 enum {
     RUNNING_MAX = 32,
-    HELD_MAX = 20000, /* Above it, only the directory that comes next is read. */
+    HELD_MAX = 20000, /* Above this many items, only the next directory is read. */
 };
 
 /* ---------------------------------------------------------------------- names */
 
-/* The path after /ls/CELL, without slashes at its beginning. */
+/* Returns the path after /ls/CELL, without leading slashes. */
 static const char *path_of(const char *name)
 {
     const char *path = name + strlen("/ls/");
@@ -141,8 +141,8 @@ static void report_unread(struct walk *w, struct walk_item *item)
     item->unread = true;
 }
 
-/* Takes the names that were read.  The item stays for those that follow, or as the end of the
- * directory. */
+/* Takes a page of names that has arrived.  The item stays for the next page, or becomes the end
+ * of the directory. */
 static void finish_list(struct walk *w, struct walk_item *item)
 {
     const struct lockd_answer *answer = item->call.answer;
@@ -170,7 +170,8 @@ static struct walk_item *first_list(const struct walk *w)
     return LIST_FRONT(&w->lists, struct walk_item, list_at);
 }
 
-/* Takes all lists that have come, and begins others.  The first one is never held up. */
+/* Takes all listings that have arrived, and requests further ones.  The first listing is never
+ * held up. */
 static void read_ahead(struct walk *w)
 {
     struct walk_item *item = first_list(w);

@@ -2,12 +2,12 @@
  *
  * walk.h -- reads everything below a directory.
  *
- * The nodes come in the order of ls -r: each directory before what is in it, and the nodes of
- * a directory in the byte order of their names.  Several directories are read ahead, so that a
+ * The nodes come in the order of ls -r: each directory before what is in it, and the nodes of a
+ * directory in the byte order of their names.  Several directories are read ahead, so that a
  * tree of many small ones doesn't take a round trip for each.  Memory doesn't grow with the
  * number of nodes.
  *
- * This is no snapshot: nodes that are created or deleted meanwhile may appear or not.
+ * The walk isn't a snapshot: nodes that are created or deleted meanwhile may or may not appear.
  */
 #ifndef TOOLS_LOCKCTL_TREE_WALK_H
 #define TOOLS_LOCKCTL_TREE_WALK_H
@@ -18,7 +18,7 @@
 
 enum walk_kind {
     WALK_NODE = 1,
-    WALK_END, /* Of a directory: everything in it came before. */
+    WALK_END, /* The end of a directory, after all its contents. */
     WALK_LIST /* Only within walk.c: a directory that is still to be read. */
 };
 
@@ -26,7 +26,7 @@ struct walk_item {
     enum walk_kind kind;
     struct lockd_entry entry; /* WALK_NODE: its name is `path`. */
     bool unread;              /* WALK_END: the rest of the directory could not be read. */
-    /* In walk.c: */
+    /* Private to walk.c: */
     struct list at;      /* In walk.items, in the order above. */
     struct list list_at; /* In walk.lists, the next directories to read. */
     struct call call;
@@ -41,27 +41,28 @@ struct walk {
     const char *root; /* The full name. */
     const struct lockd_read_options *options;
     const char *omitted; /* Set it to leave out a node and what is below it; NULL: none. */
-    bool has_omitted;    /* There is such a node. */
+    bool has_omitted;    /* The omitted node exists. */
     struct list items, lists;
     struct walk_item *taken;
     size_t held; /* Items in memory. */
     size_t running;
-    bool root_read; /* At least its first names. */
+    bool root_read; /* At least the root's first page was read. */
 };
 
 /* `options` may be NULL.  All pointers must be valid until walk_end(). */
 void walk_begin(struct walk *w, struct calls *calls, struct batch *batch, const char *root,
                 const struct lockd_read_options *options);
 
-/* The next node or end of a directory, valid until the next call.  NULL: there are no more, or
- * batch->stopped is set.  A directory that vanishes meanwhile counts as empty.  One that may
- * not be read is reported to `batch`, like a root that can't be read. */
+/* Returns the next node or end of a directory, valid until the next call.  Returns NULL if
+ * there are no more, or batch->stopped is set.  A directory that vanishes meanwhile counts as
+ * empty.  A directory that may not be read is reported to `batch`, like a root that can't be
+ * read. */
 const struct walk_item *walk_next(struct walk *w);
 
 /* Call it after calls_end(), as calls may still run.  Takes a zeroed walk that never began. */
 void walk_end(struct walk *w);
 
-/* Is this full name the root of the cell, or below its directory acl? */
+/* Whether this full name is the root of the cell, and whether it is in the directory acl. */
 bool name_is_root(const char *name);
 bool name_is_acl(const char *name);
 

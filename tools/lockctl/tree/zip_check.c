@@ -16,7 +16,7 @@ enum {
     END_SIZE = 22,
     END64_SIZE = 56,
     LOCATOR_SIZE = 20,
-    FIELD_MAX = 0xffff, /* Of a name, the extra fields, or a comment. */
+    FIELD_MAX = 0xffff, /* The longest name, extra fields, or comment. */
     EXTRA_ZIP64 = 0x0001,
     EXTRA_UNICODE_NAME = 0x7075,
     FLAG_SIZES_FOLLOW = 1 << 3, /* The local header lacks the checksum and the sizes. */
@@ -67,7 +67,7 @@ static bool fields_equal(struct field a, struct field b)
     return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-/* Its size is 0 if the header has no such extra field. */
+/* Returns an extra field of the header, or an empty one if the header has no such field. */
 static struct field find_extra(const struct header *h, uint64_t id)
 {
     for (size_t at = 0; at + 4 <= h->extra.size;) {

@@ -17,8 +17,8 @@ struct zip_counts {
     uint64_t files, directories;
 };
 
-/* Checks the first `size` bytes of a file.  True: a reader must find the entries in
- * `ret_counts`.  False: refused, for the reason in `why`. */
+/* Checks the first `size` bytes of a file.  On success, a reader must find the entries that
+ * `ret_counts` counts.  Returns false, with the reason in `why`, if the archive is refused. */
 bool zip_check(int fd, uint64_t size, struct zip_counts *ret_counts, char why[ARCHIVE_WHY_MAX]);
 
 #endif

@@ -2,18 +2,17 @@
  *
  * acl_tree.c -- see acl_tree.h.
  *
- * Many nodes are in progress at a time.  Each goes through these steps:
- *
- *     GET its names --> SET them if they differ --> LIST a directory, page by page
+ * Many nodes are in progress at a time.  Each node goes through three steps: GET its ACL names,
+ * SET them if they differ, and LIST a directory, page by page.
  *
  * A directory is listed only after its names are set.  So a node that is created meanwhile
- * either inherits the new names or is in the list.  tree/walk.c reads ahead, so it
- * can't promise that.
+ * either inherits the new names or is in the listing.  tree/walk.c reads ahead, so it can't
+ * promise that.
  *
- * A client that gives a directory a read list without itself can't list it afterwards.  Then
- * directories are set *late*: when all nodes in them are done, and a further listing shows no
- * new one.  An interrupted run can still be repeated, because it has closed only finished
- * directories.
+ * A client that gives a directory a read list without itself can't list the directory
+ * afterwards.  Then directories are set *late*: when all nodes in them are done, and a further
+ * listing shows no new node.  An interrupted run can still be repeated, because it has closed
+ * only finished directories.
  *
  * The writes belong to a session, so a fail-over doesn't interrupt them.
  */
@@ -28,8 +27,8 @@
 #include <string.h>
 
 enum {
-    ATTEMPTS_MAX = 4, /* To set a node that other clients change. */
-    LISTINGS_MAX = 8, /* Of a late directory in which other clients create nodes. */
+    ATTEMPTS_MAX = 4, /* Attempts to set a node that other clients change. */
+    LISTINGS_MAX = 8, /* Listings of a late directory in which other clients create nodes. */
 };
 
 enum step { STEP_GET, STEP_SET, STEP_LIST };
@@ -39,20 +38,21 @@ struct task {
     struct call call;
     enum step step;
     char *name;
-    bool is_directory;   /* And what is below it isn't left out. */
-    uint64_t generation; /* Of its names, before they were read; or LOCKD_ANY. */
+    bool is_directory;   /* The node is a directory, and the run descends into it. */
+    uint64_t generation; /* The ACL generation before the names were read, or LOCKD_ANY. */
     uint32_t attempts;
-    unsigned marks_above, marks;  /* Of `decide`: its directory's, and its own. */
-    struct lockd_answer *present; /* Of GET. */
+    /* The flags of `decide`: the directory's, and this node's own. */
+    unsigned marks_above, marks;
+    struct lockd_answer *present; /* The answer of GET. */
     struct lockd_acl wanted;
     char *after;         /* The last name that was listed. */
     struct task *parent; /* A late directory that waits for this task; NULL: none. */
 
-    /* Of a late directory. */
+    /* The remaining members are for a directory that is set late. */
     bool late;
-    bool found_new;    /* In this listing. */
-    uint32_t listings; /* That are complete. */
-    uint64_t left;     /* Its unfinished nodes, and one while it is being listed. */
+    bool found_new;    /* This listing has found a new node. */
+    uint32_t listings; /* The number of complete listings. */
+    uint64_t left;     /* Unfinished nodes in it, plus one during a listing. */
     uint64_t listed;   /* Nodes in this listing. */
     uint64_t since;    /* The previous listing had all nodes up to this revision... */
     uint64_t revision; /* ...and this one has them up to here. */
@@ -67,7 +67,8 @@ struct run {
     struct list parked;  /* Late directories that wait for their nodes. */
     size_t running_count;
     uint64_t found;
-    enum { READ_UNKNOWN, READ_KEPT, READ_LOST } read; /* This client's, on a changed node. */
+    /* Whether this client can still read a node whose read list it has changed. */
+    enum { READ_UNKNOWN, READ_KEPT, READ_LOST } read;
 };
 
 /* ----------------------------------------------------------------------- tasks */
@@ -78,7 +79,7 @@ static void push(struct run *r, struct task *t, enum step step)
     list_push_front(&r->waiting, &t->at);
 }
 
-/* Takes ownership of `name`. */
+/* Queues a task for the node `name`, and takes ownership of `name`. */
 static void add_task(struct run *r, char *name, const struct lockd_entry *entry,
                      unsigned marks_above, struct task *parent)
 {
@@ -111,7 +112,8 @@ static void free_tasks(const struct list *tasks)
     }
 }
 
-/* One of the things that a late directory waits for is done. */
+/* Counts one thing less for which a late directory waits.  After the last one, the directory is
+ * listed again or set. */
 static void release(struct run *r, struct task *directory)
 {
     if (--directory->left > 0) {
@@ -167,8 +169,8 @@ static enum lockd_rc send_step(const struct run *r, struct task *t)
 
 /* ----------------------------------------------------------------------- steps */
 
-/* Finds out by trying whether this client can still read a directory that has the new list:
- * it may have no right to read the lists themselves. */
+/* Finds out by trial whether this client can still read a directory that has the new read list.
+ * The client may have no right to read the lists themselves. */
 static void try_read_list(struct run *r, struct task *t)
 {
     struct lockd_client *client = r->tree->ctl->client;
@@ -355,7 +357,7 @@ static void begin(struct run *r, const char *name)
     enum lockd_rc rc = lockd_stat_node(ctl->client, name, /* options= */ NULL, timeout_ms, &answer);
     if (rc == LOCKD_OK) {
         root = (struct lockd_entry){.stat = answer->stat};
-    } else if (rc == LOCKD_E_DENIED) { /* The right to change it is enough. */
+    } else if (rc == LOCKD_E_DENIED) { /* The right `change` is enough. */
         lockd_answer_free(answer);
         rc = lockd_get_acl(ctl->client, name, /* options= */ NULL, timeout_ms, &answer);
     }
@@ -398,8 +400,9 @@ void acl_tree_run(struct acl_tree *tree, const char *name)
 
 /* ---------------------------------------------------------------------- set -r */
 
-/* Credentials and the list of operators count only while one list protects both writes and
- * changes in acl/.  To separate the two would lock clients out, perhaps this one. */
+/* Whether the change would give a node in acl/ different write and change lists.  Credentials
+ * and the list of operators count only while one list protects both.  Separating them would
+ * lock clients out, perhaps this one. */
 static bool separates_protection(const char *name, const struct lockd_acl *present,
                                  const struct lockd_acl *wanted)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grant.c -- lockctl acl grant and revoke: rights on a directory and on all that is in it.
+ * grant.c -- lockctl acl grant and revoke: rights on a directory and on everything in it.
  *
  * The directory gets a list of its own for each right, which includes the list that it had; see
- * grant_list.h.  The new list replaces the old one as far down as nodes have inherited that: as
- * the list of a node, and as the inherited list of an earlier grant.  So grants add up in any
- * order, and no principal loses a right.  A node whose list differs from its directory's was
- * closed on purpose, and keeps it.
+ * grant_list.h.  The new list replaces the old one as far down as nodes have inherited the old
+ * one, both as a node's list and as the inherited list of an earlier grant.  So grants add up
+ * in any order, and no principal loses a right.  A node whose list differs from its directory's
+ * was closed on purpose, and keeps it.
  *
  * The old list is replaced only once.  Otherwise each further grant would open a node that an
  * administrator has closed again with that list.
@@ -24,7 +24,7 @@
 
 /* ---------------------------------------------------------------- command line */
 
-/* Can a line of a list name this list? */
+/* Whether a line "list NAME" can name this list. */
 static bool can_be_included(const char *name)
 {
     const size_t size = strlen(name);
@@ -55,7 +55,7 @@ const struct option_row revoke_options[] = {
      .help = "revoke the grant to the ACL A; may be repeated"},
     OPTIONS_END};
 
-/* False: refused with a message. */
+/* Parses the command line into `g`.  Returns false, with a message, if it is invalid. */
 static bool take_grant(struct grant *g, int argc, char **argv)
 {
     g->grantees = batch_allocate((size_t)argc * sizeof(char *));
@@ -101,7 +101,7 @@ static void grant_free(struct grant *g)
 
 /* ----------------------------------------------------------------------- lists */
 
-/* Reads the directory's lists, again if need be. */
+/* Reads the directory's grant lists, and drops any that were read before. */
 static enum exit_code read_lists(struct grant *g)
 {
     enum exit_code code = EXIT_DONE;
@@ -155,7 +155,7 @@ static json_t *json_of_list(const struct grant_list *list)
     return object;
 }
 
-/* `tree` is NULL after a revocation. */
+/* Prints the result.  `tree` is NULL after a revocation. */
 static void print_grant(const struct grant *g, const struct acl_tree *tree)
 {
     if (g->ctl->output == OUTPUT_JSON) {
@@ -217,7 +217,7 @@ static enum exit_code check_cell(struct grant *g)
     return code;
 }
 
-/* Reads the names that the directory has or, if it is missing, will inherit. */
+/* Reads the ACL names that the directory has or, if it is missing, will inherit. */
 static enum exit_code read_names(const struct grant *g, struct lockd_answer **ret_answer)
 {
     char *name = batch_join(g->name, "");
@@ -289,7 +289,8 @@ static enum exit_code add_grantees(struct grant *g)
     return code;
 }
 
-/* A list that is missing today would give rights to the first one that gets its name. */
+/* Refuses a grant to a list that doesn't exist.  It would give rights to whichever list is
+ * created under that name later. */
 static enum exit_code check_grantees(const struct grant *g)
 {
     for (size_t i = 0; i < g->count; i++) {
@@ -303,7 +304,7 @@ static enum exit_code check_grantees(const struct grant *g)
     return EXIT_DONE;
 }
 
-/* Creates the directory, and those above it, as far as they are missing. */
+/* Creates the directory and any missing parents. */
 static enum exit_code create_directory(const struct grant *g)
 {
     const int timeout_ms = (int)g->ctl->timeout_ms;
@@ -354,7 +355,7 @@ static enum exit_code apply(struct grant *g)
                     "%" PRIu64 " more keep their own lists; lockctl --verbose names them all",
                     g->kept - BATCH_NAMED_MAX);
     }
-    /* A repetition would be denied again, so such nodes don't hold up the end. */
+    /* A second run would be denied again, so denied nodes don't keep the replacement open. */
     if (!tree.batch.stopped && (code == EXIT_DONE || code == EXIT_DENIED)) {
         const enum exit_code ended = update_lists(g, end_replacing);
         code = code == EXIT_DONE ? ended : code;

@@ -52,7 +52,7 @@ static void append_line(struct grant_list *list, const char *line)
     list->lines[list->count++] = batch_require(strdup(line));
 }
 
-/* Does the line have this entry, perhaps with blanks and a comment? */
+/* Whether the line has this entry, perhaps with blanks and a comment. */
 static bool has_entry(const char *line, const char *entry)
 {
     line += strspn(line, " \t");
@@ -92,7 +92,7 @@ bool grant_list_remove(struct grant_list *list, const char *grantee)
     return removed;
 }
 
-/* Takes the NAME of a line "list NAME" that ends with the comment. */
+/* If the line is "list NAME" followed by `comment`, copies the NAME and returns true. */
 static bool take_marked(const char *line, const char *comment, char ret_name[ACL_NAME_MAX + 1])
 {
     const size_t before = strlen("list ");
@@ -126,7 +126,7 @@ static void parse(struct grant_list *list, const char *content, size_t size)
     free(text);
 }
 
-/* malloc'ed. */
+/* Returns the content of the list's file, which the caller frees. */
 static char *print(const struct grant_list *list, size_t *ret_size)
 {
     char *content = NULL;
@@ -178,8 +178,9 @@ void grant_list_free(struct grant_list *list)
     *list = (struct grant_list){.generation = 0};
 }
 
-/* Even one list is written by a transaction.  A cell whose level is too low for lists that
- * include others refuses that, and so no node gets a list that would lock principals out. */
+/* Even a single list is written by a transaction.  A cell whose level is too low for lists that
+ * include others refuses transactions, and so no node gets a list that would lock principals
+ * out. */
 enum exit_code grant_lists_write(struct lockctl *ctl, struct grant_list *lists, size_t count,
                                  bool *ret_outdated)
 {
@@ -213,8 +214,9 @@ enum exit_code grant_lists_write(struct lockctl *ctl, struct grant_list *lists, 
 
 /* -------------------------------------------------------------- included lists */
 
-/* How many lists a check of this one reads; 0: it can't be read.  `ret_includes`: they give
- * rights to `wanted`, which is a principal or "list NAME". */
+/* Returns how many lists the cell reads to check the list `name`, or 0 if that list can't be
+ * read.  Sets `*ret_includes` if they give rights to `wanted`, which is a principal or "list
+ * NAME". */
 static size_t count_lists(const struct lockctl *ctl, const char *name, const char *wanted,
                           bool *ret_includes)
 {

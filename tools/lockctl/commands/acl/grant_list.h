@@ -21,40 +21,45 @@
 
 struct grant_list {
     char name[ACL_NAME_MAX + 1];
-    uint64_t generation; /* Of its file; 0: there is none. */
-    char *path;          /* Of the directory, below /ls/CELL; NULL: the file is no such list. */
+    uint64_t generation; /* The generation of the list's file; 0 if there is no file. */
+    /* The directory's path below /ls/CELL; NULL if the file isn't a grant's list. */
+    char *path;
     char inherited[ACL_NAME_MAX + 1];
     char administrators[ACL_NAME_MAX + 1]; /* "": none. */
     bool replacing;
-    char **lines; /* The grantees, and what an administrator has added by hand. */
+    char **lines; /* The grantees, and lines that an administrator has added. */
     size_t count;
-    bool edited; /* It differs from its file. */
+    bool edited; /* The list differs from its file. */
 };
 
-/* The name of the list for a path such as "/teams/web", and the right "read" or "write". */
+/* Writes the name of the list for a path such as "/teams/web" and the right "read" or
+ * "write". */
 void grant_list_name(const char *path, const char *right, char ret_name[ACL_NAME_MAX + 1]);
 
-/* A missing file is no error.  Call grant_list_free() whatever the outcome. */
+/* Reads the list `name`.  A missing file is not an error.  Call grant_list_free() whatever the
+ * outcome. */
 enum exit_code grant_list_read(const struct lockctl *ctl, const char *name,
                                struct grant_list *ret_list);
 void grant_list_free(struct grant_list *list);
 
-/* `grantee` is a principal, or "list NAME".  False: nothing had to change. */
+/* Add or remove a grantee, which is a principal or "list NAME".  Both return whether the list
+ * has changed. */
 bool grant_list_add(struct grant_list *list, const char *grantee);
 bool grant_list_remove(struct grant_list *list, const char *grantee);
 
-/* Writes those of up to two lists that were edited, atomically.  EXIT_AGAIN with
- * `*ret_outdated`, and without a message: another client has changed one since it was read. */
+/* Atomically writes the edited lists among up to two.  If another client has changed one since
+ * it was read, sets `*ret_outdated` and returns EXIT_AGAIN without a message. */
 enum exit_code grant_lists_write(struct lockctl *ctl, struct grant_list *lists, size_t count,
                                  bool *ret_outdated);
 
-/* How many lists a check of this one reads; 0: there is no such list. */
+/* Returns how many lists the cell reads to check the list `name`, or 0 if there is no such
+ * list. */
 size_t acl_lists_behind(const struct lockctl *ctl, const char *name);
 
-/* Does the list, or one that it includes, give rights to the grantee? */
+/* Whether the list, or one that it includes, gives rights to the grantee. */
 bool acl_list_includes(const struct lockctl *ctl, const char *name, const char *grantee);
 
-/* Refuses, with a message, a list of which the cell would ignore some included ones. */
+/* Refuses, with a message, a list that includes more lists than the cell would read. */
 enum exit_code grant_list_check(const struct lockctl *ctl, const char *directory,
                                 const struct grant_list *list);
 

@@ -13,10 +13,11 @@
 
 enum { BUCKETS_FIRST = 8 };
 
-/* A list that a node inside has, other than the directory's old and new one. */
+/* A list that a node in the directory has, and that is neither the directory's old list nor its
+ * new one. */
 struct other_list {
     struct hash_link by_name;
-    bool linked; /* link_grant() has seen it. */
+    bool linked; /* link_grant() has seen this list. */
     bool includes_grant;
     char name[];
 };
@@ -45,7 +46,7 @@ static bool is_below(const char *path, const char *directory)
     return strncmp(path, directory, size) == 0 && path[size] == '/' && path[size + 1] != 0;
 }
 
-/* If the list is that of an earlier grant further down, lets it inherit the new list. */
+/* If the list `name` belongs to an earlier grant further down, lets it inherit the new list. */
 static enum exit_code link_grant(struct grant *g, const struct grant_list *own, const char *name)
 {
     enum exit_code code = EXIT_DONE;
@@ -66,7 +67,8 @@ static enum exit_code link_grant(struct grant *g, const struct grant_list *own, 
     return code;
 }
 
-/* Do the grantees have this right on a node with another list, once it is visited? */
+/* Whether the grantees have this right on a node that has the different list `name`.  With
+ * `replaces`, first links that list to the new one if it belongs to an earlier grant. */
 static bool is_granted(struct grant *g, struct acl_tree *tree, enum right right,
                        const char *node, const char *name, bool replaces)
 {
@@ -105,8 +107,8 @@ static void report_kept(struct grant *g, const char *node, enum right right, con
     }
 }
 
-/* A right's bit in `marks` means that this node or one above it has another list.  Below such a
- * node the old list wasn't inherited, but set on purpose, so it isn't replaced. */
+/* A right's bit in `flags` means that this node, or one above it, has a different list.  Below
+ * such a node the old list wasn't inherited but set on purpose, so it isn't replaced. */
 bool grant_decide(struct acl_tree *tree, const char *name, const struct lockd_acl *present,
                   unsigned *marks, struct lockd_acl *ret_wanted)
 {

@@ -12,13 +12,14 @@
 enum right { READ, WRITE, RIGHTS };
 static const char *const right_names[RIGHTS] = {"read", "write"};
 
-enum { GRANT_ATTEMPTS_MAX = 32 }; /* To write lists that other administrators write, too. */
+/* Attempts to write lists that other administrators write too. */
+enum { GRANT_ATTEMPTS_MAX = 32 };
 
 struct grant {
     struct lockctl *ctl;
     char *name;       /* The directory's full name... */
     const char *path; /* ...and what follows /ls/CELL in it; "/" for the root. */
-    char **grantees;  /* Lines of a list. */
+    char **grantees;  /* The grantees, as lines of a list. */
     size_t count;
     bool read_only;
     bool gives[RIGHTS];
@@ -26,7 +27,7 @@ struct grant {
     char administrators[ACL_NAME_MAX + 1];
     struct grant_list lists[RIGHTS];
     struct hash_table others[RIGHTS];
-    uint64_t kept; /* Nodes that the grantees don't get. */
+    uint64_t kept; /* Nodes that keep their own list, closed to the grantees. */
 };
 
 static inline const char *list_of(const struct lockd_acl *acl, enum right right)

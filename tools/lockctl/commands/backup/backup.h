@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup.h -- what lockctl backup requests from a cell.  Each function prints why it fails.
+ * backup.h -- the requests of lockctl backup to a cell.  Each function prints the reason for a
+ * failure.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
@@ -10,8 +11,8 @@
 
 struct backup_fetched {
     struct backup_facts facts;
-    uint64_t bytes; /* Of the rows. */
-    size_t source;  /* The endpoint that has sent them. */
+    uint64_t bytes; /* The size of the rows. */
+    size_t source;  /* The endpoint that has sent the rows. */
 };
 
 /* Adds the rows of a snapshot to `file`.  If no master confirms that the snapshot has all

@@ -216,7 +216,7 @@ static void print_result(const struct lockctl *ctl, const char *path,
     const struct backup_facts *facts = &fetched->facts;
     FILE *out = strcmp(path, "-") == 0 ? stderr : stdout;
     if (ctl->output == OUTPUT_JSON) {
-        json_t *file = json_string(path); /* NULL: it isn't UTF-8. */
+        json_t *file = json_string(path); /* NULL if the path isn't UTF-8. */
         fprintf(out,
                 "{\"cell\":\"%s\",\"cell_id\":\"%s\",\"slot\":%" PRIu64 ",\"revision\":%" PRIu64
                 ",\"rows\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"loaded\":%s,\"file\":",
@@ -249,7 +249,8 @@ static enum exit_code fail_folder(const struct lockctl *ctl, const char *what)
     return busy ? EXIT_AGAIN : EXIT_OTHER;
 }
 
-/* With --keep, `path` is `folder->file`. */
+/* Fetches the snapshot into `file`, finishes the file, and prints the result.  With --keep,
+ * `path` is `folder->file`. */
 static enum exit_code fill(struct admin_request *a, const struct options *o, const char *path,
                            struct backup_file *file, struct backup_folder *folder)
 {

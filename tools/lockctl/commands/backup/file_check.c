@@ -19,7 +19,7 @@ static bool load_row(void *context, const struct lease_row *row)
     return lease_row_load(context, row);
 }
 
-/* Does the query return a row with a first column that isn't 0? */
+/* Whether the query returns a row whose first column isn't 0. */
 static bool holds(sqlite3 *db, const char *query)
 {
     sqlite3_stmt *stmt = NULL;
@@ -39,7 +39,7 @@ static bool is_in_state(const struct lease_state *l, sqlite3_stmt *node)
            bytes_equal(content, backup_column(node, 3));
 }
 
-/* Are the files in the table for people those of the state? */
+/* Whether the files in the table `nodes`, which is for people, match the loaded state. */
 static bool has_true_files(sqlite3 *db, const struct lease_state *l)
 {
     sqlite3_stmt *node = NULL;
@@ -55,7 +55,8 @@ static bool has_true_files(sqlite3 *db, const struct lease_state *l)
     return rc == SQLITE_DONE;
 }
 
-/* What is wrong besides the state; NULL: nothing.  Backups before 0.4.0 have no seal. */
+/* Returns what is damaged besides the state, or NULL if nothing is.  Backups before 0.4.0 have
+ * no seal. */
 static const char *find_other_damage(const struct backup_input *input,
                                      const struct lease_state *l)
 {

@@ -13,10 +13,12 @@
 
 enum backup_verdict {
     BACKUP_GOOD,
-    BACKUP_BAD,     /* It is damaged, or isn't a backup. */
+    BACKUP_BAD,     /* The file is damaged, or isn't a backup. */
     BACKUP_MISSING, /* There is no such file. */
-    BACKUP_DENIED,  /* This user may not read it. */
-    BACKUP_UNKNOWN, /* It can't be read, is newer than this build, or the clock is behind it. */
+    BACKUP_DENIED,  /* This user may not read the file. */
+    /* The file can't be read or is newer than this build, or the clock is behind the backup's
+     * time. */
+    BACKUP_UNKNOWN,
 };
 
 struct backup_summary {
@@ -26,8 +28,8 @@ struct backup_summary {
     uint64_t file_bytes;
 };
 
-/* `file` "-" is standard input.  `now_ms` is the Unix time.  Sets `ret_summary` if the backup
- * is good, and otherwise `ret_why`. */
+/* Verifies a backup; the `file` "-" is standard input.  `now_ms` is the Unix time.  Sets
+ * `ret_summary` if the backup is good, and otherwise `ret_why`. */
 enum backup_verdict backup_check(const char *file, uint64_t now_ms,
                                  struct backup_summary *ret_summary,
                                  char ret_why[BACKUP_WHY_MAX]);

@@ -17,12 +17,12 @@
 enum { PAGE = 4096, CHUNK = 16 * PAGE, SEAL_SIZE = sizeof BACKUP_SEAL_BLANK - 1 };
 
 struct seal {
-    off_t at; /* 0: the file has none. */
+    off_t at; /* The seal's offset; 0 if the file has none. */
     char right[SEAL_SIZE + 1];
     char found[SEAL_SIZE];
 };
 
-/* Notes the seal in the file's first chunk, and puts the blank in its place. */
+/* Records the seal that is in the file's first chunk, and replaces it there with the blank. */
 static void take_out(char *chunk, size_t size, struct seal *seal)
 {
     char *at = size < PAGE + PAGE ? NULL : memmem(chunk + PAGE, PAGE, PREFIX, strlen(PREFIX));
@@ -33,7 +33,8 @@ static void take_out(char *chunk, size_t size, struct seal *seal)
     }
 }
 
-/* The hash of each chunk is the seed of the next.  False: see errno. */
+/* Computes the file's seal.  The hash of each chunk is the seed of the next.  Returns false,
+ * with errno set, on failure. */
 static bool compute(int fd, struct seal *ret_seal)
 {
     char chunk[CHUNK];

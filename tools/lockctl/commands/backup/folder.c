@@ -30,8 +30,8 @@ struct entry {
     char name[NAME_MAX + 1];
 };
 
-/* The number in the name of a backup of this cell; 0: it is another file.  `cell_id` NULL: any.
- */
+/* Returns the number in the file name of a backup of this cell, or 0 for any other file.  A
+ * NULL `cell_id` matches any id. */
 static uint64_t number_of(const char *name, const char *cell, const char *cell_id)
 {
     const size_t size = strlen(cell);
@@ -50,7 +50,7 @@ static uint64_t number_of(const char *name, const char *cell, const char *cell_i
                                                                    : 0;
 }
 
-/* NULL with errno 0: there are no more. */
+/* Returns the folder's next name.  At the end, it returns NULL with errno 0. */
 static const char *next_name(const struct backup_folder *f)
 {
     errno = 0;
@@ -58,7 +58,8 @@ static const char *next_name(const struct backup_folder *f)
     return entry != NULL ? entry->d_name : NULL;
 }
 
-/* Root makes it as the owner of the folder above, or the timer's user couldn't write to it. */
+/* Creates the folder.  Root does so as the owner of the parent folder, or the timer's user
+ * couldn't write to it. */
 static bool make_folder(const char *path)
 {
     char copy[PATH_MAX];
@@ -116,7 +117,7 @@ bool backup_folder_name(struct backup_folder *f, const struct backup_facts *fact
     strftime(time, sizeof time, "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &utc));
     snprintf(name, sizeof name, "%.63s.%0*" PRIu64 ".%s.%s.backup", facts->cell, DIGITS_MIN,
              last + 1, time, facts->cell_id);
-    /* The replica has supplied parts of the name. */
+    /* The replica has supplied the cell's name and id, so check them. */
     if (!backup_is_name(facts->cell) || !backup_is_name(facts->cell_id) ||
         number_of(name, facts->cell, facts->cell_id) != last + 1) {
         errno = EINVAL;
@@ -133,8 +134,8 @@ static int newest_first(const void *a, const void *b)
     return x->number != y->number ? (x->number < y->number ? 1 : -1) : strcmp(y->name, x->name);
 }
 
-/* Lists the backups of the cell.  The caller frees `ret_list` in any case.  False: see errno.
- */
+/* Lists the backups of the cell.  The caller frees `ret_list` in any case.  Returns false, with
+ * errno set, on failure. */
 static bool list(struct backup_folder *f, const struct backup_facts *facts,
                  struct entry **ret_list, size_t *ret_count)
 {
@@ -168,8 +169,8 @@ bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *fact
     assert(keep > 0);
     struct entry *entries = NULL;
     size_t count = 0;
-    /* The new name must be on disk before an old one goes.  Not every file system can do that.
-     */
+    /* The new name must be on disk before an old file is deleted.  Not every file system can
+     * sync a folder. */
     const bool listed =
         (fsync(dirfd(f->entries)) == 0 || errno == EINVAL) && list(f, facts, &entries, &count);
     int error = listed ? 0 : errno;

@@ -24,20 +24,20 @@ struct backup_folder {
                             one. */
 };
 
-/* Makes the folder if it is missing, but not its parents.  Locks it, and deletes what a killed
- * run has left.  False: see errno, which is EWOULDBLOCK if another run has the lock. */
+/* Creates the folder if it is missing, but not its parents.  Locks it, and deletes what a
+ * killed run has left.  Returns false, with errno set, on failure; EWOULDBLOCK means that
+ * another run has the lock. */
 bool backup_folder_open(struct backup_folder *ret_folder, const char *path);
 
-/* Sets `file` to the path of the next backup.  False: see errno. */
+/* Sets `file` to the path of the next backup.  Returns false, with errno set, on failure. */
 bool backup_folder_name(struct backup_folder *f, const struct backup_facts *facts);
 
-/* Once the new backup is on disk: deletes all of its cell but the newest `keep`, which is at
- * least
- * 1.  False: see errno. */
+/* Deletes all backups of the cell except the newest `keep`, which is at least 1.  Call it once
+ * the new backup is on disk.  Returns false, with errno set, on failure. */
 bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *facts,
                         uint64_t keep);
 
-/* Also takes one that is all 0. */
+/* Closes the folder.  Also accepts a zeroed struct. */
 void backup_folder_close(struct backup_folder *f);
 
 #endif

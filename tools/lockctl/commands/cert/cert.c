@@ -24,7 +24,7 @@ struct maker {
     int days; /* 0: the default. */
 };
 
-/* Passes `code` on.  If that is EXIT_DONE, prints which files were made. */
+/* Prints which files were made if `code` is EXIT_DONE.  Returns `code`. */
 static enum exit_code print_made(const struct maker *m, const char *name, enum exit_code code)
 {
     char date[32] = "?";
@@ -97,8 +97,8 @@ static enum exit_code make_new_ca(struct maker *m, char **arguments)
     return code;
 }
 
-/* Names the certificates in the folder that are valid only while the CA is trusted.  Returns
- * how many of them are those of replicas. */
+/* Names the certificates in the folder that are valid only while `ca` is trusted.  Returns how
+ * many of them belong to replicas. */
 static int name_dependants(struct maker *m, struct certificate ca)
 {
     int replicas = 0;

@@ -10,7 +10,7 @@
 
 enum {
     SERIAL_BITS = 127,   /* Positive, and short enough for 20 bytes. */
-    CLOCK_SKEW_S = 3600, /* Clocks of other hosts may be behind by so much. */
+    CLOCK_SKEW_S = 3600, /* Clocks of other hosts may be behind by this much. */
 };
 
 void certificate_free(struct certificate *c)
@@ -69,7 +69,8 @@ bool certificate_make_ca(int days, struct certificate *ret_ca)
     if (RAND_bytes(random, sizeof random) != 1) {
         return false;
     }
-    /* Different for each CA, because a certificate names its CA, and a file may have several. */
+    /* Each CA gets a different name, because a certificate names its CA, and a file may have
+     * several CAs. */
     snprintf(name, sizeof name, "lockd CA %02x%02x%02x%02x", random[0], random[1], random[2],
              random[3]);
     const bool good =
@@ -122,7 +123,7 @@ static bool add_revoked(X509_CRL *crl, const X509 *revoked, const ASN1_TIME *now
     return good;
 }
 
-/* RFC 5280 demands a number, which grows with each list. */
+/* Numbers the revocation list.  RFC 5280 requires a number that grows with each list. */
 static bool set_list_number(X509_CRL *crl, const X509_CRL *before)
 {
     ASN1_INTEGER *number =

@@ -3,7 +3,7 @@
  * certificate.h -- makes certificates for the cell's replicas and clients, and their CA.
  *
  * All keys are on the curve P-256.  Random serial numbers make sure that no two certificates of
- * a CA have the same, without a file that counts them.
+ * a CA have the same number, without a file that counts them.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_CERT_CERTIFICATE_H
 #define TOOLS_LOCKCTL_COMMANDS_CERT_CERTIFICATE_H
@@ -21,17 +21,19 @@ void certificate_free(struct certificate *c);
 
 bool certificate_has_expired(const X509 *x509);
 
-/* All return false if OpenSSL fails, which only happens without memory or random numbers. */
+/* Creates a CA.  This function and the next two fail only if OpenSSL has no memory or no random
+ * numbers. */
 
 bool certificate_make_ca(int days, struct certificate *ret_ca);
 
-/* `name` is its common name, and `names` the value of subjectAltName in OpenSSL's notation, or
- * NULL.  `serves`: it is for a server, too, and not only for a client. */
+/* Creates a certificate that `ca` signs.  `name` is its common name, and `names` the value of
+ * subjectAltName in OpenSSL's notation, or NULL.  With `serves`, the certificate is for a
+ * server as well as a client. */
 bool certificate_make(const struct certificate *ca, const char *name, const char *names,
                       bool serves, int days, struct certificate *ret_certificate);
 
-/* The list of revoked certificates.  `before` is the last one, or NULL.  `revoked` joins it,
- * unless it is NULL. */
+/* Returns a new revocation list with the entries of `before`, which may be NULL, and with
+ * `revoked`, unless that is NULL. */
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
                              const X509 *revoked);
 

@@ -19,7 +19,7 @@
 #define NO_CA "; create the CA first: lockctl cert ca"
 
 static const struct {
-    const char *name, *suffix; /* Of the CA's file. */
+    const char *name, *suffix; /* The name of the CA's file of this kind. */
     const char *noun;
 } kinds[CERT_ITEMS] = {
     [CERT_CERTIFICATE] = {"ca", ".pem", "certificate"},
@@ -63,7 +63,8 @@ static void free_items(enum cert_item kind, OPENSSL_STACK *items)
     OPENSSL_sk_free(items);
 }
 
-/* Takes the item, also if that fails.  `at` -1 is the end. */
+/* Inserts an item at the index `at`, or at the end for -1.  Takes ownership of the item, even
+ * on failure. */
 static bool insert(const struct cert_folder *f, OPENSSL_STACK **items, enum cert_item kind,
                    void *item, int at)
 {
@@ -104,7 +105,8 @@ static bool fail(const struct cert_folder *f, const char *path, const char *hint
     return false;
 }
 
-/* Reads at least one item.  `hint` is for a missing file. */
+/* Reads the items of a file, which must have at least one.  `hint` extends the message for a
+ * missing file. */
 static bool read_file(const struct cert_folder *f, const char *path, enum cert_item kind,
                       const char *hint, OPENSSL_STACK **ret_items)
 {
@@ -131,8 +133,8 @@ static bool read_file(const struct cert_folder *f, const char *path, enum cert_i
     return good;
 }
 
-/* Writes another file first, and then puts it in the place of the last one.  The content is
- * `first`, unless it is NULL, and then all of `others`. */
+/* Replaces the file atomically.  Its content is `first`, unless that is NULL, and then all of
+ * `others`. */
 static bool write_path(const struct cert_folder *f, const char *path, enum cert_item kind,
                        const void *first, const OPENSSL_STACK *others)
 {
@@ -152,7 +154,8 @@ static bool write_path(const struct cert_folder *f, const char *path, enum cert_
     return good;
 }
 
-/* Replaces a symbolic link, and not its target, which may belong to another subject. */
+/* Writes a file of the folder.  It replaces a symbolic link, and not the link's target, which
+ * may belong to another subject. */
 static bool write_file(const struct cert_folder *f, const char *name, enum cert_item kind,
                        const void *first, const OPENSSL_STACK *others)
 {
@@ -168,7 +171,8 @@ static bool load(struct cert_folder *f, enum cert_item kind, const char *hint)
            read_file(f, path, kind, hint, &f->items[kind]);
 }
 
-/* Follows a symbolic link: the key may be kept on another disk, or the list be shared. */
+/* Writes the CA's file of this kind.  It follows a symbolic link, because the key may be kept
+ * on another disk, or the list may be shared. */
 static bool save(const struct cert_folder *f, enum cert_item kind)
 {
     char path[PATH_MAX], target[PATH_MAX];
@@ -221,7 +225,8 @@ bool cert_folder_export(const struct cert_folder *folder, const char *name, cons
 
 /* -------------------------------------------------------------------------- CAs */
 
-/* The CA number `at`, from 0, of those whose key is here; {NULL, NULL}: there are no more. */
+/* Returns the CA with the index `at` among the CAs whose key is here, or {NULL, NULL} if there
+ * are no more. */
 static struct certificate own_ca(const struct cert_folder *f, int at)
 {
     const OPENSSL_STACK *cas = f->items[CERT_CERTIFICATE], *keys = f->items[CERT_KEY];
@@ -238,7 +243,7 @@ static struct certificate own_ca(const struct cert_folder *f, int at)
     return (struct certificate){.x509 = NULL};
 }
 
-/* The position of a CA's list; -1: it has none. */
+/* Returns the index of a CA's revocation list, or -1 if it has none. */
 static int find_list(const struct cert_folder *f, struct certificate ca)
 {
     int at = OPENSSL_sk_num(f->items[CERT_LIST]) - 1;
@@ -254,7 +259,7 @@ bool cert_folder_lock(struct cert_folder *folder)
     if (folder->listing == NULL) {
         return fail(folder, folder->dir, NO_CA);
     }
-    (void)flock(dirfd(folder->listing), LOCK_EX); /* NFS refuses it for a folder. */
+    (void)flock(dirfd(folder->listing), LOCK_EX); /* NFS can't lock a folder. */
     return true;
 }
 
@@ -282,7 +287,7 @@ struct certificate cert_folder_old_ca(const struct cert_folder *folder)
     return own_ca(folder, 1);
 }
 
-/* The key comes last: without it, the new CA makes no certificate. */
+/* The key is written last: without it, the new CA can't issue a certificate. */
 bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_CRL *list)
 {
     void *const added[CERT_ITEMS] = {
@@ -295,7 +300,7 @@ bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_
            save(folder, CERT_KEY);
 }
 
-/* The list goes first: a replica doesn't start with the list of a CA that it lacks. */
+/* The list is removed first: a replica doesn't start with the list of a CA that it lacks. */
 bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca)
 {
     for (int at = find_list(folder, ca); at >= 0; at = find_list(folder, ca)) {
@@ -308,7 +313,7 @@ bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca)
 
 /* ------------------------------------------------------------------- revocation */
 
-/* {NULL, NULL}: the key of the certificate's CA isn't here. */
+/* Returns the CA that issued the certificate, or {NULL, NULL} if that CA's key isn't here. */
 static struct certificate find_issuer(const struct cert_folder *f, X509 *x509)
 {
     struct certificate ca = f->newest;

@@ -20,12 +20,12 @@
 
 enum cert_item { CERT_CERTIFICATE, CERT_KEY, CERT_LIST, CERT_ITEMS };
 
-/* Set `ctl` and `dir`, and all else to 0. */
+/* A folder of certificates.  Set `ctl` and `dir`, and zero the rest. */
 struct cert_folder {
     struct lockctl *ctl;
     const char *dir;
     DIR *listing;                     /* Holds the lock.  Owned. */
-    OPENSSL_STACK *items[CERT_ITEMS]; /* Of ca.pem, ca.key and crl.pem.  Owned. */
+    OPENSSL_STACK *items[CERT_ITEMS]; /* The contents of ca.pem, ca.key and crl.pem.  Owned. */
     struct certificate newest; /* The CA that makes certificates.  Borrowed from `items`. */
 };
 
@@ -39,8 +39,8 @@ bool cert_folder_lock(struct cert_folder *folder);
 bool cert_folder_load(struct cert_folder *folder);
 bool cert_folder_load_lists(struct cert_folder *folder);
 
-/* Sets `ret_x509` to the first certificate of NAME.pem, which the caller frees.  That is NULL
- * if the file is missing or has none. */
+/* Sets `*ret_x509` to the first certificate of NAME.pem, which the caller frees, or to NULL if
+ * the file is missing or has none. */
 bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 **ret_x509);
 /* Writes NAME.key and NAME.pem. */
 bool cert_folder_write(const struct cert_folder *folder, const char *name,
@@ -50,16 +50,18 @@ bool cert_folder_write(const struct cert_folder *folder, const char *name,
 bool cert_folder_export(const struct cert_folder *folder, const char *name, const char *dir,
                         const char *new_name);
 
-/* The CA that `newest` replaces, borrowed; {NULL, NULL}: none. */
+/* Returns the CA that `newest` replaces, borrowed, or {NULL, NULL} if there is none. */
 struct certificate cert_folder_old_ca(const struct cert_folder *folder);
 
-/* Both write the CA's three files.  The folder takes `ca` and `list`, also if that fails. */
+/* Add or remove a CA, and write the CA's three files.  cert_folder_add_ca() takes ownership of
+ * `ca` and `list`, even on failure. */
 bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_CRL *list);
 bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca);
 
 /* Adds the certificate at `path` to the list of its CA, in memory. */
 bool cert_folder_revoke(struct cert_folder *folder, const char *path);
-/* The same for a certificate in memory.  One whose CA was dropped needs no revocation. */
+/* Like cert_folder_revoke(), but for a certificate in memory.  A certificate whose CA was
+ * dropped needs no revocation. */
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked);
 bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509);
 bool cert_folder_write_lists(const struct cert_folder *folder);

@@ -16,7 +16,7 @@
 enum {
     CA_DAYS = 3650,
     DAYS = 365,
-    NAME_MAX_BYTES = 64, /* Of a common name. */
+    NAME_MAX_BYTES = 64, /* The longest common name. */
     NAMES_MAX_BYTES = 4096,
     URI_SIZE = 96,
     KEY_MIN_BYTES = 64, /* An Ed25519 key in base64. */
@@ -71,7 +71,8 @@ bool cert_take_folder(const struct option_input *in)
 static const char *const dns_characters =
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._*";
 
-/* Appends a host to a value of subjectAltName.  False: refused with a message. */
+/* Appends a host to a value of subjectAltName.  Returns false, with a message, if the host is
+ * invalid or doesn't fit. */
 static bool add_host(const struct lockctl *ctl, const char *host, char names[NAMES_MAX_BYTES])
 {
     unsigned char address[sizeof(struct in6_addr)];
@@ -100,7 +101,8 @@ static bool equals(const ASN1_STRING *string, const char *text)
            memcmp(ASN1_STRING_get0_data(string), text, strlen(text)) == 0;
 }
 
-/* As for a principal, the common name counts only without URIs and DNS names. */
+/* Whether the certificate belongs to `subject`.  As for a principal, the common name counts
+ * only without URIs and DNS names. */
 static bool is_for(const X509 *x509, const char *subject)
 {
     GENERAL_NAMES *names = X509_get_ext_d2i(x509, NID_subject_alt_name, NULL, NULL);
@@ -122,7 +124,7 @@ static bool is_for(const X509 *x509, const char *subject)
                : equals(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(own, at)), subject);
 }
 
-/* As cert_find_client(), but prints nothing for EXIT_CONFLICT. */
+/* Like cert_find_client(), but prints nothing for EXIT_CONFLICT. */
 static enum exit_code find(const struct cert_folder *f, const char *file, const char *subject,
                            X509 **ret_x509)
 {
@@ -198,7 +200,7 @@ enum exit_code cert_issue_ca(struct cert_folder *folder, int days)
     return EXIT_DONE;
 }
 
-/* `names` is NULL for a client. */
+/* Creates a certificate and writes its files.  `names` is NULL for a client. */
 static enum exit_code issue(const struct cert_folder *f, const char *file, const char *name,
                             const char *names, int days)
 {

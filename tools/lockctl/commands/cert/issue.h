@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * issue.h -- makes and renews the certificates of a folder, for `lockctl cert` and
- * `setup`.
+ * issue.h -- makes and renews the certificates of a folder, for `lockctl cert` and `setup`.
  *
- * A subject's files are replaced only by those of the same subject.  A replica's are named
- * replica-ID, or replica-ID-CELL if a replica of another cell has that name.  A client's are
- * named client-NAME.
+ * A subject's files are replaced only by files of the same subject.  A replica's files are
+ * named replica-ID, or replica-ID-CELL if a replica of another cell has that name.  A client's
+ * files are named client-NAME.
  *
  * Functions that fail have printed why.  `days` 0 means the default.
  */
@@ -18,30 +17,33 @@
 
 enum {
     CERT_CELL_MAX_BYTES = 63,
-    CERT_FILE_SIZE = 96, /* Of a subject's file name without its suffix, with the NUL. */
+    CERT_FILE_SIZE = 96, /* Bytes of a subject's file name without its suffix, with the NUL. */
 };
 
 bool cert_is_principal(const char *name);
 bool cert_check_cell(const struct lockctl *ctl, const char *name);
-/* Refuses a key in the place of a path, without repeating it.  `what` names the argument. */
+/* Refuses a key that was given instead of a path, without repeating the key.  `what` names the
+ * argument. */
 bool cert_check_path(const struct lockctl *ctl, const char *what, const char *path);
 /* Stores the argument of an option that names a folder, if cert_check_path() accepts it. */
 bool cert_take_folder(const struct option_input *in);
 
 enum { CERT_DAYS_MAX = 36500 }; /* The longest validity of a certificate. */
 
-/* Adds a CA, which makes all further certificates. */
+/* Adds a CA, which issues all further certificates. */
 enum exit_code cert_issue_ca(struct cert_folder *folder, int days);
 
-/* These load the folder if necessary.  `hosts` ends with NULL. */
+/* Issue or renew a certificate.  Both functions load the folder if necessary.  `hosts` ends
+ * with NULL. */
 enum exit_code cert_issue_replica(struct cert_folder *folder, const char *cell, uint16_t id,
                                   const char *const *hosts, int days,
                                   char ret_file[CERT_FILE_SIZE]);
 enum exit_code cert_issue_client(struct cert_folder *folder, const char *name, int days,
                                  char ret_file[CERT_FILE_SIZE]);
 
-/* The name of a subject's files, and its certificate, which the caller frees; NULL: it has none
- * yet.  EXIT_CONFLICT: the name belongs to another subject. */
+/* Find the name of a subject's files, and its certificate, which the caller frees.  `*ret_x509`
+ * is NULL if the subject has no certificate yet.  EXIT_CONFLICT means that the name belongs to
+ * another subject. */
 enum exit_code cert_find_replica(const struct cert_folder *folder, const char *cell,
                                  uint16_t id, char ret_file[CERT_FILE_SIZE], X509 **ret_x509);
 enum exit_code cert_find_client(const struct cert_folder *folder, const char *name,

@@ -11,12 +11,13 @@ struct claim_page;
 
 struct claim_reader {
     const struct lockctl *ctl;
-    /* Receives each lock once.  `lock->more`: the rest of its claims could not be read. */
+    /* Receives each lock once.  If `lock->more` is set, the rest of its claims could not be
+     * read. */
     void (*visit)(void *context, const struct lockd_claims *lock);
     void *context;
     bool keeps; /* Names and claims stay valid until claims_free(), not only during `visit`. */
     bool quiet; /* A failure isn't printed. */
-    struct claim_page *pages; /* In claims.c. */
+    struct claim_page *pages; /* Private to claims.c. */
 };
 
 /* Reads one lock or, if `name` is NULL, all that have claims. */

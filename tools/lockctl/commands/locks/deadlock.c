@@ -2,16 +2,16 @@
  *
  * deadlock.c -- see deadlock.h.
  *
- * The cell lists locks in pages, which come from different moments.  So a circle in a single
+ * The cell lists locks in pages, which come from different moments.  So a cycle in a single
  * list may never have existed: A may have released one lock before B asked for the other.
- * Therefore this reads the complete list twice, one after the other, and uses only the claims
- * that are in both.  A claim that ends doesn't come back: the next holding has another token,
- * and the next wait another time.  So each claim in both lists lasted from some moment of the
- * first list to some moment of the second, and all of them existed together at the moment
- * between the two.  The pause there is for a wait that ends and begins again within the same
+ * Therefore this file reads the complete list twice in a row, and uses only the claims that are
+ * in both lists.  A claim that ends doesn't come back: the next holding has a different token,
+ * and the next wait a different time.  So each claim in both lists lasted from some moment of
+ * the first list to some moment of the second, and all of them existed together between the two
+ * lists.  The pause between them covers a wait that ends and begins again within the same
  * millisecond.
  *
- * From a stuck session, the way along its waits leads into a circle.
+ * From a stuck session, following the waits leads into a cycle.
  */
 #include "tools/lockctl/commands/locks/deadlock.h"
 
@@ -38,7 +38,7 @@ struct claim_list {
 };
 
 struct deadlocks {
-    struct claim_row *rows; /* In both lists; in the order of the second one. */
+    struct claim_row *rows; /* The claims that are in both lists, in the order of the second. */
     size_t count;
     struct party *parties;
     size_t parties_count;
@@ -87,7 +87,7 @@ static int compare_numbers(uint64_t a, uint64_t b)
     return a < b ? -1 : a > b;
 }
 
-/* Equal claims are the same one, seen twice. */
+/* Orders claims.  Two claims are equal if they are the same claim, seen twice. */
 static int compare_claims(const void *a, const void *b)
 {
     const struct claim_row *x = a, *y = b;
@@ -147,8 +147,8 @@ static int compare_ids(const void *id, const void *party)
     return strcmp(id, ((const struct party *)party)->id);
 }
 
-/* The label of a session in the CMD of a `lockctl lock` names the outer session.  That one
- * isn't among the parties if it holds nothing that others want. */
+/* Links each session to the `lockctl lock` in whose CMD it runs, which its label names.  That
+ * outer session isn't among the parties if it holds nothing that others want. */
 static void find_outer(struct deadlocks *d)
 {
     for (size_t i = 0; i < d->parties_count; i++) {
@@ -234,8 +234,8 @@ static void print_circle(const struct lockctl *ctl, const struct party *first)
     } while (party != first);
 }
 
-/* Walks from each stuck session until it meets a session that was seen before.  In a walk that
- * meets itself, that session is in a new circle. */
+/* Prints each cycle once.  Walks from each stuck session until it meets a session that was seen
+ * before.  If a walk meets itself, that session is in a new cycle. */
 static void print_circles(const struct lockctl *ctl, const struct deadlocks *d, size_t stuck)
 {
     size_t in_circles = 0;

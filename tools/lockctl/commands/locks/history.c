@@ -2,9 +2,10 @@
  *
  * history.c -- lockctl history: what has happened to a node and its lock.
  *
- * A line stands for a change of the node, or for a whole holding of its lock: when it began,
+ * A line stands for a change of the node, or for an entire holding of its lock: when it began,
  * and how long it lasted.  The cell's history has both ends of a holding as events.  It lacks
- * the labels of sessions, so these are known only for sessions that hold or await the lock now.
+ * the labels of sessions, so labels are known only for sessions that hold or await the lock
+ * now.
  */
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/commands/locks/claims.h"
@@ -23,10 +24,10 @@
 struct row {
     const struct lockd_event *event;
     const struct lockd_event *end; /* GRANTED: the release; NULL: the lock is still held. */
-    uint64_t waited_ms;            /* GRANTED: how long the session waited; 0: it didn't. */
-    const char *label;             /* Of the session; NULL: not known. */
+    uint64_t waited_ms;            /* GRANTED: how long the session waited; 0 if it didn't. */
+    const char *label;             /* The session's label; NULL: not known. */
     struct row *held_before;       /* GRANTED: the grant before it that has no release yet. */
-    bool hidden;                   /* Another row includes it. */
+    bool hidden;                   /* Another row includes this event. */
 };
 
 struct history {
@@ -35,12 +36,12 @@ struct history {
     bool tree;
     uint64_t limit;    /* How many rows, the newest ones; 0: all. */
     uint64_t since_ms; /* Unix time; 0: no limit. */
-    uint64_t now_ms;   /* The same. */
+    uint64_t now_ms;   /* The current Unix time. */
     struct past past;
     struct row *rows;    /* One for each event. */
-    struct row **claims; /* Those of locks, by session and lock. */
+    struct row **claims; /* The rows of lock events, sorted by session and lock. */
     size_t claims_count;
-    struct claim_reader present; /* The claims of today, which have the labels. */
+    struct claim_reader present; /* The current claims, which have the labels. */
 };
 
 /* ----------------------------------------------------------------- holdings */
@@ -135,7 +136,8 @@ static void join_claims(struct history *h)
 
 /* ------------------------------------------------------------------- labels */
 
-/* Sets the label of a session in the rows of its locks, once.  They are sorted by session. */
+/* Sets the label of a session in the rows of its locks, once.  These rows are sorted by
+ * session. */
 static void set_label(struct history *h, const struct lockd_claim *claim)
 {
     size_t first = 0, end = h->claims_count;
@@ -161,8 +163,8 @@ static void set_labels(void *context, const struct lockd_claims *lock)
     }
 }
 
-/* Reads the present claims, for their labels.  Without them, the rest is still worth printing.
- */
+/* Reads the current claims, for their labels.  If that fails, the rest is still worth
+ * printing. */
 static void read_labels(struct history *h)
 {
     h->present = (struct claim_reader){
@@ -174,8 +176,8 @@ static void read_labels(struct history *h)
 
 /* ------------------------------------------------------------------- output */
 
-/* When the row's change was over.  A holding counts until its end, so that --since includes the
- * session that held the lock then. */
+/* Returns when the row's change was over.  A holding counts until its end, so that --since
+ * includes the session that held the lock then. */
 static uint64_t last_ms(const struct history *h, const struct row *row)
 {
     return row->event->change != LOCKD_GRANTED ? row->event->modified_ms
@@ -291,7 +293,7 @@ static void print_row_of(const struct history *h, const struct row *row)
     }
 }
 
-/* Says where history begins, unless the output begins later anyway. */
+/* Prints where the cell's history begins. */
 static void print_begin(const struct history *h)
 {
     const struct past *past = &h->past;
@@ -345,7 +347,7 @@ static void print_history(const struct history *h)
 
 /* ------------------------------------------------------------------ command */
 
-/* Takes a time back from now, or one as history prints it. */
+/* Parses --since: a duration before now, or a time as history prints it. */
 static bool take_since(const struct option_input *in)
 {
     struct history *h = in->target;
@@ -391,8 +393,8 @@ static bool take_options(struct history *h, int argc, char **argv)
     return h->name != NULL;
 }
 
-/* Reads the node itself, which shows whether the user may see it.  A deleted one has a history,
- * too. */
+/* Reads the node's history.  It first stats the node, which shows whether the user may see it.
+ * A deleted node has a history, too. */
 static enum exit_code read_history(struct history *h)
 {
     struct lockd_answer *answer = NULL;

@@ -2,12 +2,13 @@
  *
  * past.c -- see past.h.
  *
- * The cell sends all events that a connection lacks before it answers a read there.  So a read
- * after watch.add marks the end of the past.  If that are too many events at once, a gap takes
- * the place of the rest; a cell of version 0.3.0 also merges events.  Then another watch goes
- * on from the last event that came by itself.
+ * The cell sends all events that a connection lacks before it answers a read on that
+ * connection.  So the reply to a read after watch.add shows that all past events have arrived.
+ * If there are too many events at once, the cell replaces the rest with a gap; a cell of
+ * version 0.3.0 also merges events.  Then a new watch continues from the last event that
+ * arrived unmerged.
  *
- * In a group, the history of a name is that of its present cell, since it came there.
+ * In a group, a name has only the history in its current cell, since it moved there.
  */
 #include "tools/lockctl/commands/locks/past.h"
 
@@ -29,15 +30,15 @@ struct search {
     const struct lockctl *ctl;
     struct admin_request request;
     struct past *past;
-    uint64_t watch;                /* The number of the present watch. */
-    uint64_t from;                 /* All events up to this revision have come. */
-    uint64_t watch_from;           /* Where the present watch has begun. */
-    bool incomplete;               /* The present watch has left something out after that. */
-    char cell[GROUP_NAME_MAX + 1]; /* Where the events are from, as in `request.followed`. */
-    bool ended;                    /* The cell has lost the present watch. */
+    uint64_t watch;                /* The number of the current watch. */
+    uint64_t from;                 /* All events up to this revision have arrived. */
+    uint64_t watch_from;           /* The revision at which the current watch began. */
+    bool incomplete;               /* The current watch has omitted events after `from`. */
+    char cell[GROUP_NAME_MAX + 1]; /* The cell that sent the events, as in `request.followed`. */
+    bool ended;                    /* The cell has lost the current watch. */
     bool in_group;
-    bool merges;     /* The master doesn't know "each". */
-    bool wants_time; /* The present watch only finds the time of the oldest event. */
+    bool merges;     /* The master doesn't support "each". */
+    bool wants_time; /* The current watch only finds the time of the oldest event. */
 };
 
 void past_free(struct past *past)
@@ -56,7 +57,7 @@ static const char *copy_text(char **at, struct wire_text text)
     if (text.size > 0) {
         memcpy(copy, text.data, text.size);
     }
-    *at += text.size + 1; /* The memory is zero. */
+    *at += text.size + 1; /* The zeroed memory supplies the NUL. */
     return copy;
 }
 
@@ -71,7 +72,7 @@ static enum lockd_change change_of(enum wire_change change)
                                         : LOCKD_CONTENDED;
 }
 
-/* Its texts are in the same block. */
+/* Copies an event and its strings into one allocation. */
 static struct lockd_event *copy_event(const struct wire_event *event)
 {
     struct lockd_event *copy = batch_allocate(sizeof *copy + event->name.size + 1 +
@@ -118,7 +119,7 @@ static void add_event(struct search *s, const struct wire_event *event)
     s->from = event->revision;
 }
 
-/* Forgets all events.  The search goes on after `floor`. */
+/* Forgets all events.  The search continues after `floor`. */
 static void begin_at(struct search *s, uint64_t floor)
 {
     past_free(s->past);
@@ -126,8 +127,9 @@ static void begin_at(struct search *s, uint64_t floor)
     s->from = floor;
 }
 
-/* A watch may break off between two events of one revision, so its last revision has to be read
- * again.  The cell never merges the events of a watch's first revision. */
+/* Drops the events of the last revision, so that they are read again: a watch may break off
+ * between two events of one revision.  The cell never merges the events of a watch's first
+ * revision. */
 static void forget_last_revision(struct search *s)
 {
     struct past *past = s->past;
@@ -179,12 +181,12 @@ static bool call(struct search *s, struct wire_request *request, struct wire_rep
            !s->ended;
 }
 
-/* Sets a watch, and removes it after `pause_ms` and, if `reads`, a read.  False: the master or
- * the connection was lost meanwhile. */
+/* Sets a watch, waits for `pause_ms`, sends a read if `reads` is set, and removes the watch.
+ * Returns false if the master or the connection was lost meanwhile. */
 static bool run_watch(struct search *s, const char *name, enum wire_scope scope, bool reads,
                       long pause_ms, struct wire_reply *ret_reply)
 {
-    /* What is created and deleted in a directory is no change of the directory itself. */
+    /* Creating or deleting a child isn't a change of the directory itself. */
     const uint32_t watched = scope == WIRE_SCOPE_NODE
                                  ? WIRE_WATCHED_ALL & ~(uint32_t)WIRE_WATCH_CHILD
                                  : WIRE_WATCHED_ALL;
@@ -224,8 +226,8 @@ static void find_time(struct search *s)
     s->wants_time = false;
 }
 
-/* Finds the master.  If its history begins later than where the search is, so does the search.
- */
+/* Finds the master.  If its history begins after the search's position, the search restarts
+ * there. */
 static bool begin(struct search *s)
 {
     const struct wire_status *master = admin_request_find_master(&s->request);
@@ -273,8 +275,8 @@ static enum exit_code search(struct search *s, const char *name, enum wire_scope
         } else if (s->from > s->watch_from) {
             pause_ms = 0;
         } else {
-            /* None of the events that the cell has looked at concern the node.  It looks at
-             * more if it has time. */
+            /* None of the events that the cell has scanned concern the node.  The cell scans
+             * more if it gets more time. */
             pause_ms = pause_ms == 0 ? PAUSE_MS_MIN : 3 * pause_ms;
             pause_ms = pause_ms > PAUSE_MS_MAX ? PAUSE_MS_MAX : pause_ms;
             if (!begin(s)) {

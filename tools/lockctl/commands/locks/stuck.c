@@ -2,8 +2,9 @@
  *
  * stuck.c -- see stuck.h.
  *
- * All sessions count as stuck at first.  A session that has no reason to be is *freed*, which
- * may unblock waits for its claims, and so free other sessions.  Those that remain are stuck.
+ * All sessions count as stuck at first.  A session that has no reason to be stuck is *freed*.
+ * That may unblock the waits for its claims, and so free other sessions.  The sessions that
+ * remain are stuck.
  */
 #include "tools/lockctl/commands/locks/stuck.h"
 
@@ -12,10 +13,10 @@
 #include <stdlib.h>
 
 /* The claims of a lock, as its waiters of one mode see them.  Exclusive waiters conflict with
- * all claims, shared ones with exclusive claims; on a lock with places, only holders count. */
+ * all claims, and shared waiters with exclusive claims.  On a semaphore, only holders count. */
 struct queue {
     bool exclusive;
-    uint64_t holders; /* That conflict and are stuck. */
+    uint64_t holders; /* The stuck holders that conflict. */
     /* The first stuck waiter that conflicts, and the first such waiter of another session: a
      * session doesn't wait for its own earlier wait.  Both only advance. */
     struct claim_row *first, *second;
@@ -24,7 +25,7 @@ struct queue {
 
 struct search {
     struct queue (*queues)[2]; /* For each lock: shared, exclusive. */
-    struct party *freed;       /* Their claims have yet to be visited. */
+    struct party *freed;       /* Freed sessions whose claims have yet to be visited. */
 };
 
 static bool is_exclusive(const struct claim_row *row)
@@ -145,7 +146,7 @@ size_t stuck_find(struct claim_row *rows, size_t rows_count, struct party *parti
     }
     for (struct party *party = parties; party < parties + parties_count; party++) {
         party->stuck = true;
-        party->reasons++; /* Until all reasons are counted. */
+        party->reasons++; /* Keeps it stuck until all reasons are counted. */
         if (party->outer != NULL) {
             party->outer->reasons++;
         }

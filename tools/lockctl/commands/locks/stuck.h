@@ -2,14 +2,14 @@
  *
  * stuck.h -- finds the sessions that wait forever, in time proportional to the claims.
  *
- * A session is *stuck* if it waits for a claim of a stuck session:
+ * A session is *stuck* if it waits for:
  *
- *   - of a holder, if they exclude each other, or of an earlier waiter, because queues are
- * FIFO;
- *   - of all holders, if the lock has places, because any of them can make room.
+ *   - a stuck holder whose mode conflicts with its own, or a stuck earlier waiter, because
+ *     queues are FIFO;
+ *   - a semaphore whose holders are all stuck.  Any one of them could make room.
  *
- * So is a `lockctl lock` if another one is stuck in its CMD, because it holds the lock until
- * CMD ends.
+ * A `lockctl lock` is also stuck if another session is stuck in its CMD, because it holds its
+ * lock until CMD ends.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_LOCKS_STUCK_H
 #define TOOLS_LOCKCTL_COMMANDS_LOCKS_STUCK_H
@@ -19,25 +19,25 @@
 /* A session that holds or awaits something. */
 struct party {
     const char *id, *label;
-    struct party *outer; /* The session in whose CMD it is; NULL: none. */
+    struct party *outer; /* The session in whose CMD this one runs; NULL: none. */
     bool stuck;
-    /* Why it is stuck: the wait, and the claim for which it waits.  Or, if both are NULL, the
-     * session in its CMD. */
+    /* Why the session is stuck: its wait, and the claim for which it waits.  If both are NULL,
+     * the reason is `inner`, the session in its CMD. */
     const struct claim_row *wait, *blocker;
     struct party *inner;
     size_t seen; /* For the caller. */
-    /* In stuck.c: */
+    /* Private to stuck.c: */
     size_t reasons; /* Its waits and inner sessions that may still be stuck. */
     struct claim_row *rows;
     struct party *next_freed;
 };
 
 struct claim_row {
-    const char *name; /* Of the lock. */
+    const char *name; /* The name of the lock. */
     const struct lockd_claim *claim;
-    size_t lock; /* Numbers the locks, from 0. */
+    size_t lock; /* The lock's index, from 0. */
     struct party *party;
-    /* In stuck.c: */
+    /* Private to stuck.c: */
     struct claim_row *next_of_party;
     bool blocked;
 };

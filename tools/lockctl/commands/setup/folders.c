@@ -32,7 +32,7 @@ struct text {
     FILE *file;
 };
 
-/* `folder` is "." or that of a host. */
+/* Begins to write a file.  `folder` is "." or the folder of a host. */
 static bool text_begin(const struct folders *f, const char *folder, const char *name,
                        struct text *t)
 {
@@ -64,7 +64,8 @@ static bool text_end(const struct folders *f, struct text *t)
     return good;
 }
 
-/* Takes `json`.  `host` replaces HOST_MARK, unless it is NULL. */
+/* Writes `json` to a file, and releases the reference to it.  `host` replaces HOST_PLACEHOLDER,
+ * unless it is NULL. */
 static bool write_json(const struct folders *f, const char *folder, const char *name,
                        json_t *json, const char *host)
 {
@@ -174,7 +175,7 @@ static json_t *tls_json(const char *instance)
                      "crl", "/etc/lockd/", instance, "/crl.pem");
 }
 
-/* NULL: out of memory. */
+/* Returns the replica's configuration, or NULL if out of memory. */
 static json_t *config_json(const struct folders *f, const struct plan_replica *r)
 {
     json_t *peers = json_object();
@@ -292,7 +293,7 @@ static bool write_admin(const struct folders *f, const char *home)
     return text_end(f, &t);
 }
 
-/* The plan comes first: after a failure, --update writes the rest from it. */
+/* The plan is written first: after a failure, --update writes the rest from it. */
 bool folders_write(const struct folders *f, const char *home)
 {
     bool good = write_json(f, ".", "cell.json", plan_to_json(&f->plan), /* host= */ NULL) &&

@@ -17,16 +17,16 @@
 
 struct folders {
     struct plan plan;
-    struct cert_folder tls; /* With its lists. */
+    struct cert_folder tls; /* The CA, with its revocation lists loaded. */
     const char *dir;
     json_t *settings;                              /* NULL: there are none.  Owned. */
-    char files[PLAN_REPLICAS_MAX][CERT_FILE_SIZE]; /* Of the replicas, in `tls`. */
+    char files[PLAN_REPLICAS_MAX][CERT_FILE_SIZE]; /* The replicas' file names in `tls`. */
 };
 
 bool folders_path(const struct folders *f, const char *name, char ret_path[PATH_MAX]);
 bool folders_read_settings(struct folders *f);
-/* Writes all files, each of them atomically.  `home` is the absolute path that `dir` has, or
- * will have when it is complete. */
+/* Writes all files, each of them atomically.  `final_path` is the absolute path that `dir` has,
+ * or will have when it is complete. */
 bool folders_write(const struct folders *f, const char *home);
 /* Deletes the host's folder, unless the user has put other files into it. */
 void folders_remove(const struct folders *f, const struct plan_host *host);

@@ -6,7 +6,7 @@
 
 #include <openssl/pem.h>
 
-/* NULL: `pem` isn't a certificate. */
+/* Parses a PEM string.  Returns NULL if it isn't a certificate. */
 static X509 *parse_certificate(const json_t *pem)
 {
     BIO *bio = BIO_new_mem_buf(json_string_value(pem), (int)json_string_length(pem));
@@ -15,8 +15,8 @@ static X509 *parse_certificate(const json_t *pem)
     return x509;
 }
 
-/* Adds the replica's present certificate to those that it was issued, and drops expired ones.
- */
+/* Adds the replica's current certificate to the list of its issued certificates, and drops
+ * expired ones. */
 static enum exit_code remember_certificate(const struct folders *f, struct plan_replica *r)
 {
     char file[CERT_FILE_SIZE];

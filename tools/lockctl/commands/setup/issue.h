@@ -2,20 +2,21 @@
  *
  * issue.h -- the certificates of a plan's replicas and of its administrator.
  *
- * `at` is a position in the plan's `replicas`.  Functions that fail have printed why.
+ * `at` is an index into the plan's `replicas`.  Functions that fail have printed why.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_SETUP_ISSUE_H
 #define TOOLS_LOCKCTL_COMMANDS_SETUP_ISSUE_H
 
 #include "tools/lockctl/commands/setup/folders.h"
 
-/* Both set `files[at]`.  The certificate that is found must be usable, unless it is `renewed`.
- */
+/* Issue a replica's certificate, or find its current one.  Both functions set `files[at]`.  A
+ * certificate that is found must be usable, unless it is about to be `renewed`. */
 enum exit_code issue_replica(struct folders *f, size_t at, int days);
 enum exit_code issue_find_replica(struct folders *f, size_t at, bool renewed);
 
-/* A new cell keeps a usable certificate, which its administrator has for another cell.  `renew`
- * doesn't bring back an administrator whose certificate was revoked or deleted. */
+/* Issues the first administrator's certificate if necessary.  A new cell keeps a usable
+ * certificate that its administrator has for another cell.  `renew` doesn't bring back an
+ * administrator whose certificate was revoked or deleted. */
 enum exit_code issue_admin(struct folders *f, int days, bool renew);
 
 /* Revokes all certificates that these replicas were issued, and writes the lists. */
@@ -23,7 +24,7 @@ bool issue_revoke(struct folders *f, struct plan_replica *replicas, size_t count
 
 /* Whether the replica of the plan's cell with this id has a certificate. */
 bool issue_is_id_used(const struct folders *f, uint16_t id);
-/* The serial number of the CA that makes certificates. */
+/* Writes the serial number of the CA that issues certificates. */
 void issue_name_ca(const struct folders *f, char ret_name[PLAN_NAME_SIZE]);
 
 #endif

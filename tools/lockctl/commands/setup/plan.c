@@ -16,14 +16,15 @@
 
 enum {
     DEFAULT_PORT = 7400,
-    PORT_MIN = 1024, /* The service has no right to lower ones. */
+    PORT_MIN = 1024, /* The service may not bind lower ports. */
     PORT_MAX = UINT16_MAX - PLAN_HTTP_OFFSET,
     LABEL_MAX_BYTES = 63,
 };
 
 /* ------------------------------------------------------------------------- hosts */
 
-/* The last label must not be a number, or a mistyped address would pass. */
+/* Whether the name is a valid DNS name.  The last label must not be a number, or a mistyped
+ * address would pass. */
 static bool is_dns_name(const char *name)
 {
     for (;;) {
@@ -38,7 +39,8 @@ static bool is_dns_name(const char *name)
     }
 }
 
-/* Sets the kind, and gives the name its usual form.  False: it isn't that of a machine. */
+/* Sets the host's kind, and normalises its name.  Returns false if the name can't identify a
+ * machine. */
 static bool classify(struct plan_host *host)
 {
     struct in_addr v4;
@@ -107,7 +109,7 @@ const char *plan_folder(const struct plan_host *host, char ret_name[PLAN_ADDRESS
         with_port = with_port || strcmp(host->name, taken[i]) == 0;
     }
     snprintf(ret_name, PLAN_ADDRESS_SIZE, with_port ? "%s_%u" : "%s", host->name, host->port);
-    /* scp and rsync take a name with a colon for that of a remote file. */
+    /* scp and rsync take a name with a colon for a remote file. */
     for (char *colon; (colon = strchr(ret_name, ':')) != NULL;) {
         *colon = '_';
     }

@@ -16,9 +16,9 @@
 enum {
     PLAN_REPLICAS_MAX = 7,
     PLAN_HOST_SIZE = 122,    /* With its port, a host must fit into a member's address. */
-    PLAN_ADDRESS_SIZE = 132, /* Of a host with brackets and a port. */
-    PLAN_NAME_SIZE = 72,     /* Of a cell, a principal or an instance. */
-    PLAN_PEER_OFFSET = 100,  /* From the port for clients to that for peers. */
+    PLAN_ADDRESS_SIZE = 132, /* Bytes of a host with brackets and a port. */
+    PLAN_NAME_SIZE = 72,     /* Bytes of the name of a cell, a principal or an instance. */
+    PLAN_PEER_OFFSET = 100,  /* From the client port to the peer port. */
     PLAN_HTTP_OFFSET = 200,
 };
 
@@ -26,17 +26,17 @@ enum host_kind { HOST_NAME, HOST_ADDRESS, HOST_LOOPBACK };
 
 struct plan_host {
     char name[PLAN_HOST_SIZE]; /* In lower case, or an address in its shortest form. */
-    uint16_t port;             /* For clients. */
+    uint16_t port;             /* The client port. */
     enum host_kind kind;
 };
 
 struct plan_replica {
     struct plan_host host;
     uint16_t id;
-    bool joins;                    /* It isn't a founder. */
+    bool joins;                    /* The replica isn't a founder. */
     char instance[PLAN_NAME_SIZE]; /* Its unit is lockd@INSTANCE.  "": not chosen yet. */
-    /* All its unexpired certificates as PEM strings, because its host may still have one that
-     * was renewed since.  Owned. */
+    /* All unexpired certificates of the replica, as PEM strings, because its host may still
+     * have one that was renewed since.  Owned. */
     json_t *issued;
 };
 
@@ -46,19 +46,20 @@ struct plan {
     char admin[PLAN_NAME_SIZE];
     char id[PLAN_NAME_SIZE]; /* Random; tells two cells of the same name apart. */
     char ca[PLAN_NAME_SIZE]; /* The serial number of the newest CA in the hosts' folders. */
-    json_int_t version;      /* Of the hosts' folders; grows whenever they are written. */
-    uint16_t last_id;        /* The highest that a replica has ever had. */
+    /* The version of the hosts' folders; grows whenever they are written. */
+    json_int_t version;
+    uint16_t last_id; /* The highest id that a replica has ever had. */
     struct plan_replica replicas[PLAN_REPLICAS_MAX];
     size_t count;
 };
 
 /* Parses HOST, HOST:PORT or [IPV6]:PORT. */
 bool plan_parse_host(const struct lockctl *ctl, const char *text, struct plan_host *ret_host);
-/* The host with brackets if it needs them, and with the port that is `offset` above its own.
- * Returns `ret_text`. */
+/* Formats the host, with brackets if it needs them, and with its port plus `offset`.  Returns
+ * `ret_text`. */
 const char *plan_address(const struct plan_host *host, int offset,
                          char ret_text[PLAN_ADDRESS_SIZE]);
-/* The name of the host's folder.  Returns `ret_name`. */
+/* Writes the name of the host's folder.  Returns `ret_name`. */
 const char *plan_folder(const struct plan_host *host, char ret_name[PLAN_ADDRESS_SIZE]);
 bool plan_same_host(const struct plan_host *one, const struct plan_host *other);
 
@@ -67,11 +68,11 @@ bool plan_add(struct plan *plan, const struct plan_host *host, bool joins);
 /* Moves the replica of this host to `ret_replica`. */
 bool plan_remove(struct plan *plan, const struct plan_host *host,
                  struct plan_replica *ret_replica);
-/* Chooses the instances that are still empty. */
+/* Names the systemd instances that have no name yet. */
 void plan_name_instances(struct plan *plan);
 
 bool plan_read(struct plan *plan, const char *path);
-/* NULL: out of memory. */
+/* Returns the plan as JSON, or NULL if out of memory. */
 json_t *plan_to_json(const struct plan *plan);
 void plan_free(struct plan *plan);
 

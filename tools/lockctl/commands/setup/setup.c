@@ -3,7 +3,7 @@
  * setup.c -- lockctl setup: all files of a protected cell, in one folder.
  *
  * A new cell's folder is built under a temporary name.  Later commands change the plan or the
- * certificates, and then write all that folders.h derives from them again.
+ * certificates, and then rewrite everything that folders.h derives from them.
  */
 #include "tools/lockctl/commands/setup/issue.h"
 
@@ -34,7 +34,8 @@ struct setup {
     struct folders folders;
     char tls_dir[PATH_MAX];
     struct plan_replica removed[PLAN_REPLICAS_MAX]; /* In the order of `to_remove`. */
-    size_t founders;                                /* Whose certificates are written. */
+    /* The number of founders whose certificates are written. */
+    size_t founders;
 };
 
 static enum exit_code fail(const struct setup *s, const char *path)
@@ -43,7 +44,7 @@ static enum exit_code fail(const struct setup *s, const char *path)
     return EXIT_OTHER;
 }
 
-/* From here on, the command finishes or cleans up. */
+/* Blocks the signals that would end the command, so that it either finishes or cleans up. */
 static void block_signals(void)
 {
     sigset_t signals;
@@ -60,7 +61,8 @@ static void block_signals(void)
 static enum exit_code write_folders(struct setup *s, const char *home)
 {
     struct plan *plan = &s->folders.plan;
-    /* By the clock, the version also grows if the folder was restored from an older copy. */
+    /* The version follows the clock, so it grows even if the folder was restored from an older
+     * copy. */
     const json_int_t now = time(NULL);
     plan->version = now > plan->version ? now : plan->version + 1;
     issue_name_ca(&s->folders, plan->ca);
@@ -119,7 +121,8 @@ static enum exit_code plan_cell(struct setup *s, char **arguments)
     if (!cert_check_cell(s->ctl, arguments[0])) {
         return EXIT_USAGE;
     }
-    /* The name becomes that of files and of a unit, and "local" stands for any cell. */
+    /* The cell's name is also used for files and a systemd unit, and "local" stands for any
+     * cell. */
     struct plan_host host;
     if (strchr(".-", arguments[0][0]) != NULL || strcmp(arguments[0], "local") == 0 ||
         inet_pton(AF_INET, arguments[0], &(struct in_addr){0}) == 1) {
@@ -203,7 +206,7 @@ static int remove_entry(const char *path, const struct stat *status, int type, s
 static void undo(const struct setup *s)
 {
     static const char *const suffixes[] = {".pem", ".key"};
-    for (size_t i = 0; i < 2 * s->founders; i++) { /* They may be in a shared folder. */
+    for (size_t i = 0; i < 2 * s->founders; i++) { /* These files may be in a shared folder. */
         char path[PATH_MAX];
         if (cert_folder_path(&s->folders.tls, s->folders.files[i / 2], suffixes[i % 2], path)) {
             (void)unlink(path);
@@ -212,7 +215,8 @@ static void undo(const struct setup *s)
     (void)nftw(s->folders.dir, remove_entry, /* nopenfd= */ 4, FTW_DEPTH | FTW_PHYS);
 }
 
-/* Builds the folder beside `home`, an empty folder that it then replaces. */
+/* Builds the folder under a temporary name, and then replaces the empty folder `final_path`
+ * with it. */
 static enum exit_code build(struct setup *s, const char *home)
 {
     char temporary[PATH_MAX + sizeof ".XXXXXX"];
@@ -254,7 +258,7 @@ static enum exit_code create(struct setup *s, char **arguments)
     if ((!made && errno != EEXIST) || realpath(s->dir, home) == NULL) {
         return fail(s, s->dir);
     }
-    /* A shell would stay behind in the folder that is replaced. */
+    /* If the current folder were replaced, the user's shell would stay in the deleted one. */
     if (!is_empty_folder(home) || (realpath(".", here) != NULL && strcmp(here, home) == 0)) {
         print_error(s->ctl, s->dir,
                     "it already exists; name a new folder with --dir, or change its cell with "
@@ -320,7 +324,8 @@ static enum exit_code change_plan(struct setup *s)
         if (!plan_add(plan, &s->to_add.items[i], /* joins= */ true)) {
             return EXIT_USAGE;
         }
-        /* In the place of the old replica, lockd-install makes sure that its store is gone. */
+        /* A replacement on the same host reuses the old instance, so lockd-install makes sure
+         * that the old store is gone. */
         for (size_t k = 0; k < s->to_remove.count; k++) {
             if (plan_same_host(&s->removed[k].host, &s->to_add.items[i])) {
                 memcpy(plan->replicas[plan->count - 1].instance, s->removed[k].instance,

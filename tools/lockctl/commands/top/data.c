@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The master's endpoint.  Without a master, that of a replica that answers and has a state.
- * CELL_ENDPOINTS_MAX: there is none. */
+/* Returns the master's endpoint or, without a master, the endpoint of a replica that answers
+ * and has a state.  Returns CELL_ENDPOINTS_MAX if there is none. */
 static size_t choose_endpoint(const struct cell_status *s)
 {
     if (s->master != NULL) {
@@ -74,7 +74,8 @@ static struct top_totals totals_of(const struct wire_overview *o)
                                .events = o->totals.events};
 }
 
-/* A replica that has restarted counts from 0 again. */
+/* Computes the rates between two totals.  They are unknown after a restart, because the replica
+ * then counts from 0 again. */
 static struct top_rates rates_of(const struct top_totals *now, const struct top_totals *before)
 {
     if (now->replica == 0 || now->replica != before->replica ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * data.h -- what `lockctl top` shows, as it was at one time.
+ * data.h -- one sample of what `lockctl top` shows.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_TOP_DATA_H
 #define TOOLS_LOCKCTL_COMMANDS_TOP_DATA_H
@@ -19,32 +19,32 @@ struct top_totals {
     uint64_t reads, writes, keepalives, events;
 };
 
-/* What it did in each second since the last data. */
+/* What the replica did per second since the last sample. */
 struct top_rates {
     bool known;
     double reads, writes, keepalives, events;
 };
 
 struct top_data {
-    uint64_t taken_ms; /* clock_now_ms() when all of it had come. */
+    uint64_t taken_ms; /* clock_now_ms() when the sample was complete. */
     uint64_t taken_wall_ms;
     struct cell_status status;
     struct health health;
-    struct cell_row rows[CELL_ROWS_MAX]; /* Borrow from `status`. */
+    struct cell_row rows[CELL_ROWS_MAX]; /* The rows borrow from `status`. */
     size_t rows_count;
 
     /* The overview of the master or, if none serves, of another replica.  NULL: there is none,
      * for the reason in `trouble`. */
     const struct wire_overview *overview;
     struct wire_memory memory;
-    struct wire_buffer line; /* The reply that has it. */
+    struct wire_buffer line; /* The reply that contains the overview. */
     char trouble[CELL_ADDRESS_MAX + CELL_WHY_MAX + 2];
     struct top_rates rates;
 };
 
-/* Asks all replicas for their status, and one for its overview.  `totals` has those of the last
- * overview, for the rates, and gets the new ones.  Zero it before the first call.  malloc'ed;
- * NULL: out of memory. */
+/* Takes a sample: asks all replicas for their status, and one for its overview.  `totals` has
+ * the totals of the last overview, for the rates, and receives the new ones; zero it before the
+ * first call.  Returns NULL if out of memory.  The caller frees the result. */
 struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell,
                                struct top_totals *totals);
 void top_data_free(struct top_data *data);

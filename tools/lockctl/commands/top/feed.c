@@ -12,9 +12,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { END_MS = 200 /* How long the end waits for the thread. */ };
+enum { END_MS = 200 /* How long top_feed_end() waits for the thread. */ };
 
-/* Waits until a time.  False: the reader wants no more. */
+/* Waits until `at_ms`.  Returns false if the reader wants no more samples. */
 static bool wait_until(const struct top_feed *feed, uint64_t at_ms)
 {
     struct pollfd stop = {.fd = feed->stop[0], .events = POLLIN};
@@ -28,7 +28,7 @@ static bool wait_until(const struct top_feed *feed, uint64_t at_ms)
     return true;
 }
 
-/* The reader owns the data once they are written. */
+/* The thread's function.  The reader owns a sample once its pointer is written to the pipe. */
 static void *run(void *context)
 {
     struct top_feed *feed = context;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * feed.h -- asks the cell again and again, on a thread of its own.
+ * feed.h -- polls the cell on a thread of its own.
  *
- * A replica that is down may take seconds.  Meanwhile the user can still leave, or change the
- * size of the window.
+ * Waiting for a replica that is down may take seconds.  Meanwhile the user can still quit, or
+ * resize the window.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_TOP_FEED_H
 #define TOOLS_LOCKCTL_COMMANDS_TOP_FEED_H
@@ -17,20 +17,20 @@ struct top_feed {
     struct cell *cell;
     uint64_t interval_ms;
     int fd;        /* Readable when top_feed_next() has something. */
-    int to_reader; /* Pointers to data that the thread has taken. */
+    int to_reader; /* Carries pointers to the thread's samples. */
     int stop[2];   /* Closed at the end. */
     pthread_t thread;
 };
 
-/* Set the first three members.  Signals that are blocked now stay blocked in the thread. False:
- * failed, and `errno` is set. */
+/* Starts the thread.  Set the first three members before the call.  Signals that are blocked
+ * now stay blocked in the thread.  Returns false, with errno set, on failure. */
 bool top_feed_start(struct top_feed *feed);
 
-/* The next data; NULL: none are ready.  The caller frees them. */
+/* Returns the next sample, which the caller frees, or NULL if none is ready. */
 struct top_data *top_feed_next(const struct top_feed *feed);
 
-/* False: the thread still waits for a replica, so the process must end without cleaning up what
- * the thread uses. */
+/* Stops the thread.  Returns false if the thread still waits for a replica; the process must
+ * then exit without cleaning up what the thread uses. */
 bool top_feed_end(struct top_feed *feed);
 
 #endif

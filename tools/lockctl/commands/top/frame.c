@@ -19,8 +19,8 @@ static void put(struct frame *f, const char *text)
 
 void frame_new(struct frame *f)
 {
-    /* The C library of any Linux has it.  The user's own locale may be another one, or none,
-     * and says little about the terminal. */
+    /* Every Linux C library has C.UTF-8.  The user's own locale may differ or be missing, and
+     * says little about the terminal. */
     *f = (struct frame){.utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0)};
 }
 
@@ -35,8 +35,8 @@ void frame_free(struct frame *f)
 void frame_begin(struct frame *f, unsigned columns, unsigned rows, bool terminal)
 {
     f->out.size = 0;
-    /* A terminal that has just got its last column would clear that with the rest of the row.
-     */
+    /* Leave the last column empty: a terminal that has just printed there would erase it with
+     * the rest of the row. */
     f->columns = terminal && columns > 0 ? columns - 1 : columns;
     f->rows = rows;
     f->terminal = terminal;
@@ -52,8 +52,8 @@ void frame_begin(struct frame *f, unsigned columns, unsigned rows, bool terminal
 
 /* --------------------------------------------------------------- characters */
 
-/* Characters that show nothing, and yet change how others are shown: they can reverse a text.
- */
+/* Whether the character shows nothing, and yet changes how others are shown, for example by
+ * reversing a text. */
 static bool is_invisible(wchar_t c)
 {
     static const struct {
@@ -70,8 +70,8 @@ static bool is_invisible(wchar_t c)
     return false;
 }
 
-/* The columns that the next character takes; -1: it can't be shown.  `ret_size` is how many
- * bytes it has. */
+/* Returns how many columns the next character takes, or -1 if it can't be shown.  Sets
+ * `*ret_size` to its number of bytes. */
 static int character_width(const char *text, size_t size, size_t *ret_size)
 {
     wchar_t c = 0;
@@ -182,7 +182,7 @@ void frame_number(struct frame *f, unsigned width, const char *format, ...)
     put_blanks(f, GAP);
 }
 
-/* How many bytes of the text fit into `room` columns, if it is cut at a blank. */
+/* Returns how many bytes of the text fit into `room` columns, if it is broken at a blank. */
 static size_t size_of_row(struct frame *f, struct wire_text text, unsigned room)
 {
     const size_t before = f->out.size;
@@ -253,6 +253,6 @@ void frame_end(struct frame *f)
 {
     f->out.size = f->row_from;
     if (f->terminal && f->row < f->rows) {
-        put(f, "\x1b[J"); /* Clears what is left of the page before. */
+        put(f, "\x1b[J"); /* Clears the rest of the previous page. */
     }
 }

@@ -23,11 +23,11 @@ enum { FRAME_UNLIMITED = 0 };
 struct frame {
     struct wire_buffer out; /* The owner frees it. */
     unsigned columns;
-    unsigned rows; /* Later ones are left out.  FRAME_UNLIMITED: none is. */
-    bool terminal; /* Rows replace those that the terminal shows.  Headings are bold. */
-    unsigned row;  /* How many are complete. */
+    unsigned rows; /* Further rows are left out; or FRAME_UNLIMITED. */
+    bool terminal; /* The rows overwrite the terminal's page.  Headings are bold. */
+    unsigned row;  /* The number of complete rows. */
     unsigned column;
-    size_t row_from; /* Where the present row starts in `out`. */
+    size_t row_from; /* Where the current row starts in `out`. */
     bool bold;
     locale_t utf8; /* For the widths of characters; 0: only ASCII is printed. */
 };
@@ -43,7 +43,7 @@ void frame_text(struct frame *f, unsigned width, struct wire_text text);
 __attribute__((format(printf, 3, 4))) void frame_number(struct frame *f, unsigned width,
                                                         const char *format, ...);
 
-/* Appends to the present row without columns, as far as there is room. */
+/* Appends to the current row without columns, as far as there is room. */
 void frame_add(struct frame *f, struct wire_text text);
 __attribute__((format(printf, 2, 3))) void frame_addf(struct frame *f, const char *format, ...);
 
@@ -53,12 +53,12 @@ void frame_wrap(struct frame *f, struct wire_text text);
 /* Makes the whole row stand out; call it before the first column. */
 void frame_bold(struct frame *f);
 
-/* The columns that are left in the present row. */
+/* Returns how many columns are left in the current row. */
 unsigned frame_room(const struct frame *f);
 
 void frame_end_row(struct frame *f);
 
-/* Is there room for another row? */
+/* Whether there is room for another row. */
 bool frame_has_row(const struct frame *f);
 
 /* Call after the last row. */

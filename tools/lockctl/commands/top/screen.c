@@ -10,7 +10,8 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* The second screen, without a cursor, and rows that don't wrap; and back. */
+/* ENTER switches to the alternate screen, hides the cursor and turns off line wrapping.  LEAVE
+ * undoes that. */
 #define ENTER "\x1b[?1049h\x1b[?25l\x1b[?7l"
 #define LEAVE "\x1b[m\x1b[?7h\x1b[?25h\x1b[?1049l"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * screen.h -- takes the whole terminal for a while, and leaves it as it was.
+ * screen.h -- takes over the terminal for a while, and then restores it.
  *
- * It uses the few control sequences that all terminals of today understand: those of the VT100,
- * and the second screen of xterm, behind which the user's text stays untouched.
+ * It uses only the few control sequences that all current terminals understand: the VT100's,
+ * and xterm's alternate screen, behind which the user's text stays untouched.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_TOP_SCREEN_H
 #define TOOLS_LOCKCTL_COMMANDS_TOP_SCREEN_H
@@ -17,19 +17,20 @@ struct screen {
     struct termios before;
 };
 
-/* Is standard output a terminal that moves its cursor? */
+/* Whether standard output is a terminal that can move its cursor. */
 bool screen_is_possible(void);
 
-/* Columns and rows; 80 and 24 if the terminal doesn't tell. */
+/* Gets the terminal's size; 80 by 24 if the terminal doesn't report it. */
 void screen_size(unsigned *ret_columns, unsigned *ret_rows);
 
-/* Keys are no longer shown, and come at once.  Call screen_enter() again after the process was
- * stopped, and screen_leave() before it stops or ends. */
+/* screen_begin() saves the terminal's modes.  After screen_enter(), keys aren't echoed, and
+ * arrive at once.  Call screen_enter() again after the process was stopped, and screen_leave()
+ * before it stops or exits. */
 void screen_begin(struct screen *s);
 void screen_enter(const struct screen *s);
 void screen_leave(const struct screen *s);
 
-/* Writes all of it at once.  False: the terminal is gone. */
+/* Writes all the data.  Returns false if the terminal is gone. */
 bool screen_write(const char *data, size_t size);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * top.c -- lockctl top: shows live what an operator looks at first.
+ * top.c -- lockctl top: a live view of what an operator looks at first.
  *
  * On a terminal it takes the whole window.  Otherwise it prints pages or JSON objects, one
  * after the other.
@@ -37,7 +37,7 @@ struct top {
 
 /* ----------------------------------------------------------------- terminal */
 
-/* How long the next data are overdue, because a replica doesn't answer. */
+/* Returns how long the next sample is overdue, because a replica doesn't answer. */
 static uint64_t late_ms(const struct top *t)
 {
     enum { USUAL_MS = 2000 };
@@ -69,7 +69,7 @@ static void suspend(const struct top *t)
     screen_enter(&t->screen);
 }
 
-/* False: the signal ends the program. */
+/* Handles a signal.  Returns false if the signal ends the program. */
 static bool on_signal(const struct top *t, int number)
 {
     switch (number) {
@@ -87,7 +87,8 @@ static bool on_signal(const struct top *t, int number)
     }
 }
 
-/* False: the user wants to leave, or the terminal is gone. */
+/* Reads the keys that were typed.  Returns false if the user wants to quit, or the terminal is
+ * gone. */
 static bool on_keys(void)
 {
     char keys[64];
@@ -100,7 +101,8 @@ static bool on_keys(void)
     return size > 0 || (size < 0 && errno == EINTR);
 }
 
-/* Waits for something, and handles it.  False: the program ends. */
+/* Waits for a signal, a key or a sample, and handles it.  Returns false if the program must
+ * end. */
 static bool handle_events(struct top *t)
 {
     enum { REDRAW_MS = 1000 /* To show the age of old data. */ };
@@ -202,7 +204,8 @@ static void print_page(struct top *t, const struct top_data *data)
     fwrite(t->frame.out.data, 1, t->frame.out.size, stdout);
 }
 
-/* Prints what the cell says now, and if not `once`, again after each interval. */
+/* Prints the cell's current state and, unless `once` is set, repeats that after each
+ * interval. */
 static enum exit_code run_plain(struct top *t, bool once)
 {
     struct top_totals totals = {.replica = 0};

@@ -2,8 +2,8 @@
  *
  * view.c -- see view.h.
  *
- * From the top: how the cell is and what is wrong, its replicas, and what they do.  Then the
- * lists, of which the first are the ones that show trouble.
+ * From the top, a page shows the cell's health and its problems, the replicas, and their load.
+ * Then come the lists, beginning with the ones that show trouble.
  */
 #include "tools/lockctl/commands/top/view.h"
 
@@ -13,13 +13,13 @@
 #include <stdio.h>
 
 enum {
-    FINDINGS_PART = 4, /* Findings take at most this part of the rows: a quarter. */
-    WIDE = 100,        /* With so many columns, a row has room for another name. */
+    FINDINGS_PART = 4, /* Findings take at most a quarter of the rows. */
+    WIDE = 100,        /* With this many columns, a row has room for another name. */
 };
 
 /* ------------------------------------------------------------------- pieces */
 
-/* At most 7 characters. */
+/* Prints a duration in at most 7 characters. */
 static void print_span(struct frame *f, uint64_t ms)
 {
     enum { MINUTE = 60, HOUR = 3600, DAY = 86400 };
@@ -41,7 +41,7 @@ static void print_span(struct frame *f, uint64_t ms)
 
 enum { OWNER_SIZE = WIRE_LABEL_MAX + 64 };
 
-/* A session by its label or, if it has none, by its id. */
+/* Formats a session's label or, if it has none, its id. */
 static void format_owner(uint64_t session, struct wire_text label, char ret_text[OWNER_SIZE])
 {
     if (label.size > 0) {
@@ -128,7 +128,7 @@ static const char *state_of(const struct cell_row *row, const struct wire_member
     return row->status->master != 0 ? "follows the master" : "knows no master";
 }
 
-/* Wide enough for all endpoints, but at most a third of the row. */
+/* Returns a width that fits all endpoints, but is at most a third of the row. */
 static unsigned endpoint_width(const struct frame *f, const struct top_data *data)
 {
     size_t width = strlen("255.255.255.255:65535");
@@ -175,7 +175,7 @@ static void draw_replicas(struct frame *f, const struct top_data *data)
 
 /* ------------------------------------------------------------------- totals */
 
-/* What the cell does, and under which masters. */
+/* Draws the cell's load, and its recent masters. */
 static void draw_totals(struct frame *f, const struct top_data *data)
 {
     const struct wire_overview *o = data->overview;
@@ -227,8 +227,8 @@ static uint32_t list_size(const struct wire_overview *o, enum list list)
                            : o->sessions_count;
 }
 
-/* What is left of a row after the numbers: for a name, its owner and, in a wide frame, another
- * one. */
+/* How the rest of a row is divided after the numbers: between a name, its owner and, in a wide
+ * frame, one more column. */
 struct widths {
     unsigned name, owner;
 };
@@ -261,7 +261,7 @@ static void draw_list_heading(struct frame *f, enum list list)
     frame_end_row(f);
 }
 
-/* Who holds the lock, how many others do, or why none does. */
+/* Prints the lock's holder and how many others there are, or why there is none. */
 static void print_holder(struct frame *f, unsigned columns,
                          const struct wire_overview_lock *lock)
 {

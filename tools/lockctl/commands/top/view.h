@@ -8,8 +8,8 @@
 #include "tools/lockctl/commands/top/frame.h"
 #include "tools/lockctl/commands/top/data.h"
 
-/* Fills a frame that has begun.  `late_ms`: newer data are due for so long.  If there is not
- * enough room for all, each list gets a part of it. */
+/* Draws a sample into a frame that has begun.  `late_ms` is how long the next sample is
+ * overdue.  If there isn't enough room for all rows, the lists share it. */
 void top_draw(struct frame *f, const struct top_data *data, uint64_t late_ms);
 
 #endif

@@ -78,8 +78,8 @@ static const struct option_row create_options[] = {
     {"dir", .take = take_directory, .help = "create a directory, with VALUE as its own content"},
     OPTIONS_END};
 
-/* A directory doesn't expire.  Only its name may end with a slash, and the beginning of a
- * numbered one. */
+/* Checks the command line.  A directory can't expire.  A NAME may end with a slash only for a
+ * directory or a sequential node. */
 static bool check_line(const struct writing *w)
 {
     if (w->count < 1) {
@@ -134,8 +134,8 @@ static enum exit_code print_outcome(const struct lockctl *ctl, const char *name,
     return code;
 }
 
-/* Reads a stream to its end, or CONTENT_MAX bytes, which the cell refuses as too large.
- * malloc'ed; NULL: see errno. */
+/* Reads a stream to its end, or up to CONTENT_MAX bytes, which the cell refuses as too large.
+ * The caller frees the result.  Returns NULL, with errno set, on failure. */
 static char *read_all(FILE *in, size_t *ret_size)
 {
     char *content = malloc(CONTENT_MAX);
@@ -150,7 +150,8 @@ static char *read_all(FILE *in, size_t *ret_size)
     return content;
 }
 
-/* A VALUE such as a password may begin with @ by chance, so this repeats only what has a /. */
+/* Reports a file that can't be read.  A VALUE such as a password may begin with @ by chance, so
+ * the message repeats the path only if it has a slash. */
 static void report_unreadable(const struct lockctl *ctl, const char *path)
 {
     const char *reason = strerror(errno);
@@ -241,8 +242,9 @@ static enum exit_code put_value(struct writing *w, const char *name, const char 
 
 /* ------------------------------------------------------------ several at once */
 
-/* `put motd back at noon`, without quotes, must not write a file "at".  So several files need
- * names that no sentence has by chance. */
+/* Checks a command line that writes several files.  `put motd back at noon`, without quotes,
+ * must not write a file "at".  So several files need full names, which no sentence has by
+ * chance. */
 static bool check_pairs(const struct writing *w)
 {
     for (int i = 0; i < w->count; i += 2) {
@@ -267,7 +269,8 @@ static bool check_pairs(const struct writing *w)
     return false;
 }
 
-/* The second VALUE would replace the first at once. */
+/* Refuses a name that is given twice, because the second VALUE would replace the first at
+ * once. */
 static bool is_new_name(const struct writing *w, const struct lockd_op *operations, size_t at)
 {
     for (size_t i = 0; i < at; i++) {
@@ -279,7 +282,8 @@ static bool is_new_name(const struct writing *w, const struct lockd_op *operatio
     return true;
 }
 
-/* Fills in the operations.  False: refused with a message. */
+/* Fills in the operations from the NAME VALUE pairs.  Returns false, with a message, if one is
+ * invalid. */
 static bool take_pairs(const struct writing *w, struct lockd_op *operations, size_t count)
 {
     bool uses_stdin = false;
@@ -378,7 +382,7 @@ static enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
     char *content =
         name != NULL ? read_value(ctl, w.count == 2 ? w.words[1] : "", &size) : NULL;
     if (size == 0 && content != NULL) {
-        free(content); /* Without any content, an older cell can do it, too. */
+        free(content); /* An older cell can create a file only without content. */
         content = NULL;
     }
     const bool ok = name != NULL && (content != NULL || size == 0);
@@ -411,7 +415,7 @@ static enum lockd_rc create_directory(struct lockctl *ctl, const char *name,
     return once_write(ctl, &op, ret_answer);
 }
 
-/* Is there a node of this name, as far as this user may know? */
+/* Whether a node of this name exists, as far as this user may know. */
 static bool has_node(const struct lockctl *ctl, const char *name)
 {
     struct lockd_answer *answer = NULL;
@@ -427,7 +431,7 @@ static enum exit_code create_component(struct lockctl *ctl, const char *path)
     struct lockd_answer *answer;
     enum exit_code code = EXIT_DONE;
     const enum lockd_rc rc = create_directory(ctl, path, &answer);
-    /* It can exist where this user may not create any. */
+    /* The directory may exist although this user can't create it. */
     const bool exists = rc == LOCKD_E_EXISTS || (rc == LOCKD_E_DENIED && has_node(ctl, path));
     if (rc != LOCKD_OK && !exists) {
         code = report_failure(ctl, path, rc, answer, /* creates= */ true);

@@ -22,7 +22,7 @@ static void print_content(const struct lockd_answer *result, const char *name)
     putchar('\n');
 }
 
-/* Is its result a row of a table? */
+/* Whether the operation's result is printed as a row of a table. */
 static bool is_row(const struct lockctl *ctl, const struct lockd_op *op)
 {
     return ctl->output == OUTPUT_TABLE && (op->type == LOCKD_PUT || op->type == LOCKD_CREATE);
@@ -68,11 +68,11 @@ void print_results(const struct lockctl *ctl, const struct lockd_txn *txn,
     }
 }
 
-/* What has refused a transaction. */
+/* The condition or operation that the cell has refused. */
 struct refusal {
     const struct lockd_op *op; /* NULL: a condition, or the transaction as a whole. */
-    const char *name;          /* Of the node, as it was requested; NULL: none. */
-    const char *lock;          /* The sequencer on which it depends; NULL: none. */
+    const char *name;          /* The node's name, as it was requested; NULL: none. */
+    const char *lock;          /* The sequencer that guards it; NULL: none. */
 };
 
 static struct refusal refusal_in(const struct lockd_txn *txn, const struct lockd_answer *answer)
@@ -94,8 +94,8 @@ static struct refusal refusal_in(const struct lockd_txn *txn, const struct lockd
     return refusal;
 }
 
-/* The cell's explanation begins with the place and a node, such as "then[1], /ls/CELL/a: ".
- * Returns what follows; NULL: it has another node. */
+/* Returns the reason in the cell's explanation, which begins with a position and a node, such
+ * as "then[1], /ls/CELL/a: ".  Returns NULL if the explanation names a different node. */
 static const char *reason_after(const char *detail, struct wire_text name)
 {
     const struct wire_text below = below_cell(name);
@@ -108,7 +108,8 @@ static const char *reason_after(const char *detail, struct wire_text name)
     return NULL;
 }
 
-/* The same for a refusal.  The whole text if it has an unexpected form. */
+/* Like reason_after(), for the node or the lock of a refusal.  Returns the entire text if it
+ * has an unexpected form. */
 static const char *reason_of(const struct refusal *refusal, const char *detail)
 {
     struct wire_text lock;
@@ -123,7 +124,7 @@ static const char *reason_of(const struct refusal *refusal, const char *detail)
     return reason != NULL ? reason : detail;
 }
 
-/* The library has refused to send the request. */
+/* Explains why the library has refused to send a transaction as too large. */
 static enum exit_code report_size(const struct lockctl *ctl, const struct lockd_txn *txn)
 {
     for (size_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {

@@ -2,8 +2,8 @@
  *
  * txn_file.c -- see txn_file.h.
  *
- * The JSON is first completed to a request of the protocol, and then parsed as the cell does
- * it. So both refuse the same, with the same words.
+ * The JSON is first completed to a request of the protocol, and then parsed as the cell would.
+ * So lockctl and the cell refuse the same mistakes, in the same words.
  */
 #include "tools/lockctl/commands/write/txn_file.h"
 
@@ -35,7 +35,8 @@ static bool refuse_file(const struct lockctl *ctl, const char *path, const char 
     return false;
 }
 
-/* Reads all of a file.  malloc'ed; NULL: see errno. */
+/* Reads a whole file.  The caller frees the result.  Returns NULL, with errno set, on
+ * failure. */
 static char *read_file(const char *path, size_t size_max, size_t *ret_size)
 {
     FILE *file = path != NULL ? fopen(path, "rbe") : stdin;
@@ -84,7 +85,7 @@ static bool decode(char **text, size_t *size)
     return ok;
 }
 
-/* What a person probably did who wrote something else than JSON at this place. */
+/* Returns a hint about the mistake that probably caused a JSON syntax error, or "". */
 static const char *advice_for(const char *text, size_t size, const json_error_t *error)
 {
     const size_t at =
@@ -125,8 +126,8 @@ static json_t *parse(const struct lockctl *ctl, const char *path, const char *te
 
 /* ------------------------------------------------------------------- members */
 
-/* Replaces the name by the full one.  What is created is a file unless it says otherwise.
- * False: refused with a message. */
+/* Replaces the item's name with the full name, and lets `create` default to a file.  Returns
+ * false, with a message, if the name is invalid. */
 static bool complete_item(const struct lockctl *ctl, json_t *item)
 {
     const char *op = json_string_value(json_object_get(item, "op"));
@@ -183,8 +184,8 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
     return content != NULL;
 }
 
-/* Completes the members of all parts.  What has another type than it should, the parser of the
- * protocol refuses. */
+/* Completes the items of all three lists.  A member of the wrong type is left for the
+ * protocol's parser to refuse. */
 static bool complete(const struct lockctl *ctl, const char *path, json_t *params)
 {
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
@@ -292,7 +293,7 @@ static const struct lockd_op *operations_of(struct txn_file *file,
 
 static void translate(struct txn_file *file, const struct wire_request *request)
 {
-    enum { TEXTS = 6 }; /* Of an operation. */
+    enum { TEXTS = 6 }; /* Allocations for one operation. */
     struct lockd_condition *conditions =
         batch_allocate((request->conditions_count + 1) * sizeof *conditions);
     file->texts = batch_allocate((size_t)(WIRE_TXN_MAX + 1) * TEXTS * sizeof *file->texts);
@@ -350,7 +351,7 @@ static bool parse_request(const struct lockctl *ctl, const char *path, json_t *p
     return true;
 }
 
-/* The parameters, also if the file has a whole request. */
+/* Returns the parameters, even if the file has a complete request. */
 static json_t *params_of(json_t *root)
 {
     json_t *params = json_object_get(root, "params");

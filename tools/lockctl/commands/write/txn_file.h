@@ -9,19 +9,20 @@
 #include "tools/lockctl/lockctl.h"
 
 struct txn_file {
-    struct lockd_txn txn;      /* Points into the rest. */
+    struct lockd_txn txn;      /* Points into the other members. */
     struct wire_memory memory; /* Has the parsed texts. */
     char *line;
-    char **texts; /* Those that the library needs with a NUL at the end. */
+    char **texts; /* Allocations for `txn`, such as texts that need a NUL. */
     size_t texts_count;
 };
 
-/* Parses the members `if`, `then` and `else` of node.txn, which docs/protocol.md describes.
- * Besides, a name without a / at its start is below /ls/local/, `create` needs no `kind` for a
- * file, and `content_file` names a file with the content.  It is relative to the folder of the
- * JSON file.
+/* Parses the members `if`, `then` and `else` of node.txn, which docs/protocol.md describes.  In
+ * addition, a name without a leading / is below /ls/local/, `create` needs no `kind` for a
+ * file, and `content_file` names a file with the content, relative to the folder of the JSON
+ * file.
  *
- * `path` NULL: standard input.  False: refused with a message.  Free the result in any case. */
+ * A NULL `path` means standard input.  Returns false, with a message, if the file is invalid.
+ * Free the result in any case. */
 bool txn_file_read(const struct lockctl *ctl, const char *path, struct txn_file *ret_file);
 void txn_file_free(struct txn_file *file);
 
