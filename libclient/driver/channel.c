@@ -24,25 +24,25 @@ enum {
 
 /* ----------------------------------------------------------------- lifetime */
 
-void channel_init(struct channel *c, struct channel_shared *shared, int epoll)
+void channel_init(struct engine_channel *c, struct channel_shared *shared, int epoll)
 {
-    *c = (struct channel){.shared = shared, .spare_ms = ENGINE_NEVER};
+    *c = (struct engine_channel){.shared = shared, .spare_ms = ENGINE_NEVER};
     c->connection = c->spare = CONNECTION_CLOSED(epoll);
 }
 
-void channel_close(struct channel *c)
+void channel_close(struct engine_channel *c)
 {
     connection_close(&c->connection);
     connection_close(&c->spare);
 }
 
-void channel_abandon(struct channel *c)
+void channel_abandon(struct engine_channel *c)
 {
     connection_abandon(&c->connection);
     connection_abandon(&c->spare);
 }
 
-void channel_free_tls(struct channel *c)
+void channel_free_tls(struct engine_channel *c)
 {
     connection_free_tls(&c->connection);
     connection_free_tls(&c->spare);
@@ -51,7 +51,7 @@ void channel_free_tls(struct channel *c)
 /* --------------------------------------------------------------------- link */
 
 /* Tells the engine how the connection has changed since it was in state `before`. */
-static void report(struct channel *c, struct engine *e, enum connection_state before)
+static void report(struct engine_channel *c, struct engine *e, enum connection_state before)
 {
     const uint64_t link = c->link, now_ms = channel_now_ms();
     if (c->connection.state == CONNECTION_OPEN && before != CONNECTION_OPEN) {
@@ -79,14 +79,14 @@ static void report(struct channel *c, struct engine *e, enum connection_state be
     }
 }
 
-static void lose(struct channel *c, struct engine *e, const char *why)
+static void lose(struct engine_channel *c, struct engine *e, const char *why)
 {
     snprintf(c->connection.why, sizeof c->connection.why, "%s", why);
     connection_close(&c->connection);
     report(c, e, CONNECTION_OPEN);
 }
 
-static void begin_link(struct channel *c, struct engine *e,
+static void begin_link(struct engine_channel *c, struct engine *e,
                        const struct engine_request *request)
 {
     c->link = request->link;
@@ -101,7 +101,7 @@ static void begin_link(struct channel *c, struct engine *e,
     report(c, e, CONNECTION_OPENING);
 }
 
-bool channel_read(struct channel *c, struct engine *e)
+bool channel_read(struct engine_channel *c, struct engine *e)
 {
     const uint64_t link = c->link;
     bool has_read = false;
@@ -129,7 +129,7 @@ bool channel_read(struct channel *c, struct engine *e)
 
 /* Sends as much of the engine's output as the socket accepts.  Returns whether it has reported
  * anything to the engine. */
-static bool send_output(struct channel *c, struct engine *e)
+static bool send_output(struct engine_channel *c, struct engine *e)
 {
     for (bool reported = false;;) {
         const struct engine_request *request = engine_request(e);
@@ -166,13 +166,13 @@ static uint64_t spread_ms(void)
     return (uint64_t)now.tv_nsec / 64 % SPARE_SPREAD_MS;
 }
 
-static void close_spare(struct channel *c, uint64_t next_ms)
+static void close_spare(struct engine_channel *c, uint64_t next_ms)
 {
     connection_close(&c->spare);
     c->spare_ms = next_ms;
 }
 
-static void update_spare(struct channel *c, const char *address)
+static void update_spare(struct engine_channel *c, const char *address)
 {
     const uint64_t now_ms = channel_now_ms();
     const char *wanted = c->shared->tls.certificates != NULL && address != NULL ? address : "";
@@ -195,7 +195,7 @@ static void update_spare(struct channel *c, const char *address)
 
 /* Handles an event on the spare connection.  Once that connection is open, the only expected
  * event is its end. */
-static void spare_ready(struct channel *c)
+static void spare_ready(struct engine_channel *c)
 {
     bool full = false;
     if (c->spare.state != CONNECTION_OPEN) {
@@ -208,7 +208,7 @@ static void spare_ready(struct channel *c)
 
 /* ---------------------------------------------------- requests of the engine */
 
-bool channel_apply(struct channel *c, struct engine *e)
+bool channel_apply(struct engine_channel *c, struct engine *e)
 {
     bool reported = false;
     for (;;) {
@@ -236,7 +236,7 @@ bool channel_apply(struct channel *c, struct engine *e)
     return reported;
 }
 
-bool channel_ready(struct channel *c, struct engine *e, int fd, uint32_t events)
+bool channel_ready(struct engine_channel *c, struct engine *e, int fd, uint32_t events)
 {
     if (connection_owns(&c->spare, fd)) {
         spare_ready(c);

@@ -24,7 +24,7 @@ struct channel_shared {
     char input[CONNECTION_INPUT];
 };
 
-struct channel {
+struct engine_channel {
     struct channel_shared *shared; /* Borrowed. */
     uint64_t link;                 /* The engine's link that `connection` is for; 0: none. */
     struct connection connection;
@@ -41,25 +41,25 @@ static inline uint64_t channel_now_ms(void)
     return (uint64_t)steady_ns() / 1000000;
 }
 
-void channel_init(struct channel *c, struct channel_shared *shared, int epoll);
-void channel_close(struct channel *c);
+void channel_init(struct engine_channel *c, struct channel_shared *shared, int epoll);
+void channel_close(struct engine_channel *c);
 
 /* Instead of channel_close() in a forked child: closes only the child's descriptors. */
-void channel_abandon(struct channel *c);
+void channel_abandon(struct engine_channel *c);
 
 /* Frees the TLS state.  Call it after channel_close() or channel_abandon(). */
-void channel_free_tls(struct channel *c);
+void channel_free_tls(struct engine_channel *c);
 
 /* Carries out engine_request(), as far as that is possible without blocking.  Returns whether
  * it has reported anything to the engine. */
-bool channel_apply(struct channel *c, struct engine *e);
+bool channel_apply(struct engine_channel *c, struct engine *e);
 
 /* Processes the events that epoll has returned for a descriptor.  Returns false if the
  * descriptor doesn't belong to this channel. */
-bool channel_ready(struct channel *c, struct engine *e, int fd, uint32_t events);
+bool channel_ready(struct engine_channel *c, struct engine *e, int fd, uint32_t events);
 
 /* Reads from the connection, which must be open, and passes the input to the engine.  Returns
  * false if there was no input and the connection is still open. */
-bool channel_read(struct channel *c, struct engine *e);
+bool channel_read(struct engine_channel *c, struct engine *e);
 
 #endif

@@ -154,7 +154,7 @@ uint64_t driver_wake_at_ms(struct engine *e)
 /* Creates the channel for the next subengine.  Returns false if out of memory. */
 static bool add_channel(struct driver *d)
 {
-    struct channel *c = malloc(sizeof *c);
+    struct engine_channel *c = malloc(sizeof *c);
     if (c == NULL) {
         return false;
     }

@@ -20,8 +20,9 @@
 
 struct driver {
     int epoll, timer, wake;
-    struct channel entry_channel;
-    struct channel *subchannels[ENGINE_SUBENGINES_MAX]; /* One for each subengine; owned. */
+    struct engine_channel entry_channel;
+    struct engine_channel
+        *subchannels[ENGINE_SUBENGINES_MAX]; /* One for each subengine; owned. */
     uint32_t subchannels_count;
     bool woken;        /* driver_wake() was called since the last turn that saw it. */
     uint64_t armed_ms; /* The timer expires before that; ENGINE_NEVER: not set. */

@@ -210,7 +210,7 @@ struct engine {
     struct list runnable; /* Queues that may have a call to send. */
     struct list sessions;
     struct list observers;
-    struct watches watches;
+    struct engine_watches watches;
     struct list events;                         /* Of struct event_node. */
     struct list caching[ENGINE_CACHING_CHAINS]; /* Sessions with a cache, by id. */
     struct position newest_position;            /* In any answer, except to stale reads. */

@@ -37,7 +37,7 @@ enum { QUEUE_BYTES = 1024 * 1024 }; /* Limit of untaken events per watch. */
 
 static_assert((int)ENGINE_WATCHES_MAX == (int)SLOTS_MAX, "each watch has a slot");
 
-void watches_init(struct watches *all)
+void watches_init(struct engine_watches *all)
 {
     list_init(&all->all);
     list_init(&all->unset);
@@ -66,7 +66,7 @@ void watch_set_timer(struct lockd_watch *w)
 
 void watch_enter(struct lockd_watch *w, enum watch_state state)
 {
-    struct watches *all = &w->engine->watches;
+    struct engine_watches *all = &w->engine->watches;
     list_remove(&w->at);
     w->state = state;
     if (state == WATCH_UNSET) {
@@ -249,7 +249,7 @@ void watches_close(struct engine *e)
 
 void watches_free(struct engine *e)
 {
-    struct watches *all = &e->watches;
+    struct engine_watches *all = &e->watches;
     while (!list_empty(&all->all)) {
         watch_discard(LIST_ELEMENT(all->all.next, struct lockd_watch, all));
     }
@@ -514,7 +514,7 @@ struct lockd_watch *engine_watch_after(const struct engine *e, const struct lock
 
 void watches_check(const struct engine *e)
 {
-    const struct watches *all = &e->watches;
+    const struct engine_watches *all = &e->watches;
     size_t wanted = 0;
     for (uint32_t i = 0; i < all->slots.capacity; i++) {
         const struct lockd_watch *w = all->slots.items[i];

@@ -75,7 +75,7 @@ struct lockd_watch {
     char name[];
 };
 
-struct watches {
+struct engine_watches {
     struct list all;
     struct list unset;
     struct list set;
@@ -85,7 +85,7 @@ struct watches {
     uint32_t pages; /* Pages of watches that were sent and are not answered yet. */
 };
 
-void watches_init(struct watches *all);
+void watches_init(struct engine_watches *all);
 void watches_close(struct engine *e);
 /* Times out the watches that were never set, except for those without a deadline. */
 void watches_give_up(struct engine *e, uint64_t now_ms);

@@ -178,7 +178,7 @@ static_assert((int)LOCKD_SCOPE_NODE == (int)WIRE_SCOPE_NODE &&
 
 /* Moves as many unset watches into the call as one request can carry.  Returns their
  * number. */
-static uint32_t fill_page(struct watches *all, struct call *c, struct wire_watch *entries)
+static uint32_t fill_page(struct engine_watches *all, struct call *c, struct wire_watch *entries)
 {
     size_t bytes = 0;
     uint32_t count = 0;
@@ -219,7 +219,7 @@ static bool send_page(struct engine *e, uint64_t now_ms)
 
 static bool send_removals(struct engine *e, uint64_t now_ms)
 {
-    struct watches *all = &e->watches;
+    struct engine_watches *all = &e->watches;
     uint64_t ids[WIRE_WATCHES_MAX];
     const struct wire_request request = request_for(OP_WATCH_REMOVE, /* name= */ NULL);
     struct call *c = call_new(e, &watches_page, NULL, &request, NULL);
@@ -241,7 +241,7 @@ static bool send_removals(struct engine *e, uint64_t now_ms)
 
 void watches_pump(struct engine *e, uint64_t now_ms)
 {
-    struct watches *all = &e->watches;
+    struct engine_watches *all = &e->watches;
     while (!list_empty(&all->removing) && send_removals(e, now_ms)) {
     }
     if (e->group != NULL && group_awaits_map(e)) {

@@ -70,7 +70,7 @@ static void check_entry(const struct import_list *list, size_t at)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct lockctl ctl = lockctl_begin();
-    struct batch batch = {.ctl = &ctl};
+    struct node_batch batch = {.ctl = &ctl};
     struct import_list list;
     char path[64];
     const int file = file_with(data, size);

@@ -94,7 +94,7 @@ static void decimal_duration(struct lockctl *ctl, const char *text)
 /* No time before 1970 wraps around to the far future, which would hide all of history. */
 static void since(struct lockctl *ctl, const char *text)
 {
-    struct history h = {.ctl = ctl, .now_ms = UINT64_C(1) << 40};
+    struct node_history h = {.ctl = ctl, .now_ms = UINT64_C(1) << 40};
     const bool taken =
         take_since(&(struct option_input){.ctl = h.ctl, .argument = text, .target = &h});
     assert(messages == !taken && h.since_ms < UINT64_C(1) << 53);

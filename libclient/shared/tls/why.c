@@ -3,8 +3,7 @@
  * why.c -- explains failures of TLS to the people who must repair them.
  *
  * Each text completes a sentence about the other side of the connection.  Both sides log one:
- * the side that refuses knows the cause, and the other learns it from an alert.  lockctl's
- * identity_advice() chooses its advice by phrases of these texts.
+ * the side that refuses knows the cause, and the other learns it from an alert.
  */
 #include "libclient/shared/tls/internal.h"
 

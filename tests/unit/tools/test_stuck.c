@@ -16,7 +16,7 @@ enum { PARTIES = 7, LOCKS = 4, ROWS_MAX = LOCKS * 8 };
 struct world {
     struct party parties[PARTIES];
     struct lockd_claim claims[ROWS_MAX];
-    struct claim_row rows[ROWS_MAX];
+    struct listed_claim rows[ROWS_MAX];
     size_t count;
     uint64_t seed;
 };
@@ -46,14 +46,13 @@ static void add_lock(struct world *w, size_t lock)
                                  .delayed = delayed,
                                  .mode = is_shared ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
                                  .places = (uint16_t)places};
-        w->rows[w->count] = (struct claim_row){.claim = &w->claims[w->count],
-                                               .lock = lock,
-                                               .party = &w->parties[draw(w, PARTIES)]};
+        w->rows[w->count] = (struct listed_claim){
+            .claim = &w->claims[w->count], .lock = lock, .party = &w->parties[draw(w, PARTIES)]};
         w->count++;
     }
 }
 
-static bool is_ahead(const struct claim_row *row, const struct claim_row *wait)
+static bool is_ahead(const struct listed_claim *row, const struct listed_claim *wait)
 {
     const bool excludes = is_exclusive(row) || is_exclusive(wait);
     return row < wait && row->lock == wait->lock &&
@@ -68,9 +67,9 @@ static bool has_reason(const struct world *w, const bool stuck[PARTIES], size_t 
     for (size_t i = 0; i < PARTIES; i++) {
         found |= stuck[i] && w->parties[i].outer == &w->parties[party];
     }
-    for (const struct claim_row *wait = w->rows; wait < w->rows + w->count; wait++) {
+    for (const struct listed_claim *wait = w->rows; wait < w->rows + w->count; wait++) {
         uint64_t ahead = 0;
-        for (const struct claim_row *row = w->rows; row < wait; row++) {
+        for (const struct listed_claim *row = w->rows; row < wait; row++) {
             ahead += is_ahead(row, wait) && stuck[row->party - w->parties];
         }
         found |= wait->party == &w->parties[party] && claim_waits(wait->claim) && ahead > 0 &&

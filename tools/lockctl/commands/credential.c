@@ -102,8 +102,8 @@ static enum exit_code store(const struct lockctl *ctl, const char *credential,
  * NULL. */
 static FILE *open_output(const struct lockctl *ctl, const char *path)
 {
-    const int fd =
-        path == NULL ? dup(STDOUT_FILENO) : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const int fd = path == NULL ? dup(STDOUT_FILENO)
+                                : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     FILE *out = fd >= 0 ? fdopen(fd, "we") : NULL;
     if (out == NULL) {
         print_error(ctl, /* name= */ NULL, "%s: %s",
@@ -176,14 +176,14 @@ static enum exit_code create_credential(struct lockctl *ctl, int argc, char **ar
 
 /* ----------------------------------------------------------------- list, revoke */
 
-struct walk {
+struct credential_scan {
     const struct lockctl *ctl;
     const char *principal; /* NULL: all principals. */
     bool revoke;
     size_t count;
 };
 
-static void print_one(const struct walk *w, const char *id, const char *principal,
+static void print_one(const struct credential_scan *w, const char *id, const char *principal,
                       uint64_t modified_ms)
 {
     char time[32];
@@ -200,7 +200,7 @@ static void print_one(const struct walk *w, const char *id, const char *principa
 }
 
 /* Lists or revokes the credential with this id, if it belongs to the wanted principal. */
-static enum exit_code visit(struct walk *w, const char *id)
+static enum exit_code visit(struct credential_scan *w, const char *id)
 {
     char name[sizeof DIRECTORY + 256];
     struct lockd_answer *answer = NULL;
@@ -236,7 +236,7 @@ static enum exit_code visit_each(void *context, const struct lockd_entry *entry)
     return visit(context, entry->name);
 }
 
-static enum exit_code visit_all(struct walk *w)
+static enum exit_code visit_all(struct credential_scan *w)
 {
     return read_directory(w->ctl, DIRECTORY, /* options= */ NULL,
                           "there are no credentials yet", visit_each, w);
@@ -248,7 +248,7 @@ static enum exit_code list_credentials(struct lockctl *ctl, int argc, char **arg
     if (argc - optind > 1) {
         return usage_error(ctl, "expected at most one PRINCIPAL");
     }
-    struct walk w = {.ctl = ctl, .principal = optind < argc ? argv[optind] : NULL};
+    struct credential_scan w = {.ctl = ctl, .principal = optind < argc ? argv[optind] : NULL};
     return visit_all(&w);
 }
 
@@ -271,7 +271,7 @@ static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **a
     }
     const char *whose = argv[optind];
     char id[CREDENTIAL_ID + 1];
-    struct walk w = {.ctl = ctl, .revoke = true};
+    struct credential_scan w = {.ctl = ctl, .revoke = true};
     if (strncmp(whose, CREDENTIAL_PREFIX, strlen(CREDENTIAL_PREFIX)) == 0 &&
         strlen(whose) == CREDENTIAL_TEXT) {
         return usage_error(ctl, "give the id of the credential, which is the part between the "

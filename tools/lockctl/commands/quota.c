@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct quota {
+struct quota_query {
     const struct lockctl *ctl;
     struct admin_request request;
     char *name;            /* The directory's full name; malloc'ed; NULL: none. */
@@ -25,11 +25,11 @@ struct quota {
     bool is_set; /* The cell has accepted the new limits. */
 };
 
-typedef void quota_visit(struct quota *q, const struct wire_quota *quota);
+typedef void quota_visit(struct quota_query *q, const struct wire_quota *quota);
 
 /* ------------------------------------------------------------------- reading */
 
-static bool is_wanted(const struct quota *q, const struct wire_quota *quota)
+static bool is_wanted(const struct quota_query *q, const struct wire_quota *quota)
 {
     if (q->principal != NULL) {
         return text_equals(quota->principal, text_of(q->principal));
@@ -39,14 +39,14 @@ static bool is_wanted(const struct quota *q, const struct wire_quota *quota)
             text_equals(below_cell(quota->name), below_cell(text_of(q->name))));
 }
 
-static bool is_single(const struct quota *q)
+static bool is_single(const struct quota_query *q)
 {
     return q->name != NULL || q->principal != NULL;
 }
 
 /* Sends a request to the master, with retries until --timeout.  Prints the reason for a
  * failure. */
-static enum exit_code ask(struct quota *q, struct wire_request request,
+static enum exit_code ask(struct quota_query *q, struct wire_request request,
                           struct wire_reply *ret_reply)
 {
     request.if_generation = request.if_instance = WIRE_ANY;
@@ -60,7 +60,7 @@ static enum exit_code ask(struct quota *q, struct wire_request request,
 
 /* Handles a quota that may be missing from the list: a master of version 0.3.0 lists only its
  * first quotas.  A directory's stat has that directory's quota. */
-static enum exit_code read_unlisted(struct quota *q, quota_visit *visit)
+static enum exit_code read_unlisted(struct quota_query *q, quota_visit *visit)
 {
     if (q->name == NULL) {
         print_error(q->ctl, q->principal,
@@ -82,7 +82,7 @@ static enum exit_code read_unlisted(struct quota *q, quota_visit *visit)
 }
 
 /* Visits the wanted quotas of one cell.  Prints the reason for a failure. */
-static enum exit_code read_quotas(struct quota *q, quota_visit *visit)
+static enum exit_code read_quotas(struct quota_query *q, quota_visit *visit)
 {
     struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = WIRE_OVERVIEW_MAX};
     for (;;) {
@@ -110,7 +110,7 @@ static enum exit_code read_quotas(struct quota *q, quota_visit *visit)
 
 /* ------------------------------------------------------------------- showing */
 
-static void print_one(struct quota *q, const struct wire_quota *quota)
+static void print_one(struct quota_query *q, const struct wire_quota *quota)
 {
     char *name = strndup(quota->name.size > 0 ? quota->name.data : "", quota->name.size);
     char *principal =
@@ -138,7 +138,7 @@ static void print_one(struct quota *q, const struct wire_quota *quota)
 }
 
 /* Shows the quotas of each cell in the map, and continues after a cell that fails. */
-static enum exit_code show_group(struct quota *q)
+static enum exit_code show_group(struct quota_query *q)
 {
     struct admin_request *a = &q->request;
     struct group_map map;
@@ -175,7 +175,7 @@ static enum exit_code show_group(struct quota *q)
     return code;
 }
 
-static enum exit_code show(struct quota *q)
+static enum exit_code show(struct quota_query *q)
 {
     const struct wire_status *master = admin_request_find_master(&q->request);
     if (master == NULL) {
@@ -222,13 +222,13 @@ static bool is_executed(const struct admin_request *a, const struct wire_request
 }
 
 /* Keeps the current value of each limit that the command line doesn't give. */
-static void keep_limits(struct quota *q, const struct wire_quota *quota)
+static void keep_limits(struct quota_query *q, const struct wire_quota *quota)
 {
     q->nodes = q->sets_nodes ? q->nodes : quota->nodes;
     q->bytes = q->sets_bytes ? q->bytes : quota->bytes;
 }
 
-static enum exit_code set(struct quota *q)
+static enum exit_code set(struct quota_query *q)
 {
     const enum exit_code code =
         q->sets_nodes && q->sets_bytes ? EXIT_DONE : read_quotas(q, keep_limits);
@@ -253,7 +253,7 @@ static enum exit_code set(struct quota *q)
 
 static bool take_limit(const struct option_input *in)
 {
-    struct quota *q = in->target;
+    struct quota_query *q = in->target;
     const bool of_nodes = strcmp(in->row->name, "nodes") == 0;
     uint64_t *limit = of_nodes ? &q->nodes : &q->bytes;
     *(of_nodes ? &q->sets_nodes : &q->sets_bytes) = true;
@@ -269,17 +269,17 @@ static bool take_limit(const struct option_input *in)
 }
 
 static const struct option_row quota_options[] = {
-    {"principal", .argument = "P", SETS_TEXT(struct quota, principal),
+    {"principal", .argument = "P", SETS_TEXT(struct quota_query, principal),
      .help = "use the quota of the principal P instead of a directory's"},
     {"nodes", .argument = "N", .take = take_limit, .expects = "a number",
      .help = "allow at most N nodes; none removes the limit"},
     {"bytes", .argument = "SIZE", .take = take_limit, .expects = "a size such as 64MiB",
      .help = "allow at most SIZE of content, such as 64MiB; none removes the limit"},
-    {"remove", SETS_FLAG(struct quota, removes), .excludes = {"--nodes", "--bytes"},
+    {"remove", SETS_FLAG(struct quota_query, removes), .excludes = {"--nodes", "--bytes"},
      .help = "remove the quota"},
     OPTIONS_END};
 
-static bool take_line(struct quota *q, int argc, char **argv)
+static bool take_line(struct quota_query *q, int argc, char **argv)
 {
     struct lockctl *ctl = (struct lockctl *)q->ctl;
     if (!parse_options(ctl, argc, argv, q)) {
@@ -308,7 +308,7 @@ static bool take_line(struct quota *q, int argc, char **argv)
 
 static enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
 {
-    struct quota q = {.ctl = ctl, .nodes = LOCKD_ANY, .bytes = LOCKD_ANY};
+    struct quota_query q = {.ctl = ctl, .nodes = LOCKD_ANY, .bytes = LOCKD_ANY};
     enum exit_code code = EXIT_USAGE;
     if (take_line(&q, argc, argv)) {
         code = EXIT_OTHER;

@@ -7,7 +7,7 @@
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/follow.h"
 #include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@ enum { IDS_MAX = 1000 };
 
 /* --------------------------------------------------------------------- cells */
 
-static void add_cells(struct sessions *s, const struct group_map *map)
+static void add_cells(struct sessions_query *s, const struct group_map *map)
 {
     for (uint32_t i = 0; i < map->cells_count; i++) {
         const struct group_cell *other = &map->cells[i];
@@ -30,7 +30,7 @@ static void add_cells(struct sessions *s, const struct group_map *map)
     }
 }
 
-static enum exit_code find_cells(struct sessions *s)
+static enum exit_code find_cells(struct sessions_query *s)
 {
     const struct wire_status *master = admin_request_find_master(&s->request);
     if (master == NULL) {
@@ -57,7 +57,7 @@ static enum exit_code find_cells(struct sessions *s)
     return EXIT_DONE;
 }
 
-bool sessions_go_to(struct sessions *s, uint32_t cell)
+bool sessions_go_to(struct sessions_query *s, uint32_t cell)
 {
     const char *endpoints = cell == 0 ? s->ctl->endpoints : s->cells[cell].endpoints;
     if (cell != s->at && !admin_request_use_endpoints(&s->request, endpoints)) {
@@ -68,7 +68,7 @@ bool sessions_go_to(struct sessions *s, uint32_t cell)
     return true;
 }
 
-static enum exit_code read_pages(struct sessions *s, struct wire_request *request,
+static enum exit_code read_pages(struct sessions_query *s, struct wire_request *request,
                                  sessions_visit *visit, void *context)
 {
     for (;;) {
@@ -110,7 +110,7 @@ static bool is_bad_filter(const struct wire_request *filter, enum exit_code code
     return code == EXIT_USAGE || (code == EXIT_DENIED && filter->name.size > 0);
 }
 
-enum exit_code sessions_read(struct sessions *s, uint32_t cell, struct wire_request filter,
+enum exit_code sessions_read(struct sessions_query *s, uint32_t cell, struct wire_request filter,
                              sessions_visit *visit, void *context)
 {
     filter.method = OP_SESSION_LIST;
@@ -133,7 +133,7 @@ static const char *mode_of(const struct wire_session_lock *lock)
 }
 
 /* Prints the session as session.list has it.  In a group, the cell's name follows the id. */
-void sessions_print_json(const struct sessions *s, const struct wire_session *session)
+void sessions_print_json(const struct sessions_query *s, const struct wire_session *session)
 {
     struct wire_buffer text = {.data = NULL};
     wire_print_listed_session(&text, session);
@@ -150,7 +150,7 @@ void sessions_print_json(const struct sessions *s, const struct wire_session *se
 }
 
 /* The label comes last, so that it can't pass for one of the other facts. */
-void sessions_print_label(const struct sessions *s, const struct wire_session *session)
+void sessions_print_label(const struct sessions_query *s, const struct wire_session *session)
 {
     if (s->cells[s->at].name[0] != 0) {
         printf(", cell %s", s->cells[s->at].name);
@@ -179,7 +179,7 @@ static void print_locks(const struct wire_session *session)
     }
 }
 
-static void print_session(const struct sessions *s, const struct wire_session *session)
+static void print_session(const struct sessions_query *s, const struct wire_session *session)
 {
     printf("%016" PRIx64 "  principal ", session->session);
     print_escaped(session->principal.data, session->principal.size);
@@ -198,7 +198,7 @@ static void print_session(const struct sessions *s, const struct wire_session *s
 
 /* ------------------------------------------------------------------- listing */
 
-struct line {
+struct sessions_line {
     const char *principal, *label; /* NULL: any. */
     char *lock;                    /* The lock's full name; malloc'ed; NULL: any. */
     bool ends, waits;
@@ -207,9 +207,9 @@ struct line {
     size_t found;
 };
 
-static void show(struct sessions *s, const struct wire_session *session, void *context)
+static void show(struct sessions_query *s, const struct wire_session *session, void *context)
 {
-    struct line *line = context;
+    struct sessions_line *line = context;
     if (line->label != NULL && memmem(session->label.data, session->label.size, line->label,
                                       strlen(line->label)) == NULL) {
         return;
@@ -223,7 +223,7 @@ static void show(struct sessions *s, const struct wire_session *session, void *c
 }
 
 /* Lists the sessions of all cells.  Continues after a cell that fails. */
-static enum exit_code list(struct sessions *s, struct line *line)
+static enum exit_code list(struct sessions_query *s, struct sessions_line *line)
 {
     struct wire_request filter = {.subject = line->ids[0]};
     if (line->principal != NULL) {
@@ -267,7 +267,7 @@ static bool take_id(const struct lockctl *ctl, const char *text, uint64_t *ret_i
     return *ret_id != 0;
 }
 
-static const char *check_line(const struct line *line, int operands)
+static const char *check_line(const struct sessions_line *line, int operands)
 {
     if (!line->ends) {
         return line->waits    ? "--wait is only for sessions end"
@@ -283,24 +283,24 @@ static const char *check_line(const struct line *line, int operands)
 
 static bool take_lock(const struct option_input *in)
 {
-    struct line *line = in->target;
+    struct sessions_line *line = in->target;
     free(line->lock);
     line->lock = full_name(in->ctl, in->argument);
     return line->lock != NULL;
 }
 
 static const struct option_row sessions_options[] = {
-    {"principal", .argument = "P", SETS_TEXT(struct line, principal), .excludes = {"end"},
-     .help = "list only the sessions of this principal"},
-    {"label", .argument = "TEXT", SETS_TEXT(struct line, label), .excludes = {"end"},
+    {"principal", .argument = "P", SETS_TEXT(struct sessions_line, principal),
+     .excludes = {"end"}, .help = "list only the sessions of this principal"},
+    {"label", .argument = "TEXT", SETS_TEXT(struct sessions_line, label), .excludes = {"end"},
      .help = "list only the sessions whose label contains TEXT, such as a host name"},
     {"lock", .argument = "NAME", .take = take_lock, .completes = COMPLETE_NODE,
      .excludes = {"end"}, .help = "list only the sessions that hold or await this lock"},
-    {"wait", SETS_FLAG(struct line, waits), .verbs = {"end"},
+    {"wait", SETS_FLAG(struct sessions_line, waits), .verbs = {"end"},
      .help = "return only when the sessions have expired and their lock-delays are over"},
     OPTIONS_END};
 
-static bool take_line(struct lockctl *ctl, int argc, char **argv, struct line *line)
+static bool take_line(struct lockctl *ctl, int argc, char **argv, struct sessions_line *line)
 {
     if (!parse_options(ctl, argc, argv, line)) {
         return false;
@@ -322,8 +322,8 @@ static bool take_line(struct lockctl *ctl, int argc, char **argv, struct line *l
 
 static enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv)
 {
-    struct line line = {.principal = NULL};
-    struct sessions s = {.ctl = ctl};
+    struct sessions_line line = {.principal = NULL};
+    struct sessions_query s = {.ctl = ctl};
     enum exit_code code = EXIT_USAGE;
     if (take_line(ctl, argc, argv, &line)) {
         code = EXIT_OTHER;

@@ -14,7 +14,7 @@ struct sessions_cell {
     bool failed; /* The cell gave no answer, so it isn't asked again. */
 };
 
-struct sessions {
+struct sessions_query {
     const struct lockctl *ctl;
     struct admin_request request;
     /* The first cell is the one that --endpoints names. */
@@ -25,26 +25,27 @@ struct sessions {
 
 /* Receives a session of the cell `s->at`.  The session is borrowed, and the callback must not
  * send a request. */
-typedef void sessions_visit(struct sessions *s, const struct wire_session *session,
+typedef void sessions_visit(struct sessions_query *s, const struct wire_session *session,
                             void *context);
 
 /* Directs further requests to the cell with this index.  Returns false, with a message, on
  * failure. */
-bool sessions_go_to(struct sessions *s, uint32_t cell);
+bool sessions_go_to(struct sessions_query *s, uint32_t cell);
 
 /* Visits the sessions of a cell that match the filters of a session.list request.  Prints the
  * reason for a failure. */
-enum exit_code sessions_read(struct sessions *s, uint32_t cell, struct wire_request filter,
+enum exit_code sessions_read(struct sessions_query *s, uint32_t cell, struct wire_request filter,
                              sessions_visit *visit, void *context);
 
 /* sessions_print_json() prints a session as a line of JSON.  sessions_print_label() prints the
  * session's cell and label, and ends the line. */
-void sessions_print_json(const struct sessions *s, const struct wire_session *session);
-void sessions_print_label(const struct sessions *s, const struct wire_session *session);
+void sessions_print_json(const struct sessions_query *s, const struct wire_session *session);
+void sessions_print_label(const struct sessions_query *s, const struct wire_session *session);
 
 /* Ends the sessions.  With `waits`, returns only when they have expired and their lock-delays
  * are over. */
-enum exit_code sessions_end(struct sessions *s, const uint64_t *ids, size_t count, bool waits);
+enum exit_code sessions_end(struct sessions_query *s, const uint64_t *ids, size_t count,
+                            bool waits);
 
 static inline double seconds_of(uint64_t ms)
 {

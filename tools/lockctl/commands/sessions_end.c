@@ -13,7 +13,7 @@
 
 enum { POLL_MS = 100 };
 
-struct target {
+struct ending_session {
     uint64_t id;
     char id_text[WIRE_SESSION_ID + 1];
     uint32_t cell;
@@ -29,9 +29,9 @@ struct target {
 
 /* Records what a lookup has found.  Each lookup records the lock-delays: the session may expire
  * before the next one, and a migration may still bring it locks. */
-static void note(struct sessions *s, const struct wire_session *session, void *context)
+static void note(struct sessions_query *s, const struct wire_session *session, void *context)
 {
-    struct target *t = context;
+    struct ending_session *t = context;
     t->exists = true;
     t->cell = s->at;
     snprintf(t->label, sizeof t->label, "%.*s", width(session->label), session->label.data);
@@ -48,7 +48,7 @@ static void note(struct sessions *s, const struct wire_session *session, void *c
     }
 }
 
-static enum exit_code look(struct sessions *s, struct target *t, uint32_t cell,
+static enum exit_code look(struct sessions_query *s, struct ending_session *t, uint32_t cell,
                            sessions_visit *visit)
 {
     t->exists = false;
@@ -58,7 +58,7 @@ static enum exit_code look(struct sessions *s, struct target *t, uint32_t cell,
 /* Explains why a session wasn't found.  A client that isn't an operator doesn't see the
  * sessions of others, and only session.end itself shows whether that is the reason.  Each cell
  * of a group has its own operators. */
-static enum exit_code report_missing(struct sessions *s, const struct target *t,
+static enum exit_code report_missing(struct sessions_query *s, const struct ending_session *t,
                                      const struct wire_request *request)
 {
     for (uint32_t cell = 0; cell < s->cells_count; cell++) {
@@ -91,7 +91,7 @@ static bool is_executed(const struct admin_request *a, const struct wire_request
     return false;
 }
 
-static void print_forecast(const struct sessions *s, const struct wire_session *session)
+static void print_expiry(const struct sessions_query *s, const struct wire_session *session)
 {
     uint64_t unnamed = session->held;
     printf("%016" PRIx64 " expires in %.1f s", session->session, seconds_of(session->left_ms));
@@ -111,17 +111,17 @@ static void print_forecast(const struct sessions *s, const struct wire_session *
     }
 }
 
-static void report(struct sessions *s, const struct wire_session *session, void *context)
+static void report(struct sessions_query *s, const struct wire_session *session, void *context)
 {
     note(s, session, context);
     if (s->ctl->output == OUTPUT_JSON) {
         sessions_print_json(s, session);
     } else {
-        print_forecast(s, session);
+        print_expiry(s, session);
     }
 }
 
-static enum exit_code end(struct sessions *s, struct target *t)
+static enum exit_code end(struct sessions_query *s, struct ending_session *t)
 {
     struct wire_request request = {.method = OP_SESSION_END, .subject = t->id};
     enum exit_code code = EXIT_DONE;
@@ -150,9 +150,10 @@ static enum exit_code end(struct sessions *s, struct target *t)
 
 /* Warns of a session in another cell that may belong to the same program.  No cell records
  * which per-cell sessions belong together, so only the label can suggest it. */
-static void name_sibling(struct sessions *s, const struct wire_session *session, void *context)
+static void warn_of_related(struct sessions_query *s, const struct wire_session *session,
+                            void *context)
 {
-    const struct target *t = context;
+    const struct ending_session *t = context;
     if (!session->ending && session->held + session->waiting > 0 &&
         text_equals(session->label, text_of(t->label))) {
         print_error(s->ctl, t->id_text,
@@ -162,19 +163,20 @@ static void name_sibling(struct sessions *s, const struct wire_session *session,
     }
 }
 
-static void name_siblings(struct sessions *s, struct target *t)
+static void warn_of_all_related(struct sessions_query *s, struct ending_session *t)
 {
     const struct wire_request filter = {.principal = text_of(t->principal)};
     for (uint32_t cell = 0; cell < s->cells_count; cell++) {
         if (cell != t->cell && !s->cells[cell].failed) {
-            (void)sessions_read(s, cell, filter, name_sibling, t); /* It prints why it fails. */
+            (void)sessions_read(s, cell, filter, warn_of_related,
+                                t); /* It prints why it fails. */
         }
     }
 }
 
 /* ------------------------------------------------------------------- waiting */
 
-static enum exit_code await_expiry(struct sessions *s, struct target *t)
+static enum exit_code await_expiry(struct sessions_query *s, struct ending_session *t)
 {
     enum exit_code code;
     while ((code = look(s, t, t->cell, note)) == EXIT_DONE && t->exists) {
@@ -197,7 +199,7 @@ static bool shows_claim(const struct wire_reply *reply, uint64_t session)
 /* Waits until the session's lock-delays are over.  A fail-over makes a lock-delay longer, which
  * only the lock shows.  If the operator may not read the lock, or the lock has moved, the
  * nominal delay must do. */
-static enum exit_code await_delays(struct sessions *s, const struct target *t)
+static enum exit_code await_delays(struct sessions_query *s, const struct ending_session *t)
 {
     while (clock_until_ms(t->closed_ms) > 0) {
         clock_sleep_ms(POLL_MS);
@@ -221,7 +223,8 @@ static enum exit_code await_delays(struct sessions *s, const struct target *t)
     return code;
 }
 
-static enum exit_code await_all(struct sessions *s, struct target *targets, size_t count)
+static enum exit_code await_all(struct sessions_query *s, struct ending_session *targets,
+                                size_t count)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = 0; code == EXIT_DONE && i < count; i++) {
@@ -236,17 +239,18 @@ static enum exit_code await_all(struct sessions *s, struct target *targets, size
     return code;
 }
 
-enum exit_code sessions_end(struct sessions *s, const uint64_t *ids, size_t count, bool waits)
+enum exit_code sessions_end(struct sessions_query *s, const uint64_t *ids, size_t count,
+                            bool waits)
 {
-    struct target *targets = calloc(count, sizeof *targets);
+    struct ending_session *targets = calloc(count, sizeof *targets);
     if (targets == NULL) {
         print_error(s->ctl, /* name= */ NULL, "out of memory");
         return EXIT_OTHER;
     }
     enum exit_code code = EXIT_DONE;
     for (size_t i = 0; i < count; i++) {
-        struct target *t = &targets[i];
-        *t = (struct target){.id = ids[i], .delayed = json_array()};
+        struct ending_session *t = &targets[i];
+        *t = (struct ending_session){.id = ids[i], .delayed = json_array()};
         snprintf(t->id_text, sizeof t->id_text, "%016" PRIx64, t->id);
         const enum exit_code next = end(s, t);
         code = code == EXIT_DONE ? next : code;
@@ -254,7 +258,7 @@ enum exit_code sessions_end(struct sessions *s, const uint64_t *ids, size_t coun
     fflush(stdout);
     for (size_t i = 0; i < count; i++) {
         if (targets[i].is_ended) {
-            name_siblings(s, &targets[i]);
+            warn_of_all_related(s, &targets[i]);
         }
     }
     const enum exit_code waited = waits ? await_all(s, targets, count) : EXIT_DONE;

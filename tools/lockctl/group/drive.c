@@ -9,7 +9,7 @@
 #include "libclient/shared/nearest.h"
 #include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <errno.h>
 #include <inttypes.h>

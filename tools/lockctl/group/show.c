@@ -5,7 +5,7 @@
  */
 #include "tools/lockctl/group/internal.h"
 
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
 #include <stdio.h>

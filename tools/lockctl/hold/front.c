@@ -4,7 +4,7 @@
  */
 #include "tools/lockctl/hold/front.h"
 
-#include "tools/lockctl/hold/guard.h"
+#include "tools/lockctl/hold/supervisor.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -109,13 +109,13 @@ bool front_begin(struct front *f, const struct loop *loop, int *ret_status)
     if (pid == 0) {
         close(ends[0]);
         setpgid(0, 0);
-        guard_wake_on(ends[1]);
+        supervisor_wake_on(ends[1]);
         f->pipe = ends[1];
         return true;
     }
     close(ends[1]);
     setpgid(pid, pid); /* Here too, because a signal may follow before the holder has run. */
-    guard_wake_on(ends[0]);
+    supervisor_wake_on(ends[0]);
     *ret_status = wait_for_report(loop, ends[0], pid);
     close(ends[0]);
     return false;

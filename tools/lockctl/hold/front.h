@@ -2,7 +2,7 @@
  *
  * front.h -- lets lockctl return while the lock is still held.
  *
- *     caller --- front --- holder --- guard --- CMD
+ *     caller --- front --- holder --- supervisor --- CMD
  *
  * With --min-hold, CMD may end before lockctl may release the lock.  So lockctl forks before it
  * uses its client.  The *holder* has the session and does all the work.  The *front* is the

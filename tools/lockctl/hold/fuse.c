@@ -63,7 +63,7 @@ static struct fuse *find(pid_t group)
 
 void fuses_arm(pid_t lockctl_group)
 {
-    const struct process *below;
+    const struct descendant *below;
     const size_t count = processes_below(getpid(), /* since= */ 0, &below);
     for (int i = 0; i < FUSES_MAX; i++) {
         if (fuses[i].group != 0 && kill(-fuses[i].group, 0) != 0 && errno == ESRCH) {

@@ -82,8 +82,8 @@ void hold_release(struct hold *h, int exit_code)
     close_session(h, exit_code, min_of(h->ctl->timeout_ms, h->lease_ms));
 }
 
-/* Ends this process as if it had been killed: the guard stops the command, and the lock stays
- * closed until the lease and the lock-delay are over. */
+/* Ends this process as if it had been killed: the supervisor stops the command, and the lock
+ * stays closed until the lease and the lock-delay are over. */
 __attribute__((noreturn)) static void leave_session(void)
 {
     _exit(EXIT_DONE);
@@ -237,7 +237,7 @@ static void on_job_over(struct hold *h)
 }
 
 /* The terminal stopped the command.  Stops lockctl as well, so that the shell returns, and
- * later continues both.  Meanwhile the guard enforces the deadlines. */
+ * later continues both.  Meanwhile the supervisor enforces the deadlines. */
 static void suspend(struct hold *h, int number)
 {
     const uint64_t valid = hold_valid_ms(h);
@@ -288,7 +288,7 @@ static void on_job(struct hold *h)
             h->min_end_ms = h->job.never_ran ? 0 : h->min_end_ms;
             hold_report_running_later(h);
             break;
-        case JOB_UNGUARDED:
+        case JOB_UNSUPERVISED:
             print_error(h->ctl, h->name,
                         "the process that guards the command was killed: killing the command");
             hold_report_signalled(h);
@@ -374,9 +374,9 @@ static void on_signal(struct hold *h, int number)
         on_signal_keeping(h, number);
     } else if (number == SIGCHLD || number == SIGCONT) {
         on_job(h);
-    } else if (number == SIGTSTP && (h->job.guard == 0 || h->command_ended)) {
+    } else if (number == SIGTSTP && (h->job.supervisor == 0 || h->command_ended)) {
         loop_suspend(number);
-    } else if (h->job.guard != 0) {
+    } else if (h->job.supervisor != 0) {
         job_signal(&h->job, number);
         if (ends) {
             hold_report_signalled(h);
@@ -410,7 +410,7 @@ static void take_signals(struct hold *h)
  * process had been killed. */
 static void on_front_gone(struct hold *h)
 {
-    if (h->job.guard != 0) {
+    if (h->job.supervisor != 0) {
         leave_session();
     }
     if (h->phase < HOLD_CLOSING) {
@@ -485,7 +485,7 @@ static enum exit_code hold_in_session(struct hold *h)
     while (h->phase != HOLD_OVER) {
         turn(h);
     }
-    assert(h->job.guard == 0);
+    assert(h->job.supervisor == 0);
     lockd_lock_free(h->lock);
     lockd_handle_free(h->handle);
     lockd_session_free(h->session);

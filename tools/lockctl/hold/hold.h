@@ -77,10 +77,10 @@ struct hold {
     uint64_t stopped_ms; /* How long lockctl itself was stopped lately; 0: it was not. */
     uint64_t min_end_ms, max_end_ms; /* When --min-hold and --max-hold are over. */
     struct loop loop;
-    struct owner owner;
+    struct owner_watch owner;
     struct front front;
     bool told_to_end; /* This process itself got SIGTERM or SIGHUP, not only the front. */
-    struct job job;
+    struct command_job job;
     int command_status;
     bool command_ended;            /* Other processes of the job may be left. */
     bool max_reached;              /* The command was stopped because of --max-hold. */

@@ -6,7 +6,7 @@
 
 #include "libclient/lockd.h"
 #include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/hold/guard.h"
+#include "tools/lockctl/hold/supervisor.h"
 #include "tools/lockctl/hold/processes.h"
 
 #include <errno.h>
@@ -19,18 +19,19 @@
 #include <unistd.h>
 
 enum {
-    KILL_PAUSE_MS = 20,  /* Between two rounds of SIGKILL, if the guard was killed. */
+    KILL_PAUSE_MS = 20,  /* Between two rounds of SIGKILL, if the supervisor was killed. */
     RENEWED_MS_MIN = 20, /* Smaller changes of the deadlines are only rounding. */
     NAMES_MAX = 5,
 };
 
-static struct guard_message lease_message(const struct job_lease *lease)
+static struct supervisor_message lease_message(const struct job_lease *lease)
 {
     const uint64_t end = clock_now_ms() + lease->valid_ms;
-    return (struct guard_message){.kind = GUARD_LEASE,
-                                  .stop_at_ms = end > lease->stop_ms ? end - lease->stop_ms : 0,
-                                  .kill_at_ms = end > lease->kill_ms ? end - lease->kill_ms : 0,
-                                  .end_at_ms = end};
+    return (struct supervisor_message){
+        .kind = SUPERVISOR_LEASE,
+        .stop_at_ms = end > lease->stop_ms ? end - lease->stop_ms : 0,
+        .kill_at_ms = end > lease->kill_ms ? end - lease->kill_ms : 0,
+        .end_at_ms = end};
 }
 
 static void close_keeping_errno(int descriptor)
@@ -40,79 +41,80 @@ static void close_keeping_errno(int descriptor)
     errno = error;
 }
 
-bool job_start(struct job *j, const struct job_start *start)
+bool job_start(struct command_job *j, const struct job_start *start)
 {
     int sockets[2];
     sigset_t all, before;
-    struct guard_start guard = {.command = &start->command,
-                                .lease = lease_message(&start->lease),
-                                .lockctl = getpid(),
-                                .leave_running = start->leave_running,
-                                .suspended = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
-    if (guard.suspended < 0) {
+    struct supervisor_start supervisor = {.command = &start->command,
+                                          .lease = lease_message(&start->lease),
+                                          .lockctl = getpid(),
+                                          .leave_running = start->leave_running,
+                                          .suspended = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+    if (supervisor.suspended < 0) {
         return false;
     }
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0) {
-        close_keeping_errno(guard.suspended);
+        close_keeping_errno(supervisor.suspended);
         return false;
     }
-    guard.socket = sockets[1];
-    /* If the guard is killed, its children become children of this process. */
+    supervisor.socket = sockets[1];
+    /* If the supervisor is killed, its children become children of this process. */
     prctl(PR_SET_CHILD_SUBREAPER, 1);
-    guard_wake_on(sockets[0]);
+    supervisor_wake_on(sockets[0]);
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &before);
     const pid_t pid = fork();
     if (pid == 0) {
         close(sockets[0]);
         lockd_client_abandon(start->client);
-        guard_run(&guard);
+        supervisor_run(&supervisor);
     }
     close_keeping_errno(sockets[1]);
     sigprocmask(SIG_SETMASK, &before, NULL);
     if (pid < 0) {
         close_keeping_errno(sockets[0]);
-        close_keeping_errno(guard.suspended);
+        close_keeping_errno(supervisor.suspended);
         return false;
     }
-    *j = (struct job){.guard = pid,
-                      .socket = sockets[0],
-                      .started = process_started(pid),
-                      .suspended = guard.suspended,
-                      .kill_at_ms = guard.lease.kill_at_ms};
+    *j = (struct command_job){.supervisor = pid,
+                              .socket = sockets[0],
+                              .started = process_started(pid),
+                              .suspended = supervisor.suspended,
+                              .kill_at_ms = supervisor.lease.kill_at_ms};
     return true;
 }
 
-void job_renew(struct job *j, const struct job_lease *lease)
+void job_renew(struct command_job *j, const struct job_lease *lease)
 {
-    const struct guard_message message = lease_message(lease);
+    const struct supervisor_message message = lease_message(lease);
     const uint64_t before = j->kill_at_ms, after = message.kill_at_ms;
     if (after > before + RENEWED_MS_MIN || after + RENEWED_MS_MIN < before) {
-        guard_send(j->socket, &message);
+        supervisor_send(j->socket, &message);
         j->kill_at_ms = after;
     }
 }
 
-void job_signal(const struct job *j, int number)
+void job_signal(const struct command_job *j, int number)
 {
-    guard_send(j->socket, &(struct guard_message){.kind = GUARD_SIGNAL, .number = number});
+    supervisor_send(j->socket,
+                    &(struct supervisor_message){.kind = SUPERVISOR_SIGNAL, .number = number});
 }
 
-/* Reaps the guard and orphans, and notes how the guard has ended. */
-static void reap(struct job *j)
+/* Reaps the supervisor and orphans, and notes how the supervisor has ended. */
+static void reap(struct command_job *j)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | __WALL) == 0 && info.si_pid != 0) {
-        if (info.si_pid == j->guard) {
-            j->state = info.si_code != CLD_EXITED        ? JOB_ORPHANED
-                       : info.si_status == GUARD_HUNG_UP ? JOB_KILLING
-                                                         : JOB_RELEASED;
+        if (info.si_pid == j->supervisor) {
+            j->state = info.si_code != CLD_EXITED             ? JOB_ORPHANED
+                       : info.si_status == SUPERVISOR_HUNG_UP ? JOB_KILLING
+                                                              : JOB_RELEASED;
         }
     }
 }
 
 /* Kills the processes that the supervisor left behind.  Returns false if none is left. */
-static bool kill_orphans(const struct job *j)
+static bool kill_orphans(const struct command_job *j)
 {
     siginfo_t info;
     if (processes_kill(j->started, getpgrp()) > 0) {
@@ -124,14 +126,14 @@ static bool kill_orphans(const struct job *j)
            waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0;
 }
 
-enum job_event job_next(struct job *j, int *ret_number)
+enum job_event job_next(struct command_job *j, int *ret_number)
 {
-    struct guard_message message;
-    if (j->guard == 0) {
+    struct supervisor_message message;
+    if (j->supervisor == 0) {
         return JOB_NO_EVENT;
     }
-    /* Comes before reading the socket: if the guard has ended, all its messages have arrived.
-     */
+    /* Comes before reading the socket: if the supervisor has ended, all its messages have
+     * arrived. */
     reap(j);
     eventfd_t suspended;
     if (eventfd_read(j->suspended, &suspended) == 0) {
@@ -140,37 +142,37 @@ enum job_event job_next(struct job *j, int *ret_number)
     }
     if (recv(j->socket, &message, sizeof message, MSG_DONTWAIT) == (ssize_t)sizeof message) {
         *ret_number = message.number;
-        if (message.kind == GUARD_ENDED) {
+        if (message.kind == SUPERVISOR_ENDED) {
             j->interrupted = message.interrupted;
             j->never_ran = message.never_ran;
         }
-        return message.kind == GUARD_FAILED     ? JOB_FAILED
-               : message.kind == GUARD_STOPPING ? JOB_STOPPING
-                                                : JOB_ENDED;
+        return message.kind == SUPERVISOR_FAILED     ? JOB_FAILED
+               : message.kind == SUPERVISOR_STOPPING ? JOB_STOPPING
+                                                     : JOB_ENDED;
     }
     if (j->state == JOB_ORPHANED) {
         j->state = JOB_KILLING;
-        return JOB_UNGUARDED;
+        return JOB_UNSUPERVISED;
     }
-    if (j->state == JOB_GUARDED || (j->state == JOB_KILLING && kill_orphans(j))) {
+    if (j->state == JOB_SUPERVISED || (j->state == JOB_KILLING && kill_orphans(j))) {
         return JOB_NO_EVENT;
     }
     close(j->socket);
     close(j->suspended);
-    j->guard = 0;
+    j->supervisor = 0;
     return JOB_OVER;
 }
 
-bool job_names(const struct job *j, bool denied, char *text, size_t size)
+bool job_names(const struct command_job *j, bool denied, char *text, size_t size)
 {
-    const struct process *below;
-    const bool guarded = j->state == JOB_GUARDED;
-    const size_t count =
-        processes_below(guarded ? j->guard : getpid(), guarded ? 0 : j->started, &below);
+    const struct descendant *below;
+    const bool supervised = j->state == JOB_SUPERVISED;
+    const size_t count = processes_below(supervised ? j->supervisor : getpid(),
+                                         supervised ? 0 : j->started, &below);
     size_t found = 0, used = 0;
     for (size_t i = 0; i < count; i++) {
-        /* The guard reaches its own session through a terminal. */
-        if (denied && (process_signal(&below[i], 0) || getsid(below[i].pid) == j->guard)) {
+        /* The supervisor reaches its own session through a terminal. */
+        if (denied && (process_signal(&below[i], 0) || getsid(below[i].pid) == j->supervisor)) {
             continue;
         }
         if (found++ < NAMES_MAX && used < size) {
@@ -186,7 +188,7 @@ bool job_names(const struct job *j, bool denied, char *text, size_t size)
     return found > 0;
 }
 
-uint64_t job_timeout_ms(const struct job *j)
+uint64_t job_timeout_ms(const struct command_job *j)
 {
-    return j->guard != 0 && j->state == JOB_KILLING ? (uint64_t)KILL_PAUSE_MS : UINT64_MAX;
+    return j->supervisor != 0 && j->state == JOB_KILLING ? (uint64_t)KILL_PAUSE_MS : UINT64_MAX;
 }

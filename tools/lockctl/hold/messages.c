@@ -68,7 +68,7 @@ void hold_report(struct hold *h)
         return;
     }
     h->report_running_at_ms = UINT64_MAX;
-    if (h->job.guard == 0 || !job_names(&h->job, /* denied= */ false, names, sizeof names)) {
+    if (h->job.supervisor == 0 || !job_names(&h->job, /* denied= */ false, names, sizeof names)) {
         return;
     }
     if (h->phase == HOLD_RUNNING) {

@@ -13,13 +13,13 @@ enum { EVENTS_MAX = 3 /* Two processes and the reader. */ };
 
 /* Registers a descriptor.  With EPOLLONESHOT, one event is enough, because neither a process
  * nor a reader comes back. */
-static bool watch(const struct owner *o, int fd, uint32_t events)
+static bool watch(const struct owner_watch *o, int fd, uint32_t events)
 {
     struct epoll_event event = {.events = events | EPOLLONESHOT, .data = {.fd = fd}};
     return epoll_ctl(o->epoll, EPOLL_CTL_ADD, fd, &event) == 0;
 }
 
-static int watch_process(const struct owner *o, pid_t pid)
+static int watch_process(const struct owner_watch *o, pid_t pid)
 {
     const int fd = (int)syscall(SYS_pidfd_open, pid, 0);
     if (fd >= 0 && !watch(o, fd, EPOLLIN)) {
@@ -29,9 +29,9 @@ static int watch_process(const struct owner *o, pid_t pid)
     return fd;
 }
 
-bool owner_begin(struct owner *o, pid_t process, bool script)
+bool owner_begin(struct owner_watch *o, pid_t process, bool script)
 {
-    *o = (struct owner){.epoll = epoll_create1(EPOLL_CLOEXEC), .process = -1, .parent = -1};
+    *o = (struct owner_watch){.epoll = epoll_create1(EPOLL_CLOEXEC), .process = -1, .parent = -1};
     if (o->epoll < 0) {
         return false;
     }
@@ -55,7 +55,7 @@ bool owner_begin(struct owner *o, pid_t process, bool script)
     return true;
 }
 
-void owner_end(struct owner *o)
+void owner_end(struct owner_watch *o)
 {
     int *const fds[] = {&o->process, &o->parent, &o->epoll};
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
@@ -66,7 +66,7 @@ void owner_end(struct owner *o)
     }
 }
 
-const char *owner_gone(struct owner *o)
+const char *owner_gone(struct owner_watch *o)
 {
     struct epoll_event events[EVENTS_MAX];
     const int count = o->epoll >= 0 ? epoll_wait(o->epoll, events, EVENTS_MAX, 0) : 0;

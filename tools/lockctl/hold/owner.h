@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-struct owner {
+struct owner_watch {
     int epoll;           /* Readable when owner_gone() has something to check. */
     int process, parent; /* Descriptors of processes; -1: not watched. */
     bool process_ended, parent_ended, reader_gone;
@@ -26,11 +26,11 @@ struct owner {
 /* Watches `process`, which comes from --while-pid (0: none).  With `script`, also watches the
  * process that started lockctl and the reader of its output.  Returns false, with errno set, on
  * failure; ESRCH means that there is no such process. */
-bool owner_begin(struct owner *o, pid_t process, bool script);
+bool owner_begin(struct owner_watch *o, pid_t process, bool script);
 /* Stops watching.  owner_gone() then returns NULL, and another call does nothing. */
-void owner_end(struct owner *o);
+void owner_end(struct owner_watch *o);
 
 /* Returns why lockctl must release the lock, for a message, or NULL if the owner still runs. */
-const char *owner_gone(struct owner *o);
+const char *owner_gone(struct owner_watch *o);
 
 #endif

@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static struct process list[PROCESSES_MAX];
+static struct descendant list[PROCESSES_MAX];
 
 /* --------------------------------------------------------------------- /proc */
 
@@ -92,7 +92,7 @@ static size_t add_children_of_thread(pid_t parent, const char *thread, uint64_t 
         const pid_t pid = (pid_t)strtol(word, NULL, 10);
         const uint64_t started = since > 0 ? process_started(pid) : 0;
         if (pid > 0 && (started == 0 || started >= since)) {
-            list[count++] = (struct process){.pid = pid, .parent = parent};
+            list[count++] = (struct descendant){.pid = pid, .parent = parent};
         }
     }
     free(word);
@@ -118,7 +118,7 @@ static size_t add_children(pid_t parent, uint64_t since, size_t count)
     return count;
 }
 
-size_t processes_below(pid_t root, uint64_t since, const struct process **ret_list)
+size_t processes_below(pid_t root, uint64_t since, const struct descendant **ret_list)
 {
     size_t count = add_children(root, since, 0);
     for (size_t i = 0; i < count; i++) {
@@ -130,14 +130,15 @@ size_t processes_below(pid_t root, uint64_t since, const struct process **ret_li
 
 /* ----------------------------------------------------------------- signalling */
 
-bool process_signal(const struct process *process, int number)
+bool process_signal(const struct descendant *process, int number)
 {
     const int pidfd = (int)syscall(SYS_pidfd_open, process->pid, 0);
     if (pidfd < 0) {
         return errno != ENOSYS || kill(process->pid, number) == 0 || errno != EPERM;
     }
-    /* It is still the listed process if its parent is the same, or is now this process.  Some
-     * systems hide processes in /proc.  Those can't be checked, and get the signal. */
+    /* The pid still belongs to the listed process if its parent is the same, or is now this
+     * process.  Some systems hide processes in /proc.  Those can't be checked, and get the
+     * signal. */
     pid_t parent;
     uint64_t started;
     bool allowed = true;
@@ -157,7 +158,7 @@ pid_t process_group(pid_t pid, pid_t lockctl_group)
 
 size_t processes_kill(uint64_t since, pid_t lockctl_group)
 {
-    const struct process *below;
+    const struct descendant *below;
     const size_t count = processes_below(getpid(), since, &below);
     for (size_t i = 0; i < count && below[i].parent == getpid(); i++) {
         /* Only this process can reap its children, so their pids and group ids are still

@@ -19,14 +19,14 @@ enum {
     PROCESS_NAME_MAX = 16,
 };
 
-struct process {
+struct descendant {
     pid_t pid, parent;
 };
 
 /* Lists the descendants of `root`, parents before their children, and returns their number.
  * Leaves out children of `root` that started before `since` (see process_started()), and their
  * descendants.  The list is valid until the next call. */
-size_t processes_below(pid_t root, uint64_t since, const struct process **ret_list);
+size_t processes_below(pid_t root, uint64_t since, const struct descendant **ret_list);
 
 /* Returns when a process started, in clock ticks since boot, or 0 if it is gone or /proc hides
  * it. */
@@ -39,7 +39,7 @@ void process_name(pid_t pid, char ret_name[PROCESS_NAME_MAX]);
 /* Sends a signal to a listed process, but not to a different process that has the same pid by
  * now.  A `number` of 0 only checks the permission.  Returns false if this process may not
  * signal it, because it belongs to another user. */
-bool process_signal(const struct process *process, int number);
+bool process_signal(const struct descendant *process, int number);
 
 /* Returns the process group of a descendant, to kill the entire group.  Returns 0 if the
  * descendant has ended, or is in `lockctl_group` or in this process's own group. */

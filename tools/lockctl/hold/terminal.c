@@ -85,7 +85,7 @@ static void interrupt_once(pid_t group)
 
 bool terminal_reach(enum terminal_aim aim)
 {
-    const struct process *below;
+    const struct descendant *below;
     const size_t count = leads ? processes_below(getpid(), /* since= */ 0, &below) : 0;
     bool found = false;
     for (size_t i = 0; i < count; i++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * child.h -- runs the user's command as a child process, for an event or under a guard.
+ * child.h -- runs the user's command as a child process, for an event or under a supervisor.
  *
  * The command has a process group of its own, so that signals also reach the processes that it
  * starts.  On a terminal that group is in the foreground, as under a shell.  In a pipeline it

@@ -4,7 +4,7 @@
  *
  * The members have the names that docs/protocol.md gives them.
  */
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include "libclient/shared/wire/text.h"
 

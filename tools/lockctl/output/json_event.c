@@ -2,7 +2,7 @@
  *
  * json_event.c -- prints changes of nodes and locks as JSON.
  */
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -133,7 +133,7 @@ static la_ssize_t take_block(struct archive *archive, void *context, const void 
     uint8_t *block = memcpy(t->buffer + t->size, data, TAR_BLOCK);
     t->size += TAR_BLOCK;
     if (!t->has_header) {
-        tar_seal_mark(block);
+        tar_seal_announce(block);
         t->has_header = true;
     }
     tar_seal_add(t->seal, block, TAR_BLOCK);

@@ -54,15 +54,15 @@ static bool has_progress_line(void)
     return isatty(STDERR_FILENO) && term != NULL && strcmp(term, "dumb") != 0;
 }
 
-void batch_begin(struct batch *b, const struct lockctl *ctl)
+void batch_begin(struct node_batch *b, const struct lockctl *ctl)
 {
-    *b = (struct batch){.ctl = ctl,
-                        .terminal = has_progress_line(),
-                        .next_ms = clock_now_ms() + PROGRESS_MS,
-                        .code = EXIT_DONE};
+    *b = (struct node_batch){.ctl = ctl,
+                             .terminal = has_progress_line(),
+                             .next_ms = clock_now_ms() + PROGRESS_MS,
+                             .code = EXIT_DONE};
 }
 
-static void clear_line(struct batch *b)
+static void clear_line(struct node_batch *b)
 {
     if (b->width > 0) {
         fprintf(stderr, "\r%*s\r", b->width, "");
@@ -71,7 +71,7 @@ static void clear_line(struct batch *b)
     }
 }
 
-void batch_progress(struct batch *b, uint64_t done, uint64_t found)
+void batch_progress(struct node_batch *b, uint64_t done, uint64_t found)
 {
     if (!b->terminal || clock_now_ms() < b->next_ms) {
         return;
@@ -96,7 +96,7 @@ void batch_progress(struct batch *b, uint64_t done, uint64_t found)
 /* ------------------------------------------------------------------- failures */
 
 /* Counts a failure.  Returns whether it should be reported by name. */
-static bool count_failure(struct batch *b, enum exit_code code)
+static bool count_failure(struct node_batch *b, enum exit_code code)
 {
     clear_line(b);
     if (b->code == EXIT_DONE) {
@@ -125,7 +125,7 @@ static bool is_of_node(enum lockd_rc rc)
     }
 }
 
-void batch_failed(struct batch *b, const char *name, enum lockd_rc rc,
+void batch_failed(struct node_batch *b, const char *name, enum lockd_rc rc,
                   const struct lockd_answer *answer, bool creates)
 {
     if (b->stopped) {
@@ -164,7 +164,7 @@ static char *escape(const char *name)
     return escaped;
 }
 
-void batch_refuse(struct batch *b, const char *name, enum exit_code code, const char *format,
+void batch_refuse(struct node_batch *b, const char *name, enum exit_code code, const char *format,
                   ...)
 {
     if (!count_failure(b, code)) {
@@ -185,7 +185,7 @@ void batch_refuse(struct batch *b, const char *name, enum exit_code code, const 
     free(escaped);
 }
 
-enum exit_code batch_end(struct batch *b, bool repeat)
+enum exit_code batch_end(struct node_batch *b, bool repeat)
 {
     clear_line(b);
     if (b->failures > BATCH_NAMED_MAX && !b->ctl->verbose) {

@@ -11,7 +11,7 @@
 /* This many failures are named; --verbose names all. */
 enum { BATCH_NAMED_MAX = 20 };
 
-struct batch {
+struct node_batch {
     const struct lockctl *ctl;
     bool terminal;       /* Standard error is a terminal, and can show progress. */
     int width;           /* The width of the progress line; 0: it isn't shown. */
@@ -21,24 +21,25 @@ struct batch {
     bool stopped;        /* No other node can succeed, for instance without a master. */
 };
 
-void batch_begin(struct batch *b, const struct lockctl *ctl);
+void batch_begin(struct node_batch *b, const struct lockctl *ctl);
 
 /* On a terminal, shows how many of the nodes that were found are done. */
-void batch_progress(struct batch *b, uint64_t done, uint64_t found);
+void batch_progress(struct node_batch *b, uint64_t done, uint64_t found);
 
 /* Reports that the call for a node has failed, and sets `stopped` if others would, too.  The
  * rest is as for report_failure(). */
-void batch_failed(struct batch *b, const char *name, enum lockd_rc rc,
+void batch_failed(struct node_batch *b, const char *name, enum lockd_rc rc,
                   const struct lockd_answer *answer, bool creates);
 
 /* Reports a failure that isn't the result of a call.  `name` may be a local file's name, with
  * any bytes. */
-__attribute__((format(printf, 4, 5))) void
-batch_refuse(struct batch *b, const char *name, enum exit_code code, const char *format, ...);
+__attribute__((format(printf, 4, 5))) void batch_refuse(struct node_batch *b, const char *name,
+                                                        enum exit_code code, const char *format,
+                                                        ...);
 
 /* Clears the progress line, and prints how many failures were not named.  If `repeat` is set
  * and the work was stopped, also prints that the user can repeat the command to do the rest. */
-enum exit_code batch_end(struct batch *b, bool repeat);
+enum exit_code batch_end(struct node_batch *b, bool repeat);
 
 /* Allocates zeroed memory.  If there is none left, lockctl exits with a message. */
 void *batch_allocate(size_t size);

@@ -24,7 +24,7 @@ void calls_end(struct calls *calls)
     pthread_mutex_destroy(&calls->mutex);
 }
 
-void call_init(struct call *call, struct calls *calls)
+void call_init(struct tree_call *call, struct calls *calls)
 {
     call->calls = calls;
     call->rc = LOCKD_OK;
@@ -37,7 +37,7 @@ void call_init(struct call *call, struct calls *calls)
 
 /* Ends a call, on either thread.  The main thread may free the call as soon as `done` is
  * set. */
-static void finish(struct call *call, enum lockd_rc rc, struct lockd_answer *answer)
+static void finish(struct tree_call *call, enum lockd_rc rc, struct lockd_answer *answer)
 {
     struct calls *calls = call->calls;
     pthread_mutex_lock(&calls->mutex);
@@ -54,14 +54,14 @@ void call_done(void *context, const struct lockd_answer *answer)
     finish(context, answer->rc, lockd_answer_keep(answer));
 }
 
-void call_begun(struct call *call, enum lockd_rc rc)
+void call_begun(struct tree_call *call, enum lockd_rc rc)
 {
     if (rc != LOCKD_OK) {
         finish(call, rc, /* answer= */ NULL);
     }
 }
 
-void call_wait(struct call *call)
+void call_wait(struct tree_call *call)
 {
     if (atomic_load_explicit(&call->done, memory_order_acquire)) {
         return;
@@ -73,7 +73,7 @@ void call_wait(struct call *call)
     pthread_mutex_unlock(&call->calls->mutex);
 }
 
-void call_clear(struct call *call)
+void call_clear(struct tree_call *call)
 {
     lockd_answer_free(call->answer);
     call->answer = NULL;

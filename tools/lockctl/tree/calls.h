@@ -2,7 +2,7 @@
  *
  * calls.h -- many asynchronous calls at a time, whose answers the main thread takes.
  *
- *     struct call call;
+ *     struct tree_call call;
  *     call_init(&call, &calls);
  *     call_begun(&call, lockd_delete_async(client, ..., call_done, &call));
  *     ...                                     other calls
@@ -37,7 +37,7 @@ struct calls {
 };
 
 /* One call.  It must not move in memory until it has ended. */
-struct call {
+struct tree_call {
     struct calls *calls;
     atomic_bool done;
     enum lockd_rc rc;
@@ -48,13 +48,13 @@ void calls_begin(struct calls *calls, struct lockctl *ctl);
 /* If calls still run, frees the client, which ends them. */
 void calls_end(struct calls *calls);
 
-void call_init(struct call *call, struct calls *calls);
+void call_init(struct tree_call *call, struct calls *calls);
 /* Records `rc`, the return value of the asynchronous function. */
-void call_begun(struct call *call, enum lockd_rc rc);
-/* The callback, with the struct call as its context. */
+void call_begun(struct tree_call *call, enum lockd_rc rc);
+/* The callback, with the struct tree_call as its context. */
 void call_done(void *context, const struct lockd_answer *answer);
-void call_wait(struct call *call);
+void call_wait(struct tree_call *call);
 /* Frees the answer. */
-void call_clear(struct call *call);
+void call_clear(struct tree_call *call);
 
 #endif

@@ -19,9 +19,9 @@
 #include <unistd.h>
 
 /* A node on its way to the folder or archive. */
-struct piece {
+struct export_item {
     struct list at;
-    struct call call; /* Only for a file. */
+    struct tree_call call; /* Only for a file. */
     struct lockd_stat stat;
     size_t size; /* The content's size when it was requested. */
     char *name;  /* The node's full name. */
@@ -31,13 +31,13 @@ struct piece {
 struct export_run {
     struct lockctl *ctl;
     struct calls calls;
-    struct batch batch;
-    struct walk walk;
+    struct node_batch batch;
+    struct tree_walk walk;
     const char *target;
     int folder; /* Below 0: the target is an archive. */
     struct archive_target *archive;
     char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be written. */
-    struct list pieces;
+    struct list items;
     size_t waiting;
     size_t bytes; /* Content in flight from the cell. */
     uint64_t found, written, unchanged, directories, ephemeral;
@@ -97,8 +97,8 @@ static bool open_target(struct export_run *e)
     return !e->batch.stopped;
 }
 
-static void write_piece(struct export_run *e, const struct piece *p, const void *content,
-                        size_t size)
+static void write_item(struct export_run *e, const struct export_item *p, const void *content,
+                       size_t size)
 {
     const bool directory = p->stat.kind == LOCKD_DIRECTORY;
     bool written;
@@ -126,7 +126,7 @@ static void write_piece(struct export_run *e, const struct piece *p, const void 
 
 /* ---------------------------------------------------------------------- pieces */
 
-static void free_piece(struct piece *p)
+static void free_item(struct export_item *p)
 {
     list_remove(&p->at);
     call_clear(&p->call);
@@ -137,15 +137,15 @@ static void free_piece(struct piece *p)
 
 /* Queues a node for the target.  `path` is the node's path, or the path of the file that has a
  * directory's content. */
-static void add_piece(struct export_run *e, const char *node, const char *path,
-                      const struct lockd_stat *stat, enum lockd_kind kind)
+static void add_item(struct export_run *e, const char *node, const char *path,
+                     const struct lockd_stat *stat, enum lockd_kind kind)
 {
-    struct piece *p = batch_allocate(sizeof *p);
+    struct export_item *p = batch_allocate(sizeof *p);
     p->stat = *stat;
     p->stat.kind = kind;
     p->name = batch_join(e->walk.root, node);
     p->path = batch_join("", path);
-    list_push_back(&e->pieces, &p->at);
+    list_push_back(&e->items, &p->at);
     e->waiting++;
     p->size = (size_t)p->stat.size;
     e->bytes += p->size;
@@ -163,7 +163,7 @@ static void add_file(struct export_run *e, const char *node, const char *path,
     if (e->folder >= 0 && folder_has(e->folder, path, stat->size, stat->checksum)) {
         e->unchanged++;
     } else {
-        add_piece(e, node, path, stat, LOCKD_FILE);
+        add_item(e, node, path, stat, LOCKD_FILE);
     }
 }
 
@@ -178,18 +178,18 @@ static void add_directory_content(struct export_run *e, const char *node,
 }
 
 /* Waits for the oldest node, and writes it. */
-static void take_piece(struct export_run *e)
+static void take_item(struct export_run *e)
 {
-    struct piece *p = LIST_ELEMENT(e->pieces.next, struct piece, at);
+    struct export_item *p = LIST_ELEMENT(e->items.next, struct export_item, at);
     if (p->stat.kind == LOCKD_DIRECTORY) {
-        write_piece(e, p, /* content= */ NULL, /* size= */ 0);
+        write_item(e, p, /* content= */ NULL, /* size= */ 0);
     } else {
         call_wait(&p->call);
         const struct lockd_answer *answer = p->call.answer;
         if (p->call.rc == LOCKD_OK) {
             p->stat = answer->stat;
             p->stat.kind = LOCKD_FILE;
-            write_piece(e, p, answer->content, answer->content_size);
+            write_item(e, p, answer->content, answer->content_size);
         } else if (p->call.rc != LOCKD_E_NO_NODE && p->call.rc != LOCKD_E_WRONG_KIND) {
             /* Otherwise the file was deleted meanwhile. */
             batch_failed(&e->batch, p->name, p->call.rc, answer, /* creates= */ false);
@@ -198,7 +198,7 @@ static void take_piece(struct export_run *e)
     batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
     e->waiting--;
     e->bytes -= p->size;
-    free_piece(p);
+    free_item(p);
 }
 
 /* Takes a node of the tree. */
@@ -226,7 +226,7 @@ static void add_node(struct export_run *e, const struct walk_item *item)
     } else if (stat->kind == LOCKD_FILE) {
         add_file(e, item->path, item->path, stat);
     } else {
-        add_piece(e, item->path, item->path, stat, LOCKD_DIRECTORY);
+        add_item(e, item->path, item->path, stat, LOCKD_DIRECTORY);
         add_directory_content(e, item->path, stat);
     }
 }
@@ -253,11 +253,11 @@ static void export_tree(struct export_run *e)
             add_node(e, item);
         }
         while ((e->waiting >= CALLS_MAX || e->bytes >= CALLS_BYTES_MAX) && !e->batch.stopped) {
-            take_piece(e);
+            take_item(e);
         }
     }
-    while (!list_empty(&e->pieces) && !e->batch.stopped) {
-        take_piece(e);
+    while (!list_empty(&e->items) && !e->batch.stopped) {
+        take_item(e);
     }
 }
 
@@ -291,7 +291,7 @@ static enum exit_code run(struct export_run *e, const char *name)
     struct lockd_answer *answer = NULL;
     const enum lockd_rc rc = lockd_list(e->ctl->client, name, /* after= */ NULL, /* limit= */ 1,
                                         /* options= */ NULL, (int)e->ctl->timeout_ms, &answer);
-    list_init(&e->pieces);
+    list_init(&e->items);
     calls_begin(&e->calls, e->ctl);
     walk_begin(&e->walk, &e->calls, &e->batch, name, /* options= */ NULL);
     /* Access lists belong to a cell, and can lock out the users of another one. */
@@ -314,8 +314,8 @@ static enum exit_code run(struct export_run *e, const char *name)
     }
     calls_end(&e->calls);
     walk_end(&e->walk);
-    LIST_FOR_EACH(p, &e->pieces, struct piece, at) {
-        free_piece(p);
+    LIST_FOR_EACH(p, &e->items, struct export_item, at) {
+        free_item(p);
     }
     return code;
 }

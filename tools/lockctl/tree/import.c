@@ -26,9 +26,9 @@
 enum { TXN_BYTES_MAX = 384 * 1024 /* Bytes of content, which grows in JSON. */ };
 
 /* A request for an entry. */
-struct step {
+struct import_step {
     struct list at;
-    struct call call;
+    struct tree_call call;
     struct import_entry *entry;
     size_t size; /* The bytes of content that the request sends. */
     char *name;  /* The node's full name. */
@@ -37,7 +37,7 @@ struct step {
 struct import_run {
     struct lockctl *ctl;
     struct calls calls;
-    struct batch batch;
+    struct node_batch batch;
     struct import_list list;
     struct lockd_session *session;
     const char *target;
@@ -52,7 +52,7 @@ struct import_run {
 };
 
 /* Takes the outcome of a request. */
-typedef void step_taken(struct import_run *i, struct step *step);
+typedef void step_taken(struct import_run *i, struct import_step *step);
 
 /* ----------------------------------------------------------------------- steps */
 
@@ -72,9 +72,9 @@ static char *node_name(const struct import_run *i, const struct import_entry *en
     return name;
 }
 
-static struct step *begin_step(struct import_run *i, struct import_entry *entry)
+static struct import_step *begin_step(struct import_run *i, struct import_entry *entry)
 {
-    struct step *s = batch_allocate(sizeof *s);
+    struct import_step *s = batch_allocate(sizeof *s);
     s->entry = entry;
     s->name = node_name(i, entry);
     list_push_back(&i->steps, &s->at);
@@ -83,7 +83,7 @@ static struct step *begin_step(struct import_run *i, struct import_entry *entry)
     return s;
 }
 
-static void free_step(struct step *s)
+static void free_step(struct import_step *s)
 {
     list_remove(&s->at);
     call_clear(&s->call);
@@ -94,7 +94,7 @@ static void free_step(struct step *s)
 /* Waits for the oldest request. */
 static void take_step(struct import_run *i, step_taken *taken)
 {
-    struct step *s = LIST_ELEMENT(i->steps.next, struct step, at);
+    struct import_step *s = LIST_ELEMENT(i->steps.next, struct import_step, at);
     call_wait(&s->call);
     taken(i, s);
     i->running--;
@@ -120,7 +120,7 @@ static void take_all(struct import_run *i, step_taken *taken)
 
 /* --------------------------------------------------------------------- compare */
 
-static void take_stat(struct import_run *i, struct step *s)
+static void take_stat(struct import_run *i, struct import_step *s)
 {
     struct import_entry *entry = s->entry;
     if (s->call.rc == LOCKD_OK) {
@@ -159,7 +159,7 @@ static void compare(struct import_run *i)
     }
     lockd_answer_free(answer);
     for (size_t n = 0; rc != LOCKD_E_NO_NODE && n < i->list.count && !i->batch.stopped; n++) {
-        struct step *s = begin_step(i, &i->list.entries[n]);
+        struct import_step *s = begin_step(i, &i->list.entries[n]);
         call_begun(&s->call, lockd_stat_node_async(i->ctl->client, s->name, /* options= */ NULL,
                                                    timeout_ms, call_done, &s->call));
         make_room(i, take_stat);
@@ -194,7 +194,7 @@ static void create_target(struct import_run *i)
     free(name);
 }
 
-static void take_created(struct import_run *i, struct step *s)
+static void take_created(struct import_run *i, struct import_step *s)
 {
     i->done++;
     if (s->call.rc == LOCKD_OK) {
@@ -230,7 +230,7 @@ static bool create_directories(struct import_run *i, size_t depth)
             i->done++;
             continue;
         }
-        struct step *s = begin_step(i, entry);
+        struct import_step *s = begin_step(i, entry);
         call_begun(&s->call,
                    lockd_create_async(i->ctl->client, i->session, s->name, LOCKD_DIRECTORY,
                                       (int)i->ctl->timeout_ms, call_done, &s->call));
@@ -242,7 +242,7 @@ static bool create_directories(struct import_run *i, size_t depth)
 
 /* ----------------------------------------------------------------------- files */
 
-static void take_written(struct import_run *i, struct step *s)
+static void take_written(struct import_run *i, struct import_step *s)
 {
     i->done++;
     if (s->call.rc == LOCKD_OK) {
@@ -280,7 +280,7 @@ static void write_file(struct import_run *i, struct import_entry *entry, void *c
         i->done++;
         return;
     }
-    struct step *s = begin_step(i, entry);
+    struct import_step *s = begin_step(i, entry);
     s->size = size;
     i->bytes += size;
     acl_warn_of_content(i->ctl, s->name, content, size);
@@ -487,7 +487,7 @@ static enum exit_code run(struct import_run *i, const char *source)
         print_counts(i);
     }
     calls_end(&i->calls);
-    LIST_FOR_EACH(s, &i->steps, struct step, at) {
+    LIST_FOR_EACH(s, &i->steps, struct import_step, at) {
         free_step(s);
     }
     import_list_free(&i->list);

@@ -390,7 +390,7 @@ static void remove_repeated(struct import_list *list)
     list->count = kept;
 }
 
-void import_list_take(struct import_list *list, struct batch *batch, const char *source,
+void import_list_take(struct import_list *list, struct node_batch *batch, const char *source,
                       const char *target)
 {
     struct stat found;

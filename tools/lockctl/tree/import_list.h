@@ -26,7 +26,7 @@ struct import_entry {
 };
 
 struct import_list {
-    struct batch *batch;
+    struct node_batch *batch;
     const char *source;        /* As the user has named it. */
     const char *target;        /* The full name of the directory in the cell. */
     struct spool spool;        /* The contents of an archive's files; not open for a folder. */
@@ -43,7 +43,7 @@ struct import_list {
 
 /* Lists the source, which is a folder, an archive or "-".  Reports whatever can't be imported
  * to `batch`.  Free the list, whatever the outcome. */
-void import_list_take(struct import_list *list, struct batch *batch, const char *source,
+void import_list_take(struct import_list *list, struct node_batch *batch, const char *source,
                       const char *target);
 void import_list_free(struct import_list *list);
 

@@ -9,14 +9,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct listing {
+struct ls_listing {
     const struct lockctl *ctl;
     bool rows;
 };
 
 static enum exit_code print_entry(void *context, const struct lockd_entry *entry)
 {
-    const struct listing *l = context;
+    const struct ls_listing *l = context;
     if (l->ctl->output == OUTPUT_JSON) {
         print_json_entry(entry);
     } else if (!l->rows) {
@@ -30,11 +30,11 @@ static enum exit_code print_entry(void *context, const struct lockd_entry *entry
 }
 
 static enum exit_code print_tree(struct lockctl *ctl, const struct reading *r,
-                                 struct listing *l)
+                                 struct ls_listing *l)
 {
     struct calls calls;
-    struct batch batch;
-    struct walk walk;
+    struct node_batch batch;
+    struct tree_walk walk;
     calls_begin(&calls, ctl);
     batch_begin(&batch, ctl);
     walk_begin(&walk, &calls, &batch, r->name, &r->options);
@@ -71,7 +71,7 @@ static enum exit_code cmd_ls(struct lockctl *ctl, int argc, char **argv)
         !reading_name(r, argc, argv, /* optional= */ true)) {
         return EXIT_USAGE;
     }
-    struct listing l = {.ctl = ctl, .rows = line.rows};
+    struct ls_listing l = {.ctl = ctl, .rows = line.rows};
     if (ctl->output == OUTPUT_TABLE) {
         l.rows = true;
         print_row_header();

@@ -26,9 +26,9 @@ struct directory {
 };
 
 /* The request to delete a node. */
-struct deletion {
+struct node_deletion {
     struct list at;
-    struct call call;
+    struct tree_call call;
     struct directory *parent;    /* The directory that contains the node. */
     struct directory *directory; /* The node itself; NULL: it is a file. */
     char *name;
@@ -38,8 +38,8 @@ struct removal {
     struct lockctl *ctl;
     bool force; /* A missing node is not an error. */
     struct calls calls;
-    struct batch batch;
-    struct walk walk;
+    struct node_batch batch;
+    struct tree_walk walk;
     struct lockd_session *session;
     struct list directories;       /* The directories that are not deleted yet. */
     struct directory *directory;   /* Where the walk is. */
@@ -57,7 +57,7 @@ static void free_directory(struct directory *d)
     }
 }
 
-static void free_deletion(struct deletion *d)
+static void free_deletion(struct node_deletion *d)
 {
     list_remove(&d->at);
     call_clear(&d->call);
@@ -77,7 +77,7 @@ static struct lockd_op deletion_of(const struct lockctl *ctl, const char *name)
 static void begin_deletion(struct removal *r, char *name, struct directory *parent,
                            struct directory *directory)
 {
-    struct deletion *d = batch_allocate(sizeof *d);
+    struct node_deletion *d = batch_allocate(sizeof *d);
     d->name = name;
     d->parent = parent;
     d->directory = directory;
@@ -97,7 +97,7 @@ static void finish_directory(struct removal *r, struct directory *d)
     }
 }
 
-static void report_kept(struct removal *r, const struct deletion *d)
+static void report_kept(struct removal *r, const struct node_deletion *d)
 {
     if (d->call.rc == LOCKD_E_NOT_EMPTY) {
         batch_refuse(&r->batch, d->name, EXIT_CONFLICT,
@@ -110,7 +110,7 @@ static void report_kept(struct removal *r, const struct deletion *d)
 /* Waits for the oldest request. */
 static void take_outcome(struct removal *r)
 {
-    struct deletion *d = LIST_ELEMENT(r->deletions.next, struct deletion, at);
+    struct node_deletion *d = LIST_ELEMENT(r->deletions.next, struct node_deletion, at);
     call_wait(&d->call);
     r->running--;
     /* A node that is missing was deleted by another client, or was ephemeral. */
@@ -142,7 +142,7 @@ static struct directory *enter_directory(struct removal *r, struct directory *pa
 }
 
 /* Takes a node of the tree, or the end of a directory. */
-static void take_item(struct removal *r, enum walk_kind kind, enum lockd_kind node,
+static void take_item(struct removal *r, enum tree_walk_kind kind, enum lockd_kind node,
                       const char *path, bool unread)
 {
     struct directory *d = r->directory;
@@ -166,7 +166,7 @@ static void take_item(struct removal *r, enum walk_kind kind, enum lockd_kind no
 
 /* An item of the walk, kept until it is decided how to delete the tree. */
 struct noted {
-    enum walk_kind kind;
+    enum tree_walk_kind kind;
     enum lockd_kind node;
     char *path;
     bool unread;
@@ -311,7 +311,7 @@ static enum exit_code remove_tree(struct lockctl *ctl, const char *name, bool fo
     print_removal(&r, name);
     calls_end(&r.calls);
     walk_end(&r.walk);
-    LIST_FOR_EACH(d, &r.deletions, struct deletion, at) {
+    LIST_FOR_EACH(d, &r.deletions, struct node_deletion, at) {
         free_deletion(d);
     }
     LIST_FOR_EACH(d, &r.directories, struct directory, at) {

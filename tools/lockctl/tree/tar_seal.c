@@ -15,20 +15,20 @@
 #include <xxhash.h>
 
 #define SEAL "lockctl checksum xxh3 "
-#define MARK "lockctl sum"
+#define FLAG "lockctl sum"
 
 enum {
     RECORD = 20 * TAR_BLOCK,
     HEADER_SUM_AT = 148,
     HEADER_SUM_SIZE = 8,
-    MARK_AT = 500, /* No tar format with the header of GNU tar uses the bytes from here on. */
+    FLAG_AT = 500, /* No tar format with the header of GNU tar uses the bytes from here on. */
 };
 
 struct tar_seal {
     XXH3_state_t *hash;
     uint64_t size;
     uint64_t data_end; /* The end of the last block that isn't all zeros. */
-    bool marked;
+    bool announced;
     /* Whether that last block begins like a seal, and whether it is the right seal.  An earlier
      * seal doesn't count: it is in the content of a file that is itself an archive. */
     bool has_seal, seal_matches;
@@ -61,7 +61,7 @@ static void add_block(struct tar_seal *s, const uint8_t *block, size_t size)
 {
     static const uint8_t zeros[TAR_BLOCK];
     if (s->size == 0 && size == TAR_BLOCK) {
-        s->marked = memcmp(block + MARK_AT, MARK, sizeof MARK) == 0;
+        s->announced = memcmp(block + FLAG_AT, FLAG, sizeof FLAG) == 0;
     }
     s->size += size;
     if (memcmp(block, zeros, size) != 0) {
@@ -83,13 +83,13 @@ void tar_seal_add(struct tar_seal *s, const uint8_t *data, size_t size)
     }
 }
 
-void tar_seal_mark(uint8_t header[TAR_BLOCK])
+void tar_seal_announce(uint8_t header[TAR_BLOCK])
 {
     if (header[0] == 0) {
         return; /* The archive is empty, and this is its end. */
     }
     unsigned sum = 0;
-    memcpy(header + MARK_AT, MARK, sizeof MARK);
+    memcpy(header + FLAG_AT, FLAG, sizeof FLAG);
     memset(header + HEADER_SUM_AT, ' ', HEADER_SUM_SIZE);
     for (size_t i = 0; i < TAR_BLOCK; i++) {
         sum += header[i];
@@ -114,7 +114,7 @@ bool tar_seal_is_wiped(const struct tar_seal *s)
 const char *tar_seal_check(const struct tar_seal *s, uint64_t entries_size)
 {
     if (s->data_end <= entries_size) {
-        return s->marked && s->size % RECORD != 0 ? "its checksum is missing" : NULL;
+        return s->announced && s->size % RECORD != 0 ? "its checksum is missing" : NULL;
     }
     if (!s->has_seal) {
         return "data follows its end, as if two archives were joined";

@@ -36,7 +36,7 @@ void tar_seal_add(struct tar_seal *s, const uint8_t *data, size_t size);
 
 /* Announces the seal in the first block of an archive that is written.  Call it before
  * tar_seal_add(). */
-void tar_seal_mark(uint8_t header[TAR_BLOCK]);
+void tar_seal_announce(uint8_t header[TAR_BLOCK]);
 
 /* Produces the blocks to write after the archive's end, and returns their size. */
 size_t tar_seal_finish(struct tar_seal *s, uint8_t ret_blocks[TAR_SEAL_MAX]);

@@ -42,8 +42,8 @@ bool name_is_acl(const char *name)
 
 /* ---------------------------------------------------------------------- items */
 
-static struct walk_item *new_item(struct walk *w, enum walk_kind kind, const char *directory,
-                                  const char *name)
+static struct walk_item *new_item(struct tree_walk *w, enum tree_walk_kind kind,
+                                  const char *directory, const char *name)
 {
     const size_t size = strlen(directory);
     struct walk_item *item = batch_allocate(sizeof *item + size + strlen(name) + sizeof "/");
@@ -57,7 +57,7 @@ static struct walk_item *new_item(struct walk *w, enum walk_kind kind, const cha
     return item;
 }
 
-static void free_item(struct walk *w, struct walk_item *item)
+static void free_item(struct tree_walk *w, struct walk_item *item)
 {
     if (item != NULL) {
         call_clear(&item->call);
@@ -67,10 +67,10 @@ static void free_item(struct walk *w, struct walk_item *item)
     }
 }
 
-void walk_begin(struct walk *w, struct calls *calls, struct batch *batch, const char *root,
-                const struct lockd_read_options *options)
+void walk_begin(struct tree_walk *w, struct calls *calls, struct node_batch *batch,
+                const char *root, const struct lockd_read_options *options)
 {
-    *w = (struct walk){.calls = calls, .batch = batch, .root = root, .options = options};
+    *w = (struct tree_walk){.calls = calls, .batch = batch, .root = root, .options = options};
     list_init(&w->items);
     list_init(&w->lists);
     struct walk_item *item = new_item(w, WALK_LIST, "", "");
@@ -78,7 +78,7 @@ void walk_begin(struct walk *w, struct calls *calls, struct batch *batch, const 
     list_push_back(&w->lists, &item->list_at);
 }
 
-void walk_end(struct walk *w)
+void walk_end(struct tree_walk *w)
 {
     if (w->root == NULL) {
         return;
@@ -91,7 +91,7 @@ void walk_end(struct walk *w)
 
 /* ---------------------------------------------------------------------- lists */
 
-static void begin_list(struct walk *w, struct walk_item *item)
+static void begin_list(struct tree_walk *w, struct walk_item *item)
 {
     char *name = batch_join(w->root, item->path);
     item->begun = true;
@@ -105,7 +105,7 @@ static void begin_list(struct walk *w, struct walk_item *item)
 }
 
 /* Inserts the nodes of a list before its item. */
-static void insert_nodes(struct walk *w, struct walk_item *item,
+static void insert_nodes(struct tree_walk *w, struct walk_item *item,
                          const struct lockd_answer *answer)
 {
     for (size_t i = 0; i < answer->entries_count; i++) {
@@ -128,7 +128,7 @@ static void insert_nodes(struct walk *w, struct walk_item *item,
 }
 
 /* Reports why a directory can't be read, unless it has only vanished. */
-static void report_unread(struct walk *w, struct walk_item *item)
+static void report_unread(struct tree_walk *w, struct walk_item *item)
 {
     const enum lockd_rc rc = item->call.rc;
     const bool is_root = item->path[0] == 0 && !w->root_read;
@@ -143,7 +143,7 @@ static void report_unread(struct walk *w, struct walk_item *item)
 
 /* Takes a page of names that has arrived.  The item stays for the next page, or becomes the end
  * of the directory. */
-static void finish_list(struct walk *w, struct walk_item *item)
+static void finish_list(struct tree_walk *w, struct walk_item *item)
 {
     const struct lockd_answer *answer = item->call.answer;
     bool more = false;
@@ -165,14 +165,14 @@ static void finish_list(struct walk *w, struct walk_item *item)
     }
 }
 
-static struct walk_item *first_list(const struct walk *w)
+static struct walk_item *first_list(const struct tree_walk *w)
 {
     return LIST_FRONT(&w->lists, struct walk_item, list_at);
 }
 
 /* Takes all listings that have arrived, and requests further ones.  The first listing is never
  * held up. */
-static void read_ahead(struct walk *w)
+static void read_ahead(struct tree_walk *w)
 {
     struct walk_item *item = first_list(w);
     while (item != NULL && !w->batch->stopped) {
@@ -193,7 +193,7 @@ static void read_ahead(struct walk *w)
     }
 }
 
-const struct walk_item *walk_next(struct walk *w)
+const struct walk_item *walk_next(struct tree_walk *w)
 {
     free_item(w, w->taken);
     w->taken = NULL;

@@ -25,7 +25,7 @@ enum {
 /* In a field of 32 bits: the value is in the extra field of zip64. */
 #define IN_ZIP64 UINT32_MAX
 
-struct field {
+struct zip_field {
     const uint8_t *data;
     size_t size;
 };
@@ -35,7 +35,7 @@ struct header {
     uint64_t flags, method, checksum, packed_size, size;
     uint64_t local_at; /* Only in the central directory. */
     uint64_t end;      /* Where the next header of the central directory begins. */
-    struct field name, extra;
+    struct zip_field name, extra;
     uint8_t bytes[CENTRAL_SIZE + 2 * FIELD_MAX];
 };
 
@@ -62,23 +62,23 @@ static bool read_at(const struct zip *z, uint64_t at, uint8_t *to, size_t size)
     return at <= INT64_MAX && pread(z->fd, to, size, (off_t)at) == (ssize_t)size;
 }
 
-static bool fields_equal(struct field a, struct field b)
+static bool fields_equal(struct zip_field a, struct zip_field b)
 {
     return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
 /* Returns an extra field of the header, or an empty one if the header has no such field. */
-static struct field find_extra(const struct header *h, uint64_t id)
+static struct zip_field find_extra(const struct header *h, uint64_t id)
 {
     for (size_t at = 0; at + 4 <= h->extra.size;) {
         const uint8_t *field = h->extra.data + at;
         const size_t size = (size_t)number(field + 2, 2);
         at += 4 + size;
         if (number(field, 2) == id && at <= h->extra.size) {
-            return (struct field){field + 4, size};
+            return (struct zip_field){field + 4, size};
         }
     }
-    return (struct field){h->extra.data, 0};
+    return (struct zip_field){h->extra.data, 0};
 }
 
 static bool read_header(const struct zip *z, uint64_t at, bool central, struct header *h)
@@ -94,14 +94,14 @@ static bool read_header(const struct zip *z, uint64_t at, bool central, struct h
     h->checksum = number(common + 8, 4);
     h->packed_size = number(common + 12, 4);
     h->size = number(common + 16, 4);
-    h->name = (struct field){h->bytes + fixed, (size_t)number(common + 20, 2)};
-    h->extra = (struct field){h->name.data + h->name.size, (size_t)number(common + 22, 2)};
+    h->name = (struct zip_field){h->bytes + fixed, (size_t)number(common + 20, 2)};
+    h->extra = (struct zip_field){h->name.data + h->name.size, (size_t)number(common + 22, 2)};
     h->local_at = central ? number(h->bytes + 42, 4) : 0;
     h->end = at + fixed + h->name.size + h->extra.size + (central ? number(common + 24, 2) : 0);
     if (!read_at(z, at + fixed, h->bytes + fixed, h->name.size + h->extra.size)) {
         return false;
     }
-    const struct field zip64 = find_extra(h, EXTRA_ZIP64);
+    const struct zip_field zip64 = find_extra(h, EXTRA_ZIP64);
     uint64_t *const values[] = {&h->size, &h->packed_size, &h->local_at};
     for (size_t i = 0, used = 0; i < sizeof values / sizeof values[0]; i++) {
         if (*values[i] == IN_ZIP64 && used + 8 <= zip64.size) {
@@ -114,8 +114,8 @@ static bool read_header(const struct zip *z, uint64_t at, bool central, struct h
 
 static bool headers_agree(const struct header *central, const struct header *local)
 {
-    const struct field unicode[] = {find_extra(central, EXTRA_UNICODE_NAME),
-                                    find_extra(local, EXTRA_UNICODE_NAME)};
+    const struct zip_field unicode[] = {find_extra(central, EXTRA_UNICODE_NAME),
+                                        find_extra(local, EXTRA_UNICODE_NAME)};
     return fields_equal(central->name, local->name) && central->method == local->method &&
            (unicode[0].size == 0 || unicode[1].size == 0 ||
             fields_equal(unicode[0], unicode[1])) &&

@@ -31,18 +31,18 @@ enum {
     LISTINGS_MAX = 8, /* Listings of a late directory in which other clients create nodes. */
 };
 
-enum step { STEP_GET, STEP_SET, STEP_LIST };
+enum acl_step { STEP_GET, STEP_SET, STEP_LIST };
 
 struct task {
     struct list at; /* In one of the lists of the run. */
-    struct call call;
-    enum step step;
+    struct tree_call call;
+    enum acl_step step;
     char *name;
     bool is_directory;   /* The node is a directory, and the run descends into it. */
     uint64_t generation; /* The ACL generation before the names were read, or LOCKD_ANY. */
     uint32_t attempts;
     /* The flags of `decide`: the directory's, and this node's own. */
-    unsigned marks_above, marks;
+    unsigned flags_above, flags;
     struct lockd_answer *present; /* The answer of GET. */
     struct lockd_acl wanted;
     char *after;         /* The last name that was listed. */
@@ -58,7 +58,7 @@ struct task {
     uint64_t revision; /* ...and this one has them up to here. */
 };
 
-struct run {
+struct acl_run {
     struct acl_tree *tree;
     struct calls calls;
     struct lockd_session *session;
@@ -73,21 +73,21 @@ struct run {
 
 /* ----------------------------------------------------------------------- tasks */
 
-static void push(struct run *r, struct task *t, enum step step)
+static void push(struct acl_run *r, struct task *t, enum acl_step step)
 {
     t->step = step;
     list_push_front(&r->waiting, &t->at);
 }
 
 /* Queues a task for the node `name`, and takes ownership of `name`. */
-static void add_task(struct run *r, char *name, const struct lockd_entry *entry,
-                     unsigned marks_above, struct task *parent)
+static void add_task(struct acl_run *r, char *name, const struct lockd_entry *entry,
+                     unsigned flags_above, struct task *parent)
 {
     struct task *t = batch_allocate(sizeof *t);
     t->name = name;
     t->is_directory = entry->stat.kind == LOCKD_DIRECTORY;
     t->generation = entry->denied ? LOCKD_ANY : entry->stat.acl_generation;
-    t->marks_above = marks_above;
+    t->flags_above = flags_above;
     t->parent = parent;
     if (parent != NULL) {
         parent->left++;
@@ -114,7 +114,7 @@ static void free_tasks(const struct list *tasks)
 
 /* Counts one thing less for which a late directory waits.  After the last one, the directory is
  * listed again or set. */
-static void release(struct run *r, struct task *directory)
+static void release(struct acl_run *r, struct task *directory)
 {
     if (--directory->left > 0) {
         return;
@@ -124,7 +124,7 @@ static void release(struct run *r, struct task *directory)
     push(r, directory, again ? STEP_LIST : STEP_SET);
 }
 
-static void finish(struct run *r, struct task *t)
+static void finish(struct acl_run *r, struct task *t)
 {
     if (t->parent != NULL) {
         release(r, t->parent);
@@ -132,7 +132,7 @@ static void finish(struct run *r, struct task *t)
     free_task(t);
 }
 
-static void fail(struct run *r, const struct task *t)
+static void fail(struct acl_run *r, const struct task *t)
 {
     /* A node that is missing was deleted by another client, or was ephemeral. */
     if (t->call.rc != LOCKD_E_NO_NODE && t->call.rc != LOCKD_E_WRONG_KIND) {
@@ -140,7 +140,8 @@ static void fail(struct run *r, const struct task *t)
     }
 }
 
-static struct lockd_op op_of(const struct run *r, const char *name, const struct lockd_acl *acl)
+static struct lockd_op op_of(const struct acl_run *r, const char *name,
+                             const struct lockd_acl *acl)
 {
     return (struct lockd_op){.size = sizeof(struct lockd_op),
                              .type = LOCKD_SET_ACL,
@@ -149,7 +150,7 @@ static struct lockd_op op_of(const struct run *r, const char *name, const struct
                              .if_held = r->tree->ctl->if_held};
 }
 
-static enum lockd_rc send_step(const struct run *r, struct task *t)
+static enum lockd_rc send_step(const struct acl_run *r, struct task *t)
 {
     struct lockd_client *client = r->tree->ctl->client;
     const int timeout_ms = (int)r->tree->ctl->timeout_ms;
@@ -171,7 +172,7 @@ static enum lockd_rc send_step(const struct run *r, struct task *t)
 
 /* Finds out by trial whether this client can still read a directory that has the new read list.
  * The client may have no right to read the lists themselves. */
-static void try_read_list(struct run *r, struct task *t)
+static void try_read_list(struct acl_run *r, struct task *t)
 {
     struct lockd_client *client = r->tree->ctl->client;
     const int timeout_ms = (int)r->tree->ctl->timeout_ms;
@@ -197,7 +198,7 @@ static const char *if_different(const char *wanted, const char *present)
     return wanted != NULL && strcmp(wanted, present) != 0 ? wanted : NULL;
 }
 
-static void descend(struct run *r, struct task *t)
+static void descend(struct acl_run *r, struct task *t)
 {
     if (t->is_directory && !t->late) {
         push(r, t, STEP_LIST);
@@ -206,7 +207,7 @@ static void descend(struct run *r, struct task *t)
     }
 }
 
-static void take_names(struct run *r, struct task *t)
+static void take_names(struct acl_run *r, struct task *t)
 {
     if (t->call.rc != LOCKD_OK) {
         fail(r, t);
@@ -218,8 +219,8 @@ static void take_names(struct run *r, struct task *t)
     t->call.answer = NULL;
     const struct lockd_acl *present = t->present->acl;
     struct lockd_acl wanted = {.read = NULL};
-    t->marks = t->marks_above;
-    t->is_directory &= r->tree->decide(r->tree, t->name, present, &t->marks, &wanted);
+    t->flags = t->flags_above;
+    t->is_directory &= r->tree->decide(r->tree, t->name, present, &t->flags, &wanted);
     t->wanted = (struct lockd_acl){.read = if_different(wanted.read, present->read),
                                    .write = if_different(wanted.write, present->write),
                                    .change = if_different(wanted.change, present->change)};
@@ -236,7 +237,7 @@ static void take_names(struct run *r, struct task *t)
     push(r, t, may_close && t->late ? STEP_LIST : STEP_SET);
 }
 
-static void take_outcome(struct run *r, struct task *t)
+static void take_outcome(struct acl_run *r, struct task *t)
 {
     const enum lockd_rc rc = t->call.rc;
     /* For a node that has vanished, the rights of its directory decide, and may deny. */
@@ -262,7 +263,7 @@ static void take_outcome(struct run *r, struct task *t)
     descend(r, t);
 }
 
-static void add_entries(struct run *r, struct task *t, const struct lockd_answer *answer)
+static void add_entries(struct acl_run *r, struct task *t, const struct lockd_answer *answer)
 {
     for (size_t i = answer->entries_count; i-- > 0;) {
         const struct lockd_entry *entry = &answer->entries[i];
@@ -276,11 +277,11 @@ static void add_entries(struct run *r, struct task *t, const struct lockd_answer
             continue;
         }
         t->found_new = true;
-        add_task(r, name, entry, t->marks, t->late ? t : NULL);
+        add_task(r, name, entry, t->flags, t->late ? t : NULL);
     }
 }
 
-static void take_page(struct run *r, struct task *t)
+static void take_page(struct acl_run *r, struct task *t)
 {
     const struct lockd_answer *answer = t->call.answer;
     const bool listed = t->call.rc == LOCKD_OK;
@@ -318,7 +319,7 @@ static void take_page(struct run *r, struct task *t)
 
 /* ------------------------------------------------------------------------- run */
 
-static void send_waiting(struct run *r)
+static void send_waiting(struct acl_run *r)
 {
     while (!list_empty(&r->waiting) && r->running_count < CALLS_MAX) {
         struct task *t = LIST_ELEMENT(r->waiting.next, struct task, at);
@@ -331,7 +332,7 @@ static void send_waiting(struct run *r)
     }
 }
 
-static void take_oldest(struct run *r)
+static void take_oldest(struct acl_run *r)
 {
     struct task *t = LIST_ELEMENT(r->running.next, struct task, at);
     call_wait(&t->call);
@@ -348,7 +349,7 @@ static void take_oldest(struct run *r)
 }
 
 /* Adds the task of the tree's root, or reports why there is none. */
-static void begin(struct run *r, const char *name)
+static void begin(struct acl_run *r, const char *name)
 {
     struct lockctl *ctl = r->tree->ctl;
     const int timeout_ms = (int)ctl->timeout_ms;
@@ -366,7 +367,7 @@ static void begin(struct run *r, const char *name)
             lockd_session_open(ctl->client, /* options= */ NULL, timeout_ms, &r->session));
     }
     if (rc == LOCKD_OK) {
-        add_task(r, batch_join(name, ""), &root, /* marks_above= */ 0, /* parent= */ NULL);
+        add_task(r, batch_join(name, ""), &root, /* flags_above= */ 0, /* parent= */ NULL);
     } else {
         batch_failed(&r->tree->batch, name, rc, answer, /* creates= */ false);
     }
@@ -375,7 +376,7 @@ static void begin(struct run *r, const char *name)
 
 void acl_tree_run(struct acl_tree *tree, const char *name)
 {
-    struct run r = {.tree = tree, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
+    struct acl_run r = {.tree = tree, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
     list_init(&r.waiting);
     list_init(&r.running);
     list_init(&r.parked);
@@ -412,11 +413,10 @@ static bool separates_protection(const char *name, const struct lockd_acl *prese
                   wanted->change != NULL ? wanted->change : present->change) != 0;
 }
 
-static bool decide_given(struct acl_tree *tree, const char *name,
-                         const struct lockd_acl *present, unsigned *marks,
-                         struct lockd_acl *ret_wanted)
+static bool decide_given(struct acl_tree *tree, const char *name, const struct lockd_acl *present,
+                         unsigned *flags, struct lockd_acl *ret_wanted)
 {
-    (void)marks;
+    (void)flags;
     *ret_wanted = *(const struct lockd_acl *)tree->context;
     if (separates_protection(name, present, ret_wanted)) {
         ret_wanted->write = ret_wanted->change = NULL;

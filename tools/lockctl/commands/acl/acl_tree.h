@@ -9,14 +9,14 @@
 
 struct acl_tree {
     struct lockctl *ctl;
-    struct batch batch;
+    struct node_batch batch;
 
     /* Chooses the new ACL names of a node that has the names `present`.  `ret_wanted` begins
      * with three NULLs, which keep the names.  `flags` is the callback's own state: it begins
      * as the call for the node's directory has left it, and as 0 for the first node.  Returns
      * whether to descend into the node.  May use the client. */
     bool (*decide)(struct acl_tree *tree, const char *name, const struct lockd_acl *present,
-                   unsigned *marks, struct lockd_acl *ret_wanted);
+                   unsigned *flags, struct lockd_acl *ret_wanted);
     const void *context;
     bool keeps_rights; /* No decision can take the right to read from this client. */
     bool omits_acl;    /* Leave out the directory acl. */

@@ -14,7 +14,7 @@
 #include "tools/lockctl/commands/acl/grant.h"
 
 #include "tools/lockctl/commands/acl/grant_nodes.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/tree/walk.h"
 
 #include <inttypes.h>

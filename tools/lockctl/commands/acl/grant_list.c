@@ -93,7 +93,7 @@ bool grant_list_remove(struct grant_list *list, const char *grantee)
 }
 
 /* If the line is "list NAME" followed by `comment`, copies the NAME and returns true. */
-static bool take_marked(const char *line, const char *comment, char ret_name[ACL_NAME_MAX + 1])
+static bool take_commented(const char *line, const char *comment, char ret_name[ACL_NAME_MAX + 1])
 {
     const size_t before = strlen("list ");
     const char *end = strstr(line, "  #");
@@ -116,10 +116,10 @@ static void parse(struct grant_list *list, const char *content, size_t size)
     list->path = batch_require(strdup(strsep(&rest, "\n") + strlen(HEADING)));
     while (rest != NULL) {
         const char *line = strsep(&rest, "\n");
-        if (take_marked(line, REPLACING, list->inherited)) {
+        if (take_commented(line, REPLACING, list->inherited)) {
             list->replacing = true;
-        } else if (!take_marked(line, INHERITED, list->inherited) &&
-                   !take_marked(line, ADMINISTRATORS, list->administrators) && line[0] != 0) {
+        } else if (!take_commented(line, INHERITED, list->inherited) &&
+                   !take_commented(line, ADMINISTRATORS, list->administrators) && line[0] != 0) {
             append_line(list, line);
         }
     }

@@ -110,13 +110,13 @@ static void report_kept(struct grant *g, const char *node, enum right right, con
 /* A right's bit in `flags` means that this node, or one above it, has a different list.  Below
  * such a node the old list wasn't inherited but set on purpose, so it isn't replaced. */
 bool grant_decide(struct acl_tree *tree, const char *name, const struct lockd_acl *present,
-                  unsigned *marks, struct lockd_acl *ret_wanted)
+                  unsigned *flags, struct lockd_acl *ret_wanted)
 {
     struct grant *g = (struct grant *)tree->context;
     for (enum right right = READ; right < RIGHTS; right++) {
         const struct grant_list *own = &g->lists[right];
         const char *list = list_of(present, right);
-        const bool replaces = own->replacing && (*marks & 1U << right) == 0;
+        const bool replaces = own->replacing && (*flags & 1U << right) == 0;
         if (!g->gives[right] || strcmp(list, own->name) == 0) {
             continue;
         }
@@ -124,7 +124,7 @@ bool grant_decide(struct acl_tree *tree, const char *name, const struct lockd_ac
             *(right == READ ? &ret_wanted->read : &ret_wanted->write) = own->name;
             continue;
         }
-        *marks |= 1U << right;
+        *flags |= 1U << right;
         if (list[0] != 0 && !is_granted(g, tree, right, name, list, replaces)) {
             report_kept(g, name, right, list);
             return right != READ; /* Nothing in a closed directory is opened. */

@@ -37,7 +37,7 @@ static inline const char *list_of(const struct lockd_acl *acl, enum right right)
 
 /* The `decide` of a struct acl_tree whose context is the grant. */
 bool grant_decide(struct acl_tree *tree, const char *name, const struct lockd_acl *present,
-                  unsigned *marks, struct lockd_acl *ret_wanted);
+                  unsigned *flags, struct lockd_acl *ret_wanted);
 
 /* Frees `others`. */
 void grant_forget_others(struct grant *g);

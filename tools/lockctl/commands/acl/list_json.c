@@ -3,7 +3,7 @@
  * list_json.c -- prints an access list, with the lists that it includes, as JSON.
  */
 #include "tools/lockctl/client/acl_list.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <string.h>
 

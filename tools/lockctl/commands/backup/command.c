@@ -26,7 +26,7 @@
 
 enum { DISK_RESERVE_MIB = 64 }; /* The default of "disk_reserve_mib" in lockd.conf. */
 
-struct options {
+struct backup_line {
     bool verify, record;
     uint64_t keep; /* 0: the argument is a file. */
     uint64_t disk_reserve_mib;
@@ -61,7 +61,7 @@ static json_t *load_config(const char *path)
 static bool take_config(const struct option_input *in)
 {
     struct lockctl *ctl = in->ctl;
-    struct options *o = in->target;
+    struct backup_line *o = in->target;
     static char endpoint[PATH_MAX];
     json_t *config = load_config(in->argument);
     const int error = errno;
@@ -94,7 +94,7 @@ static bool take_config(const struct option_input *in)
 /* --verify must work whatever the environment says about a cell. */
 static bool take_verify(const struct option_input *in)
 {
-    struct options *o = in->target;
+    struct backup_line *o = in->target;
     o->verify = in->ctl->is_offline = true;
     return true;
 }
@@ -102,17 +102,18 @@ static bool take_verify(const struct option_input *in)
 static const struct option_row backup_options[] = {
     {"config", .argument = "CONFIG", .take = take_config, .rank = 1, .completes = COMPLETE_FILE,
      .help = "use the local socket of the replica whose lockd.conf(5) is CONFIG"},
-    {"keep", .argument = "N", SETS_NUMBER(struct options, keep), .min = 1, .rank = 1,
+    {"keep", .argument = "N", SETS_NUMBER(struct backup_line, keep), .min = 1, .rank = 1,
      .help = "write a new file in DIRECTORY, then delete all but the newest N"},
     {"verify", .take = take_verify, .rank = 1, .excludes = {"--keep"},
      .help = "check each FILE as lockd restore would, without the cell; exit 65 if one is "
              "damaged or isn't a backup"},
-    {"record", SETS_FLAG(struct options, record), .rank = 1, .excludes = {"--keep", "--verify"},
+    {"record", SETS_FLAG(struct backup_line, record), .rank = 1,
+     .excludes = {"--keep", "--verify"},
      .help = "verify FILE, and report it to its cell as a good backup; only needed for a copy "
              "that went through a pipe, once it is stored"},
     OPTIONS_END};
 
-static bool take_options(struct lockctl *ctl, int argc, char **argv, struct options *o)
+static bool take_options(struct lockctl *ctl, int argc, char **argv, struct backup_line *o)
 {
     if (!parse_options(ctl, argc, argv, o)) {
         return false;
@@ -251,7 +252,7 @@ static enum exit_code fail_folder(const struct lockctl *ctl, const char *what)
 
 /* Fetches the snapshot into `file`, finishes the file, and prints the result.  With --keep,
  * `path` is `folder->file`. */
-static enum exit_code fill(struct admin_request *a, const struct options *o, const char *path,
+static enum exit_code fill(struct admin_request *a, const struct backup_line *o, const char *path,
                            struct backup_file *file, struct backup_folder *folder)
 {
     const uint64_t start_ms = clock_now_ms();
@@ -288,8 +289,8 @@ static enum exit_code fill(struct admin_request *a, const struct options *o, con
     return EXIT_DONE;
 }
 
-static enum exit_code make(const struct lockctl *ctl, const struct options *o, const char *path,
-                           struct backup_folder *folder)
+static enum exit_code make(const struct lockctl *ctl, const struct backup_line *o,
+                           const char *path, struct backup_folder *folder)
 {
     char why[BACKUP_WHY_MAX];
     struct admin_request a;
@@ -307,7 +308,7 @@ static enum exit_code make(const struct lockctl *ctl, const struct options *o, c
     return code;
 }
 
-static enum exit_code make_in_folder(const struct lockctl *ctl, const struct options *o,
+static enum exit_code make_in_folder(const struct lockctl *ctl, const struct backup_line *o,
                                      const char *path)
 {
     struct backup_folder folder;
@@ -320,7 +321,7 @@ static enum exit_code make_in_folder(const struct lockctl *ctl, const struct opt
 
 static enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
 {
-    struct options o = {.disk_reserve_mib = DISK_RESERVE_MIB};
+    struct backup_line o = {.disk_reserve_mib = DISK_RESERVE_MIB};
     if (!take_options(ctl, argc, argv, &o)) {
         return EXIT_USAGE;
     }

@@ -2,8 +2,8 @@
  *
  * file_check.h -- verifies a backup without a cell.
  *
- * First it loads the state as `lockd restore` does.  Then it checks the parts of the file that
- * a restore ignores.
+ * The check first loads the state as `lockd restore` does.  Then it checks the rest of the
+ * file, which a restore ignores.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_CHECK_H
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_CHECK_H

@@ -17,7 +17,7 @@
 
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_memory.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/commands/locks/claims.h"
 #include "tools/lockctl/commands/locks/stuck.h"
 #include "tools/lockctl/tree/batch.h"
@@ -33,18 +33,19 @@ enum { PAUSE_MS = 5 };
 /* The claims of all locks for which sessions wait. */
 struct claim_list {
     struct claim_reader reader; /* Owns the claims. */
-    struct claim_row *rows;
+    struct listed_claim *rows;
     size_t count, capacity, locks_count;
 };
 
 struct deadlocks {
-    struct claim_row *rows; /* The claims that are in both lists, in the order of the second. */
+    struct listed_claim
+        *rows; /* The claims that are in both lists, in the order of the second. */
     size_t count;
     struct party *parties;
     size_t parties_count;
 };
 
-static bool waits(const struct claim_row *row)
+static bool waits(const struct listed_claim *row)
 {
     return claim_waits(row->claim);
 }
@@ -63,7 +64,7 @@ static void add_lock(void *context, const struct lockd_claims *lock)
         list->rows = batch_require(realloc(list->rows, list->capacity * sizeof *list->rows));
     }
     for (size_t i = 0; i < lock->count; i++) {
-        list->rows[list->count++] = (struct claim_row){
+        list->rows[list->count++] = (struct listed_claim){
             .name = lock->name, .claim = &lock->claims[i], .lock = list->locks_count};
     }
     list->locks_count++;
@@ -90,7 +91,7 @@ static int compare_numbers(uint64_t a, uint64_t b)
 /* Orders claims.  Two claims are equal if they are the same claim, seen twice. */
 static int compare_claims(const void *a, const void *b)
 {
-    const struct claim_row *x = a, *y = b;
+    const struct listed_claim *x = a, *y = b;
     int order = strcmp(x->claim->session, y->claim->session);
     order = order != 0 ? order : strcmp(x->name, y->name);
     order = order != 0 ? order : compare_numbers(waits(x), waits(y));
@@ -118,15 +119,15 @@ static void join_lists(struct deadlocks *d, struct claim_list *first,
 
 static int compare_sessions(const void *a, const void *b)
 {
-    const struct claim_row *x = *(struct claim_row *const *)a,
-                           *y = *(struct claim_row *const *)b;
+    const struct listed_claim *x = *(struct listed_claim *const *)a,
+                              *y = *(struct listed_claim *const *)b;
     return strcmp(x->claim->session, y->claim->session);
 }
 
 /* Makes a party of each session, in the order of their ids. */
 static void find_parties(struct deadlocks *d)
 {
-    struct claim_row **sorted = batch_allocate((d->count + 1) * sizeof *sorted);
+    struct listed_claim **sorted = batch_allocate((d->count + 1) * sizeof *sorted);
     d->parties = batch_allocate((d->count + 1) * sizeof *d->parties);
     for (size_t i = 0; i < d->count; i++) {
         sorted[i] = &d->rows[i];
@@ -169,7 +170,7 @@ static struct party *next_party(const struct party *party)
 
 static void print_party(const struct party *party)
 {
-    const struct claim_row *wait = party->wait, *blocker = party->blocker;
+    const struct listed_claim *wait = party->wait, *blocker = party->blocker;
     const struct party *next = next_party(party);
     char since[32];
     if (wait == NULL) {
@@ -209,7 +210,7 @@ static json_t *party_json(const struct party *party)
     return object;
 }
 
-static void print_circle(const struct lockctl *ctl, const struct party *first)
+static void print_cycle(const struct lockctl *ctl, const struct party *first)
 {
     const struct party *party = first;
     size_t count = 0;
@@ -236,9 +237,9 @@ static void print_circle(const struct lockctl *ctl, const struct party *first)
 
 /* Prints each cycle once.  Walks from each stuck session until it meets a session that was seen
  * before.  If a walk meets itself, that session is in a new cycle. */
-static void print_circles(const struct lockctl *ctl, const struct deadlocks *d, size_t stuck)
+static void print_cycles(const struct lockctl *ctl, const struct deadlocks *d, size_t stuck)
 {
-    size_t in_circles = 0;
+    size_t in_cycles = 0;
     for (size_t i = 0; i < d->parties_count; i++) {
         struct party *party = &d->parties[i];
         while (party->stuck && party->seen == 0) {
@@ -248,17 +249,17 @@ static void print_circles(const struct lockctl *ctl, const struct deadlocks *d, 
         if (!party->stuck || party->seen != i + 1) {
             continue;
         }
-        print_circle(ctl, party);
+        print_cycle(ctl, party);
         const struct party *first = party;
         do {
-            in_circles++;
+            in_cycles++;
             party->seen = NONE;
             party = next_party(party);
         } while (party != first);
     }
-    if (ctl->output != OUTPUT_JSON && stuck > in_circles) {
-        printf("%zu more session%s for these\n", stuck - in_circles,
-               stuck - in_circles == 1 ? " waits" : "s wait");
+    if (ctl->output != OUTPUT_JSON && stuck > in_cycles) {
+        printf("%zu more session%s for these\n", stuck - in_cycles,
+               stuck - in_cycles == 1 ? " waits" : "s wait");
     }
 }
 
@@ -277,7 +278,7 @@ enum exit_code deadlock_print(const struct lockctl *ctl)
         find_parties(&d);
         find_outer(&d);
         const size_t stuck = stuck_find(d.rows, d.count, d.parties, d.parties_count);
-        print_circles(ctl, &d, stuck);
+        print_cycles(ctl, &d, stuck);
         if (stuck == 0 && ctl->output != OUTPUT_JSON) {
             printf("there is no deadlock\n");
         }

@@ -12,7 +12,7 @@
 #include "tools/lockctl/commands/locks/past.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_memory.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/tree/batch.h"
 
 #include <stdio.h>
@@ -21,16 +21,16 @@
 #include <time.h>
 
 /* A line of the output. */
-struct row {
+struct history_row {
     const struct lockd_event *event;
     const struct lockd_event *end; /* GRANTED: the release; NULL: the lock is still held. */
     uint64_t waited_ms;            /* GRANTED: how long the session waited; 0 if it didn't. */
     const char *label;             /* The session's label; NULL: not known. */
-    struct row *held_before;       /* GRANTED: the grant before it that has no release yet. */
-    bool hidden;                   /* Another row includes this event. */
+    struct history_row *held_before; /* GRANTED: the grant before it that has no release yet. */
+    bool hidden;                     /* Another row includes this event. */
 };
 
-struct history {
+struct node_history {
     struct lockctl *ctl;
     char *name;
     bool tree;
@@ -38,8 +38,8 @@ struct history {
     uint64_t since_ms; /* Unix time; 0: no limit. */
     uint64_t now_ms;   /* The current Unix time. */
     struct past past;
-    struct row *rows;    /* One for each event. */
-    struct row **claims; /* The rows of lock events, sorted by session and lock. */
+    struct history_row *rows;    /* One for each event. */
+    struct history_row **claims; /* The rows of lock events, sorted by session and lock. */
     size_t claims_count;
     struct claim_reader present; /* The current claims, which have the labels. */
 };
@@ -54,7 +54,8 @@ static bool is_of_lock(const struct lockd_event *event)
 
 static int compare_claims(const void *a, const void *b)
 {
-    const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
+    const struct history_row *x = *(struct history_row *const *)a,
+                             *y = *(struct history_row *const *)b;
     const int sessions = strcmp(x->event->session, y->event->session);
     if (sessions != 0) {
         return sessions;
@@ -70,7 +71,7 @@ static uint64_t between_ms(const struct lockd_event *first, const struct lockd_e
     return last->modified_ms > first->modified_ms ? last->modified_ms - first->modified_ms : 0;
 }
 
-static bool is_same_claim(const struct row *a, const struct row *b)
+static bool is_same_claim(const struct history_row *a, const struct history_row *b)
 {
     return a->event->instance == b->event->instance &&
            strcmp(a->event->session, b->event->session) == 0;
@@ -78,7 +79,8 @@ static bool is_same_claim(const struct row *a, const struct row *b)
 
 static int compare_holdings(const void *a, const void *b)
 {
-    const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
+    const struct history_row *x = *(struct history_row *const *)a,
+                             *y = *(struct history_row *const *)b;
     if (is_same_claim(x, y) && x->event->token != y->event->token) {
         return x->event->token < y->event->token ? -1 : 1;
     }
@@ -87,12 +89,12 @@ static int compare_holdings(const void *a, const void *b)
 
 /* Adds each release to the holding that it ends.  A session can hold a lock several times, also
  * under one token. */
-static void join_releases(struct history *h)
+static void join_releases(struct node_history *h)
 {
-    struct row *held = NULL;
+    struct history_row *held = NULL;
     qsort((void *)h->claims, h->claims_count, sizeof *h->claims, compare_holdings);
     for (size_t i = 0; i < h->claims_count; i++) {
-        struct row *row = h->claims[i];
+        struct history_row *row = h->claims[i];
         if (held != NULL &&
             (!is_same_claim(held, row) || held->event->token != row->event->token)) {
             held = NULL;
@@ -109,7 +111,7 @@ static void join_releases(struct history *h)
 }
 
 /* Joins the events of each holding, and the wait before it. */
-static void join_claims(struct history *h)
+static void join_claims(struct node_history *h)
 {
     const size_t count = h->past.count;
     h->rows = batch_allocate((count + 1) * sizeof *h->rows);
@@ -122,8 +124,8 @@ static void join_claims(struct history *h)
     }
     qsort((void *)h->claims, h->claims_count, sizeof *h->claims, compare_claims);
     for (size_t i = 0; i < h->claims_count; i++) {
-        struct row *row = h->claims[i];
-        const struct row *before = i > 0 ? h->claims[i - 1] : NULL;
+        struct history_row *row = h->claims[i];
+        const struct history_row *before = i > 0 ? h->claims[i - 1] : NULL;
         if (row->event->change == LOCKD_CONTENDED) {
             row->hidden = true;
         } else if (row->event->change == LOCKD_GRANTED && before != NULL &&
@@ -138,7 +140,7 @@ static void join_claims(struct history *h)
 
 /* Sets the label of a session in the rows of its locks, once.  These rows are sorted by
  * session. */
-static void set_label(struct history *h, const struct lockd_claim *claim)
+static void set_label(struct node_history *h, const struct lockd_claim *claim)
 {
     size_t first = 0, end = h->claims_count;
     while (first < end) {
@@ -165,7 +167,7 @@ static void set_labels(void *context, const struct lockd_claims *lock)
 
 /* Reads the current claims, for their labels.  If that fails, the rest is still worth
  * printing. */
-static void read_labels(struct history *h)
+static void read_labels(struct node_history *h)
 {
     h->present = (struct claim_reader){
         .ctl = h->ctl, .visit = set_labels, .context = h, .keeps = true, .quiet = true};
@@ -178,7 +180,7 @@ static void read_labels(struct history *h)
 
 /* Returns when the row's change was over.  A holding counts until its end, so that --since
  * includes the session that held the lock then. */
-static uint64_t last_ms(const struct history *h, const struct row *row)
+static uint64_t last_ms(const struct node_history *h, const struct history_row *row)
 {
     return row->event->change != LOCKD_GRANTED ? row->event->modified_ms
            : row->end == NULL                  ? h->now_ms
@@ -192,7 +194,7 @@ static void put_size(const struct lockd_event *event)
     }
 }
 
-static void put_holding(const struct history *h, const struct row *row)
+static void put_holding(const struct node_history *h, const struct history_row *row)
 {
     const struct lockd_event *event = row->event;
     printf(", session %s", event->session);
@@ -244,7 +246,7 @@ static const char *text_of_change(const struct lockd_event *event)
     return "changed";
 }
 
-static void print_text(const struct history *h, const struct row *row)
+static void print_text(const struct node_history *h, const struct history_row *row)
 {
     const struct lockd_event *event = row->event;
     char time[32];
@@ -265,7 +267,7 @@ static void print_text(const struct history *h, const struct row *row)
     putchar('\n');
 }
 
-static void print_table_row(const struct history *h, const struct row *row)
+static void print_table_row(const struct node_history *h, const struct history_row *row)
 {
     const struct lockd_event *event = row->event;
     char time[32], held[32] = "-";
@@ -282,7 +284,7 @@ static void print_table_row(const struct history *h, const struct row *row)
            event->name);
 }
 
-static void print_row_of(const struct history *h, const struct row *row)
+static void print_row_of(const struct node_history *h, const struct history_row *row)
 {
     if (h->ctl->output == OUTPUT_JSON) {
         print_json_past(row->event, row->end, row->waited_ms, row->label);
@@ -294,7 +296,7 @@ static void print_row_of(const struct history *h, const struct row *row)
 }
 
 /* Prints where the cell's history begins. */
-static void print_begin(const struct history *h)
+static void print_begin(const struct node_history *h)
 {
     const struct past *past = &h->past;
     char time[32];
@@ -319,7 +321,7 @@ static void print_begin(const struct history *h)
            (unsigned long long)past->floor);
 }
 
-static void print_history(const struct history *h)
+static void print_history(const struct node_history *h)
 {
     size_t first = 0, shown = 0;
     for (size_t i = h->past.count; i-- > 0 && (h->limit == 0 || shown < h->limit);) {
@@ -350,7 +352,7 @@ static void print_history(const struct history *h)
 /* Parses --since: a duration before now, or a time as history prints it. */
 static bool take_since(const struct option_input *in)
 {
-    struct history *h = in->target;
+    struct node_history *h = in->target;
     const char *text = in->argument;
     static const char *const forms[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S",
                                         "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M", "%Y-%m-%d"};
@@ -375,16 +377,16 @@ static bool take_since(const struct option_input *in)
 }
 
 static const struct option_row history_options[] = {
-    {"recursive", .letters = "rR", SETS_FLAG(struct history, tree),
+    {"recursive", .letters = "rR", SETS_FLAG(struct node_history, tree),
      .help = "show the node and everything below it"},
     {"since", .argument = "T", .take = take_since,
      .help = "show only what happened since T, which is a duration before now, such as 2h or "
              "3d, or a time in UTC, such as 2026-01-31T08:00"},
-    {"limit", .letters = "n", .argument = "N", SETS_NUMBER(struct history, limit), .min = 1,
+    {"limit", .letters = "n", .argument = "N", SETS_NUMBER(struct node_history, limit), .min = 1,
      .help = "show only the newest N lines"},
     OPTIONS_END};
 
-static bool take_options(struct history *h, int argc, char **argv)
+static bool take_options(struct node_history *h, int argc, char **argv)
 {
     if (!parse_options(h->ctl, argc, argv, h)) {
         return false;
@@ -395,7 +397,7 @@ static bool take_options(struct history *h, int argc, char **argv)
 
 /* Reads the node's history.  It first stats the node, which shows whether the user may see it.
  * A deleted node has a history, too. */
-static enum exit_code read_history(struct history *h)
+static enum exit_code read_history(struct node_history *h)
 {
     struct lockd_answer *answer = NULL;
     const enum lockd_rc rc = lockd_stat_node(h->ctl->client, h->name, /* options= */ NULL,
@@ -417,7 +419,7 @@ static enum exit_code read_history(struct history *h)
 
 static enum exit_code cmd_history(struct lockctl *ctl, int argc, char **argv)
 {
-    struct history h = {.ctl = ctl, .now_ms = clock_us(CLOCK_REALTIME) / 1000};
+    struct node_history h = {.ctl = ctl, .now_ms = clock_us(CLOCK_REALTIME) / 1000};
     json_require_memory();
     if (!take_options(&h, argc, argv)) {
         return EXIT_USAGE;

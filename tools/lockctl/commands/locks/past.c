@@ -26,7 +26,7 @@ enum {
     SESSION_SIZE = 17,
 };
 
-struct search {
+struct past_search {
     const struct lockctl *ctl;
     struct admin_request request;
     struct past *past;
@@ -102,7 +102,7 @@ static struct lockd_event *copy_event(const struct wire_event *event)
     return copy;
 }
 
-static void add_event(struct search *s, const struct wire_event *event)
+static void add_event(struct past_search *s, const struct wire_event *event)
 {
     struct past *past = s->past;
     if (past->count == past->capacity) {
@@ -120,7 +120,7 @@ static void add_event(struct search *s, const struct wire_event *event)
 }
 
 /* Forgets all events.  The search continues after `floor`. */
-static void begin_at(struct search *s, uint64_t floor)
+static void begin_at(struct past_search *s, uint64_t floor)
 {
     past_free(s->past);
     *s->past = (struct past){.floor = floor};
@@ -130,7 +130,7 @@ static void begin_at(struct search *s, uint64_t floor)
 /* Drops the events of the last revision, so that they are read again: a watch may break off
  * between two events of one revision.  The cell never merges the events of a watch's first
  * revision. */
-static void forget_last_revision(struct search *s)
+static void forget_last_revision(struct past_search *s)
 {
     struct past *past = s->past;
     if (s->from == s->watch_from || s->from == past->floor) {
@@ -144,7 +144,7 @@ static void forget_last_revision(struct search *s)
 
 static void on_event(void *context, const struct wire_notification *notification)
 {
-    struct search *s = context;
+    struct past_search *s = context;
     const struct wire_event *event = &notification->event;
     s->ended = s->ended || notification->notice == WIRE_WATCH_END;
     if (notification->notice != WIRE_WATCH_EVENT || notification->watch != s->watch ||
@@ -172,7 +172,8 @@ static void on_event(void *context, const struct wire_notification *notification
 
 /* ------------------------------------------------------------------ requests */
 
-static bool call(struct search *s, struct wire_request *request, struct wire_reply *ret_reply)
+static bool call(struct past_search *s, struct wire_request *request,
+                 struct wire_reply *ret_reply)
 {
     struct admin_request *a = &s->request;
     request->if_generation = request->if_instance = WIRE_ANY;
@@ -183,7 +184,7 @@ static bool call(struct search *s, struct wire_request *request, struct wire_rep
 
 /* Sets a watch, waits for `pause_ms`, sends a read if `reads` is set, and removes the watch.
  * Returns false if the master or the connection was lost meanwhile. */
-static bool run_watch(struct search *s, const char *name, enum wire_scope scope, bool reads,
+static bool run_watch(struct past_search *s, const char *name, enum wire_scope scope, bool reads,
                       long pause_ms, struct wire_reply *ret_reply)
 {
     /* Creating or deleting a child isn't a change of the directory itself. */
@@ -217,7 +218,7 @@ static bool run_watch(struct search *s, const char *name, enum wire_scope scope,
 }
 
 /* Finds the time of the oldest change in history, if the user may read that one. */
-static void find_time(struct search *s)
+static void find_time(struct past_search *s)
 {
     struct wire_reply reply;
     s->wants_time = true;
@@ -228,7 +229,7 @@ static void find_time(struct search *s)
 
 /* Finds the master.  If its history begins after the search's position, the search restarts
  * there. */
-static bool begin(struct search *s)
+static bool begin(struct past_search *s)
 {
     const struct wire_status *master = admin_request_find_master(&s->request);
     if (master == NULL) {
@@ -247,7 +248,7 @@ static bool begin(struct search *s)
     return true;
 }
 
-static enum exit_code search(struct search *s, const char *name, enum wire_scope scope)
+static enum exit_code search(struct past_search *s, const char *name, enum wire_scope scope)
 {
     const uint64_t deadline_ms = clock_now_ms() + s->ctl->timeout_ms;
     long pause_ms = 0;
@@ -289,7 +290,7 @@ static enum exit_code search(struct search *s, const char *name, enum wire_scope
 enum exit_code past_read(const struct lockctl *ctl, const char *name, bool tree,
                          struct past *ret_past)
 {
-    struct search s = {.ctl = ctl, .past = ret_past};
+    struct past_search s = {.ctl = ctl, .past = ret_past};
     *ret_past = (struct past){.count = 0};
     if (!admin_request_begin(&s.request, ctl)) {
         return EXIT_OTHER;

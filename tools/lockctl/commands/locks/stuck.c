@@ -14,31 +14,31 @@
 
 /* The claims of a lock, as its waiters of one mode see them.  Exclusive waiters conflict with
  * all claims, and shared waiters with exclusive claims.  On a semaphore, only holders count. */
-struct queue {
+struct conflict_queue {
     bool exclusive;
     uint64_t holders; /* The stuck holders that conflict. */
     /* The first stuck waiter that conflicts, and the first such waiter of another session: a
      * session doesn't wait for its own earlier wait.  Both only advance. */
-    struct claim_row *first, *second;
-    struct claim_row *end;
+    struct listed_claim *first, *second;
+    struct listed_claim *end;
 };
 
-struct search {
-    struct queue (*queues)[2]; /* For each lock: shared, exclusive. */
-    struct party *freed;       /* Freed sessions whose claims have yet to be visited. */
+struct stuck_search {
+    struct conflict_queue (*queues)[2]; /* For each lock: shared, exclusive. */
+    struct party *freed;                /* Freed sessions whose claims have yet to be visited. */
 };
 
-static bool is_exclusive(const struct claim_row *row)
+static bool is_exclusive(const struct listed_claim *row)
 {
     return row->claim->mode == LOCKD_EXCLUSIVE;
 }
 
-static bool conflicts(const struct queue *q, const struct claim_row *row)
+static bool conflicts(const struct conflict_queue *q, const struct listed_claim *row)
 {
     return q->exclusive || is_exclusive(row) || (row->claim->places > 0 && row->claim->held);
 }
 
-static void drop_reason(struct search *s, struct party *party)
+static void drop_reason(struct stuck_search *s, struct party *party)
 {
     if (--party->reasons == 0) {
         party->stuck = false;
@@ -47,7 +47,8 @@ static void drop_reason(struct search *s, struct party *party)
     }
 }
 
-static void unblock(struct search *s, const struct queue *q, struct claim_row *row)
+static void unblock(struct stuck_search *s, const struct conflict_queue *q,
+                    struct listed_claim *row)
 {
     if (row->blocked && is_exclusive(row) == q->exclusive) {
         row->blocked = false;
@@ -55,13 +56,13 @@ static void unblock(struct search *s, const struct queue *q, struct claim_row *r
     }
 }
 
-static bool blocks(const struct queue *q, const struct claim_row *row)
+static bool blocks(const struct conflict_queue *q, const struct listed_claim *row)
 {
     return claim_waits(row->claim) && row->party->stuck && conflicts(q, row);
 }
 
 /* Unblocks the waits that no stuck claim is ahead of. */
-static void advance(struct search *s, struct queue *q)
+static void advance(struct stuck_search *s, struct conflict_queue *q)
 {
     const uint64_t places = q->end[-1].claim->places;
     if (q->holders >= (places > 0 ? places : 1)) {
@@ -83,30 +84,31 @@ static void advance(struct search *s, struct queue *q)
     }
 }
 
-static void add_row(struct search *s, struct claim_row *row)
+static void add_row(struct stuck_search *s, struct listed_claim *row)
 {
     row->blocked = claim_waits(row->claim);
     row->party->reasons += row->blocked;
     row->next_of_party = row->party->rows;
     row->party->rows = row;
     for (int i = 0; i < 2; i++) {
-        struct queue *q = &s->queues[row->lock][i];
+        struct conflict_queue *q = &s->queues[row->lock][i];
         if (q->end == NULL) {
-            *q = (struct queue){.exclusive = i == 1, .first = row, .second = row};
+            *q = (struct conflict_queue){.exclusive = i == 1, .first = row, .second = row};
         }
         q->end = row + 1;
         q->holders += row->claim->held && conflicts(q, row);
     }
 }
 
-static void visit_freed(struct search *s)
+static void visit_freed(struct stuck_search *s)
 {
     while (s->freed != NULL) {
         const struct party *party = s->freed;
         s->freed = party->next_freed;
-        for (const struct claim_row *row = party->rows; row != NULL; row = row->next_of_party) {
+        for (const struct listed_claim *row = party->rows; row != NULL;
+             row = row->next_of_party) {
             for (int i = 0; i < 2; i++) {
-                struct queue *q = &s->queues[row->lock][i];
+                struct conflict_queue *q = &s->queues[row->lock][i];
                 q->holders -= row->claim->held && conflicts(q, row);
                 advance(s, q);
             }
@@ -118,11 +120,11 @@ static void visit_freed(struct search *s)
 }
 
 /* Gives each stuck session its first wait that is blocked, and a claim that blocks it. */
-static void name_blockers(const struct search *s, struct claim_row *rows, size_t count)
+static void name_blockers(const struct stuck_search *s, struct listed_claim *rows, size_t count)
 {
-    const struct claim_row *holder = NULL; /* All holders of a lock have the same mode. */
-    for (const struct claim_row *row = rows; row < rows + count; row++) {
-        const struct queue *q = &s->queues[row->lock][is_exclusive(row)];
+    const struct listed_claim *holder = NULL; /* All holders of a lock have the same mode. */
+    for (const struct listed_claim *row = rows; row < rows + count; row++) {
+        const struct conflict_queue *q = &s->queues[row->lock][is_exclusive(row)];
         holder = row->claim->held && row->party->stuck ? row : holder;
         if (row->blocked && row->party->wait == NULL) {
             row->party->wait = row;
@@ -133,14 +135,14 @@ static void name_blockers(const struct search *s, struct claim_row *rows, size_t
     }
 }
 
-size_t stuck_find(struct claim_row *rows, size_t rows_count, struct party *parties,
+size_t stuck_find(struct listed_claim *rows, size_t rows_count, struct party *parties,
                   size_t parties_count)
 {
     if (rows_count == 0) {
         return 0;
     }
     const size_t locks_count = rows[rows_count - 1].lock + 1;
-    struct search s = {.queues = batch_allocate(locks_count * sizeof *s.queues)};
+    struct stuck_search s = {.queues = batch_allocate(locks_count * sizeof *s.queues)};
     for (size_t i = 0; i < rows_count; i++) {
         add_row(&s, &rows[i]);
     }

@@ -23,22 +23,22 @@ struct party {
     bool stuck;
     /* Why the session is stuck: its wait, and the claim for which it waits.  If both are NULL,
      * the reason is `inner`, the session in its CMD. */
-    const struct claim_row *wait, *blocker;
+    const struct listed_claim *wait, *blocker;
     struct party *inner;
     size_t seen; /* For the caller. */
     /* Private to stuck.c: */
     size_t reasons; /* Its waits and inner sessions that may still be stuck. */
-    struct claim_row *rows;
+    struct listed_claim *rows;
     struct party *next_freed;
 };
 
-struct claim_row {
+struct listed_claim {
     const char *name; /* The name of the lock. */
     const struct lockd_claim *claim;
     size_t lock; /* The lock's index, from 0. */
     struct party *party;
     /* Private to stuck.c: */
-    struct claim_row *next_of_party;
+    struct listed_claim *next_of_party;
     bool blocked;
 };
 
@@ -50,7 +50,7 @@ static inline bool claim_waits(const struct lockd_claim *claim)
 /* Sets `stuck` and its reason in all parties, and returns how many are stuck.  The rows are in
  * the order of their locks and, for each lock, of the cell's list.  Members that this function
  * sets must be zero. */
-size_t stuck_find(struct claim_row *rows, size_t rows_count, struct party *parties,
+size_t stuck_find(struct listed_claim *rows, size_t rows_count, struct party *parties,
                   size_t parties_count);
 
 #endif

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define HOST_MARK "@HOST@"
+#define HOST_PLACEHOLDER "@HOST@"
 
 /* ------------------------------------------------------------------------- files */
 
@@ -26,7 +26,7 @@ bool folders_path(const struct folders *f, const char *name, char ret_path[PATH_
 }
 
 /* A file that is being written. */
-struct text {
+struct text_file {
     char path[PATH_MAX];
     struct new_file new_file;
     FILE *file;
@@ -34,7 +34,7 @@ struct text {
 
 /* Begins to write a file.  `folder` is "." or the folder of a host. */
 static bool text_begin(const struct folders *f, const char *folder, const char *name,
-                       struct text *t)
+                       struct text_file *t)
 {
     char relative[2 * PLAN_ADDRESS_SIZE];
     snprintf(relative, sizeof relative, "%s/%s", folder, name);
@@ -51,7 +51,7 @@ static bool text_begin(const struct folders *f, const char *folder, const char *
     return t->file != NULL;
 }
 
-static bool text_end(const struct folders *f, struct text *t)
+static bool text_end(const struct folders *f, struct text_file *t)
 {
     const bool good =
         fflush(t->file) == 0 && !ferror(t->file) && new_file_publish(&t->new_file);
@@ -69,7 +69,7 @@ static bool text_end(const struct folders *f, struct text *t)
 static bool write_json(const struct folders *f, const char *folder, const char *name,
                        json_t *json, const char *host)
 {
-    struct text t;
+    struct text_file t;
     char *dump = json_dumps(json, JSON_INDENT(4));
     json_decref(json);
     if (dump == NULL) {
@@ -78,9 +78,10 @@ static bool write_json(const struct folders *f, const char *folder, const char *
     }
     const bool begun = text_begin(f, folder, name, &t);
     const char *rest = dump;
-    for (const char *mark; begun && host != NULL && (mark = strstr(rest, HOST_MARK)) != NULL;) {
-        fprintf(t.file, "%.*s%s", (int)(mark - rest), rest, host);
-        rest = mark + strlen(HOST_MARK);
+    for (const char *at;
+         begun && host != NULL && (at = strstr(rest, HOST_PLACEHOLDER)) != NULL;) {
+        fprintf(t.file, "%.*s%s", (int)(at - rest), rest, host);
+        rest = at + strlen(HOST_PLACEHOLDER);
     }
     if (begun) {
         fprintf(t.file, "%s\n", rest);
@@ -119,9 +120,8 @@ bool folders_read_settings(struct folders *f)
         return missing;
     }
     /* Editors on Windows begin a file with a byte-order mark. */
-    char mark[3];
-    if (fread(mark, 1, sizeof mark, file) != sizeof mark ||
-        memcmp(mark, "\xef\xbb\xbf", 3) != 0) {
+    char bom[3];
+    if (fread(bom, 1, sizeof bom, file) != sizeof bom || memcmp(bom, "\xef\xbb\xbf", 3) != 0) {
         (void)fseek(file, 0, SEEK_SET);
     }
     f->settings = json_loadf(file, JSON_REJECT_DUPLICATES, &error);
@@ -219,7 +219,7 @@ static json_t *config_json(const struct folders *f, const struct plan_replica *r
 
 /* ---------------------------------------------------------------------- folders */
 
-static void put_endpoints(FILE *file, const struct plan *plan)
+static void put_endpoints(FILE *file, const struct setup_plan *plan)
 {
     for (size_t i = 0; i < plan->count; i++) {
         char address[PLAN_ADDRESS_SIZE];
@@ -232,7 +232,7 @@ static bool write_manifest(const struct folders *f, const char *folder,
                            const struct plan_replica *r)
 {
     char address[PLAN_ADDRESS_SIZE];
-    struct text t;
+    struct text_file t;
     if (!text_begin(f, folder, "manifest", &t)) {
         return false;
     }
@@ -264,12 +264,12 @@ static bool write_host(const struct folders *f, const struct plan_replica *r, co
            write_manifest(f, folder, r);
 }
 
-static bool write_admin(const struct folders *f, const char *home)
+static bool write_admin(const struct folders *f, const char *final_path)
 {
     static const struct {
         const char *variable, *suffix;
     } files[] = {{"LOCKD_CERT", "pem"}, {"LOCKD_KEY", "key"}};
-    struct text t;
+    struct text_file t;
     if (!text_begin(f, ".", "admin.env", &t)) {
         return false;
     }
@@ -280,11 +280,11 @@ static bool write_admin(const struct folders *f, const char *home)
             f->plan.admin, f->plan.cell);
     put_endpoints(t.file, &f->plan);
     fputs("'\nexport LOCKD_CA=", t.file);
-    put_shell_word(t.file, home);
+    put_shell_word(t.file, final_path);
     fputs("/tls/ca.pem\n", t.file);
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         fprintf(t.file, "export %s=", files[i].variable);
-        put_shell_word(t.file, home);
+        put_shell_word(t.file, final_path);
         fputs("/tls/client-", t.file);
         put_shell_word(t.file, f->plan.admin);
         fprintf(t.file, ".%s\n", files[i].suffix);
@@ -294,12 +294,12 @@ static bool write_admin(const struct folders *f, const char *home)
 }
 
 /* The plan is written first: after a failure, --update writes the rest from it. */
-bool folders_write(const struct folders *f, const char *home)
+bool folders_write(const struct folders *f, const char *final_path)
 {
     bool good = write_json(f, ".", "cell.json", plan_to_json(&f->plan), /* host= */ NULL) &&
                 (f->settings != NULL ||
                  write_json(f, ".", "settings.json", json_object(), /* host= */ NULL)) &&
-                write_admin(f, home);
+                write_admin(f, final_path);
     for (size_t i = 0; good && i < f->plan.count; i++) {
         good = write_host(f, &f->plan.replicas[i], f->files[i]);
     }

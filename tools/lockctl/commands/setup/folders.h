@@ -16,7 +16,7 @@
 #include "tools/lockctl/commands/setup/plan.h"
 
 struct folders {
-    struct plan plan;
+    struct setup_plan plan;
     struct cert_folder tls; /* The CA, with its revocation lists loaded. */
     const char *dir;
     json_t *settings;                              /* NULL: there are none.  Owned. */
@@ -27,7 +27,7 @@ bool folders_path(const struct folders *f, const char *name, char ret_path[PATH_
 bool folders_read_settings(struct folders *f);
 /* Writes all files, each of them atomically.  `final_path` is the absolute path that `dir` has,
  * or will have when it is complete. */
-bool folders_write(const struct folders *f, const char *home);
+bool folders_write(const struct folders *f, const char *final_path);
 /* Deletes the host's folder, unless the user has put other files into it. */
 void folders_remove(const struct folders *f, const struct plan_host *host);
 

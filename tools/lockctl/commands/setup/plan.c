@@ -139,7 +139,7 @@ static bool share_port(const struct plan_host *one, const struct plan_host *othe
 
 /* ---------------------------------------------------------------------- replicas */
 
-static bool fits(const struct plan *plan, const struct plan_host *one,
+static bool fits(const struct setup_plan *plan, const struct plan_host *one,
                  const struct plan_host *other)
 {
     char texts[2][PLAN_ADDRESS_SIZE];
@@ -163,7 +163,7 @@ static bool fits(const struct plan *plan, const struct plan_host *one,
     return trouble == NULL;
 }
 
-bool plan_add(struct plan *plan, const struct plan_host *host, bool joins)
+bool plan_add(struct setup_plan *plan, const struct plan_host *host, bool joins)
 {
     if (plan->count == PLAN_REPLICAS_MAX || plan->last_id == UINT16_MAX) {
         usage_error(plan->ctl, "a cell has at most %d replicas, with ids up to %d",
@@ -180,7 +180,7 @@ bool plan_add(struct plan *plan, const struct plan_host *host, bool joins)
     return true;
 }
 
-bool plan_remove(struct plan *plan, const struct plan_host *host,
+bool plan_remove(struct setup_plan *plan, const struct plan_host *host,
                  struct plan_replica *ret_replica)
 {
     char text[PLAN_ADDRESS_SIZE];
@@ -197,7 +197,7 @@ bool plan_remove(struct plan *plan, const struct plan_host *host,
     return false;
 }
 
-void plan_name_instances(struct plan *plan)
+void plan_name_instances(struct setup_plan *plan)
 {
     for (struct plan_replica *r = plan->replicas; r < plan->replicas + plan->count; r++) {
         size_t on_machine = 0;
@@ -218,7 +218,7 @@ static bool copy_name(char to[PLAN_NAME_SIZE], const char *name)
     return snprintf(to, PLAN_NAME_SIZE, "%s", name) < PLAN_NAME_SIZE && cert_is_principal(to);
 }
 
-static bool read_replica(struct plan *plan, json_t *object, json_int_t last_id)
+static bool read_replica(struct setup_plan *plan, json_t *object, json_int_t last_id)
 {
     const char *address = NULL, *instance = NULL;
     json_int_t id = 0;
@@ -238,7 +238,7 @@ static bool read_replica(struct plan *plan, json_t *object, json_int_t last_id)
     return json_array_extend(r->issued, issued) == 0;
 }
 
-bool plan_read(struct plan *plan, const char *path)
+bool plan_read(struct setup_plan *plan, const char *path)
 {
     json_error_t error;
     json_t *root = json_load_file(path, JSON_REJECT_DUPLICATES, &error), *replicas = NULL;
@@ -263,7 +263,7 @@ bool plan_read(struct plan *plan, const char *path)
     return good;
 }
 
-json_t *plan_to_json(const struct plan *plan)
+json_t *plan_to_json(const struct setup_plan *plan)
 {
     json_t *replicas = json_array();
     for (const struct plan_replica *r = plan->replicas; r < plan->replicas + plan->count; r++) {
@@ -281,7 +281,7 @@ json_t *plan_to_json(const struct plan *plan)
                      "last_id", plan->last_id, "replicas", replicas);
 }
 
-void plan_free(struct plan *plan)
+void plan_free(struct setup_plan *plan)
 {
     for (size_t i = 0; i < plan->count; i++) {
         json_decref(plan->replicas[i].issued);

@@ -40,7 +40,7 @@ struct plan_replica {
     json_t *issued;
 };
 
-struct plan {
+struct setup_plan {
     struct lockctl *ctl;
     char cell[PLAN_NAME_SIZE];
     char admin[PLAN_NAME_SIZE];
@@ -64,16 +64,16 @@ const char *plan_folder(const struct plan_host *host, char ret_name[PLAN_ADDRESS
 bool plan_same_host(const struct plan_host *one, const struct plan_host *other);
 
 /* Adds a replica with the next id, as the last of `replicas`. */
-bool plan_add(struct plan *plan, const struct plan_host *host, bool joins);
+bool plan_add(struct setup_plan *plan, const struct plan_host *host, bool joins);
 /* Moves the replica of this host to `ret_replica`. */
-bool plan_remove(struct plan *plan, const struct plan_host *host,
+bool plan_remove(struct setup_plan *plan, const struct plan_host *host,
                  struct plan_replica *ret_replica);
 /* Names the systemd instances that have no name yet. */
-void plan_name_instances(struct plan *plan);
+void plan_name_instances(struct setup_plan *plan);
 
-bool plan_read(struct plan *plan, const char *path);
+bool plan_read(struct setup_plan *plan, const char *path);
 /* Returns the plan as JSON, or NULL if out of memory. */
-json_t *plan_to_json(const struct plan *plan);
-void plan_free(struct plan *plan);
+json_t *plan_to_json(const struct setup_plan *plan);
+void plan_free(struct setup_plan *plan);
 
 #endif

@@ -58,21 +58,21 @@ static void block_signals(void)
 
 /* ------------------------------------------------------------------------ output */
 
-static enum exit_code write_folders(struct setup *s, const char *home)
+static enum exit_code write_folders(struct setup *s, const char *final_path)
 {
-    struct plan *plan = &s->folders.plan;
+    struct setup_plan *plan = &s->folders.plan;
     /* The version follows the clock, so it grows even if the folder was restored from an older
      * copy. */
     const json_int_t now = time(NULL);
     plan->version = now > plan->version ? now : plan->version + 1;
     issue_name_ca(&s->folders, plan->ca);
     plan_name_instances(plan);
-    return folders_write(&s->folders, home) ? EXIT_DONE : EXIT_OTHER;
+    return folders_write(&s->folders, final_path) ? EXIT_DONE : EXIT_OTHER;
 }
 
 static void print_member_changes(const struct setup *s)
 {
-    const struct plan *plan = &s->folders.plan;
+    const struct setup_plan *plan = &s->folders.plan;
     const struct plan_replica *added = plan->replicas + plan->count - s->to_add.count;
     for (size_t i = 0; i < s->to_add.count || i < s->to_remove.count; i++) {
         char address[PLAN_ADDRESS_SIZE];
@@ -93,7 +93,7 @@ static void print_member_changes(const struct setup *s)
 
 static void print_next_steps(const struct setup *s)
 {
-    const struct plan *plan = &s->folders.plan;
+    const struct setup_plan *plan = &s->folders.plan;
     printf("Copy each folder to its host, and run there as root:\n");
     for (size_t i = 0; i < plan->count; i++) {
         char folder[PLAN_ADDRESS_SIZE];
@@ -113,7 +113,7 @@ static void print_next_steps(const struct setup *s)
 
 static enum exit_code plan_cell(struct setup *s, char **arguments)
 {
-    struct plan *plan = &s->folders.plan;
+    struct setup_plan *plan = &s->folders.plan;
     const char *admin = s->admin != NULL ? s->admin : "admin";
     if (arguments[0] == NULL || arguments[1] == NULL) {
         return usage_error(s->ctl, "a new cell needs CELL and at least one HOST");
@@ -173,7 +173,7 @@ static enum exit_code load_shared_ca(struct setup *s)
     return EXIT_DONE;
 }
 
-static enum exit_code fill(struct setup *s, const char *home)
+static enum exit_code fill(struct setup *s, const char *final_path)
 {
     struct folders *f = &s->folders;
     char tls[PATH_MAX];
@@ -193,7 +193,7 @@ static enum exit_code fill(struct setup *s, const char *home)
         code = issue_replica(f, s->founders, s->days);
         s->founders += code == EXIT_DONE;
     }
-    return code != EXIT_DONE ? code : write_folders(s, home);
+    return code != EXIT_DONE ? code : write_folders(s, final_path);
 }
 
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *walk)
@@ -217,16 +217,16 @@ static void undo(const struct setup *s)
 
 /* Builds the folder under a temporary name, and then replaces the empty folder `final_path`
  * with it. */
-static enum exit_code build(struct setup *s, const char *home)
+static enum exit_code build(struct setup *s, const char *final_path)
 {
     char temporary[PATH_MAX + sizeof ".XXXXXX"];
-    snprintf(temporary, sizeof temporary, "%s.XXXXXX", home);
+    snprintf(temporary, sizeof temporary, "%s.XXXXXX", final_path);
     if (mkdtemp(temporary) == NULL) {
         return fail(s, temporary);
     }
     s->folders.dir = temporary;
-    enum exit_code code = fill(s, home);
-    code = code != EXIT_DONE || rename(temporary, home) == 0 ? code : fail(s, s->dir);
+    enum exit_code code = fill(s, final_path);
+    code = code != EXIT_DONE || rename(temporary, final_path) == 0 ? code : fail(s, s->dir);
     if (code != EXIT_DONE) {
         undo(s);
     }
@@ -246,7 +246,7 @@ static bool is_empty_folder(const char *path)
 
 static enum exit_code create(struct setup *s, char **arguments)
 {
-    char home[PATH_MAX], here[PATH_MAX];
+    char final_path[PATH_MAX], here[PATH_MAX];
     enum exit_code code = plan_cell(s, arguments);
     code = code != EXIT_DONE || s->ca_from == NULL ? code : load_shared_ca(s);
     if (code != EXIT_DONE) {
@@ -255,24 +255,25 @@ static enum exit_code create(struct setup *s, char **arguments)
     s->dir = s->dir != NULL ? s->dir : s->folders.plan.cell;
     block_signals();
     const bool made = mkdir(s->dir, S_IRWXU) == 0;
-    if ((!made && errno != EEXIST) || realpath(s->dir, home) == NULL) {
+    if ((!made && errno != EEXIST) || realpath(s->dir, final_path) == NULL) {
         return fail(s, s->dir);
     }
     /* If the current folder were replaced, the user's shell would stay in the deleted one. */
-    if (!is_empty_folder(home) || (realpath(".", here) != NULL && strcmp(here, home) == 0)) {
+    if (!is_empty_folder(final_path) ||
+        (realpath(".", here) != NULL && strcmp(here, final_path) == 0)) {
         print_error(s->ctl, s->dir,
                     "it already exists; name a new folder with --dir, or change its cell with "
                     "--add, --remove, --renew or --update");
         return EXIT_CONFLICT;
     }
-    code = build(s, home);
+    code = build(s, final_path);
     if (code == EXIT_DONE) {
         printf("%s contains the cell %s: its CA, the administrator %s, and a folder for each "
                "host\n",
                s->dir, s->folders.plan.cell, s->folders.plan.admin);
         print_next_steps(s);
     } else if (made) {
-        (void)rmdir(home);
+        (void)rmdir(final_path);
     }
     return code;
 }
@@ -309,7 +310,7 @@ static enum exit_code load(struct setup *s)
 
 static enum exit_code change_plan(struct setup *s)
 {
-    struct plan *plan = &s->folders.plan;
+    struct setup_plan *plan = &s->folders.plan;
     for (size_t i = 0; i < s->to_remove.count; i++) {
         if (!plan_remove(plan, &s->to_remove.items[i], &s->removed[i])) {
             return EXIT_USAGE;
@@ -338,11 +339,11 @@ static enum exit_code change_plan(struct setup *s)
 
 static enum exit_code change(struct setup *s)
 {
-    char home[PATH_MAX];
+    char final_path[PATH_MAX];
     s->dir = s->dir != NULL ? s->dir : ".";
     enum exit_code code = load(s);
     code = code != EXIT_DONE ? code : change_plan(s);
-    code = code != EXIT_DONE || realpath(s->dir, home) != NULL ? code : fail(s, s->dir);
+    code = code != EXIT_DONE || realpath(s->dir, final_path) != NULL ? code : fail(s, s->dir);
     const size_t count = s->folders.plan.count, kept = count - s->to_add.count;
     for (size_t i = 0; code == EXIT_DONE && i < kept; i++) {
         code = issue_find_replica(&s->folders, i, s->renew);
@@ -361,7 +362,7 @@ static enum exit_code change(struct setup *s)
     for (size_t i = 0; i < s->to_remove.count; i++) {
         folders_remove(&s->folders, &s->removed[i].host);
     }
-    if (write_folders(s, home) != EXIT_DONE) {
+    if (write_folders(s, final_path) != EXIT_DONE) {
         print_error(s->ctl, s->dir,
                     "some folders weren't written; fix the cause, and use --update");
         return EXIT_OTHER;

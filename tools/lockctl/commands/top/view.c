@@ -13,14 +13,14 @@
 #include <stdio.h>
 
 enum {
-    FINDINGS_PART = 4, /* Findings take at most a quarter of the rows. */
-    WIDE = 100,        /* With this many columns, a row has room for another name. */
+    FINDINGS_DIVISOR = 4, /* Findings take at most a quarter of the rows. */
+    WIDE = 100,           /* With this many columns, a row has room for another name. */
 };
 
 /* ------------------------------------------------------------------- pieces */
 
 /* Prints a duration in at most 7 characters. */
-static void print_span(struct frame *f, uint64_t ms)
+static void print_duration(struct frame *f, uint64_t ms)
 {
     enum { MINUTE = 60, HOUR = 3600, DAY = 86400 };
     const uint64_t seconds = ms / 1000;
@@ -83,7 +83,7 @@ static void draw_health(struct frame *f, const struct health *health)
     char text[HEALTH_TEXT_MAX + 64];
     snprintf(text, sizeof text, "%s: %s", health_word(health->verdict), health->summary);
     frame_wrap(f, text_of(text));
-    const unsigned last = f->rows / FINDINGS_PART + f->row;
+    const unsigned last = f->rows / FINDINGS_DIVISOR + f->row;
     for (uint32_t i = 0; i < health->count; i++) {
         const struct health_finding *finding = &health->findings[i];
         if (f->rows != FRAME_UNLIMITED && f->row >= last) {
@@ -162,7 +162,7 @@ static void draw_replicas(struct frame *f, const struct top_data *data)
         frame_text(f, 9, row->status == NULL ? text_of("-") : cell_row_role(row));
         if (member != NULL && member->durable_slot > 0) {
             frame_number(f, 7, "%" PRIu64, member->behind);
-            print_span(f, member->disk_ms);
+            print_duration(f, member->disk_ms);
         } else {
             frame_number(f, 7, "-");
             frame_number(f, 7, "-");
@@ -218,9 +218,9 @@ static void draw_totals(struct frame *f, const struct top_data *data)
 /* -------------------------------------------------------------------- lists */
 
 /* The lists, in the order in which they are shown. */
-enum list { AWAITED, HELD, SESSIONS, LISTS };
+enum top_list { AWAITED, HELD, SESSIONS, LISTS };
 
-static uint32_t list_size(const struct wire_overview *o, enum list list)
+static uint32_t list_size(const struct wire_overview *o, enum top_list list)
 {
     return list == AWAITED ? o->awaited_count
            : list == HELD  ? o->held_count
@@ -240,7 +240,7 @@ static struct widths widths_of(const struct frame *f)
                              : (struct widths){.name = room * 2 / 5, .owner = room * 3 / 10};
 }
 
-static void draw_list_heading(struct frame *f, enum list list)
+static void draw_list_heading(struct frame *f, enum top_list list)
 {
     static const char *const headings[LISTS][6] = {
         [AWAITED] = {"WAIT", "HELD", "WAITERS", "LOCK, LONGEST WAIT FIRST", "HELD BY",
@@ -279,15 +279,15 @@ static void print_holder(struct frame *f, unsigned columns,
     frame_text(f, columns, text_of(text));
 }
 
-static void draw_lock(struct frame *f, const struct wire_overview_lock *lock, enum list list)
+static void draw_lock(struct frame *f, const struct wire_overview_lock *lock, enum top_list list)
 {
     const bool held = lock->has_holder && !lock->holder.delayed;
     const struct wire_overview_claim *waiter = lock->queue_count > 0 ? &lock->queue[0] : NULL;
     if (list == AWAITED) {
-        print_span(f, waiter == NULL ? 0 : waiter->for_ms);
+        print_duration(f, waiter == NULL ? 0 : waiter->for_ms);
     }
     if (held) {
-        print_span(f, lock->holder.for_ms);
+        print_duration(f, lock->holder.for_ms);
     } else {
         frame_number(f, 7, "-");
     }
@@ -312,7 +312,7 @@ static void draw_session(struct frame *f, const struct wire_overview_session *se
 {
     char owner[OWNER_SIZE];
     format_owner(session->session, session->label, owner);
-    print_span(f, session->left_ms);
+    print_duration(f, session->left_ms);
     frame_number(f, 7, "%" PRIu64, session->held);
     frame_number(f, 7, "%" PRIu64, session->waiting);
     const struct widths widths = widths_of(f);
@@ -335,7 +335,7 @@ static void share_rows(const struct frame *f, const struct wire_overview *o,
         given = false;
         for (int i = 0; i < LISTS; i++) {
             const unsigned needed = ret_rows[i] == 0 ? 1 + AROUND : 1;
-            if (ret_rows[i] < list_size(o, (enum list)i) && left >= needed) {
+            if (ret_rows[i] < list_size(o, (enum top_list)i) && left >= needed) {
                 ret_rows[i]++;
                 left -= needed;
                 given = true;
@@ -353,8 +353,8 @@ static void draw_lists(struct frame *f, const struct wire_overview *o)
             continue;
         }
         frame_end_row(f);
-        draw_list_heading(f, (enum list)i);
-        const bool cut = rows[i] < list_size(o, (enum list)i) || rows[i] > TOP_LIST_SIZE;
+        draw_list_heading(f, (enum top_list)i);
+        const bool cut = rows[i] < list_size(o, (enum top_list)i) || rows[i] > TOP_LIST_SIZE;
         for (uint32_t k = 0; k < rows[i]; k++) {
             if (cut && k > 0 && k + 1 == rows[i]) {
                 frame_add(f,
@@ -363,7 +363,7 @@ static void draw_lists(struct frame *f, const struct wire_overview *o)
             } else if (i == SESSIONS) {
                 draw_session(f, &o->sessions[k]);
             } else {
-                draw_lock(f, i == HELD ? &o->held[k] : &o->awaited[k], (enum list)i);
+                draw_lock(f, i == HELD ? &o->held[k] : &o->awaited[k], (enum top_list)i);
             }
         }
     }

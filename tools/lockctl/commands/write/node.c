@@ -197,8 +197,8 @@ static enum exit_code write_one(const struct writing *w, const char *name, const
     /* A put creates a missing file, so LOCKD_E_NO_NODE means that its directory is missing.
      * Only if the put requires a generation, it means that the file itself is missing. */
     const bool creates = !op.generation_given || op.if_generation == 0;
-    const char *whole = rc == LOCKD_OK && answer->name[0] != 0 ? answer->name : name;
-    return print_outcome(w->ctl, whole, rc, answer,
+    const char *created_name = rc == LOCKD_OK && answer->name[0] != 0 ? answer->name : name;
+    return print_outcome(w->ctl, created_name, rc, answer,
                          op.type == LOCKD_PUT ? RESULT_PUT : RESULT_CREATE, creates);
 }
 

@@ -69,25 +69,26 @@ void print_results(const struct lockctl *ctl, const struct lockd_txn *txn,
 }
 
 /* The condition or operation that the cell has refused. */
-struct refusal {
+struct txn_refusal {
     const struct lockd_op *op; /* NULL: a condition, or the transaction as a whole. */
     const char *name;          /* The node's name, as it was requested; NULL: none. */
     const char *lock;          /* The sequencer that guards it; NULL: none. */
 };
 
-static struct refusal refusal_in(const struct lockd_txn *txn, const struct lockd_answer *answer)
+static struct txn_refusal refusal_in(const struct lockd_txn *txn,
+                                     const struct lockd_answer *answer)
 {
     const size_t at = answer != NULL ? answer->refused_place : 0;
-    const char *part = answer != NULL ? answer->refused_part : "";
+    const char *section = answer != NULL ? answer->refused_part : "";
     const struct lockd_op *op =
-        strcmp(part, "then") == 0 && at < txn->then_count        ? &txn->then[at]
-        : strcmp(part, "else") == 0 && at < txn->otherwise_count ? &txn->otherwise[at]
-                                                                 : NULL;
+        strcmp(section, "then") == 0 && at < txn->then_count        ? &txn->then[at]
+        : strcmp(section, "else") == 0 && at < txn->otherwise_count ? &txn->otherwise[at]
+                                                                    : NULL;
     if (op != NULL) {
-        return (struct refusal){.op = op, .name = op->name, .lock = op->if_held};
+        return (struct txn_refusal){.op = op, .name = op->name, .lock = op->if_held};
     }
-    struct refusal refusal = {.op = NULL};
-    if (strcmp(part, "if") == 0 && at < txn->conditions_count) {
+    struct txn_refusal refusal = {.op = NULL};
+    if (strcmp(section, "if") == 0 && at < txn->conditions_count) {
         const struct lockd_condition *c = &txn->conditions[at];
         *(c->test == LOCKD_IF_HELD ? &refusal.lock : &refusal.name) = c->name;
     }
@@ -110,7 +111,7 @@ static const char *reason_after(const char *detail, struct wire_text name)
 
 /* Like reason_after(), for the node or the lock of a refusal.  Returns the entire text if it
  * has an unexpected form. */
-static const char *reason_of(const struct refusal *refusal, const char *detail)
+static const char *reason_of(const struct txn_refusal *refusal, const char *detail)
 {
     struct wire_text lock;
     enum wire_mode mode;
@@ -144,7 +145,7 @@ static enum exit_code report_size(const struct lockctl *ctl, const struct lockd_
 enum exit_code report_refused(const struct lockctl *ctl, const struct lockd_txn *txn,
                               enum lockd_rc rc, const struct lockd_answer *answer)
 {
-    const struct refusal refusal = refusal_in(txn, answer);
+    const struct txn_refusal refusal = refusal_in(txn, answer);
     const struct lockd_op *op = refusal.op;
     const bool creates = op != NULL && (op->type == LOCKD_PUT || op->type == LOCKD_CREATE);
     if (rc == LOCKD_E_TOO_LARGE && answer == NULL) {
@@ -154,16 +155,16 @@ enum exit_code report_refused(const struct lockctl *ctl, const struct lockd_txn 
         return report_failure(ctl, /* name= */ NULL, rc, answer, creates);
     }
     struct lockd_answer shown = *answer;
-    char *placed = NULL;
+    char *with_position = NULL;
     shown.detail = reason_of(&refusal, answer->detail);
     /* Only the user of `lockctl txn` has written these lists. */
     if (ctl->command == &txn_command && shown.detail != answer->detail &&
-        asprintf(&placed, "%s[%zu]: %s", answer->refused_part, answer->refused_place,
+        asprintf(&with_position, "%s[%zu]: %s", answer->refused_part, answer->refused_place,
                  shown.detail) >= 0) {
-        shown.detail = placed;
+        shown.detail = with_position;
     }
     const enum exit_code code = report_failure(ctl, refusal.name, rc, &shown, creates);
-    free(placed);
+    free(with_position);
     return code;
 }
 

@@ -8,7 +8,7 @@
 #include "tools/lockctl/commands/write/txn_file.h"
 
 #include "tools/lockctl/output/json_memory.h"
-#include "tools/lockctl/output/json_parts.h"
+#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/tree/batch.h"
 
 #include <errno.h>
@@ -19,7 +19,7 @@
 
 enum { INPUT_MAX = 4 * 1024 * 1024 /* More than a request can have, in any encoding. */ };
 
-static const char *const parts[] = {"if", "then", "else"};
+static const char *const sections[] = {"if", "then", "else"};
 
 /* -------------------------------------------------------------------- input */
 
@@ -57,8 +57,8 @@ static char *read_file(const char *path, size_t size_max, size_t *ret_size)
     return data;
 }
 
-/* Windows and its PowerShell save texts as UTF-16 with a byte order mark, and editors put one
- * before UTF-8.  Converts the text to UTF-8 without a mark. */
+/* Converts the text to UTF-8 without a byte-order mark.  Windows and its PowerShell save texts
+ * as UTF-16 with a byte-order mark, and editors put one before UTF-8. */
 static bool decode(char **text, size_t *size)
 {
     const unsigned char *bytes = (const unsigned char *)*text;
@@ -148,7 +148,7 @@ static bool complete_item(const struct lockctl *ctl, json_t *item)
 }
 
 /* Replaces `content_file` by the content. */
-static bool take_content(const struct lockctl *ctl, const char *path, const char *part,
+static bool take_content(const struct lockctl *ctl, const char *path, const char *section,
                          size_t at, json_t *item)
 {
     const json_t *member = json_object_get(item, "content_file");
@@ -164,7 +164,7 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
         print_error(
             ctl, /* name= */ NULL,
             "%s: %s[%zu]: \"content_file\" is the name of a file, and replaces \"content\"",
-            shown(path), part, at);
+            shown(path), section, at);
         return false;
     }
     if (asprintf(&file, "%.*s%s", name[0] == '/' || slash == NULL ? 0 : (int)(slash - path + 1),
@@ -173,7 +173,7 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
     }
     char *content = read_file(file, WIRE_LINE_MAX, &size);
     if (content == NULL) {
-        print_error(ctl, /* name= */ NULL, "%s: %s[%zu]: %s: %s", shown(path), part, at, file,
+        print_error(ctl, /* name= */ NULL, "%s: %s[%zu]: %s: %s", shown(path), section, at, file,
                     errno == EFBIG ? "a file holds at most 256 KiB" : strerror(errno));
     } else {
         json_object_del(item, "content_file");
@@ -188,11 +188,11 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
  * protocol's parser to refuse. */
 static bool complete(const struct lockctl *ctl, const char *path, json_t *params)
 {
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-        json_t *list = json_object_get(params, parts[i]);
+    for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+        json_t *list = json_object_get(params, sections[i]);
         for (size_t at = 0; at < json_array_size(list); at++) {
             json_t *item = json_array_get(list, at);
-            if (!complete_item(ctl, item) || !take_content(ctl, path, parts[i], at, item)) {
+            if (!complete_item(ctl, item) || !take_content(ctl, path, sections[i], at, item)) {
                 return false;
             }
         }

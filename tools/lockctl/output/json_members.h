@@ -2,8 +2,8 @@
  *
  * json_members.h -- for the files that print JSON: members that occur in several results.
  */
-#ifndef TOOLS_LOCKCTL_OUTPUT_JSON_PARTS_H
-#define TOOLS_LOCKCTL_OUTPUT_JSON_PARTS_H
+#ifndef TOOLS_LOCKCTL_OUTPUT_JSON_MEMBERS_H
+#define TOOLS_LOCKCTL_OUTPUT_JSON_MEMBERS_H
 
 #include "tools/lockctl/lockctl.h"
 
