@@ -39,13 +39,6 @@ static void walk_text(const struct walk *w, const struct wire_text *text)
     walk_bytes(w, (void *)&text->data, text->size);
 }
 
-static void walk_texts(const struct walk *w, const struct wire_text *texts, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        walk_text(w, &texts[i]);
-    }
-}
-
 static void walk_table(const struct walk *w, const struct wire_table *table, const void *record);
 
 /* `pointer` is the address of a pointer to `count` records. */
@@ -54,7 +47,8 @@ static void walk_records(const struct walk *w, const struct wire_table *table, v
 {
     walk_bytes(w, pointer, count * table->record_size);
     for (size_t i = 0; i < count && !table->pointer_free; i++) {
-        walk_table(w, table, *(const char **)pointer + i * table->record_size);
+        const void *record = *(const char **)pointer + i * table->record_size;
+        walk_table(w, table->select != NULL ? table->select(record) : table, record);
     }
 }
 
@@ -144,69 +138,17 @@ static_assert(sizeof(struct wire_request) % WORD == 0 &&
                   sizeof(struct wire_notification) % WORD == 0,
               "they consist of whole words");
 
-/* What a request has by itself and as an operation of a transaction. */
-static void walk_operation(const struct walk *w, const struct wire_request *r)
-{
-    walk_text(w, &r->name);
-    walk_text(w, &r->content);
-    walk_texts(w, r->acl, WIRE_RIGHTS);
-    walk_text(w, &r->guard.name);
-}
-
-static void walk_operations(const struct walk *w, void *pointer, uint32_t count)
-{
-    struct wire_request **operations = pointer;
-    walk_bytes(w, pointer, count * sizeof **operations);
-    for (uint32_t i = 0; i < count; i++) {
-        walk_operation(w, &(*operations)[i]);
-    }
-}
-
-static void walk_txn(const struct walk *w, const struct wire_request *r)
-{
-    walk_bytes(w, (void *)&r->conditions, r->conditions_count * sizeof *r->conditions);
-    for (uint32_t i = 0; i < r->conditions_count; i++) {
-        walk_text(w, &r->conditions[i].name);
-        walk_text(w, &r->conditions[i].content);
-        walk_text(w, &r->conditions[i].guard.name);
-    }
-    walk_operations(w, (void *)&r->then, r->then_count);
-    walk_operations(w, (void *)&r->otherwise, r->otherwise_count);
-    walk_text(w, &r->home);
-    walk_bytes(w, (void *)&r->partners, r->partners_count * sizeof *r->partners);
-    for (uint32_t i = 0; i < r->partners_count; i++) {
-        walk_text(w, &r->partners[i].secret);
-    }
-}
-
-static void walk_request(const struct walk *w, const struct wire_request *r)
-{
-    walk_operation(w, r);
-    walk_text(w, &r->after);
-    walk_text(w, &r->secret);
-    walk_text(w, &r->label);
-    walk_text(w, &r->principal);
-    walk_text(w, &r->address);
-    walk_text(w, &r->credential);
-    walk_bytes(w, (void *)&r->watches, r->watches_count * sizeof *r->watches);
-    for (uint32_t i = 0; i < r->watches_count; i++) {
-        walk_text(w, &r->watches[i].name);
-    }
-    walk_bytes(w, (void *)&r->removed_watches, r->unwatch_count * sizeof *r->removed_watches);
-    walk_txn(w, r);
-}
-
 void message_pack_request(struct channel *to, const struct wire_request *request)
 {
     put_struct(to, request, sizeof *request);
-    walk_request(&(struct walk){.to = to}, request);
+    walk_table(&(struct walk){.to = to}, wire_method_params(request->method), request);
 }
 
 void message_unpack_request(struct batch *from, struct wire_request *ret_request)
 {
     take_struct(from, ret_request, sizeof *ret_request);
     ret_request->id = (struct wire_text){.data = NULL};
-    walk_request(&(struct walk){.from = from}, ret_request);
+    walk_table(&(struct walk){.from = from}, wire_method_params(ret_request->method), ret_request);
 }
 
 /* ------------------------------------------------------------------ replies */

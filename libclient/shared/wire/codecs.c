@@ -30,13 +30,12 @@ static void print_session_key(struct wire_buffer *b, const struct wire_field *fi
                               const void *record)
 {
     const struct wire_text *secret = wire_at(record, field->text);
-    char digits[WIRE_SESSION_ID];
-    hex_encode_u64(wire_load(record, field->member), digits);
-    WIRE_PUT(b, "\"");
-    wire_append(b, digits, sizeof digits);
-    WIRE_PUT(b, "-");
-    wire_append(b, secret->data, secret->size);
-    WIRE_PUT(b, "\"");
+    assert(secret->size == WIRE_SECRET);
+    char key[WIRE_SESSION_KEY];
+    hex_encode_u64(wire_load(record, field->member), key);
+    key[WIRE_SESSION_ID] = '-';
+    memcpy(key + WIRE_SESSION_ID + 1, secret->data, WIRE_SECRET);
+    wire_put_plain_string(b, wire_text_of(key, sizeof key));
 }
 
 static bool parse_session_key(const struct wire_value *value, const struct wire_field *field,
@@ -72,7 +71,8 @@ static bool parse_ticket(const struct wire_value *value, const struct wire_field
     struct wire_text text;
     return wire_json_text(value, &text) && text.size == 2 * (size_t)HEX_U64_DIGITS &&
            wire_hex_decode(wire_text_of(text.data, HEX_U64_DIGITS), &ticket->number) &&
-           wire_hex_decode(wire_text_of(text.data + HEX_U64_DIGITS, HEX_U64_DIGITS), &ticket->secret) &&
+           wire_hex_decode(wire_text_of(text.data + HEX_U64_DIGITS, HEX_U64_DIGITS),
+                           &ticket->secret) &&
            ticket->number != 0;
 }
 

@@ -5,7 +5,8 @@
  * A row ties a JSON member to a member of a C struct, which is called the record.  The rows are
  * in the order in which they are printed.  The same table drives printing (fields_print.c),
  * parsing and the size of its memory (fields_parse.c), the copy between the daemon's threads
- * (lockd/clients/message_copy.c) and the OpenRPC description.
+ * (lockd/clients/message_copy.c) and the OpenRPC description (tools/dev/openrpc.c).  Requests
+ * have a stricter parser, which is in requests/ with their tables.
  *
  *     #define WIRE_RECORD struct wire_lock
  *     static const struct wire_table wire_lock_table = WIRE_TABLE(
@@ -23,6 +24,7 @@
 #include "libclient/shared/wire/wire.h"
 
 struct wire_field;
+struct wire_parse;
 struct wire_value;
 
 /* ---------------------------------------------------------------------- rows */
@@ -108,9 +110,9 @@ struct wire_field {
     bool (*parse_when)(const void *record, const struct wire_value *object);
 
     struct wire_location flag; /* A bool that the parser sets if the member is present. */
-    uint64_t unset;            /* NUMBER: the value that stands for a missing member. */
-    /* The parser's bounds for a NUMBER, for the bytes of a TEXT and for the elements of a LIST.
-     * `max` 0: no upper bound. */
+    uint64_t unset;            /* The integer or enum that stands for a missing member. */
+    /* The parser's bounds for a NUMBER or HEX, for the bytes of a TEXT and for the elements of a
+     * LIST.  `max` 0: no upper bound. */
     uint64_t min, max;
 
     const struct wire_words *words; /* ENUM. */
@@ -126,6 +128,17 @@ struct wire_field {
 
     /* Replaces wire_print_member() for this row. */
     void (*print)(struct wire_output *out, const struct wire_field *field, const void *record);
+
+    /* The rest is only for parameters of requests. */
+    bool not_in_operation; /* Refused if the method is an operation of a transaction. */
+    enum wire_test test;   /* In a transaction's condition: what the member tests. */
+    bool (*is_valid)(struct wire_text text); /* TEXT: a further rule for the value. */
+    /* Replaces wire_parse_value() for this row, and words its own refusals. */
+    bool (*take)(struct wire_parse *p, const struct wire_field *field,
+                 const struct wire_value *value, void *record);
+    /* The refusal of a value reads `"NAME" must be ...`.  `expected` replaces the words for the
+     * type there, and `hint` follows the bounds.  Both may be NULL. */
+    const char *expected, *hint;
 };
 
 struct wire_table {
@@ -140,6 +153,19 @@ struct wire_table {
     /* Called after the rows are parsed, for rules that concern several members.  False: the
      * object is refused. */
     bool (*finish)(struct wire_input *in, const struct wire_value *object, void *record);
+
+    /* For the OpenRPC description: the record's C type and, if the table has the parameters of a
+     * method or notification, its purpose. */
+    const char *record_name, *doc;
+
+    /* The rest is only for requests. */
+    const char *noun; /* Names a nested object in refusals; NULL for a method's own table. */
+    /* Takes the place of `finish`, and words its own refusals. */
+    bool (*check)(struct wire_parse *p, const struct wire_value *object, void *record);
+    /* In a method's table: a faster wire_print_members(). */
+    void (*print_members)(struct wire_output *out, const void *record);
+    /* For a table without rows: returns the table that describes this record. */
+    const struct wire_table *(*select)(const void *record);
 };
 
 /* -------------------------------------------------------- how tables are written */
@@ -184,7 +210,9 @@ struct wire_table {
 #define WIRE_ROWS(...)                                                                         \
     .fields = (const struct wire_field[]){__VA_ARGS__},                                        \
     .count = sizeof((const struct wire_field[]){__VA_ARGS__}) / sizeof(struct wire_field),     \
-    .record_size = sizeof(WIRE_RECORD)
+    .record_size = sizeof(WIRE_RECORD), .record_name = WIRE_QUOTE(WIRE_RECORD)
+#define WIRE_QUOTE(macro) WIRE_QUOTE_EXPANDED(macro)
+#define WIRE_QUOTE_EXPANDED(words) #words
 #define WIRE_TABLE(...) {WIRE_ROWS(__VA_ARGS__)}
 
 /* Initialises a struct wire_words from `[VALUE] = "word", ...`. */
@@ -271,6 +299,11 @@ extern const struct wire_codec wire_ticket_codec; /* struct wire_ticket. */
 extern const struct wire_codec wire_snapshot_cursor_codec;
 
 extern const struct wire_table wire_text_table; /* The elements of a list of strings. */
+
+/* ------------------------------------------------------ what the client sends */
+
+/* The members of `params`.  The record is a struct wire_request. */
+const struct wire_table *wire_method_params(enum operation method);
 
 /* ------------------------------------------------------ what the server sends */
 

@@ -229,7 +229,8 @@ static inline __attribute__((always_inline)) bool parse_value(struct wire_input 
         return wire_json_number(value, &number) && is_in_bounds(field, number) &&
                store(record, field, number);
     case WIRE_FIELD_HEX:
-        return wire_json_text(value, &text) && wire_hex_decode(text, member);
+        return wire_json_text(value, &text) && wire_hex_decode(text, member) &&
+               is_in_bounds(field, wire_load(record, field->member));
     case WIRE_FIELD_BOOL:
         return wire_is_bool(value) && store(record, field, wire_is(value, WIRE_TYPE_TRUE));
     case WIRE_FIELD_ENUM:

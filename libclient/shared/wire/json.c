@@ -312,20 +312,7 @@ bool wire_json_id(const struct wire_json *json)
     return wire_is(id, WIRE_TYPE_STRING) || wire_is(id, WIRE_TYPE_NULL);
 }
 
-bool wire_kind_of(struct wire_text word, enum wire_kind *ret_kind)
-{
-    if (WIRE_TEXT_IS(word, "file")) {
-        *ret_kind = WIRE_FILE;
-        return true;
-    }
-    if (WIRE_TEXT_IS(word, "directory")) {
-        *ret_kind = WIRE_DIRECTORY;
-        return true;
-    }
-    return false;
-}
-
-bool wire_mode_of(struct wire_text word, enum wire_mode *ret_mode)
+static bool mode_of(struct wire_text word, enum wire_mode *ret_mode)
 {
     if (WIRE_TEXT_IS(word, "exclusive")) {
         *ret_mode = WIRE_EXCLUSIVE;
@@ -335,18 +322,6 @@ bool wire_mode_of(struct wire_text word, enum wire_mode *ret_mode)
         *ret_mode = WIRE_SHARED;
         return true;
     }
-    return false;
-}
-
-bool wire_level_of(struct wire_text word, enum wire_level *ret_level)
-{
-#define LEVEL_MATCH(level, name)                                                               \
-    if (WIRE_TEXT_IS(word, name)) {                                                            \
-        *ret_level = level;                                                                    \
-        return true;                                                                           \
-    }
-    WIRE_LEVEL_MAP(LEVEL_MATCH)
-#undef LEVEL_MATCH
     return false;
 }
 
@@ -417,7 +392,7 @@ bool wire_parse_sequencer(struct wire_text text, struct wire_text *ret_name,
     enum wire_mode mode = WIRE_MODE_NONE;
     uint64_t token = 0;
     if (!cut_field(&text, &token_field) || !parse_token(token_field, &token) ||
-        !cut_field(&text, &mode_field) || !wire_mode_of(mode_field, &mode) || text.size == 0) {
+        !cut_field(&text, &mode_field) || !mode_of(mode_field, &mode) || text.size == 0) {
         return false;
     }
     *ret_name = text;

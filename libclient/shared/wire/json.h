@@ -46,10 +46,6 @@ bool wire_json_id(const struct wire_json *json);
         return id;                                                                             \
     }
 
-bool wire_kind_of(struct wire_text word, enum wire_kind *ret_kind);
-bool wire_mode_of(struct wire_text word, enum wire_mode *ret_mode);
-bool wire_level_of(struct wire_text word, enum wire_level *ret_level);
-
 /* Is `text` the key of a session, "ID-SECRET", with an id other than 0?  `ret_secret` is borrowed from
  * `text`. */
 bool wire_session_of(struct wire_text text, uint64_t *ret_session,

@@ -166,20 +166,26 @@ static bool finish_event(struct wire_input *in, const struct wire_value *params,
 }
 
 static const struct wire_table watch_event = {
+    .doc = "Reports a change of a watched node, or a gap in the changes.",
     .finish = finish_event,
     WIRE_ROWS(WIRE_FIELD(NUMBER, watch, "watch", REQUIRED, "The id of the client's watch."),
               WIRE_OBJECT(wire_event, event, "event", REQUIRED, "The change.")),
 };
 
-static const struct wire_table watch_progress =
-    WIRE_TABLE(WIRE_FIELD(NUMBER, revision, "revision", REQUIRED,
-                          "The connection has received all events up to this revision."));
+static const struct wire_table watch_progress = {
+    .doc = "Reports how far the watches of a quiet connection have come.",
+    WIRE_ROWS(WIRE_FIELD(NUMBER, revision, "revision", REQUIRED,
+                         "The connection has received all events up to this revision.")),
+};
 
-static const struct wire_table watch_end = WIRE_TABLE(
-    WIRE_ROW(CONSTANT, "code", UNPARSED, "Why the connection's watches have ended.",
-             .constant = "\"not_master\""),
-    WIRE_FIELD(TEXT, master, "master", OPTIONAL, "The master's address for clients, if known."),
-    WIRE_FIELD(NUMBER, master_id, "master_id", OPTIONAL, "The master's id, if known."));
+static const struct wire_table watch_end = {
+    .doc = "Reports that all watches of the connection have ended.",
+    WIRE_ROWS(WIRE_ROW(CONSTANT, "code", UNPARSED, "Why the connection's watches have ended.",
+                       .constant = "\"not_master\""),
+              WIRE_FIELD(TEXT, master, "master", OPTIONAL,
+                         "The master's address for clients, if known."),
+              WIRE_FIELD(NUMBER, master_id, "master_id", OPTIONAL, "The master's id, if known.")),
+};
 
 static bool lists_names(const void *notification)
 {
@@ -200,12 +206,15 @@ static void print_names(struct wire_output *out, const struct wire_field *field,
     }
 }
 
-static const struct wire_table cache_invalidate = WIRE_TABLE(
-    WIRE_FIELD(HEX, session, "session", REQUIRED, "The public id of the cache's session."),
-    WIRE_FIELD(NUMBER, number, "number", REQUIRED, "The invalidation's number, for cache.ack."),
-    WIRE_FIELD(BOOL, all, "all", OPTIONAL, "The client must drop all names."),
-    WIRE_LIST(wire_text, names, "names", REQUIRED, "The names that the client must drop.",
-              .min = 1, .when = lists_names, .print = print_names));
+static const struct wire_table cache_invalidate = {
+    .doc = "Makes a session drop nodes from its cache, and confirm that with cache.ack.",
+    WIRE_ROWS(
+        WIRE_FIELD(HEX, session, "session", REQUIRED, "The public id of the cache's session."),
+        WIRE_FIELD(NUMBER, number, "number", REQUIRED, "The invalidation's number, for cache.ack."),
+        WIRE_FIELD(BOOL, all, "all", OPTIONAL, "The client must drop all names."),
+        WIRE_LIST(wire_text, names, "names", REQUIRED, "The names that the client must drop.",
+                  .min = 1, .when = lists_names, .print = print_names)),
+};
 
 const struct wire_table *wire_notice_params(enum wire_notice notice)
 {

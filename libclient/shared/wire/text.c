@@ -176,9 +176,13 @@ void wire_put_plain_string(struct wire_buffer *b, struct wire_text text)
 
 void wire_put_string(struct wire_buffer *b, struct wire_text text)
 {
+    size_t at = wire_plain_run(text.data, text.size);
+    if (at == text.size) { /* The usual case. */
+        wire_put_plain_string(b, text);
+        return;
+    }
     WIRE_PUT(b, "\"");
     size_t from = 0;
-    size_t at = 0;
     while (at < text.size) {
         at += wire_plain_run(text.data + at, text.size - at);
         if (at == text.size) {
@@ -342,34 +346,6 @@ bool wire_base64_decode(struct wire_text text, char *ret_bytes, size_t *ret_size
     return true;
 }
 
-/* -------------------------------------------- members of requests and replies */
-
-void wire_put_content(struct wire_buffer *b, struct wire_text content)
-{
-    if (wire_plain_run(content.data, content.size) == content.size) { /* The usual case. */
-        WIRE_PUT(b, "\"content\":\"");
-        wire_append(b, content.data, content.size);
-        WIRE_PUT(b, "\"");
-    } else if (wire_is_text(content)) {
-        WIRE_PUT(b, "\"content\":");
-        wire_put_string(b, content);
-    } else {
-        WIRE_PUT(b, "\"content_base64\":");
-        wire_put_base64(b, content);
-    }
-}
-
-void wire_put_session(struct wire_buffer *b, uint64_t session, struct wire_text secret)
-{
-    char digits[WIRE_SESSION_ID];
-    hex_encode_u64(session, digits);
-    WIRE_PUT(b, "\"session\":\"");
-    wire_append(b, digits, sizeof digits);
-    WIRE_PUT(b, "-");
-    wire_append(b, secret.data, secret.size);
-    WIRE_PUT(b, "\"");
-}
-
 /* -------------------------------------------------------------------- names */
 
 const char *wire_kind_name(enum wire_kind kind)
@@ -413,13 +389,6 @@ const char *wire_level_name(enum wire_level level)
 }
 
 #undef NAME
-
-const char *wire_right_name(unsigned right)
-{
-    static const char *const names[WIRE_RIGHTS] = {"read", "write", "change"};
-    assert(right < WIRE_RIGHTS);
-    return names[right];
-}
 
 static const struct {
     const char *name;

@@ -47,14 +47,6 @@ static inline void wire_put_literal(struct wire_buffer *b, const char *literal, 
         WIRE_PUT(b, ",\"" key "\":");                                                          \
         wire_put_string(b, value);                                                             \
     } while (0)
-#define PUT_BOOL(b, key, value)                                                                \
-    do {                                                                                       \
-        if (value) {                                                                           \
-            WIRE_PUT(b, ",\"" key "\":true");                                                  \
-        } else {                                                                               \
-            WIRE_PUT(b, ",\"" key "\":false");                                                 \
-        }                                                                                      \
-    } while (0)
 
 static inline struct wire_text wire_text_of(const char *data, size_t size)
 {
@@ -124,29 +116,6 @@ static inline struct wire_text wire_word(const char *word)
 /* "file" or "directory", "exclusive" or "shared". */
 const char *wire_kind_name(enum wire_kind kind);
 const char *wire_mode_name(enum wire_mode mode);
-
-/* "read", "write" or "change"; `right` is below WIRE_RIGHTS. */
-const char *wire_right_name(unsigned right);
-
-/* Prints `"content":...`, or `"content_base64":...` if it is not text. */
-void wire_put_content(struct wire_buffer *b, struct wire_text content);
-
-/* Prints a cursor in a snapshot. */
-void wire_put_place(struct wire_buffer *b, const struct wire_snapshot_cursor *place);
-
-/* Print `"ticket":...`, the parameters of session.bind, `home` and `sessions` of node.txn, and
- * those of `cell`, `bind`, `group_epoch` and `ticket` that a reply has.  Each prints the comma
- * before it. */
-void wire_put_ticket(struct wire_buffer *b, struct wire_ticket ticket);
-void wire_put_binding(struct wire_buffer *b, const struct wire_request *request);
-void wire_put_span(struct wire_buffer *b, const struct wire_request *txn);
-
-/* Print the parameters of session.list and session.end, except `name` and `limit`, and the
- * members of the list. */
-void wire_put_session_params(struct wire_buffer *b, const struct wire_request *request);
-
-/* Prints `"session":"ID-SECRET"`. */
-void wire_put_session(struct wire_buffer *b, uint64_t session, struct wire_text secret);
 
 /* The size of the longest prefix of UTF-8 `text` that has at most `size_max` bytes and does not
  * end within a character. */

@@ -166,113 +166,101 @@ struct wire_partner {
     struct wire_text secret;
 };
 
+/* A request of any method.  The tables in requests/ say which methods have which members, and what
+ * the members are called in JSON.  A member that is 0 or NULL is not given, unless its comment
+ * names a different value for that. */
 struct wire_request {
     struct wire_text id; /* As JSON text: a number, a string or null. */
     enum operation method;
     struct wire_text name;
     bool has_content;
-    struct wire_text content;
-    /* NODE_CREATE.  NODE_PUT: default file.  NODE_OPEN: member `create`; WIRE_KIND_NONE: the
-     * node must exist. */
+    struct wire_text content; /* In the methods of groups: an encoded command or message. */
+    /* The kind of a new node.  NODE_OPEN without a kind requires that the node exists. */
     enum wire_kind kind;
-    struct wire_guard guard; /* NODE_PUT, NODE_CREATE, NODE_DELETE, NODE_SET_ACL. */
-    uint64_t ttl_ms;         /* NODE_PUT, NODE_CREATE; 0: not given; WIRE_NO_TTL. */
-    bool sequential;         /* NODE_CREATE. */
-    bool ephemeral;         /* NODE_OPEN. */
-    uint64_t if_generation; /* WIRE_ANY: no condition. */
-    /* WIRE_ANY: no condition.  All methods node.* but NODE_CREATE; LOCK_ACQUIRE, LOCK_LIST.
-     * Required for NODE_CLOSE. */
-    uint64_t if_instance;
+    struct wire_guard guard;
+    uint64_t ttl_ms; /* May be WIRE_NO_TTL. */
+    bool sequential;
+    bool ephemeral;
+    uint64_t if_generation; /* WIRE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
+    uint64_t if_instance;   /* WIRE_ANY: no condition. */
     struct wire_text after;
-    uint32_t limit; /* 0: the server's default. */
+    uint32_t limit;
 
-    /* NODE_GET, NODE_STAT, NODE_LIST, NODE_GET_ACL. */
-    enum wire_level level; /* Default linearizable. */
-    uint64_t min_revision; /* With level "sequential"; default 0. */
-    uint64_t read_wait_ms; /* With level "sequential": member `wait_ms`; default 0. */
-    uint64_t max_age_ms;   /* With levels "sequential" and "stale"; 0, and not printed: any. */
+    /* How new the state must be from which a read is answered. */
+    enum wire_level level;
+    uint64_t min_revision;
+    uint64_t read_wait_ms;
+    uint64_t max_age_ms;
 
-    /* SESSION_OPEN: the session has a cache.  NODE_GET, NODE_STAT: add the answer to the cache
-     * of `session`; only for linearizable reads. */
+    /* SESSION_OPEN: the session has a cache.  In a read: the session caches the answer. */
     bool cache;
-    uint64_t cache_number; /* CACHE_ACK: member `number`. */
+    uint64_t cache_number; /* CACHE_ACK: the last invalidation that is done. */
 
-    /* NODE_SET_ACL: members `read`, `write` and `change`.  Each is the name of an ACL, or ""
-     * for everyone.  One whose data is NULL is left out, and stays as it is.  `if_generation`
-     * is the ACL generation. */
+    /* NODE_SET_ACL: the name of the ACL for each right; "" permits everyone.  A right whose `data`
+     * is NULL keeps its ACL. */
     struct wire_text acl[WIRE_RIGHTS];
 
     /* For requests of a session: the key that session.open returned, and the numbers by which
-     * the cell recognises a retry.  `ack` in JSON: [floor, [first, last], ...]. */
+     * the cell recognises a retry. */
     bool has_session;
     uint64_t session;
     struct wire_text secret;
-    uint64_t request; /* 0: none.  Every command of a session has one. */
+    uint64_t request; /* Every command of a session has a number. */
     uint64_t ack_floor;
     struct wire_range acks[WIRE_ACK_RANGES_MAX];
     uint32_t acks_count;
 
-    uint64_t lease_ms;      /* SESSION_OPEN; 0: the server's default. */
-    struct wire_text label; /* SESSION_OPEN. */
-    enum wire_mode mode;    /* LOCK_ACQUIRE; default exclusive. */
-    uint64_t wait_ms;       /* LOCK_ACQUIRE; 0: a try; or WIRE_FOR_EVER. */
-    bool create;            /* LOCK_ACQUIRE. */
-    uint64_t places;        /* LOCK_ACQUIRE; 0: not given.  Otherwise `mode` isn't printed. */
-    uint64_t delay_ms;      /* LOCK_ACQUIRE: member `lock_delay_ms`; default 0. */
-    uint64_t handle;        /* LOCK_ACQUIRE, LOCK_RELEASE, NODE_OPEN, NODE_CLOSE; default 0. */
-    uint64_t token;         /* LOCK_RELEASE, LOCK_CHECK. */
-    uint64_t cancel;        /* LOCK_CANCEL: `request` of the acquire. */
-    /* LOCK_LIST without a name: member `after`, which is `next` of the page before.
-     * CELL_OVERVIEW: member `quotas_after`. */
+    uint64_t lease_ms;
+    struct wire_text label;
+    enum wire_mode mode; /* LOCK_CHECK: `name`, `mode` and `token` are those of the sequencer. */
+    uint64_t wait_ms;    /* LOCK_ACQUIRE: 0 is a try; WIRE_FOR_EVER if not given. */
+    bool create;
+    uint64_t places; /* The capacity of a semaphore. */
+    uint64_t delay_ms;
+    uint64_t handle;
+    uint64_t token;
+    uint64_t cancel; /* LOCK_CANCEL: `request` of the acquire. */
+    /* Where the next page of locks, sessions or quotas begins, as the previous page states it. */
     uint64_t after_instance;
     uint32_t skip; /* LOCK_LIST with a name: claims to skip. */
-    /* LOCK_CHECK has the single parameter `sequencer`, which stands for name, mode and
-     * token. */
-    const struct wire_watch *watches; /* WATCH_ADD. */
+    const struct wire_watch *watches;
     uint32_t watches_count;
-    const uint64_t *removed_watches; /* WATCH_REMOVE: member `watches`. */
-    uint32_t unwatch_count;
+    const uint64_t *removed_watches;
+    uint32_t unwatch_count; /* Elements of `removed_watches`. */
 
-    /* MEMBER_ADD, MEMBER_REMOVE.  CELL_TRANSFER: member `to`; 0: any replica. */
-    uint64_t replica;
-    struct wire_text address;      /* MEMBER_ADD: "HOST:PORT" for its peers. */
-    uint64_t history_bytes;        /* CONFIGURE: the new size of history. */
-    /* CONFIGURE with `name` or `principal`: the quota of this directory or principal. WIRE_ANY,
-     * and left out: no limit. */
+    uint64_t replica;         /* The member to add or remove, or the master's successor. */
+    struct wire_text address; /* MEMBER_ADD: "HOST:PORT" for the new member's peers. */
+    uint64_t history_bytes;
+    /* CELL_CONFIGURE sets the quota of the directory `name` or of `principal`, and not
+     * `history_bytes`. */
     bool sets_quota;
     struct wire_text principal;
-    uint64_t quota_nodes, quota_bytes;
-    /* NODE_TXN: members `if`, `then` and `else`.  An operation is a request without session and
-     * id; its member `op` is "put", "create", "delete", "set_acl" or "get". */
+    uint64_t quota_nodes, quota_bytes; /* WIRE_ANY: no limit. */
+    /* NODE_TXN.  An operation is a request without id, session and level. */
     const struct wire_condition *conditions;
     const struct wire_request *then;
     const struct wire_request *otherwise;
     uint32_t conditions_count, then_count, otherwise_count;
-    /* NODE_TXN with several top-level names of a group: members `sessions` and `home`.  `home`
-     * is one of the transaction's names; empty, and not printed: that of its first operation.
-     */
+    /* For a cross-cell transaction: the client's sessions in the other cells, and the name whose
+     * cell is the coordinator, by default the name of the first operation. */
     uint32_t partners_count;
     const struct wire_partner *partners;
     struct wire_text home;
-    uint64_t slot;                 /* CELL_BACKUP: the snapshot to continue; 0: a new one. */
-    struct wire_snapshot_cursor at; /* CELL_BACKUP. */
-    uint8_t max_level; /* CELL_BACKUP: the highest that the client can load; 0: not stated. */
-    /* CELL_BACKUP: requests no piece, but reports a good backup of this age; 0: no report. */
+    uint64_t slot; /* CELL_BACKUP: the snapshot to continue, at the cursor `at`. */
+    struct wire_snapshot_cursor at;
+    uint8_t max_level; /* CELL_BACKUP: the highest cell level that the client can load. */
+    /* CELL_BACKUP: requests no piece, but reports a good backup of this age. */
     uint32_t stored_age_ms;
-    struct wire_text credential;   /* CLIENT_IDENTIFY; without it, the client only asks. */
+    struct wire_text credential; /* CLIENT_IDENTIFY; without it, the client only asks. */
 
-    /* SESSION_BIND: members `cell` and `partner`, the id of another cell and of a session there,
-     * each as 16 hexadecimal digits.  Both 0, and left out: the binding ends. */
+    /* SESSION_BIND: the ids of another cell and of a session there.  Both 0: the binding ends. */
     uint64_t cell, partner;
-    /* Member `session_id`.  SESSION_END: the session to end.  SESSION_LIST: the only one to
-     * list, or 0.  Its other filters are `name` and `principal`, and `after_instance` is `next`
-     * of the page before. */
-    uint64_t subject;
-    struct wire_ticket ticket; /* GROUP_TAKE.  The other methods of groups have `content`. */
+    uint64_t subject; /* The id of the session to end, or of the only session to list. */
+    struct wire_ticket ticket;
 };
 
-/* Iterates over the names of a transaction's nodes and locks, from that of its first operation
- * on.  `*at` begins as 0.  A name may occur several times.  False: there is no further one. */
+/* Iterates over the names of a transaction's nodes and locks, beginning with the first operation's
+ * node.  `*at` begins as 0.  A name may occur several times.  False: there is no further name. */
 bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
                         struct wire_text *ret_name);
 

@@ -75,7 +75,7 @@ static const struct {
     {ACQUIRE(",\"mode\":\"write\""), "\"exclusive\" or \"shared\""},
     {ACQUIRE(",\"wait_ms\":4294967295"), NULL},
     {ACQUIRE(",\"wait_ms\":4294967296"), "\"wait_ms\""},
-    {ACQUIRE(",\"wait_ms\":null"), "leave it out to wait for ever"},
+    {ACQUIRE(",\"wait_ms\":null"), "leave it out to wait forever"},
     {ACQUIRE(",\"create\":1"), "\"create\" must be true or false"},
     {ACQUIRE(",\"handle\":-1"), "\"handle\""},
     {ACQUIRE(",\"token\":1"), "lock.acquire has no parameter \"token\""},

@@ -86,7 +86,7 @@ static const struct {
     {SET("\"read\":\"r\",\"request\":3," SESSION), NULL},
     {SET("\"read\":\"" BYTES_64 "\""), NULL},
     {SET("\"read\":\"" BYTES_64 "x\""), "\"read\" must be the name of an ACL"},
-    {SET("\"write\":null"), "\"write\" must be the name of an ACL, of at most 64 bytes"},
+    {SET("\"write\":null"), "\"write\" must be the name of an ACL of at most 64 bytes"},
     {SET("\"change\":7"), "\"change\" must be the name of an ACL"},
     {SET("\"raed\":\"r\""), "node.set_acl has no parameter \"raed\""},
     {SET("\"read\":\"r\"," SESSION), "node.set_acl with \"session\" needs"},

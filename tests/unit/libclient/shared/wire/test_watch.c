@@ -47,7 +47,7 @@ static const struct {
     {ADD("[]"), "\"watches\" must be a list of 1 to 1000"},
     {ADD("{}"), "\"watches\" must be a list of 1 to 1000"},
     {ADD("7"), "\"watches\" must be a list of 1 to 1000"},
-    {ADD("[7]"), "\"watches\" must be a list of objects"},
+    {ADD("[7]"), "a watch must be an object"},
     {ADD("[{\"watch\":1,\"name\":\"n\"},{\"watch\":2,\"name\":\"n\"}]"), NULL},
     {ADD("[{\"watch\":3,\"name\":\"n\"},{\"watch\":2,\"name\":\"n\"},{\"watch\":3,"
          "\"name\":\"m\"}]"),
