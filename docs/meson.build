@@ -7,3 +7,5 @@ if cmocka.found() # So is the simulator.
   install_man('locksim.1')
 endif
 subdir('man3')
+
+install_data('openrpc.json', install_dir: get_option('datadir') / 'lockd')

@@ -12,6 +12,12 @@ test('promises', python,
 # The generator of the library's manual pages.
 test('man3', python, args: ['-B', files('test_man3.py')], suite: 'lint')
 
+# If this fails: cp build/tools/openrpc.json docs/
+if is_variable('openrpc_json')
+  test('openrpc-is-current', find_program('diff'),
+       args: ['-u', files('../../docs/openrpc.json'), openrpc_json], suite: 'lint')
+endif
+
 # The ABI changes only on purpose.  To change it, call the same with --rewrite.
 if get_option('b_sanitize') == 'none'
   test('symbols', python,

@@ -43,7 +43,7 @@ process_tests = slow_process_tests + [
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
   'config', 'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http',
-  'setup', 'lockdump', 'log', 'loops', 'operators', 'overview', 'page', 'superuser',
+  'setup', 'lockdump', 'log', 'loops', 'operators', 'overview', 'page', 'superuser', 'openrpc',
 ]
 process_needs = [
   lockctl_completion, lockctl_page,

@@ -216,6 +216,8 @@ TABLE = (
      Except({"ev.h", "sqlite3.h"} | SOCKETS)),
     ("tools/lockbench/cell*", ["tools/lockbench/*"],  # It sends cell.status to each replica.
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
+    ("tools/dev/openrpc.c", ["libclient/shared/wire/*"],
+     Only({"assert.h", "jansson.h", "stdio.h", "stdlib.h"})),
     (("tools/lockctl/*", "tools/lockbench/*"),
      ["tools/lockctl/*", "tools/lockbench/*", "libclient/lockd.h", "libclient/lockd_fence.h",
       "libclient/shared/clock/steady.h", "libclient/shared/tls/credential.h",

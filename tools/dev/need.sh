@@ -12,7 +12,7 @@ BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
     python3-cffi libpython3-dev)
 # The tests of tools/test.sh without --all need only these, none of which has a service or a timer.
 QUICK_TEST_PACKAGES=(openssl binutils libcmocka-dev netcat-openbsd python3-aiorpcx util-linux
-    libuv1-dev libsystemd-dev python3-pytest zstd)
+    libuv1-dev libsystemd-dev python3-pytest python3-jsonschema zstd)
 TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db mandoc
     bash-completion spin iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck
     mypy python3-typeshed python3-mesonpy python3-pip sqlite3)
