@@ -74,7 +74,7 @@ def _():
                 (USAGE, "at most 7", "b h{1..8}"),
                 (CONFLICT, "already exists", "a h"),
                 (OTHER, "No such file", "--dir missing/b b h"),
-                (CONFLICT, "a cell a already", "--dir b --ca-from a a h"),
+                (CONFLICT, "for a cell named a", "--dir b --ca-from a a h"),
                 (OTHER, "that lockctl setup created", "--update"),
                 (USAGE, "for a new cell", "--dir a --add h4 h5"),
                 (USAGE, "at h1:7400 already", "--dir a --remove h2 --add h1"),

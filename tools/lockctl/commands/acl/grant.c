@@ -39,7 +39,9 @@ static bool take_list(const struct option_input *in)
         usage_error(g->ctl, "--list takes the name of an ACL, as lockctl acl ls shows it");
         return false;
     }
-    g->grantees[g->count++] = batch_join("list ", in->argument);
+    char *line = batch_allocate(sizeof "list " + strlen(in->argument));
+    strcpy(stpcpy(line, "list "), in->argument);
+    g->grantees[g->count++] = line;
     return true;
 }
 
