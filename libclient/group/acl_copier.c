@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * acl_copier.c -- makes one cell's copies of ACL nodes equal to the originals in the root cell.
+ * acl_copier.c -- makes one cell's copies of ACL nodes equal to the originals.  Those are in the
+ * root cell: the first cell in the group's map.
  *
  *     read the copies --> read the originals --> equal: done
  *           ^                   | different
@@ -24,12 +25,12 @@ enum {
     /* The limit of read-compare-write passes, reached only if other clients keep changing the
      * same nodes. */
     PASSES_MAX = 32,
-    /* The number of refused writes at which the copier gives up.  It retries before that,
-     * because another client may be about to copy a directory or an ACL that the write
-     * needs. */
+    /* The number of refused writes at which copying ACL nodes to a cell fails.  Earlier refusals
+     * are retried: the write may need a directory or an ACL that another client is about to copy
+     * there. */
     REFUSALS_MAX = 4,
-    /* The limit of names and contents in one transaction, in bytes, chosen so that the request
-     * fits into one protocol line in either encoding. */
+    /* The limit, in bytes, of the node names and contents in one transaction.  It is chosen so that
+     * the encoded request fits into one line of the protocol. */
     CONTENTS_MAX = 320 * 1024,
     ACL_NAME_MAX = 64,
 };
@@ -45,14 +46,14 @@ struct node_state {
     char acl[WIRE_RIGHTS][ACL_NAME_MAX + 1];
 };
 
-/* A node to be copied: its state in the root cell and in the target cell. */
+/* A node to be copied between cells: the state of the original, and of the target cell's copy. */
 struct node {
     struct node_state original, copy;
     /* The original's content (owned); NULL if it has none or couldn't be read. */
     char *content;
     size_t content_size;
     bool in_transaction;
-    bool written; /* This copier has already written the target cell's copy. */
+    bool written; /* A write to the target cell's copy has succeeded. */
 };
 
 enum step { READ_COPIES, READ_ORIGINALS, WRITE, TEST_ORIGINALS, DONE };
@@ -64,7 +65,8 @@ struct copier {
     char cell[ENGINE_CELL_MAX];
     enum step next, running;
     uint32_t passes, refusals;
-    /* The highest map epoch that the root cell or the target cell has reported. */
+    /* The highest epoch of the group's map that the originals' cell or the target cell has
+     * reported. */
     uint64_t epoch;
     struct node nodes[];
 };
@@ -77,8 +79,8 @@ struct transaction {
 
 /* ----------------------------------------------- reading originals and copies */
 
-/* Requests the stat and ACL names of each node from one cell, and from the root cell also the
- * content. */
+/* Requests the stat and ACL names of each node to be copied from the cell of `e`.  If that cell has
+ * the originals, requests their contents too. */
 static void read_all(struct copier *k, uint64_t now_ms, struct engine *e)
 {
     static const enum operation methods[] = {OP_NODE_STAT, OP_NODE_GET_ACL, OP_NODE_GET};
@@ -129,8 +131,8 @@ static void take_read(struct copier *k, const struct call *c, const struct wire_
 
 /* ----------------------------------------- comparing a copy with its original */
 
-/* Returns whether the client could read both the original and the copy, so that they can be
- * compared. */
+/* Returns whether the client could read both the original node and its copy in the target cell, so
+ * that they can be compared. */
 static bool is_compared(const struct node *n)
 {
     return n->original.readable && n->copy.readable;
@@ -165,8 +167,8 @@ static bool needs_content(const struct node *n, const struct copied_change *chan
     if (!is_compared(n)) {
         return is_uncopied && (change->content.data != NULL || !b->exists);
     }
-    /* A file with a time to live is written once even if the copy is equal, because each write
-     * restarts that time. */
+    /* A file with a time to live is written once even if the target cell's copy equals the
+     * original, because each write restarts the time to live. */
     return !b->exists || a->stat.size != b->stat.size || a->ttl_ms != b->ttl_ms ||
            (a->stat.size > 0 && a->stat.checksum != b->stat.checksum) ||
            (is_uncopied && a->ttl_ms != 0);
@@ -185,8 +187,8 @@ static bool needs_acl(const struct node *n, const struct copied_change *change)
 
 /* --------------------------------------------------------- writing the copies */
 
-/* Returns a request on the copy that fails if the copy has been deleted or replaced since it
- * was read. */
+/* Returns a request that operates on the target cell's copy of a node.  The request fails if that
+ * copy has been deleted or replaced since it was read. */
 static struct wire_request operation_on(const struct node *n, enum operation method,
                                         const struct copied_change *change)
 {
@@ -214,7 +216,8 @@ static struct wire_request content_operation(const struct node *n,
     r.has_content = true;
     r.content = r.content.data != NULL ? r.content : (struct wire_text){.data = "", .size = 0};
     if (copy->readable && (!copy->exists || copy->stat.generation != 0)) {
-        /* Generation 0 requires that the copy still doesn't exist. */
+        /* If the target cell had no copy of the node, the generation is 0, which requires that
+         * there still is none. */
         r.if_generation = copy->stat.generation;
     }
     return r;
@@ -253,9 +256,9 @@ static void add(struct transaction *t, struct node *n, struct wire_request opera
     }
 }
 
-/* Builds the transaction that updates the copies.  Writes come first, then changes of ACL
- * names, then deletes in reverse order, so that directories and ACLs exist for as long as other
- * nodes need them. */
+/* Builds the transaction that updates the target cell's copies of the nodes.  Writes come first,
+ * then changes of ACL names, then deletes in reverse order.  This way, directories and ACLs exist
+ * for as long as other nodes need them. */
 static void fill(struct copier *k, struct transaction *t)
 {
     const struct copied_change *changes = k->task->changes;
@@ -277,9 +280,9 @@ static void fill(struct copier *k, struct transaction *t)
     }
 }
 
-/* Returns whether the originals, as they were read, can be copied.  False if one changed
- * between its stat and the read of its content, or is ephemeral, which also fails the
- * copier. */
+/* Returns whether the original nodes, as they were read, can be copied to the target cell.  Returns
+ * false if a node changed between its stat and the read of its content.  An ephemeral node also
+ * gives false, and makes the whole copying fail. */
 static bool check_originals(struct copier *k)
 {
     bool usable = true;
@@ -295,16 +298,16 @@ static bool check_originals(struct copier *k)
     return usable && k->fanout.rc == LOCKD_OK;
 }
 
-/* Sends one transaction that makes the copies equal to the originals, if they differ.  Returns
- * the copier's next step. */
+/* Sends one transaction that makes the target cell's copies of the nodes equal to the originals, if
+ * they differ.  Returns the step to run next. */
 static enum step write_differences(struct copier *k, uint64_t now_ms)
 {
     if (!fanout_has_map(&k->fanout, now_ms, k->target, k->epoch)) {
         return WRITE;
     }
-    /* Only the root cell, the first in the map, has the originals.  If another cell has taken
-     * that role, clients write there, and `lockctl group` overwrites all copies with that
-     * cell's ACLs. */
+    /* The original ACLs are in the root cell, which is the first in the group's map.  If the write
+     * went to a cell that has lost that role, it must not be copied: clients now write to the new
+     * root cell, and `lockctl group` overwrites all copies with that cell's ACLs. */
     if (cell_of_engine(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
         fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
                     "the write went to a cell that is no longer the root cell; repeat it");
@@ -346,10 +349,10 @@ static void take_written(struct copier *k, const struct wire_reply *reply)
 
 /* ----------------------------- testing originals that the client may not read */
 
-/* Tests whether each original that the client may not read is unchanged since the client wrote
- * it.  The test is a transaction with two writes that require the same generation.  One of them
- * always fails, so nothing is executed, and the first fails only if the original has
- * changed. */
+/* Tests whether each original node that the client may not read is unchanged since the client wrote
+ * it.  The test is a transaction with two writes that both require the generation that the client
+ * left.  If the node has changed, the first write fails; otherwise the second does.  Either way,
+ * the transaction has no effect. */
 static void test_originals(struct copier *k, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < k->task->count; i++) {
@@ -372,10 +375,11 @@ static void test_originals(struct copier *k, uint64_t now_ms)
     }
 }
 
-/* Processes the reply to the test of an unreadable original: a refusal of the first write means
- * that another client has changed the original.  "Denied" counts as success: a client that has
- * lost the right to write can't have overwritten a newer copy either, unless that copy gave the
- * right back. */
+/* Processes the reply to a transaction of test_originals().  If its first write was refused,
+ * another client has changed the original node, and this client's copy of it may be outdated.
+ *
+ * The error "denied" counts as success.  A client that has lost the right to write can't have
+ * overwritten a newer copy in the target cell either, unless that copy gave the right back. */
 static void take_test(struct copier *k, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_DENIED && reply->refused_place == 0) {
@@ -415,8 +419,8 @@ static bool proceed(struct fanout *f, uint64_t now_ms)
 {
     struct copier *k = LIST_ELEMENT(f, struct copier, fanout);
     if (f->rc == LOCKD_E_UNKNOWN && now_ms < f->deadline_ms) {
-        /* The connection was lost, so the write's outcome is unknown.  The next pass reads the
-         * copies and finds out. */
+        /* The connection was lost, so the write's outcome is unknown.  The next pass finds out by
+         * reading the target cell's nodes again. */
         f->rc = LOCKD_OK;
         k->next = READ_COPIES;
     }

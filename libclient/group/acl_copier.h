@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * acl_copier.h -- makes one cell's copies of ACL nodes equal to the originals in the root cell;
- * acl_copier.c describes the algorithm.
+ * acl_copier.h -- makes one cell's copies of ACL nodes equal to the originals, which are in the
+ * first cell of the group's map (the root cell).  acl_copier.c describes the algorithm.
  */
 #ifndef LIBCLIENT_GROUP_ACL_COPIER_H
 #define LIBCLIENT_GROUP_ACL_COPIER_H
 
 #include "libclient/group/fanout.h"
 
-/* The change that a command has made to one node.  If the client may not read the node, the
- * copier replays this change instead of copying the node's state. */
+/* The change that a command has made to a node that other cells have copies of.  A client that may
+ * not read the node replays this change on the copies, instead of copying the node's state. */
 struct copied_change {
     char *name;
     enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } effect;
@@ -25,12 +25,12 @@ struct copied_change {
     struct wire_text acl[WIRE_RIGHTS];
 };
 
-/* Called when the copier for one cell has finished.  `why` is the reason for a failure, or NULL
- * if the cell's copies are up to date. */
+/* Called when copying the changed nodes to one cell has finished.  `why` is the reason for a
+ * failure, or NULL if that cell's copies are up to date. */
 typedef void copier_ended(void *context, uint64_t now_ms, const char *cell, const char *why);
 
-/* The changes to copy.  The caller must keep this struct alive until the copier has called
- * `ended`. */
+/* The changes of ACL nodes that must be copied to other cells.  The caller must keep this struct
+ * alive until `ended` has been called. */
 struct copier_task {
     struct engine *origin;         /* The engine of the cell that executed the command. */
     struct copied_change *changes; /* One change for each node, sorted bytewise by name. */
@@ -41,8 +41,8 @@ struct copier_task {
 };
 
 /* Starts copying the task's changes to the cell of `target`.  Calls the task's `ended` exactly
- * once, possibly before returning.  If `target` is NULL, the copier fails because the cell
- * can't be used. */
+ * once, possibly before returning.  If `target` is NULL, the client can't use that cell, and
+ * `ended` reports a failure. */
 void acl_copier_begin(const struct copier_task *task, uint64_t now_ms, struct engine *target,
                       const char *cell);
 

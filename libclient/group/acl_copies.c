@@ -21,11 +21,12 @@ enum { WHY_MAX = 112 };
 
 /* The state of copying one command's changes to all other cells. */
 struct copies {
-    struct fanout fanout; /* Waits for the group's map before the copiers start. */
+    struct fanout fanout; /* Waits for the group's map before copying starts. */
     struct copier_task task;
     struct answer *answer;
     uint64_t epoch;
-    /* One reference for each running copier, and one while the copiers are being started. */
+    /* One reference for each cell to which copying is under way, and one while the copying is being
+     * started. */
     uint32_t references;
     bool failed;
     /* A copy of the program's request.  Its strings are stored in `data`. */
@@ -59,8 +60,8 @@ static bool changes_copied_node(const struct wire_request *r, const struct wire_
     const struct wire_request *operations = executed(r, reply, &count);
     for (uint32_t i = 0; i < count; i++) {
         if (is_write(operations[i].method)) {
-            /* The first write decides, because a cell refuses a transaction that mixes nodes
-             * that all cells copy with other nodes. */
+            /* The first write decides: a cell refuses any transaction that mixes sharded nodes with
+             * nodes of which every cell has a copy. */
             return !group_is_sharded(group_top_of(operations[i].name));
         }
     }
@@ -69,8 +70,8 @@ static bool changes_copied_node(const struct wire_request *r, const struct wire_
 
 /* ------------------------------------------- collecting the command's changes */
 
-/* Returns an allocated copy of the name with the prefix "/ls/local", because a cell that is
- * still joining doesn't accept the group's name yet.  Returns NULL if out of memory. */
+/* Returns an allocated copy of the name, rewritten to start with "/ls/local".  A cell that is still
+ * joining the group doesn't accept "/ls/<group>" yet.  Returns NULL if out of memory. */
 static char *local_name(struct wire_text name)
 {
     const struct bytes top = group_top_of(name);
@@ -153,8 +154,9 @@ static void note_changes(struct copies *all, const struct wire_reply *reply)
 
 /* ------------------------------------------- running one copier for each cell */
 
-/* Sets the answer to "outcome unknown", with a detail that says that the original was written
- * but a copy may be outdated.  `cell` is the cell that failed, or NULL for all other cells. */
+/* Sets the answer to "outcome unknown".  Its detail text says that the node was written, but that
+ * another cell's copy of it may be outdated.  `cell` names that cell; NULL means all other
+ * cells. */
 static void explain(struct answer *answer, const char *cell, const char *why)
 {
     char reason[WHY_MAX];

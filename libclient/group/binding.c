@@ -21,14 +21,17 @@
 #include "libclient/group/internal.h"
 
 enum {
-    /* When a cell pauses a call and requests a binding, the request stays valid this long,
-     * which gives the call time to be retried.  Until that retry, replies to KeepAlives don't
-     * ask for the binding, and must not cancel it.  Also the delay after a failed
-     * session.bind. */
+    /* A migration's source cell may refuse a call with `paused` and ask the client to send
+     * session.bind first.  The client honours that request for this long, which gives the call time
+     * to be retried.  Until the retry, replies to KeepAlives don't repeat the request, and that
+     * must not cancel it.
+     *
+     * Also the delay before a failed session.bind is repeated. */
     REQUEST_LASTS_MS = 250,
 };
 
-/* Returns the mask of the cells to which the session is bound or is being bound. */
+/* Returns the mask of the cells at which another session inherits this session's locks if they
+ * migrate, as named in a confirmed or pending session.bind. */
 static uint64_t destination_mask(const struct lockd_session *cs)
 {
     return cs->cell_session.bound_mask | cs->cell_session.pending_mask;
@@ -132,8 +135,8 @@ static void on_bind_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind session_bind = {
     .overtakes = true, .must_arrive = true, .ended = on_bind_ended};
 
-/* Sends session.bind, which makes `destination` inherit the locks of `cs` that migrate.  A NULL
- * `destination` ends the binding. */
+/* Sends session.bind, which makes the session `destination` inherit those locks of `cs` that
+ * migrate to its cell.  A NULL `destination` revokes an earlier session.bind. */
 static void bind(struct lockd_session *cs, const struct lockd_session *destination)
 {
     struct wire_request request = request_for(OP_SESSION_BIND, /* name= */ NULL);
@@ -153,9 +156,9 @@ static void bind(struct lockd_session *cs, const struct lockd_session *destinati
     call_begin(cs->cell_session.bind, TIMER_NEVER);
 }
 
-/* Returns the session at the requested destination cell to which `cs` should be bound, and
- * starts opening it if necessary.  NULL if no binding is requested, or that session isn't ready
- * and healthy. */
+/* Returns the session that should inherit the locks of `cs` at a migration's destination cell, and
+ * starts opening it if necessary.  NULL if the cell of `cs` hasn't asked for such a session, or if
+ * that session isn't open and healthy yet. */
 static const struct lockd_session *choose_destination(struct lockd_session *cs)
 {
     const struct group_map *map = group_map_of(cs->engine);
@@ -169,9 +172,10 @@ static const struct lockd_session *choose_destination(struct lockd_session *cs)
     return is_fit ? destination : NULL;
 }
 
-/* Returns whether every session that could inherit the locks of `cs` through `destination` has
- * a lease that lasts as long as the lease already reported to the program.  Starts renewing the
- * leases that are too short. */
+/* The program may rely on its locks until the end of the lease that was reported to it.  Returns
+ * whether the leases last that long for all sessions that could inherit the locks of `cs`:
+ * `destination`, and those to which further migrations could pass them.  Starts renewing the leases
+ * that are too short. */
 static bool covers_reported_lease(const struct lockd_session *cs,
                                   const struct lockd_session *destination)
 {
@@ -190,8 +194,9 @@ static bool covers_reported_lease(const struct lockd_session *cs,
         covers = false;
         if (cell_session_is_healthy(other)) {
             struct call *keepalive = other->keepalive;
-            /* Stop extending the program's lease; otherwise a cell that grants shorter leases
-             * would never catch up with it. */
+            /* Stop extending the lease that is reported to the program.  Otherwise, if a
+             * migration's destination cell grants shorter leases, its lease would never end as late
+             * as the reported one. */
             state->lease_capped = true;
             if (keepalive->state == CALL_IDLE && keepalive->sent_ms < state->reported_at_ms) {
                 call_enqueue(keepalive, /* front= */ false);
@@ -215,8 +220,9 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
         if (destination == NULL && cs->cell_session.requested_cell != 0 &&
             cs->cell_session.dependents > 0 &&
             s->group_session.reported_until_ms > now_ms + s->requested_lease_ms / 2) {
-            /* Stop extending the program's lease, so that the first lease of the destination
-             * session, which is being opened, can cover it. */
+            /* The session at the migration's destination is still being opened.  Stop extending the
+             * lease that is reported to the program, so that the new session's first lease can end
+             * at least as late. */
             s->group_session.lease_capped = true;
         }
         const bool differs =

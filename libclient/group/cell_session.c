@@ -3,8 +3,8 @@
  * cell_session.c -- per-cell sessions: the ordinary sessions, one for each cell in use, that
  * make up the program's group session.
  *
- * A per-cell session belongs to one engine and has its own lease, queue and cache.  It is
- * opened when a call or a binding (binding.c) needs it.
+ * A per-cell session belongs to one engine and has its own lease, queue and cache.  It is opened
+ * when a call needs it, or when it is to inherit locks in a migration (binding.c).
  *
  * A per-cell session is *essential* while a lock or an ephemeral handle depends on it.  The
  * group session has the shortest lease among its essential per-cell sessions, and expires with
@@ -18,8 +18,8 @@
 
 #include <stdlib.h>
 
-/* After exposing this many different ids to the program, a group session exposes no new ones,
- * which bounds the memory for their copies. */
+/* The limit of different session ids that one group session reports to the program over time.  Each
+ * id stays allocated until the session is freed, so this bounds their memory. */
 enum { IDS_MAX = 1024 };
 
 struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e)
@@ -44,7 +44,8 @@ struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine
 {
     struct lockd_session *cs = cell_session_at(s, e);
     if (cs != NULL) {
-        /* A session is being closed here if its cell left the group and has now rejoined. */
+        /* The existing session may be closing because its cell left the group and has since
+         * rejoined. */
         return cs->closing == NULL ? cs : NULL;
     }
     const struct lockd_session_options options = {
@@ -62,8 +63,8 @@ bool cell_session_is_healthy(const struct lockd_session *cs)
     return cs->state == LOCKD_SAFE && cs->engine->link.state == LINK_READY;
 }
 
-/* Without a map the client knows only one cell, so the session there is essential, just as
- * outside a group. */
+/* Until the client has the group's map, it knows only one cell.  The program's session then expires
+ * with the session at that cell, just as outside a group. */
 bool cell_session_is_essential(const struct lockd_session *cs)
 {
     return cs->cell_session.dependents > 0 || group_map_of(cs->engine) == NULL;
@@ -113,8 +114,8 @@ void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum loc
     struct lockd_session *s = cs->cell_session.parent;
     FOR_EACH_CELL_SESSION(other, s)
     {
-        /* Drop the requests for bindings; otherwise the next update would immediately try to
-         * open the refused session again. */
+        /* Forget that cells have asked for a session at a migration's destination.  Otherwise the
+         * next update would immediately try to open the refused session again. */
         other->cell_session.requested_cell = 0;
     }
     struct list refused;
@@ -143,9 +144,9 @@ void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc)
     }
 }
 
-/* Returns whether one of the calls is an acquire or open that the program has abandoned, but
- * that the cell may have granted and a migration may have moved to another cell.  Only ending
- * all per-cell sessions is sure to release such an orphan. */
+/* Returns whether one of the calls is an acquire or open that the program has abandoned, but that
+ * the cell may have granted.  Such an orphaned lock or handle may have migrated to another cell, so
+ * only ending the client's sessions at all cells is sure to release it. */
 static bool may_have_orphans(const struct lockd_session *cs, const struct list *calls)
 {
     for (struct list *at = calls->next; cs->cell_session.was_bound && at != calls;
@@ -160,8 +161,9 @@ static bool may_have_orphans(const struct lockd_session *cs, const struct list *
     return false;
 }
 
-/* Returns whether one of the calls is a cross-cell delete that the cell may still commit on
- * behalf of the other per-cell sessions, which have no way to cancel it. */
+/* Returns whether one of the calls is a cross-cell transaction that deletes a node, and that its
+ * coordinator may still commit.  The transaction acts on behalf of the client's sessions at other
+ * cells too, and these have no way to cancel it. */
 static bool may_delete_elsewhere(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -190,10 +192,10 @@ static bool queue_has_release(const struct call_queue *q)
     return has_release(&q->sent) || has_release(&q->paused) || has_release(&q->unsent);
 }
 
-/* Returns whether a pending release or close could miss its target now that the bound session
- * `cs` has expired at the client.  The cell may keep that session for another lease period.  No
- * other per-cell session can release its locks there, and a migration would pass them to the
- * destination session, which lives on. */
+/* Returns whether a pending release or close could leave its lock or handle held, now that the
+ * client considers the session `cs` expired.  The cell may keep `cs` for another lease period,
+ * during which no other session can release its locks.  A migration could then pass these locks to
+ * the client's session at the destination cell, which lives on. */
 static bool may_strand_release(const struct lockd_session *cs)
 {
     bool is_freeing =
@@ -206,8 +208,8 @@ static bool may_strand_release(const struct lockd_session *cs)
 }
 
 /* Saves the calls of an ended per-cell session that can safely be retried in a new one: reads,
- * commands that were never sent, and releases and closes.  Executing a release or close twice
- * is harmless, and its target may have migrated to another cell. */
+ * commands that were never sent, and releases and closes.  A release or close is harmless if
+ * executed twice, and is still needed if its lock or handle has migrated to another cell. */
 static void rescue(struct list *calls, uint64_t now_ms)
 {
     for (struct list *at = calls->next, *next; at != calls; at = next) {

@@ -13,13 +13,15 @@
 
 struct fanout;
 
-/* The callbacks that define one kind of fan-out. */
+/* The callbacks that define one kind of fan-out (an operation that sends requests to several cells,
+ * in steps). */
 struct fanout_kind {
     /* Receives the result or error of one request.  May send further requests in the same
      * step. */
     void (*replied)(struct fanout *f, uint64_t now_ms, const struct call *c,
                     const struct wire_reply *reply);
-    /* Begins the next step.  Returns false if the fan-out has finished and has freed itself. */
+    /* Begins the operation's next step, once all requests of the previous step have ended.  Returns
+     * false if the operation has finished and has freed itself. */
     bool (*proceed)(struct fanout *f, uint64_t now_ms);
 };
 
@@ -32,29 +34,29 @@ struct fanout {
     /* If not 0, new requests are delayed as if they had been retried this many times. */
     uint32_t backoff;
     enum lockd_rc rc; /* The first failure, or LOCKD_OK. */
-    uint32_t failed;  /* The tag of the request that caused `rc`. */
+    uint32_t failed;  /* The tag, given to fanout_send(), of the request that caused `rc`. */
     char why[WIRE_DETAIL_MAX];
 };
 
-/* Runs the fan-out's steps until one has sent a request or the fan-out has finished.  May free
- * the fan-out. */
+/* Runs the steps of the multi-cell operation `f` until one has sent a request or the operation has
+ * finished.  May free `f`. */
 void fanout_run(struct fanout *f, uint64_t now_ms);
 
-/* Sends a request to the cell of engine `e` or, if `routed`, to the cell that stores the
- * request's name.  The `replied` callback finds `tag` in the call's `fanout_tag`.  The fan-out
+/* Sends a request to the cell of engine `e` or, if `routed`, to the cell that stores the request's
+ * name.  The `replied` callback finds `tag` in the call's `fanout_tag`.  The whole operation `f`
  * fails if `e` is NULL or no reply arrives. */
 void fanout_send(struct fanout *f, uint64_t now_ms, struct engine *e,
                  const struct wire_request *request, uint32_t tag, bool routed);
 
-/* Records that the fan-out has failed.  Only the first failure is kept. */
+/* Records that the multi-cell operation `f` has failed.  Only the first failure is kept. */
 void fanout_fail(struct fanout *f, enum lockd_rc rc, uint32_t tag, const char *why);
 /* Like fanout_fail(), with the error and message of a cell's reply. */
 void fanout_fail_with_reply(struct fanout *f, uint32_t tag, const struct wire_reply *reply);
 
-/* Returns whether the client has a group map of at least this epoch, which the cell of `e` has
- * reported.  If not, either fails the fan-out or sends a request that delays the next step
- * while the map is read.  That request has the tag FANOUT_TAG_MAP, and isn't passed to
- * `replied`. */
+/* Returns whether the client has the group's map with at least `epoch`, which the cell of `e` has
+ * reported.  If not, sends a dummy request, which delays the next step of `f` while the map is
+ * read.  That request has the tag FANOUT_TAG_MAP, and isn't passed to `replied`.  Fails `f` instead
+ * if the client may only use its given endpoints. */
 bool fanout_has_map(struct fanout *f, uint64_t now_ms, struct engine *e, uint64_t epoch);
 #define FANOUT_TAG_MAP UINT32_MAX
 

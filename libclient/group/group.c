@@ -44,7 +44,8 @@ static bool begin(struct engine *entry_engine, uint64_t now_ms)
         return false;
     }
     g->entry_engine = entry_engine;
-    /* Until now, the entry cell has answered for all names. */
+    /* If the client has had replies already, its first cell gave them for all names, including
+     * names that will now be routed elsewhere. */
     g->rerouted = entry_engine->newest_revision > 0;
     g->poll_ms = TIMER_NEVER;
     g->timer.kind = TIMER_GROUP;
@@ -156,7 +157,8 @@ static void copy_endpoints(const struct group_cell *cell,
     ret_text[cell->endpoints.size] = 0;
 }
 
-/* Creates the subengine for a cell of the map.  Returns an error text, or NULL on success. */
+/* Creates the engine (a connection and its queues) for a further cell of the group's map.  Returns
+ * an error text, or NULL on success. */
 static const char *add_subengine(struct group *g, const struct group_cell *cell)
 {
     static_assert((int)GROUP_NAME_MAX < (int)ENGINE_CELL_MAX, "an engine holds the name");
@@ -208,9 +210,10 @@ static const char superseded_text[] =
     "its cell doesn't have the id that the group's map names; if it was restored, readmit it "
     "with lockctl group add";
 
-/* Returns whether the engine is connected to a cell that has been replaced: a removed cell
- * keeps running, and a new cell with a different id may get its name.  The client trusts the id
- * in its own map only if that map is newer than the connected cell's. */
+/* Returns whether the engine is connected to a cell that has been replaced.  A cell that was
+ * removed from the group keeps running, and a new cell with a different id may get its name.
+ * Differing ids prove this only if the client's map of the group is newer than the connected
+ * cell's. */
 static bool is_superseded(const struct engine *e)
 {
     const struct group_cell *cell = cell_of_engine(e);
@@ -275,9 +278,9 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     return is_superseded(e) ? superseded_text : NULL;
 }
 
-/* Returns whether the reply comes from the master's newest state and answers a request sent
- * after `must_confirm` was set.  The reply's revision then makes sequential reads at this cell
- * safe again. */
+/* Returns whether the reply comes from the master's newest state and answers a request sent after
+ * `must_confirm` was set.  Later sequential reads demand at least this reply's revision, so a
+ * lagging follower can no longer answer them with data from before a migration. */
 static bool confirms(const struct call *c, const struct wire_reply *reply)
 {
     return reply->has_position && !call_is_replica_read(c) && reply->error != WIRE_MOVED &&
@@ -295,8 +298,8 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
             return true;
         }
         if (call_of_id(e, wire_id) == NULL) {
-            /* Creating the group's state ran out of memory for the call's session, which ended
-             * the session and the call. */
+            /* begin() ran out of memory while converting the call's session, and has ended both the
+             * session and the call. */
             return true;
         }
     }
@@ -310,8 +313,8 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
     const bool is_routed = route_name(c).size > 0;
     if (reply->error == WIRE_BAD_NAME && is_routed && call_is_replica_read(c)) {
         call_detach(c);
-        /* A lagging replica may not know the group's name yet, so the read is retried at the
-         * master. */
+        /* A lagging replica may not know yet that its cell has joined the group, and then rejects
+         * paths under "/ls/<group>".  Retry the read at the master. */
         call_require_master(c);
         group_enqueue(c, /* front= */ false);
         return true;

@@ -53,11 +53,11 @@
 const struct group_map *group_map_of(const struct engine *e);
 
 /* Returns whether the client is still waiting for its first read of the group's map.  When that
- * read ends, group_reroute() runs for all engines. */
+ * read ends, group_reroute() routes the calls that were waiting for it. */
 bool group_awaits_map(const struct engine *e);
 
-/* Records that the cell of engine `e` has reported a map with this epoch.  Schedules a read of
- * that map if it is newer than the client's. */
+/* Records that the cell of engine `e` has reported this epoch (version) of the group's map.
+ * Schedules a read of that map if it is newer than the client's. */
 void group_note_epoch(struct engine *e, uint64_t epoch);
 
 /* Schedules a new read of the group's map, from any cell.  Call it when the client's map may be
@@ -70,25 +70,28 @@ void group_refresh_map(struct engine *e);
  * empty for the root directory and for a malformed path. */
 struct bytes group_top_of(struct wire_text name);
 
-/* Returns the engine for a cell of the map, and creates it on first use.  NULL if memory is
- * short, the client has too many subengines, or the cell's endpoints are malformed; the entry
- * engine's `trouble` then has the reason. */
+/* Returns the engine (a connection and its queues) for a cell of the group's map, and creates it on
+ * first use.  NULL if memory is short, the client has too many engines, or the cell's endpoints are
+ * malformed.  The reason is then in `e->entry_engine->trouble`. */
 struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *cell);
 
-/* Returns the engine to which requests about a name are sent.  Without a map, and outside a
- * group, that is the entry engine.  NULL if group_engine_of_cell() can't create the engine. */
+/* Returns the engine of the cell to which requests about a name are sent.  Outside a group, or
+ * before the group's map is read, that is the engine that the program created.  NULL if
+ * group_engine_of_cell() can't create the engine. */
 struct engine *group_engine_of_name(struct engine *e, struct wire_text name);
 
 /* Follows a redirect: the cell of engine `e` has answered `moved` for the name.  Afterwards
- * group_engine_of_name() returns the engine of the cell named in the reply, if the map has that
- * cell.  If the reply has a migration's ticket, sends group.take to that cell before all other
- * requests.  Reads only `cell`, `group_epoch` and `ticket` of the reply.  Returns false if the
- * client may only use its given endpoints. */
+ * group_engine_of_name() returns the engine of the cell named in the reply, if the group's map has
+ * that cell.  Returns false if the client may only use its given endpoints.
+ *
+ * The reply may carry a ticket, the proof that a migration's source has handed the directory over.
+ * The destination then gets the ticket (group.take) before all other requests, and so starts
+ * serving the directory.  Reads only `cell`, `group_epoch` and `ticket` of the reply. */
 bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
                   const struct wire_reply *reply);
 
-/* Returns the backoff, with jitter, before a request is retried that cells have refused with
- * `moved` or `paused` this many times in a row (at least 1). */
+/* Returns the backoff, with jitter, before the next attempt of a request.  `refusals` (at least 1)
+ * is how many times in a row cells have answered it with `moved` or `paused`. */
 uint64_t group_pause_ms(struct engine *e, uint32_t refusals);
 
 /* Routes the calls and watches that are waiting at this engine again.  Runs for all engines

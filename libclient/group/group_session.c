@@ -30,8 +30,8 @@ static void register_group_session(struct lockd_session *s)
     group_session_set_dirty(s);
 }
 
-/* Ends the opening or closing of a group session at its deadline, with the result and the error
- * text of its per-cell sessions. */
+/* Handles the timeout of opening or closing a group session.  The call ends with the result and the
+ * error text of the underlying per-cell sessions. */
 static void on_local_call_deadline(struct call *c, uint64_t now_ms)
 {
     const struct lockd_session *s = c->session;
@@ -41,8 +41,9 @@ static void on_local_call_deadline(struct call *c, uint64_t now_ms)
         const struct call *own = c == s->opening ? cs->opening : cs->closing;
         const char *why = cs->engine->trouble;
         rc = own != NULL ? call_abandoned_rc(own, rc) : rc;
-        /* If the entry cell is reached through a follower's local socket, errors of the other
-         * cells are only a consequence, so the first error text is kept. */
+        /* If the program gave a follower's local socket as its endpoint, the errors at further
+         * cells are only a consequence of the error at that first cell.  So the first error text is
+         * kept. */
         const bool keeps = c->answer != NULL && c->answer->detail[0] != 0 &&
                            endpoints_is_local(&s->engine->endpoints);
         if (c->answer != NULL && why[0] != 0 && !keeps) {
@@ -202,8 +203,9 @@ static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
     return true;
 }
 
-/* Adds calls that began before the group was discovered to their per-name FIFOs, except for
- * waiting acquires that were already sent.  Returns false if out of memory. */
+/* Adds calls that began before the client discovered the group to the FIFOs that order a session's
+ * commands by top-level name.  Skips acquires that were already sent and may wait for their lock.
+ * Returns false if out of memory. */
 static bool join_fifos(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {

@@ -10,15 +10,15 @@
 #include "paxos/base/hash_table.h"
 
 enum {
-    /* Size of the direct-mapped table of routing hints.  A new hint replaces the one in its
-     * slot. */
+    /* The size of the direct-mapped cache of routing hints (struct hint).  A new hint replaces the
+     * one in its slot. */
     GROUP_HINTS = 4096,
 };
 
 static_assert(ENGINE_SUBENGINES_MAX < 64, "a mask of cells has a bit for each engine");
 
-/* A routing hint: the cell that stores a top-level name, as learned from a `moved` redirect or
- * from a lock's location.  A hint takes precedence over the map. */
+/* A routing hint: the cell that stores a top-level name, as learned from a `moved` redirect or from
+ * tracking where a lock is held.  A hint takes precedence over the group's map. */
 struct hint {
     uint64_t name_hash;
     uint64_t cell;  /* The cell's id; 0 if this table slot is free. */
@@ -31,8 +31,8 @@ struct map_copy {
     uint8_t text[];
 };
 
-/* A session id that has been exposed to the program.  The copy lives as long as the group
- * session, because any thread of the program may still read it. */
+/* A session id that the program may have read.  The string stays allocated as long as the group
+ * session, because any thread of the program may still use it. */
 struct id_copy {
     struct id_copy *next;
     char text[WIRE_SESSION_ID + 1];
@@ -42,12 +42,16 @@ struct id_copy {
  * yet; see unapplied.c. */
 struct unapplied {
     struct hash_table records;
-    struct list idle; /* The records without a pending barrier read, oldest first. */
-    /* A write couldn't be recorded, so from now on all sequential reads go to the master. */
+    /* The records, oldest first, for which no read is under way to confirm that the cell has
+     * applied the writes. */
+    struct list idle;
+    /* A cross-cell write couldn't be recorded.  From now on all sequential reads go to the master,
+     * because a follower might not have applied that write. */
     bool is_incomplete;
 };
 
-/* The state that a client's entry engine and subengines share. */
+/* The state that all of a client's engines share.  The client has one engine (a connection and its
+ * queues) for each cell of the group that it uses. */
 struct group {
     struct engine *entry_engine;
     /* group_update() is running; guards against reentry. */
@@ -58,29 +62,31 @@ struct group {
     struct call *read;     /* The pending read of the map, or NULL. */
     bool first_read_done;  /* The first read of the map has succeeded or failed. */
     bool refresh_due;      /* The map may be outdated and must be read again. */
-    /* The engine whose cell has reported a newer map, and is read next; NULL if any cell will
-     * do. */
+    /* The engine from which the group's map is read next, because its cell has reported a newer
+     * map.  NULL if any cell will do. */
     struct engine *source;
     uint64_t newest_epoch;    /* The highest map epoch that any cell has reported. */
     uint64_t next_read_ms;    /* The earliest time for the next read of the map. */
-    uint32_t fruitless_reads; /* Consecutive reads that returned no newer map. */
+    uint32_t fruitless_reads; /* Consecutive reads of the map that returned no newer one. */
     uint32_t round_robin;     /* Rotates the choice of a cell where any cell will do. */
     uint64_t poll_ms;         /* When to check next for unreachable cells, or TIMER_NEVER. */
-    struct timer timer;       /* Calls group_tick(); one of the entry engine's timers. */
+    struct timer timer;       /* Calls group_tick(); is among `entry_engine`'s timers. */
 
     struct hint hints[GROUP_HINTS];
     /* While the calls of an unreachable cell are being routed again: that cell's engine.
      * Otherwise NULL. */
     struct engine *unreachable;
-    /* Some name may have been served by a different cell before, so a new subengine starts with
-     * `must_confirm` set. */
+    /* The routing of some name has changed from one cell to another.  A cell's followers may then
+     * have outdated data, so a new engine sends sequential reads to the master at first
+     * (`must_confirm`). */
     bool rerouted;
 
     struct list group_sessions; /* All group sessions (struct lockd_session). */
     size_t group_sessions_count;
     struct list dirty; /* The group sessions that await an update. */
     struct list ended; /* Ended per-cell sessions, which group_update() frees. */
-    /* The FIFOs that order commands, by group session and top-level name. */
+    /* The FIFOs that keep commands in order: one for each group session and top-level name with
+     * unfinished commands. */
     struct hash_table name_fifos;
 
     struct unapplied unapplied;
@@ -89,8 +95,8 @@ struct group {
     struct wire_partner txn_sessions[GROUP_CELLS_MAX];
 };
 
-/* Returns the client's engine with this index: 0 is the entry engine, and the subengines
- * follow. */
+/* Returns the client's engine with this index.  0 is the engine that the program created; the
+ * engines for the group's further cells follow. */
 static inline struct engine *group_engine_at(const struct group *g, uint32_t index)
 {
     return index == 0 ? g->entry_engine : g->entry_engine->subengines[index - 1];
@@ -133,8 +139,8 @@ const struct group_cell *cell_of_engine(const struct engine *e);
 /* Returns whether the engine has calls, sessions or watches, but no connection to a replica
  * that could serve them. */
 bool engine_is_searching(const struct engine *e);
-/* Applies a new map to one engine: passes on the cell's new endpoints, and disconnects if the
- * map names a different cell id than the connected replica has. */
+/* Applies a new map of the group to one engine.  Gives the engine its cell's new endpoints, and
+ * disconnects it if the connected replica has a different cell id from the one in the map. */
 void engine_adopt_map(struct engine *e, uint64_t now_ms);
 
 /* --------------------------------------------------------------------- map.c */
@@ -156,19 +162,20 @@ struct bytes route_path_of(struct wire_text name);
 /* Returns the name that determines which cell the call is sent to.  The result is empty for a
  * call that stays with its engine. */
 struct wire_text route_name(const struct call *c);
-/* Returns the cell to ask about a name: the cell of its routing hint, or else its default cell
- * in the map.  The client must have a map. */
+/* Returns the cell to ask about a name: the cell that a redirect has named for it, or else the
+ * name's default cell in the group's map.  The client must have that map. */
 const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name);
 /* Records that the cell with this id stores the top-level name of `name`. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell);
-/* Call when any name may now be routed to a different cell.  Each cell's sequential reads then
- * go to its master until that master has answered once. */
+/* Call when any name may now be routed to a different cell.  A follower may have outdated data for
+ * such a name, so each cell's sequential reads then go to its master until that master has answered
+ * once. */
 void route_changed(struct group *g);
 /* Moves a call from a per-cell session that has ended to the group session, which retries it in
  * a new per-cell session.  Does nothing if the call is being cancelled or memory is short. */
 void route_rescue(struct call *c, uint64_t now_ms);
-/* Pauses the call without a timer, until the map has been read or the FIFO of its top-level
- * name wakes it. */
+/* Pauses the call without a timer.  It resumes when the group's map has been read, or when the
+ * earlier commands to its top-level name no longer hold it up. */
 void route_block(struct call *c);
 
 /* ----------------------------------------------------------------- refusal.c */
@@ -183,27 +190,33 @@ void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *re
 /* Iterates over the names of a transaction like wire_txn_next_name(), but yields only the first
  * name under each top-level name. */
 bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name);
-/* Returns whether the request is a single write whose guard lock is under a different top-level
- * name than its node, so that it needs a cross-cell transaction. */
+/* Returns whether the request is a single write that needs a cross-cell transaction: its guard (a
+ * lock that must be held for the write to take effect) is under a different top-level name from its
+ * node. */
 bool request_guard_needs_twophase(const struct wire_request *r);
-/* Turns a write whose guard lock may be in another cell into a transaction with one operation,
- * unless a cell may already have received the write.  The call must not be attached to a
- * per-name FIFO. */
+/* Turns a write that is conditional on a lock in possibly another cell into a transaction with one
+ * operation.  Does nothing if a cell may already have received the write.  Call it before
+ * name_fifo_attach(). */
 void twophase_call_wrap(struct call *c);
-/* Handles the refusal of a guarded write that was sent before the client knew of the group:
- * sends the write again as a cross-cell transaction.  Returns true if the reply is consumed. */
+/* Handles the refusal of a write that is conditional on a lock under another top-level name, and
+ * was sent before the client knew of the group.  Sends the write again as a cross-cell transaction.
+ * Returns true if the reply is consumed. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
-/* Chooses the coordinator of a cross-cell transaction.  Returns the transaction's name that is
- * stored in the cell with the lowest id; the request carries that name as `home`. */
+/* Chooses the coordinator of a cross-cell transaction: the participating cell with the lowest id.
+ * Returns a path from the transaction that this cell stores.  The request identifies its
+ * coordinator by that path, in the field `home`. */
 struct wire_text twophase_call_coordinating_name(const struct call *c);
-/* For a client without a map, whose cell has refused to coordinate a transaction: sets the
- * request's `home` to the transaction's next top-level name.  Returns false if none is left. */
+/* Picks another coordinator after a cell has refused to coordinate a transaction, for a client that
+ * has no map of the group.  Sets the request's `home`, the path whose cell coordinates, to the
+ * transaction's next top-level name.  Returns false if none is left. */
 bool twophase_call_try_next_coordinator(struct call *c);
-/* Adds the client's sessions at the other cells to a cross-cell transaction that needs them.
- * The list is in shared scratch space, so the caller must send the call immediately. */
+/* Lists the client's sessions at the other cells in a cross-cell transaction's request, if the
+ * participants must check that the client holds a lock.  The list is in shared scratch space, so
+ * the caller must send the call immediately. */
 void twophase_call_add_sessions(struct call *c);
-/* Handles two special refusals of a cross-cell transaction: one that leaves the outcome
- * unknown, and one from a cell that is too old.  Returns true if it has ended the call. */
+/* Handles two special refusals of a cross-cell transaction: one that leaves the outcome unknown,
+ * and one from a cell whose version of lockd predates such transactions.  Returns true if it has
+ * ended the call. */
 bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 /* --------------------------------------------------------------- unapplied.c */
@@ -212,33 +225,35 @@ bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_r
  * other cells may not have applied these operations yet. */
 void unapplied_note(const struct call *c, uint64_t now_ms,
                     const struct wire_request *operations, uint32_t count);
-/* Returns whether a replica might answer this sequential read without the client's own
- * cross-cell writes.  If so, also starts the barrier reads that end that risk. */
+/* Returns whether a follower might answer this sequential read before it has applied the client's
+ * own committed cross-cell writes.  If so, also starts linearizable reads whose replies will
+ * confirm that those writes are applied. */
 bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
 /* Returns whether the command must wait because it could overtake a cross-cell write of its own
  * session.  If so, the function has paused the call. */
 bool unapplied_delays(struct call *c, uint64_t now_ms);
-/* Removes all references to a group session that is being freed from the records of unapplied
- * writes. */
+/* Call when a group session is being freed.  Clears the pointers to it in the records of cross-cell
+ * writes that are committed but perhaps not yet applied. */
 void unapplied_disown(struct group *g, const struct lockd_session *session);
 void unapplied_free(struct group *g);
 
 /* --------------------------------------------------------------- name_fifo.c */
 
-/* Finds or creates the FIFO for each top-level name that a session's new command touches.  The
- * call enters them later, in name_fifo_join().  Returns false if out of memory. */
+/* Finds or creates the FIFOs that will keep a session's new command in order: one for each
+ * top-level name that it touches.  The call is queued in them later, by name_fifo_join().  Returns
+ * false if out of memory. */
 bool name_fifo_attach(struct call *c);
-/* Returns whether the call is queued in a per-name FIFO and touches only that one top-level
- * name. */
+/* Returns whether the call touches only one top-level name, and is queued in the FIFO that orders
+ * its session's commands to that name. */
 bool name_fifo_is_single(const struct call *c);
 /* Returns whether the call touches a single top-level name, and a later command is queued
  * behind it in that name's FIFO. */
 bool name_fifo_has_later(const struct call *c);
-/* Wakes the first command in the session's FIFO for this top-level name, if that command is
- * blocked. */
+/* Resumes the session's oldest unfinished command to this top-level name, if route_block() has
+ * paused it. */
 void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top_hash);
-/* Returns the engine whose cell has just executed an earlier command of the call's FIFO, and so
- * is known to store the name.  NULL if there is none. */
+/* Returns the engine whose cell has just executed an earlier command of the call's session to the
+ * same top-level name, and so is known to store that name.  NULL if there is none. */
 struct engine *name_fifo_engine(const struct call *c);
 /* Returns whether the session's earlier commands to the same top-level names allow this call to
  * be sent now.  If so, the caller must send it. */
@@ -246,9 +261,9 @@ bool name_fifo_admits(struct call *c);
 /* Records whether the reply proves that the call's cell stores the top-level name, which allows
  * later commands to be pipelined. */
 void name_fifo_answered(struct call *c, const struct wire_reply *reply);
-/* After the error `paused`, acknowledges the request numbers of the call and of the other
- * commands in its FIFOs, so that they are retried under new numbers.  Does nothing while that
- * could reorder them. */
+/* Call after the error `paused`.  Gives up the request numbers of the call and of its session's
+ * other commands to the same top-level names, so that they are retried under new numbers.  Does
+ * nothing while that could reorder these commands. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms);
 
 /* ----------------------------------------------------------- group_session.c */
@@ -268,36 +283,39 @@ struct lockd_session *cell_session_at(const struct lockd_session *s, const struc
 /* Returns the per-cell session of `s` at this engine, and starts opening one if there is none.
  * NULL if out of memory, or if the existing one is being closed. */
 struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine *e);
-/* Call when this per-cell session holds or requests a lock or ephemeral handle.  The group
- * session then reports this session's id to the program, unless the session whose id it reports
- * now also holds one. */
+/* Call when this per-cell session holds or requests a lock or ephemeral handle.  Makes its id the
+ * session id that the program sees.  Does nothing if the id that the program sees now belongs to a
+ * session that also holds a lock or handle. */
 void cell_session_expose_id(struct lockd_session *cs);
 /* Returns whether the per-cell session's lease is being renewed in time and its engine is
  * connected to the master. */
 bool cell_session_is_healthy(const struct lockd_session *cs);
-/* Returns whether the group session must expire if this per-cell session does, as when a lock
- * depends on it. */
+/* Returns whether the group session must expire if this per-cell session expires.  That is so while
+ * a lock or ephemeral handle depends on it, or the client has no map of the group. */
 bool cell_session_is_essential(const struct lockd_session *cs);
 
 /* ----------------------------------------------------------------- binding.c */
 
-/* Records that the reply to call `c` asks its per-cell session to bind to a session at `cell`,
- * a migration's destination.  A `cell` of 0 means that no binding is needed. */
+/* Records that the reply to call `c` asks the client for a session at `cell`, a migration's
+ * destination, to inherit the locks of the call's session.  A `cell` of 0 means that no such
+ * session is needed. */
 void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell);
-/* Sends session.bind for each per-cell session whose binding differs from what its cell has
- * requested.  Returns true while any binding exists or is requested, in which case the caller
- * must poll. */
+/* Sends session.bind where it is due.  That request tells a migration's source cell which session
+ * at the destination inherits the client's locks, or revokes that choice.  Returns true while any
+ * such choice is in effect or requested by a cell; the caller must then call again periodically. */
 bool bindings_update(struct lockd_session *s, uint64_t now_ms);
-/* Marks the bindings whose destination is this ended per-cell session as dangling. */
+/* Call when the per-cell session `cs` has ended.  Sets `dangling` in each session whose locks `cs`
+ * was to inherit in a migration. */
 void bindings_on_session_end(struct lockd_session *cs);
-/* Returns the mask of all cells to which migrations can carry this session's locks, by
- * following the bindings transitively.  The mask includes the session's own cell. */
+/* Returns the mask of all cells to which one or more migrations can carry this session's locks.
+ * Each step leads to a cell that was named in a session.bind request.  The mask includes the
+ * session's own cell. */
 uint64_t binding_reachable_cells(const struct lockd_session *cs);
-/* Returns whether the chain of bindings from this session may lead to a session that has ended,
- * where a migrated lock would be lost. */
+/* Returns whether one or more migrations could pass this session's locks to a session that has
+ * ended, so that the locks would be lost. */
 bool binding_dangles(const struct lockd_session *cs);
-/* Returns whether the per-cell session is bound to a session at another cell, or has sent a
- * request to be. */
+/* Returns whether the per-cell session has named a session at another cell to inherit its locks in
+ * a migration.  A session.bind request that is still unanswered counts too. */
 bool binding_exists(const struct lockd_session *cs);
 
 /* ---------------------------------------------------------------- location.c */

@@ -3,11 +3,11 @@
  * location.c -- tracks the cells in which a lock, or an open handle of an ephemeral node, may
  * be.
  *
- * A migration can move a lock or handle to another cell without notice, so the client keeps a
- * mask of the possible cells, and depends on its session's lease at each of them.  The mask
- * starts as the cell that received the request, and grows with each binding (binding.c) along
- * which the lock could migrate.  Tracking starts before the reply, which may arrive long after
- * the grant.
+ * A migration can move a lock or handle to another cell without notice, so the client keeps a mask
+ * of the possible cells, and depends on its session's lease at each of them.  The mask starts as
+ * the cell that received the request, and grows with each *binding* along which the lock could
+ * migrate.  A binding (binding.c) names the session at another cell that inherits a session's
+ * locks.  Tracking starts before the reply, which may arrive long after the grant.
  *
  * Only a read, the *lookup*, shrinks the mask: the cell that stores the name also has the lock,
  * and only bindings from that cell onward can move it away.  That conclusion is valid if no
@@ -18,7 +18,8 @@
 #include "libclient/group/internal.h"
 
 enum {
-    /* The number of a lock's holders and waiters that one lookup requests. */
+    /* The page size of a lock.list request that searches for a lock's cell: the number of holders
+     * and waiters in one reply. */
     CLAIMS_PAGE = 100,
 };
 
@@ -28,9 +29,10 @@ static bool is_ambiguous(const struct location *loc)
     return (loc->cells & (loc->cells - 1)) != 0;
 }
 
-/* Adds a location to the sessions' counters (`delta` 1) or subtracts it (`delta` -1).  A
- * request that isn't granted yet and can only be in one cell makes no session essential: if
- * that cell's session ends, the request just ends with an unknown outcome. */
+/* Adds one lock or handle to the counters `ambiguous_locations` and `dependents` (`delta` 1), or
+ * subtracts it (`delta` -1).  A request that isn't granted yet and can only be in one cell doesn't
+ * count as depending on that cell's session.  If that session ends, the request just ends with an
+ * unknown outcome. */
 static void add_to_counters(struct lockd_session *s, const struct location *loc, size_t delta)
 {
     s->group_session.ambiguous_locations += is_ambiguous(loc) ? delta : 0;
@@ -71,8 +73,8 @@ void location_clear(struct lockd_session *s, struct location *loc)
 
 /* ----------------------------------------- tracking acquire and open requests */
 
-/* Returns the location of the lock or handle that the call requests.  NULL if the call isn't an
- * acquire or open, or the program has abandoned it. */
+/* Returns the record of which cells may have the lock or handle that the call requests.  NULL if
+ * the call isn't an acquire or open, or the program has abandoned it. */
 static struct location *location_of(const struct call *c)
 {
     if (c->request.method == OP_LOCK_ACQUIRE && c->lock != NULL) {
@@ -148,7 +150,7 @@ static struct lock_or_handle from_handle(struct lockd_handle *h)
         .session = h->session, .handle = h, .location = &h->location, .call = h->call};
 }
 
-/* Returns the lock or handle whose cell a lookup call is searching for. */
+/* Returns the lock or handle whose cell the read `lookup` is searching for. */
 static struct lock_or_handle from_lookup(const struct call *lookup)
 {
     return lookup->request.method == OP_LOCK_LIST ? from_lock(lookup->lock)
@@ -258,9 +260,9 @@ static bool has_more_holders(const struct wire_reply *reply)
            lock->claims[lock->claims_count - 1].held;
 }
 
-/* Shrinks the mask of cells that may have a lock or handle, after the lookup `c` has shown that
- * its cell stores the name.  Returns false if the next page of the lock's holders is needed to
- * decide. */
+/* Shrinks the mask of cells that may have a lock or handle.  Call it when the read `c` has shown
+ * that the cell that answered stores the node.  Returns false if the next page of the lock's
+ * holders is needed to decide. */
 static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const struct lock_or_handle item = from_lookup(c);
@@ -268,9 +270,9 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
     struct lockd_session *cs = cell_session_at(item.session, c->engine);
     const bool is_possible = cs != NULL && (loc->cells & cell_bit(c->engine)) != 0;
     if (!loc->granted) {
-        /* The request is still unanswered.  Shrink the mask only if the name is still in the
-         * cell that got the request; otherwise only the request's reply shows whether a grant
-         * has migrated with the name. */
+        /* The acquire or open request is still unanswered.  Shrink the mask of possible cells only
+         * if the node is still in the cell that got the request.  If the node has migrated, only
+         * the request's reply shows whether a grant has migrated with it. */
         if (is_possible && item.call->engine == c->engine && all_leases_valid(&item, now_ms)) {
             set_location(item.session, loc, loc->cells & binding_reachable_cells(cs),
                          /* granted= */ false);
@@ -323,9 +325,10 @@ static void on_lookup_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind location_lookup = {
     .succeeded = on_lookup_succeeded, .failed = on_looked_up, .ended = on_lookup_ended};
 
-/* Returns the engine at which to start looking up a lock or handle: one of its possible cells
- * that has a healthy session.  NULL if there is none, or if all are healthy and a binding still
- * exists, since the lock could then migrate again anyway. */
+/* Returns the engine at which to start searching for a lock or handle that may have migrated.
+ * Chooses a cell that may have it, and where the client's session is healthy; NULL if there is
+ * none.  Also NULL if the sessions at all possible cells are healthy and the lock can still
+ * migrate, since the result could be outdated at once. */
 static struct engine *engine_to_ask(const struct lock_or_handle *item)
 {
     struct engine *e = NULL;

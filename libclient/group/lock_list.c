@@ -36,8 +36,8 @@ void lock_list_split_cursor(struct call *c)
     if (index > 0 && index < GROUP_CELLS_MAX) {
         c->lock_list_cell = (uint32_t)index;
         c->request.after_instance -= index << CELL_SHIFT;
-        /* The cursor belongs to a later cell, so the first reply is needed only for its map
-         * epoch, and can be minimal. */
+        /* This request goes to one cell first, but the cursor continues the list of a later cell.
+         * The reply is then needed only for the epoch of the group's map, so it can be minimal. */
         c->request.limit = 1;
     }
 }

@@ -18,7 +18,7 @@
 
 enum {
     /* If the search for a cell's master takes longer than this, the client checks whether the
-     * map has changed. */
+     * group's map of cells has changed. */
     UNREACHABLE_MS = 500,
     READ_PAUSE_MS = 50, /* The first backoff after a read that returned no newer map. */
     READ_PAUSE_DOUBLINGS = 6,
@@ -90,8 +90,8 @@ static void reroute_all(struct group *g, uint64_t now_ms)
     }
 }
 
-/* Replaces the client's map with a newer one, which the group then owns, and updates all
- * engines, sessions and waiting calls. */
+/* Replaces the client's map of the group with the newer `copy`, and takes ownership of it.  Then
+ * updates all engines, sessions and waiting calls. */
 static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
 {
     if (g->copy != NULL) {
@@ -133,8 +133,8 @@ static void on_fruitless_read(struct group *g, uint64_t now_ms)
         now_ms + random_between(&g->entry_engine->endpoints, pause_ms / 2, pause_ms);
     if (!g->first_read_done) {
         g->first_read_done = true;
-        /* Release the calls that were waiting for the first map.  The entry cell will answer
-         * them, or refuse them with a reason. */
+        /* Release the calls that were waiting for the first read of the group's map.  The cell
+         * whose endpoints the program gave will answer them, or refuse them with a reason. */
         reroute_all(g, now_ms);
     }
 }
@@ -162,7 +162,8 @@ static struct engine *choose_source(struct group *g)
     }
     const struct group_map *map = &g->copy->map;
     for (uint32_t tries = 0; tries <= map->cells_count; tries++) {
-        /* One extra position stands for the entry cell, which may not be in the map. */
+        /* One extra position in the rotation stands for the cell whose endpoints the program gave,
+         * which may not be in the map. */
         const uint32_t i = g->round_robin++ % (map->cells_count + 1);
         struct engine *e = i == map->cells_count
                                ? g->entry_engine

@@ -34,15 +34,15 @@ struct name_fifo {
     struct hash_link link;
     struct lockd_session *session;
     uint64_t hash; /* Hash of the top-level name and the session. */
-    /* The number of entries that point to this FIFO, including those that aren't in `calls` at
-     * present. */
+    /* The number of calls' entries (struct name_fifo_entry) that point to this FIFO, including
+     * those that aren't queued in `calls` at present. */
     size_t references;
     struct list calls; /* The queued commands (struct name_fifo_entry), oldest first. */
     /* The engine whose cell executed the last answered command, and so stores the name; NULL if
      * unknown. */
     struct engine *confirmed;
-    /* The number of that engine's connection at the time.  A new connection ends the
-     * confirmation. */
+    /* The number of the connection on which `confirmed` got that answer.  After a reconnect,
+     * `confirmed` is ignored. */
     uint64_t confirmed_link;
 };
 
@@ -73,8 +73,8 @@ static struct name_fifo *find(const struct hash_table *name_fifos, const struct 
     return link != NULL ? HASH_ELEMENT(link, struct name_fifo, link) : NULL;
 }
 
-/* Gives the call an entry for the FIFO of this name's top-level name, and creates that FIFO if
- * necessary.  Returns false if out of memory. */
+/* Gives the call an entry for the FIFO that orders its session's commands to the top-level name of
+ * `name`.  Creates that FIFO if necessary.  Returns false if out of memory. */
 static bool add_entry(struct call *c, struct wire_text name)
 {
     struct hash_table *name_fifos = &c->engine->group->name_fifos;
@@ -150,8 +150,8 @@ static struct call *first_of(const struct name_fifo *fifo)
     return call_at(fifo, fifo->calls.next);
 }
 
-/* Returns whether the call is queued in its FIFOs.  Testing the first is enough, because a call
- * joins and leaves all of them together. */
+/* Returns whether the call is queued in its FIFOs.  Testing the first FIFO is enough, because a
+ * call joins and leaves all of them together. */
 static bool is_in_fifos(const struct call *c)
 {
     return c->fifo_entries_count > 0 && list_linked(&c->fifo_entries[0].at);
@@ -168,8 +168,8 @@ bool name_fifo_has_later(const struct call *c)
            call_at(c->only_fifo_entry.fifo, c->only_fifo_entry.at.next) != NULL;
 }
 
-/* Queues a blocked call for sending again.  Does nothing if `c` is NULL or isn't blocked, or
- * its session is closing or has ended. */
+/* Queues a call that route_block() has paused for sending again.  Does nothing if `c` is NULL or
+ * isn't paused in that way, or if its session is closing or has ended. */
 static void wake(struct call *c)
 {
     if (c != NULL && c->blocked && session_usable(program_session(c->session))) {
@@ -184,7 +184,8 @@ void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top
     wake(fifo != NULL ? first_of(fifo) : NULL);
 }
 
-/* Removes the call from the order of its FIFOs, and wakes the calls that are now first. */
+/* Removes the call from the FIFOs in which it is queued, and wakes the calls that are now first in
+ * them. */
 static void leave(struct call *c)
 {
     if (!is_in_fifos(c)) {
@@ -234,9 +235,10 @@ struct engine *name_fifo_engine(const struct call *c)
     return is_current ? e : NULL;
 }
 
-/* Returns whether `c` may be pipelined behind `before`, the previous command in its FIFO.
- * Nothing is pipelined behind a retransmission: the cell may answer it with a `moved` that it
- * stored long ago, although the name has since returned, and then execute `c` first. */
+/* Returns whether `c` may be sent without waiting for the reply to `before`, the previous command
+ * to the same top-level name.  Never if `before` is a retransmission: the cell may answer it with a
+ * `moved` that it stored long ago, although the name has migrated back since.  The cell would then
+ * execute `c` first. */
 static bool may_follow(const struct call *c, const struct call *before)
 {
     return !c->waits && name_fifo_engine(c) == c->engine && name_fifo_is_single(before) &&
@@ -263,9 +265,9 @@ bool name_fifo_admits(struct call *c)
     if (before != NULL && !may_follow(c, before)) {
         return false;
     }
-    /* The previous command may have a higher request number than this one, if it was routed to
-     * another cell and back.  The cell could then pause that command and execute this one, so
-     * this one gets a new number too. */
+    /* The previous command has a higher request number than this one if it was routed to another
+     * cell and back.  The cell could then refuse the previous command with `paused` and still
+     * execute this one, out of order.  So this command gets a new number too. */
     if (before != NULL && !c->maybe_executed && c->request.request < before->request.request) {
         call_acknowledge(c);
     }
@@ -293,10 +295,10 @@ void name_fifo_answered(struct call *c, const struct wire_reply *reply)
 
 /* ------------------------------- new request numbers after the error `paused` */
 
-/* Breaks a deadlock between two commands of one FIFO.  `first` was redirected to another cell
- * and back, and has a new request number.  If `later` is still unanswered under an older
- * number, each would wait for the other.  So `later` times out now or, if it runs in the
- * background without a deadline, is taken out of the order. */
+/* Breaks a deadlock between two commands to one top-level name.  `first` was redirected to another
+ * cell and back, and so has a higher request number than `later`, which is unanswered.  The cell
+ * makes `first` wait for `later`, while the client makes `later` wait for `first`.  So `later`
+ * times out now.  If it is a background call without a deadline, it leaves its FIFOs instead. */
 static void give_up_if_blocking(const struct call *first, struct call *later, uint64_t now_ms)
 {
     if (!later->blocked || later->request.request >= first->request.request) {
@@ -313,8 +315,9 @@ static void give_up_if_blocking(const struct call *first, struct call *later, ui
     }
 }
 
-/* Returns whether the cell may have received another command of this FIFO from the same
- * per-cell session.  Also breaks a deadlock between that command and `c`. */
+/* Returns whether the FIFO has a command other than `c`, from the same per-cell session, that the
+ * cell may have received.  If that command and `c` are waiting for each other, also breaks the
+ * deadlock. */
 static bool has_other_in_flight(const struct name_fifo *fifo, const struct call *c,
                                 uint64_t now_ms)
 {
@@ -330,10 +333,10 @@ static bool has_other_in_flight(const struct name_fifo *fifo, const struct call 
     return false;
 }
 
-/* After pausing a request, a cell pauses all later requests of the session until the first is
- * retried or acknowledged.  Acknowledging it unblocks the commands to other names.  But it
- * would also let later commands to the same names overtake it, so none of those may be in
- * flight. */
+/* After refusing a request with `paused`, a cell refuses all later requests of the session too,
+ * until the client retries the first or gives up its number with call_acknowledge().  Giving it up
+ * unblocks the commands to other names.  But it would also let later commands to the same names
+ * overtake the refused one, so none of those may be in flight. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms)
 {
     const uint32_t count = is_in_fifos(c) ? c->fifo_entries_count : 0;

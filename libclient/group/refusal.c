@@ -16,19 +16,20 @@ enum {
      * that the cells point at each other. */
     HOPS_AT_ONCE = 2,
     PAUSE_MS_FIRST = 4, /* The first backoff, which doubles with each refusal. */
-    /* The limit of the doubling, and so the longest delay that the backoff adds to a
-     * migration's downtime. */
+    /* The backoff stops doubling at this value.  It is therefore the longest delay that the backoff
+     * adds to a migration's downtime. */
     PAUSE_MS_SHORT = 32,
-    /* The number of short backoffs.  Together they last longer than a migration may freeze a
-     * directory. */
+    /* The number of retries whose backoff is at most PAUSE_MS_SHORT.  Together they last longer
+     * than a migration may freeze a directory. */
     SHORT_PAUSES = 40,
     /* The backoff once a call has been refused more than SHORT_PAUSES times. */
     PAUSE_MS_LONG = 500,
-    /* Time allowed for the reply to the last attempt before a deadline, in addition to two
-     * round trips. */
+    /* A call's last retry is sent only if two round trips plus this margin remain before its
+     * deadline. */
     REPLY_MARGIN_MS = 10,
     ROUND_TRIP_MS_MAX = 250,
-    /* The timeout of group.take, in multiples of the timeout for connecting. */
+    /* The timeout of group.take, the request that completes a migration at its destination, in
+     * multiples of the timeout for connecting. */
     TAKE_CONNECT_TIMES = 4,
 };
 
@@ -53,9 +54,10 @@ static void on_take_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 
 static const struct call_kind group_take = {.urgent = true, .ended = on_take_ended};
 
-/* Sends group.take, which asks a migration's destination cell to start serving the directory.
- * No call waits for the reply: if the take fails, the destination redirects the call back, and
- * the source cell supplies the ticket again. */
+/* Sends group.take, which asks a migration's destination cell to start serving the directory.  The
+ * ticket proves that the source cell has handed the directory over.  No call waits for the reply:
+ * if group.take fails, the destination redirects calls back to the source, which supplies the
+ * ticket again. */
 static void take(struct engine *e, uint64_t now_ms, struct wire_ticket ticket)
 {
     if (e->in_group.take != NULL) {
@@ -112,10 +114,10 @@ static bool ends_here(struct call *c, uint64_t now_ms)
     return true;
 }
 
-/* Counts a refusal and returns the backoff before the retry, with jitter to keep competing
- * clients apart.  A cross-cell transaction uses only the delay that the master suggests.  The
- * master increases that delay itself, and briefly keeps the names free for a client that has
- * lost several conflicts; a longer backoff would miss that window. */
+/* Counts a refusal and returns the backoff before the retry, with jitter to keep competing clients
+ * apart.  A cross-cell transaction uses only the delay that the master suggests, since the master
+ * increases that delay itself.  After a client has lost several conflicts, the master also briefly
+ * keeps the contested names free for it, and a longer backoff would miss that window. */
 static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
 {
     const uint64_t half_ms = reply->retry_ms / 2;
@@ -131,9 +133,9 @@ static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
     return cells_ms > own_ms ? cells_ms : own_ms;
 }
 
-/* Estimates how long the reply to the next attempt may take: twice as long as the last one,
- * plus a margin.  The second half is capped, because a slow attempt was waiting for a
- * reservation or another cell, and the cell limits that wait. */
+/* Estimates how long the reply to the next attempt may take: as long as the last attempt took, plus
+ * that time again, plus a margin.  The second term is capped: a slow attempt was waiting for
+ * another transaction or another cell, and the cell limits such waits. */
 static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
 {
     const uint64_t took_ms = now_ms - c->sent_ms;
@@ -204,10 +206,10 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     }
 }
 
-/* After the error `paused`, stops the session from sending commands for one round trip.  The
- * cell also pauses every command that was sent before this refusal arrived, and then every
- * command sent before those refusals arrive.  Without the break, a busy session would never end
- * that chain. */
+/* After the error `paused`, stops the session from sending commands for one round trip.  The cell
+ * refuses in the same way every command that was sent before this refusal arrived, and each of
+ * those refusals has the same effect.  Without a break, a busy session would never get out of that
+ * cycle. */
 static void keep_quiet(const struct call *c, uint64_t now_ms)
 {
     if (c->session == NULL || !operation_is(c->request.method, OP_IS_COMMAND) ||

@@ -23,12 +23,13 @@ enum {
     ROUNDS_MAX = 6,
     /* The maximum number of entries in a page, the same as for a single cell. */
     ENTRIES_MAX = 1000,
-    /* The number of entries in a cell's page that the merge may omit: the map file, and the
-     * cell's copy of acl/. */
+    /* The number of entries in a cell's page that the merge may omit: the file with the group's
+     * map, and the cell's copy of acl/. */
     LEFT_OUT_MAX = 2,
 };
 
-/* The tag of a request for a cell's page is the cell's index in the map.  These are the others. */
+/* Each request carries a tag that identifies its reply.  A request for a cell's page has that
+ * cell's index in the group's map as its tag; these are the remaining tags. */
 enum {
     /* A stat of a directory that is in transit between two cells. */
     TAG_GIVEN = GROUP_CELLS_MAX,
@@ -40,8 +41,8 @@ enum {
 /* The state of a request for one page of the group's root directory. */
 struct root_list {
     struct fanout fanout;
-    /* The engine whose cell has reported the newest map; initially the one that answered the
-     * program's call. */
+    /* The engine whose cell has reported the newest map of the group; initially the one that
+     * answered the program's call. */
     struct engine *first;
     struct answer *answer;
     /* The list request that is sent to each cell.  Its cursor points into `after`. */
@@ -51,15 +52,15 @@ struct root_list {
     uint32_t limit;
     uint32_t rounds;
     uint64_t epoch;     /* The highest map epoch in any reply. */
-    uint64_t map_epoch; /* The epoch of the map that the current round uses. */
-    /* No reply of the current round has shown a migration or a new map since the previous
-     * round. */
+    uint64_t map_epoch; /* The epoch of the map that lists this round's cells. */
+    /* In the current round of requests to all cells, no reply has shown a migration or a new map
+     * since the previous round. */
     bool stable;
     /* Each cell's count of migrations, from its latest reply. */
     uint64_t moves[GROUP_CELLS_MAX];
     char cells[GROUP_CELLS_MAX][GROUP_NAME_MAX + 1];
-    /* The name at which the merged page ends, because later names may be incomplete; "" if the
-     * page reaches the directory's end. */
+    /* The name at which the merged page ends, because some cell's entries after it may be missing;
+     * "" if the page reaches the directory's end. */
     char last[GROUP_TOP_MAX + 1];
     /* The merged entries, sorted by name, with room for `limit` + 1.  Each entry owns its
      * name. */

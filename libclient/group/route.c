@@ -28,8 +28,8 @@ struct bytes group_top_of(struct wire_text name)
     return group_top(route_path_of(name));
 }
 
-/* Returns the name by which a transaction is routed: the name for which a cell that doesn't
- * store it answers `moved`. */
+/* Returns the path that determines to which cell a transaction is sent.  A cell that doesn't store
+ * this path answers `moved`. */
 static struct wire_text name_in_txn(const struct wire_request *r)
 {
     if (r->home.size > 0) {
@@ -51,10 +51,10 @@ struct wire_text route_name(const struct call *c)
 
 /* -------------------------------------------------------------- routing hints */
 
-/* Sends this cell's sequential reads to its master until the master has answered once.  A
- * lagging follower may still have an old copy of a directory that left the cell and has since
- * returned.  The revisions that the client saw in between were another cell's, so they don't
- * protect it from reading that old copy. */
+/* Makes the client send this cell's sequential reads to the master until the master has answered
+ * once.  A lagging follower may still have old data of a directory that migrated away and has since
+ * returned.  The usual protection, demanding the newest revision seen, fails here: the client saw
+ * the directory's newer states under another cell's revisions. */
 static void require_confirmation(struct engine *e)
 {
     e->in_group.must_confirm = true;
@@ -69,9 +69,9 @@ void route_changed(struct group *g)
     }
 }
 
-/* Returns whether a routing hint is valid for this top-level name.  A hint for acl/ or the root
- * directory is valid only until the map changes: every cell answers from its own copy of these
- * nodes, so no redirect would ever correct an outdated hint. */
+/* Returns whether a routing hint (a cached redirect) is valid for this top-level name.  A hint for
+ * acl/ or the root directory is valid only until the group's map changes.  Every cell answers from
+ * its own copy of these nodes, so no redirect would ever correct an outdated hint. */
 static bool applies(const struct hint *hint, const struct group_map *map, struct bytes top,
                     uint64_t hash)
 {
@@ -79,8 +79,8 @@ static bool applies(const struct hint *hint, const struct group_map *map, struct
            (map == NULL || map->epoch == hint->epoch || group_is_sharded(top));
 }
 
-/* `to` is the engine of the hinted cell, or any engine if the map doesn't have that cell
- * yet. */
+/* `to` is the engine of the cell with the id `cell`, or any engine if the group's map doesn't have
+ * that cell yet. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
 {
     const struct bytes top = group_top_of(name);
@@ -98,9 +98,9 @@ void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
     require_confirmation(to);
 }
 
-/* Returns whether a routing hint points to an unreachable cell while the name's default cell
- * may be reachable.  The hint is then worth dropping, because the name may have migrated to its
- * default cell since. */
+/* Returns whether the cell to which a name was last redirected (`hinted`) is unreachable, while the
+ * name's default cell (`placed`) may be reachable.  The redirect is then worth forgetting, because
+ * the name may have migrated to its default cell since. */
 static bool is_dead_end(const struct group *g, const struct group_cell *hinted,
                         const struct group_cell *placed)
 {
@@ -186,8 +186,8 @@ void group_enqueue(struct call *c, bool front)
         c->answer->detail[0] = 0;
     }
     if (!must_stay(c)) {
-        /* If the call can't be moved, its present cell refuses it, and the call is routed again
-         * then. */
+        /* If the call can't be moved to the right cell now, it goes to its present cell, whose
+         * refusal causes another attempt to route it. */
         (void)move_to_its_engine(c);
     }
     call_enqueue(c, front && c->engine == from);
@@ -213,10 +213,10 @@ void route_block(struct call *c)
     c->blocked = true;
 }
 
-/* Makes the write with which an elected leader publishes its value conditional on holding the
- * election's lock.  Outside a group, the write fails anyway once the lock's session has ended.
- * In a group, it might be sent in a different per-cell session from the one that held the
- * lock. */
+/* Applies to the write with which an election's winner publishes its value: makes that write
+ * conditional on holding the election's lock.  Outside a group this is unnecessary, because the
+ * write fails once the lock's session has ended.  In a group, the write might be sent in a
+ * different per-cell session from the one that held the lock. */
 static void guard_leader_write(struct call *c)
 {
     struct wire_request *r = &c->request;
@@ -264,8 +264,8 @@ bool group_admits(struct call *c, uint64_t now_ms)
     return true;
 }
 
-/* Returns whether a waiting call must be routed again: it is blocked, or its name now belongs
- * to a different engine. */
+/* Returns whether a waiting call must be routed again: route_block() has paused it, or its name now
+ * belongs to a different cell. */
 static bool needs_route(struct call *c)
 {
     if (c->blocked) {

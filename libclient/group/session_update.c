@@ -15,7 +15,8 @@ enum {
      * connection. */
     POLL_MS = 100,
     LOOKUP_MS = 100, /* Interval between attempts to find the cell that has a lock or handle. */
-    /* Interval between attempts to open a fallback session, each at a different cell. */
+    /* Interval between attempts to open a session at a further cell, which keeps the group session
+     * alive when its present cells don't respond.  Each attempt tries a different cell. */
     FALLBACK_MS = 500,
     /* A lease counts as overdue for renewal when this percentage of it has passed. */
     OVERDUE_PERCENT = 40,
@@ -67,9 +68,10 @@ static void close_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 
 /* ---------------------------------- the lease and state that the program sees */
 
-/* Returns the per-cell session that determines the group session's lease: the essential one
- * with the shortest lease or, if none is essential, the one with the longest lease.  Also
- * returns the state for the group session.  NULL if no per-cell session is open. */
+/* Returns the per-cell session that determines the group session's lease.  Among the sessions that
+ * a lock or handle depends on, that is the one with the shortest lease.  If there are none, it is
+ * the session with the longest lease.  Stores the group session's state in `ret_state`.  Returns
+ * NULL if no per-cell session is open. */
 static const struct lockd_session *lease_source(const struct lockd_session *s,
                                                 enum lockd_state *ret_state)
 {
@@ -93,7 +95,7 @@ static const struct lockd_session *lease_source(const struct lockd_session *s,
 }
 
 /* Sets the end of the lease that the program sees, and remembers the latest end ever reported.
- * While `lease_capped` is set, the lease doesn't grow beyond that. */
+ * While `lease_capped` is set, the lease doesn't grow beyond that remembered end. */
 static void report_lease(struct lockd_session *s, uint64_t now_ms, uint64_t until_ms)
 {
     struct group_session *state = &s->group_session;
@@ -129,10 +131,9 @@ static uint64_t update_state(struct lockd_session *s, uint64_t now_ms)
     return cs != NULL ? TIMER_NEVER : s->valid_until_ms + s->grace_ms;
 }
 
-/* Returns the time from which the group session needs a fallback session at another cell to
- * stay alive.  That is when every lease is overdue for renewal, but before the last one runs
- * low.  TIMER_NEVER if a per-cell session is essential, since a fallback couldn't replace
- * it. */
+/* Returns when the group session must open a session at a further cell to stay alive: once all its
+ * leases are overdue for renewal, which is before the last one runs low.  TIMER_NEVER if a lock or
+ * handle depends on one of its per-cell sessions, since a new session couldn't replace that one. */
 static uint64_t fallback_due_ms(const struct lockd_session *s)
 {
     uint64_t due_ms = 0;
@@ -149,8 +150,9 @@ static uint64_t fallback_due_ms(const struct lockd_session *s)
     return due_ms;
 }
 
-/* Chooses the cell for a fallback session: preferably a connected cell, then the entry cell,
- * then any other.  Returns NULL if the group session already has a session at every cell. */
+/* Chooses the cell for an additional session that keeps the group session alive.  Prefers a
+ * connected cell, then the cell whose endpoints the program gave, then any other.  Returns NULL if
+ * the group session already has a session at every cell. */
 static struct engine *choose_fallback_engine(const struct lockd_session *s)
 {
     struct group *g = s->engine->group;
@@ -176,8 +178,8 @@ static struct engine *choose_fallback_engine(const struct lockd_session *s)
     return NULL;
 }
 
-/* Returns whether another per-cell session is bound to this one for a migration, directly or
- * indirectly, or has been asked to bind to it. */
+/* Returns whether this per-cell session may inherit locks from another one through migrations, or
+ * is needed because a migration's source cell has asked for a session at this cell. */
 static bool is_destination(const struct lockd_session *cs)
 {
     const struct group_cell *cell = cell_of_engine(cs->engine);
@@ -191,8 +193,8 @@ static bool is_destination(const struct lockd_session *cs)
     return false;
 }
 
-/* Ends the per-cell sessions that nothing needs and that are still trying to open, or whose
- * cell has left the group. */
+/* Ends each per-cell session that nothing needs, if it is still trying to open or its cell has left
+ * the group. */
 static void drop_unused_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
     for (struct lockd_session *cs = cell_session_after(s, NULL), *next; cs != NULL; cs = next) {
@@ -222,8 +224,9 @@ static bool has_opening_cell_session(const struct lockd_session *s)
     return false;
 }
 
-/* Call when no cell is left to try for a group session that is opening.  If every cell has
- * rejected this client, the opening times out immediately instead of at its deadline. */
+/* Call when no cell is left to try for a group session that is opening.  If the endpoints of every
+ * cell have turned out to be unusable for this client (engine_is_refused()), the opening times out
+ * immediately instead of at its deadline. */
 static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
 {
     bool refused = s->opening != NULL && s->opening->deadline_ms != TIMER_NEVER;
@@ -237,9 +240,10 @@ static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
     }
 }
 
-/* Does the periodic work of an open group session: retries stranded calls, updates bindings,
- * looks up migrated locks, and opens or drops fallback sessions.  Returns the time at which it
- * must run again. */
+/* Does the periodic work of an open group session.  Retries calls that got no per-cell session,
+ * tells cells which sessions inherit migrating locks, and finds out where locks have migrated.
+ * Also opens a session at a further cell if the leases aren't being renewed, and drops unused
+ * sessions.  Returns the time at which it must run again. */
 static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
     /* Calls are queued at the group session itself only if no per-cell session could be created
@@ -255,8 +259,8 @@ static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
     uint64_t due_ms = fallback_due_ms(s);
     if (s->group_session.next_fallback_ms == 0 &&
         !list_empty(&s->group_session.cell_sessions)) {
-        /* The session was opened before the group was discovered, so its first cell gets the
-         * usual time before a fallback is tried. */
+        /* The session was opened before the client discovered the group.  Give its first cell the
+         * usual time to respond before trying a session at another cell. */
         s->group_session.next_fallback_ms = now_ms + FALLBACK_MS;
     }
     if (now_ms < due_ms) {

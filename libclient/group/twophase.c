@@ -3,14 +3,14 @@
  * twophase.c -- the client's side of a cross-cell transaction: one whose top-level names may be
  * stored in different cells.
  *
- * The client sends the transaction to one of these cells, the coordinator, whose master runs
- * the two-phase commit.  The request's `home` identifies the coordinator by one of the
- * transaction's names, and the call is routed by that name.  Any of the cells would be correct.
- * All clients choose the one with the lowest id, so that competing transactions meet in one log
- * before they have reserved anything elsewhere.
+ * The client sends the transaction to one of these cells, the coordinator, whose master runs the
+ * two-phase commit.  The request's `home` identifies the coordinator by one of the transaction's
+ * names, and the call is routed by that name.  Any of the cells would be correct.  All clients
+ * choose the one with the lowest id, so that competing transactions meet in one log before they
+ * hold up any names in other cells.
  *
- * A single write whose guard lock is under a different top-level name is also sent as such a
- * transaction.
+ * A single write whose guard (a lock that must be held for the write to take effect) is under a
+ * different top-level name is also sent as such a transaction.
  */
 #include "libclient/group/internal.h"
 
@@ -106,8 +106,8 @@ bool twophase_call_try_next_coordinator(struct call *c)
 
 /* ---------------------------------- the client's sessions at the participants */
 
-/* Returns whether a guard requires the caller's own session to hold a lock, as opposed to
- * naming a fencing token. */
+/* Returns whether a write's guard (its condition that a lock is held) requires the caller's own
+ * session to be the holder, as opposed to naming a fencing token. */
 static bool is_own_lock(const struct wire_guard *guard)
 {
     return guard->name.data != NULL && guard->token == 0;
@@ -134,9 +134,9 @@ static bool needs_sessions(const struct wire_request *txn)
            depend_on_session(txn->otherwise, txn->otherwise_count);
 }
 
-/* A transaction needs the sessions if a guard refers to the caller's own lock, or if it deletes
- * a locked node, which only the holder may do.  All open per-cell sessions are listed, since
- * the coordinator may know better than the client which cell stores a name. */
+/* The participants need the client's sessions if the transaction is conditional on a lock that the
+ * client holds, or deletes a locked node, which only the holder may do.  All open per-cell sessions
+ * are listed, since the coordinator may know better than the client which cell stores a name. */
 void twophase_call_add_sessions(struct call *c)
 {
     static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one session per cell");
@@ -161,9 +161,10 @@ void twophase_call_add_sessions(struct call *c)
 
 /* ------------------------------------- the results of a committed transaction */
 
-/* Replaces the coordinator's revision in the result of an operation that may have run in
- * another cell, with the node's own revision or 0.  The program may start a watch from that
- * revision, and the coordinator's could be ahead of the node's cell. */
+/* Corrects the revision in the result of an operation that may have run in a cell other than the
+ * coordinator.  The reply has the coordinator's revision, which could be ahead of the node's cell,
+ * and the program may start a watch from it.  The result gets the node's own revision instead, or 0
+ * if that is unknown. */
 static void localize(const struct call *c, const struct wire_request *operation,
                      struct lockd_answer *result)
 {
@@ -183,8 +184,9 @@ void twophase_call_committed(struct call *c, uint64_t now_ms,
 
 /* ------------------------------------------------------ refusals and timeouts */
 
-/* Returns whether the reply may be from a release that predates cross-cell transactions.  Such a
- * cell refuses the request's new parameters while parsing, and has no code of its own for that. */
+/* Returns whether the reply may be from a version of lockd that predates cross-cell transactions.
+ * Such a cell refuses the request's new parameters while parsing, with only the generic error for
+ * invalid parameters. */
 static bool may_be_from_older_build(const struct wire_reply *reply)
 {
     return reply->error == WIRE_INVALID_PARAMS && !reply->has_position;
@@ -290,7 +292,7 @@ static void on_write_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 static const struct call_kind wrapped_write = {.succeeded = on_write_succeeded,
                                                .failed = on_write_failed};
 
-/* If memory runs out, the write is sent unwrapped, and the cell refuses it. */
+/* If memory runs out, the write is sent as it is, not as a transaction, and the cell refuses it. */
 void twophase_call_wrap(struct call *c)
 {
     if (c->kind != &call_plain || !request_guard_needs_twophase(&c->request) ||
@@ -309,8 +311,9 @@ void twophase_call_wrap(struct call *c)
     c->kind = &wrapped_write;
 }
 
-/* The write is sent again under a new request number.  That is done only if no later command to
- * the same top-level name is queued, since the write would end up behind it. */
+/* The refused write is sent again as a transaction, under a new request number.  That is done only
+ * if no later command to the same top-level name is queued, since the write would end up behind
+ * that command. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_BAD_NAME || c->kind != &call_plain || c->maybe_executed ||

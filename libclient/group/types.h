@@ -8,16 +8,18 @@
 
 #include "libclient/engine/call.h"
 
-/* The state that each of a client's engines has when the client talks to a group of cells. */
+/* The state that an engine (a client's connection to one cell, with its queues) has when the client
+ * talks to a group of cells. */
 struct group_engine {
-    /* The engine's number, 0 for the entry engine.  Also its bit position in masks of cells. */
+    /* The engine's number; 0 for the one that the program created.  Also its bit position in masks
+     * of cells. */
     uint32_t index;
     uint64_t cell_id;     /* The id that the engine's cell has reported; 0 until it has. */
     uint64_t group_epoch; /* The epoch of the group map that the engine's cell has. */
     /* Hash of the cell's endpoints in the map, to detect that a new map changes them. */
     uint64_t endpoints_hash;
-    /* Names may have migrated to this cell, and its followers may have outdated copies.
-     * Sequential reads therefore go to the master until it has answered a request. */
+    /* Names may have migrated to this cell, and its followers may still have outdated data for
+     * them.  Sequential reads therefore go to the master until it has answered a request. */
     bool must_confirm;
     /* The number of the last request sent before `must_confirm` was set.  Only the answer to a
      * later request clears that flag. */
@@ -25,7 +27,8 @@ struct group_engine {
     /* The program has requested a cross-cell transaction.  Only then does a client that is
      * restricted to its given endpoints (`only_given`) need the group's state. */
     bool expects_twophase;
-    struct call *take; /* The pending group.take request to this cell, or NULL. */
+    /* The pending request that completes a migration to this cell (group.take), or NULL. */
+    struct call *take;
 };
 
 /* The state of a group session: the session that the program sees in a group of cells.  It
@@ -33,33 +36,34 @@ struct group_engine {
 struct group_session {
     struct list cell_sessions; /* The session's per-cell sessions (struct lockd_session). */
     struct list dirty;         /* Link in group->dirty while the session awaits an update. */
-    /* Incremented whenever a session.bind request of a per-cell session begins or ends.  A
-     * lookup of a lock's cell compares this counter to detect that the bindings changed
-     * meanwhile. */
+    /* Incremented whenever the set of cells to which the session's locks can migrate may have
+     * changed (by session.bind).  A read that searches for a lock's cell is ignored if this counter
+     * changes while the read is pending. */
     uint64_t binding_changes;
     /* The number of locks and ephemeral handles that may be in more than one cell. */
     size_t ambiguous_locations;
-    /* The number of pending reads that look up which cell has such a lock or handle. */
+    /* The number of pending reads that find out which cell has a lock or handle that may have
+     * migrated. */
     size_t lookups;
-    uint64_t next_lookup_ms; /* The earliest time for the next round of lookups. */
+    uint64_t next_lookup_ms; /* The earliest time for starting more such reads. */
     /* The earliest time at which another fallback session may be opened: a per-cell session
      * whose only purpose is to keep the group session alive. */
     uint64_t next_fallback_ms;
-    /* The result of closing the group session: the first error in closing a per-cell session
-     * that it depends on. */
+    /* The result of closing the group session: the first error in closing a per-cell session that a
+     * lock or handle depends on. */
     enum lockd_rc close_rc;
 
     /* The latest end of the lease (`valid_until_ms`) that the program may have read.  The
      * program may rely on its locks until then. */
     uint64_t reported_until_ms;
     uint64_t reported_at_ms; /* When `reported_until_ms` last increased. */
-    /* `reported_until_ms` must not increase for now, so that the lease at a migration's
-     * destination can catch up with it. */
+    /* `reported_until_ms` must not increase for now.  Locks may migrate only once the lease at the
+     * destination cell ends at least that late, and that lease needs time to catch up. */
     bool lease_capped;
 
     /* The session id that the program sees.  NULL means the session's own `id_text`. */
     const char *reported_id;
-    struct id_copy *ids; /* Every id that has been exposed to the program, newest first. */
+    struct id_copy *ids; /* Every session id that the program may have read, newest first. */
     uint32_t ids_count;
 };
 
@@ -72,28 +76,32 @@ struct cell_session {
     struct list at;
     /* The number of locks and ephemeral handles that depend on this session's lease. */
     size_t dependents;
-    /* The id of a migration's destination cell, if this session's cell has requested a binding
-     * (session.bind) to a session there; otherwise 0. */
+    /* The id of a migration's destination cell, if this session's cell has asked the client to name
+     * a session there that inherits the locks (session.bind); otherwise 0. */
     uint64_t requested_cell;
-    /* When the cell last requested that binding in reply to a call other than a KeepAlive. */
+    /* When the cell last asked for session.bind in reply to a call other than a KeepAlive. */
     uint64_t requested_ms;
-    /* The id of the session that inherits this session's locks if they migrate; 0 if this
-     * session isn't bound. */
+    /* The id of the session that inherits this session's locks if they migrate; 0 if there is
+     * none. */
     uint64_t bound_session;
     uint64_t bound_cell; /* The id of the cell of `bound_session`. */
     uint64_t bound_mask; /* The cell of `bound_session`, as a mask with one bit. */
-    /* The earliest time for the next session.bind after one has failed. */
+    /* The earliest time for repeating a failed session.bind, the request that names the session
+     * that inherits migrating locks. */
     uint64_t next_bind_ms;
     /* After the error `paused`, the session sends no command before this time. */
     uint64_t quiet_until_ms;
-    struct call *bind; /* The pending session.bind request, or NULL. */
-    /* The destination cell of the pending session.bind, as a mask with one bit; otherwise 0. */
+    struct call *bind; /* The pending request that sets `bound_session`, or NULL. */
+    /* The cell to which the pending request `bind` lets this session's locks migrate, as a mask
+     * with one bit; otherwise 0. */
     uint64_t pending_mask;
-    /* This session's id in the parent's list `ids`; NULL if the program has never seen the
-     * id. */
+    /* The copy of this session's id that was given to the program, owned by the parent's list
+     * `ids`.  NULL if the program has never seen the id. */
     const char *id_copy;
-    bool dangling; /* The session may still be bound to a destination session that has ended. */
-    /* The session has requested a binding at some time, so its locks may have migrated. */
+    /* The session that would inherit this session's locks in a migration may have ended. */
+    bool dangling;
+    /* The session has at some time named another to inherit its locks, so they may have
+     * migrated. */
     bool was_bound;
 };
 
@@ -103,7 +111,8 @@ struct location {
     uint64_t cells; /* Mask of the cells that may have the lock or handle. */
     /* A cell has granted the acquire or open request. */
     bool granted;
-    struct call *lookup; /* The pending read that looks up the actual cell, or NULL. */
+    /* The pending read that finds out which cell has the lock or handle, or NULL. */
+    struct call *lookup;
 };
 
 /* ------------------------------------------------------------------- group.c */
@@ -112,15 +121,16 @@ struct location {
  * request.  Such a client creates the group's state only when a request needs a cross-cell
  * transaction. */
 void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *request);
-/* Prepares a new call for routing: turns a write whose guard lock may be in another cell into a
- * transaction, and attaches a session's command to the FIFOs that keep it in order.  Returns
- * false if out of memory. */
+/* Prepares a new call for routing.  Turns a write that is conditional on a lock in possibly another
+ * cell into a transaction.  Attaches a session's command to the FIFOs that keep commands to one
+ * top-level name in order.  Returns false if out of memory. */
 bool group_prepare(struct call *c);
 /* Ends all group sessions and closes all engines of the group. */
 void group_close(struct engine *entry_engine, uint64_t now_ms);
 /* Frees all group sessions.  Call it before group_free(). */
 void group_destroy_sessions(struct engine *entry_engine);
-/* Frees the subengines and the group's shared state. */
+/* Frees the engines that were created for the group's further cells, and the state that all engines
+ * share. */
 void group_free(struct engine *entry_engine);
 /* Does the work that earlier events have deferred: updates dirty group sessions, starts a due
  * read of the map, and updates the connection of every engine. */
@@ -132,8 +142,8 @@ const char *group_trouble(const struct engine *entry_engine);
  * client must disconnect from this replica, otherwise NULL. */
 const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_status *status);
 
-/* Returns whether a reply reveals that its cell belongs to a group, in a way that concerns this
- * client. */
+/* Returns whether a reply reveals that its cell belongs to a group.  For a client that may only use
+ * its given endpoints (`only_given`), the epoch of the group's map alone doesn't count. */
 static inline bool reply_shows_group(const struct wire_reply *reply, bool only_given)
 {
     return reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || reply->bind != 0 ||
@@ -161,8 +171,8 @@ bool group_admits(struct call *c, uint64_t now_ms);
 
 /* ---------------------------------------------------------------- name_fifo.c */
 
-/* Removes the call from its per-name FIFOs for good, and frees the FIFOs that no other call
- * uses. */
+/* Removes the call for good from the FIFOs that order a session's commands by top-level name, and
+ * frees the FIFOs that no other call uses. */
 void name_fifo_detach(struct call *c);
 /* Appends the call to the FIFO of each top-level name that it touches, so that it runs after
  * the session's earlier commands to those names. */
@@ -171,14 +181,15 @@ void name_fifo_join(struct call *c);
 /* ----------------------------------------------------------------- twophase.c */
 
 /* Returns whether the request is a transaction that may involve several cells: it has several
- * top-level names, and all of them are sharded, unlike acl/ and the root directory. */
+ * top-level names, each of which is stored in only one cell.  That excludes acl/ and the root
+ * directory, of which every cell has a copy. */
 bool request_needs_twophase(const struct wire_request *r);
 /* Call when a call's deadline has passed.  For a cross-cell transaction, writes an error detail
  * that names the cell that didn't answer. */
 void twophase_call_timed_out(struct call *c);
-/* Call when the coordinator has committed these operations of a cross-cell transaction and the
- * call's answer is filled.  Corrects the revisions in the results, and records the writes that
- * other cells may not have applied yet. */
+/* Call when the coordinator has committed these operations of a cross-cell transaction, and the
+ * results are stored in the call's `answer`.  Replaces the coordinator's revision in the results
+ * for other cells' nodes, and records the writes that those cells may not have applied yet. */
 void twophase_call_committed(struct call *c, uint64_t now_ms, const struct wire_request *operations,
                              uint32_t count);
 
@@ -192,8 +203,8 @@ struct lockd_session *group_session_open(struct engine *entry_engine, uint64_t d
 /* Starts closing a group session.  On success the session owns `answer`.  Returns false if out
  * of memory. */
 bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct answer *answer);
-/* Opens, binds and closes per-cell sessions as needed, and derives the group session's state
- * and lease from theirs. */
+/* Opens and closes per-cell sessions as needed, and names those that inherit locks in a migration.
+ * Then derives the group session's state and lease from theirs. */
 void group_session_update(struct lockd_session *s, uint64_t now_ms);
 /* Call when a group session has expired or closed.  Ends its per-cell sessions too. */
 void group_session_on_end(struct lockd_session *s, uint64_t now_ms);
@@ -218,8 +229,9 @@ void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum loc
                              const struct wire_reply *reply);
 /* Call with the result of closing a per-cell session. */
 void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc);
-/* Call when a per-cell session has ended, before its calls are ended.  Either expires the group
- * session, or saves the calls that a new per-cell session can retry. */
+/* Call when a per-cell session has ended, before its calls are ended.  Expires the group session if
+ * it can't safely continue, as when a lock depended on `cs`.  Otherwise saves the calls that a new
+ * per-cell session can retry. */
 void cell_session_on_end(struct lockd_session *cs, uint64_t now_ms);
 
 /* ----------------------------------------------------------------- location.c */

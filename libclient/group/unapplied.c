@@ -28,13 +28,14 @@
 
 enum {
     BUCKETS = 1024,
-    /* With more records than this, barrier reads start for the oldest even though no call needs
-     * them, so that they can be freed. */
+    /* A record tracks committed cross-cell writes until a read, the *barrier*, confirms that their
+     * cell has applied them.  With more records than this, barriers start for the oldest even
+     * though no call needs them, so that these records can be freed. */
     IDLE_MAX = 1024,
     /* The limit of records, reached only while barrier reads keep failing. */
     RECORDS_MAX = 8 * 1024,
-    /* The timeout of a barrier read.  A barrier that times out is repeated only when a call
-     * needs it. */
+    /* The timeout of a barrier, the read that waits until a cell has applied committed writes.
+     * After a timeout, the read is repeated only when a call needs it. */
     BARRIER_MS = 10000,
 };
 
@@ -42,15 +43,16 @@ enum {
  * cell may not have applied yet. */
 struct unapplied_record {
     struct hash_link link;
-    struct list at; /* Link in the list `idle`, while the record has no pending barrier. */
+    struct list at; /* Link in the list `idle`, while `barrier` is NULL. */
     struct group *group;
     uint64_t top_hash;
-    /* The group session whose later commands must wait.  NULL for names that were only read,
-     * and for writes without a session or of a freed session. */
+    /* The group session whose later commands must wait until the writes are applied.  NULL if the
+     * transaction only read the names, had no session, or its session has been freed. */
     struct lockd_session *session;
     /* The pending read that waits until the cell has applied the writes, or NULL. */
     struct call *barrier;
-    /* A write was added after the pending barrier started, so that barrier doesn't cover it. */
+    /* A write was recorded after the read `barrier` started, so its reply won't prove that this
+     * write is applied. */
     bool has_newer;
     size_t size;
     char name[]; /* The deepest common ancestor of the written names; `size` bytes long. */
@@ -90,8 +92,8 @@ static struct unapplied_record *find(const struct group *g, struct key key)
     return record_of(hash_table_find(&g->unapplied.records, key.top_hash, has_key, &key));
 }
 
-/* Adds a record for a session's unapplied write to this name.  Returns false if there are too
- * many records, or if out of memory. */
+/* Adds a record of a session's write to this name, which is committed but which the name's cell may
+ * not have applied yet.  Returns false if there are too many records, or if out of memory. */
 static bool add(struct group *g, struct lockd_session *session, struct wire_text name)
 {
     struct hash_table *records = &g->unapplied.records;
@@ -152,9 +154,9 @@ static void on_barrier_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     }
 }
 
-/* Handles an error in reply to a barrier read.  An error such as "no such node" or "denied"
- * proves just as well as a result that the cell has applied the writes; only overload needs a
- * retry. */
+/* Handles an error in reply to the read that waits until a cell has applied committed writes.  An
+ * error such as "no such node" or "denied" proves that they are applied, just as a result does.
+ * Only overload needs a retry. */
 static void on_barrier_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                               const struct wire_reply *reply)
 {
@@ -169,8 +171,8 @@ static void on_barrier_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 static const struct call_kind barrier_kind = {.failed = on_barrier_failed,
                                               .ended = on_barrier_ended};
 
-/* Starts a linearizable stat of the record's name, which the cell answers only after it has
- * applied the recorded writes.  Does nothing if one is already pending. */
+/* Starts a linearizable stat of the record's name, which the cell answers only after it has applied
+ * the recorded writes.  Does nothing if such a stat is already pending. */
 static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
 {
     if (r->barrier != NULL || r->group->entry_engine->closed) {
@@ -206,9 +208,10 @@ static struct wire_text written_name(const struct wire_request *operation)
     return name;
 }
 
-/* Records that a committed transaction has touched `name`, unless the name is under the
- * top-level name by which the coordinator was chosen.  `session` is the group session whose
- * later commands must wait, or NULL if none must. */
+/* Records that a committed cross-cell transaction has touched `name`, whose cell may not have
+ * applied it yet.  Skips the top-level name by which the coordinator was chosen, since the
+ * coordinator has applied its operations.  `session` is the group session whose later commands must
+ * wait, or NULL if none must. */
 static void note(const struct call *c, uint64_t now_ms, struct lockd_session *session,
                  struct wire_text name)
 {
@@ -241,8 +244,9 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
     }
 }
 
-/* Starts a barrier for every record, as a read of the root directory requires, since it
- * reflects all top-level names.  Returns whether there are any records. */
+/* For all recorded cross-cell writes, starts the reads that wait until their cells have applied
+ * them.  A read of the root directory needs this, since it reflects all top-level names.  Returns
+ * whether any writes are recorded. */
 static bool begin_all_barriers(struct group *g, uint64_t now_ms)
 {
     struct hash_walk walk = {.table = &g->unapplied.records};
@@ -252,8 +256,8 @@ static bool begin_all_barriers(struct group *g, uint64_t now_ms)
     return g->unapplied.records.count > 0;
 }
 
-/* Starts a barrier for each record under one top-level name.  Returns whether there are such
- * records. */
+/* For the recorded cross-cell writes under one top-level name, starts the reads that wait until the
+ * name's cell has applied them.  Returns whether there are such writes. */
 static bool begin_barriers_of_top(struct group *g, uint64_t now_ms, uint64_t top_hash)
 {
     bool has_records = false;

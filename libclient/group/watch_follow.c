@@ -7,15 +7,15 @@
  * name.  Like any call, the stat follows redirects, waits while the name is paused, and
  * completes an interrupted migration.
  *
- * A name's past events don't migrate.  A watch therefore starts afresh in the new cell, and
- * reports a gap once it is set there; see watch_owes_gap().
+ * A name's past events don't migrate.  A watch therefore starts afresh in the new cell, and reports
+ * to the program, once it is set there, that events may be missing; see watch_owes_gap().
  */
 #include "libclient/engine/internal.h"
 
 #include <assert.h>
 
-/* Moves a watch that isn't set at any cell to the engine `to`.  If memory is short, the watch
- * stays with its engine, whose cell will refuse it again. */
+/* Moves a watch that isn't currently registered at any cell to the engine `to`.  If memory is
+ * short, the watch stays with its engine, whose cell will refuse it again. */
 static void hand_over(struct lockd_watch *w, struct engine *to)
 {
     struct engine *from = w->engine;
@@ -52,8 +52,8 @@ void watches_reroute(struct engine *e)
 
 /* ----------------------------------------------- finding the watch's new cell */
 
-/* Schedules setting the watch at its new cell.  After repeated redirects there is a backoff,
- * because cells may point at each other while the map changes. */
+/* Schedules the request that registers the watch at its new cell.  After repeated redirects there
+ * is a backoff, because cells may redirect to each other while the group's map changes. */
 static void set_again(struct lockd_watch *w, uint64_t now_ms)
 {
     w->retry_ms = now_ms + (w->redirects > 1 ? group_pause_ms(w->engine, w->redirects - 1) : 0);
