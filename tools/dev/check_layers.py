@@ -194,7 +194,7 @@ TABLE = (
     ("tools/lockctl/output/json.c", ["tools/lockctl/*", "libclient/shared/wire/text.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
     # For socket pairs.
-    (("tools/lockctl/hold/job*", "tools/lockctl/hold/guard*", "tools/lockctl/hold/fuse*"),
+    (("tools/lockctl/hold/job*", "tools/lockctl/hold/supervisor*", "tools/lockctl/hold/fuse*"),
      ["tools/lockctl/*", "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
     ("tools/lockctl/commands/cert/*",  # Makes certificates; reads no socket.
