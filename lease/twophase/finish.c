@@ -2,9 +2,9 @@
  *
  * finish.c -- the second phase of two-phase commit, as a cell's log applies it.
  *
- * LEASE_CMD_TWOPHASE_STEP carries the coordinator's DECIDE or FORGET, or a participant's COMMIT
- * or ABORT.  DECIDE, COMMIT and ABORT end a reservation (the record that this cell has prepared
- * its share of the transaction), and a commit also executes that share.
+ * LEASE_CMD_TWOPHASE_STEP carries the coordinator's DECIDE or FORGET, or a participant's COMMIT or
+ * ABORT.  DECIDE, COMMIT and ABORT end a reservation (the record that this cell has prepared the
+ * transaction), and a commit also executes the cell's *share*: the operations on this cell's names.
  *
  * These messages must quote the reservation's number, and no number is used twice.  A late or
  * repeated message therefore finds no reservation, and does nothing.
@@ -15,16 +15,17 @@
 #include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
-/* Returns whether this cell's vote accepted the chosen branch (`then` if `succeeded`, otherwise
- * `else`).  A correct coordinator never commits a refused branch, and executing one would fail. */
+/* Returns whether this cell's vote accepted the branch of the transaction that is to commit (`then`
+ * if `succeeded`, otherwise `else`).  A correct coordinator never commits a refused branch, and
+ * executing one would fail. */
 static bool accepts(const struct reservation *r, bool succeeded)
 {
     return (r->terms.accepted & (succeeded ? ACCEPTS_THEN : ACCEPTS_ELSE)) != 0;
 }
 
-/* Executes one branch of the reserved share.  The changes get the principal, instance numbers
- * and wall-clock time that the vote reported, so they match the results that the client
- * receives. */
+/* Executes this cell's operations in one branch (`then` or `else`) of a prepared transaction.  The
+ * changes get the same principal, instance numbers and wall-clock time as when the cell voted, so
+ * they match the predicted results that the client receives. */
 static void execute_share(struct lease_state *l, const struct lease_at *at,
                           const struct reservation *r, bool succeeded,
                           struct lease_result *ret_result)
@@ -43,8 +44,9 @@ static void execute_share(struct lease_state *l, const struct lease_at *at,
     l->counters.instances = instances;
 }
 
-/* Performs the work that was deferred while the reservation held its names: grants their locks
- * to waiters, and deletes nodes that were abandoned meanwhile. */
+/* Performs the work that was deferred while a prepared transaction kept its paths reserved: grants
+ * the locks on those paths to waiters, and deletes the ephemeral or expired nodes that are no
+ * longer in use. */
 static void run_deferred(struct lease_state *l, const struct lease_at *at,
                          const struct reservation *r)
 {
@@ -58,8 +60,9 @@ static void run_deferred(struct lease_state *l, const struct lease_at *at,
     }
 }
 
-/* Releases a reservation's names and deletes its record.  If `commits`, first executes the
- * branch of its share that `succeeded` selects. */
+/* Ends a prepared transaction in this cell: releases the paths that it has reserved, and deletes
+ * its record.  If `commits`, also executes this cell's operations, from the `then` branch if
+ * `succeeded` and otherwise from `else`. */
 static void end_reservation(struct lease_state *l, const struct lease_at *at,
                             struct reservation *r, bool commits, bool succeeded,
                             struct lease_result *ret_result)
@@ -73,9 +76,9 @@ static void end_reservation(struct lease_state *l, const struct lease_at *at,
     record_removed(l, &r->record);
 }
 
-/* Returns the reservation that a DECIDE, COMMIT or ABORT refers to.  Returns NULL if that
- * reservation has ended, or if the message is for the other role: only DECIDE may end the
- * coordinator's own reservation, and only COMMIT or ABORT a participant's. */
+/* Returns the reservation (the record of a prepared transaction) that a DECIDE, COMMIT or ABORT
+ * message refers to.  Returns NULL if the reservation has ended, or if the message doesn't fit this
+ * cell's role: DECIDE is only for the coordinator, and COMMIT and ABORT only for participants. */
 static struct reservation *reservation_for(const struct lease_state *l,
                                            const struct twophase_message *m)
 {
@@ -88,8 +91,9 @@ static struct reservation *reservation_for(const struct lease_state *l,
 
 /* -------------------------------------------------------------- coordinator */
 
-/* Returns LEASE_OK if the client request behind the coordinator's reservation can still be
- * given an outcome.  Otherwise returns the error that the client receives instead. */
+/* Returns LEASE_OK if the coordinator can still store an outcome for the client request that
+ * started the prepared transaction `r`.  Otherwise returns the error that the client receives
+ * instead. */
 static enum lease_rc check_request(const struct lease_state *l, const struct reservation *r)
 {
     if (r->view.session == 0) {
@@ -102,8 +106,9 @@ static enum lease_rc check_request(const struct lease_state *l, const struct res
     if (session_acknowledged(session, r->view.request)) {
         return LEASE_ACKNOWLEDGED;
     }
-    /* If the request id is in use or the session can store no more outcomes, the client is told
-     * to retry.  The retry then finds the existing outcome, or is refused for the full session. */
+    /* If the request id is in use, or the session has no room to store another request's outcome,
+     * the client is told to retry.  The retry then finds the outcome stored under that id, or is
+     * refused because the session is full. */
     const bool is_taken = outcome_find(l, session, r->view.request) != NULL ||
                           claim_waiting(session, r->view.request) != NULL;
     return is_taken || session->outcomes_count >= LEASE_OUTCOMES_MAX ||
@@ -112,8 +117,9 @@ static enum lease_rc check_request(const struct lease_state *l, const struct res
                : LEASE_OK;
 }
 
-/* Checks the master's proposed decision against the current state.  Returns the decision's own
- * result if it may take effect, and otherwise the error with which the transaction is aborted. */
+/* Checks the commit or abort decision that the master has proposed against the current state.
+ * Returns `decision->rc` if the decision may take effect, and otherwise the error with which the
+ * transaction is aborted. */
 static enum lease_rc check_decision(const struct lease_state *l, const struct lease_at *at,
                                     const struct reservation *r,
                                     const struct twophase_decision *decision)
@@ -122,8 +128,9 @@ static enum lease_rc check_decision(const struct lease_state *l, const struct le
     if (rc != LEASE_OK) {
         return rc;
     }
-    /* Never commit with a participant that the group's map lacks: the coordinator treats such a
-     * cell as having applied its share already. */
+    /* Never commit with a participant that is missing from the shard map.  The coordinator would
+     * assume that such a cell has already executed its operations, and would never send it
+     * COMMIT. */
     for (uint32_t i = 0; i < decision->count; i++) {
         if (group_cell_by_id(&l->group->map, decision->participants[i].cell) == NULL) {
             return LEASE_PAUSED;
@@ -137,9 +144,9 @@ static enum lease_rc check_decision(const struct lease_state *l, const struct le
                : LEASE_PAUSED;
 }
 
-/* Applies DECIDE, the commit point of two-phase commit: ends the coordinator's reservation, and
- * on commit executes its share and stores the decision for the participants.  The return value
- * and `ret_result` are the outcome for the client. */
+/* Applies DECIDE, the commit point of two-phase commit, and so ends the prepared transaction at the
+ * coordinator.  On commit, executes this cell's operations and stores the decision for the
+ * participants.  The return value and `ret_result` are the outcome for the client. */
 static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
                             const struct twophase_message *m, struct lease_result *ret_result)
 {
@@ -172,7 +179,8 @@ static enum lease_rc decide(struct lease_state *l, const struct lease_at *at,
     return rc;
 }
 
-/* Applies FORGET: deletes the commit decisions with these numbers. */
+/* Deletes the coordinator's stored commit decisions with these numbers, which all participants have
+ * applied. */
 static void forget(struct lease_state *l, struct bytes numbers)
 {
     struct reader r = reader_over(numbers);
@@ -207,7 +215,8 @@ enum lease_rc machine_twophase_step(struct lease_state *l, const struct lease_at
 
 /* --------------------------------------------------------------- lost cells */
 
-/* Returns whether the reservation has a path whose top-level name doesn't exist in this cell. */
+/* Returns whether a prepared transaction has reserved a path whose first component doesn't exist in
+ * this cell. */
 static bool has_missing_top(const struct lease_state *l, const struct reservation *r)
 {
     for (uint32_t i = 0; i < r->view.names; i++) {
@@ -234,9 +243,9 @@ bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at
     return all_free;
 }
 
-/* A restore aborts all reservations: it changes the state against which they were checked, and
- * their names may have migrated to other cells since the backup.  Commit decisions are kept,
- * because participants may still be waiting for them. */
+/* A restore from a backup aborts all prepared transactions: it changes the state against which they
+ * were checked, and their nodes may have migrated to other cells since the backup.  Commit
+ * decisions are kept, because participants may still be waiting for them. */
 void twophase_restored(struct lease_state *l)
 {
     const struct lease_at at = {.slot = l->slot};

@@ -2,13 +2,13 @@
  *
  * growth.c -- counts the space that prepared cross-cell transactions may need.
  *
- * A cell that has voted to commit must be able to commit.  So the nodes and bytes that a
- * reserved share may add (its *growth*) count against quotas and the cell's limits until the
- * decision.
+ * A cell that has voted to commit must be able to commit.  So the nodes and bytes that a prepared
+ * transaction may add to the cell (its *growth*) count against quotas and the cell's limits until
+ * the decision.
  *
- * The growth isn't stored.  It is computed from the share and the share's nodes, which can't
- * change while they are reserved.  It is an upper bound: it adds up both branches, and
- * subtracts nothing for deletions.
+ * The growth isn't stored.  It is computed from the transaction's operations and their nodes, which
+ * can't change until the decision.  It is an upper bound: it adds up the `then` and `else`
+ * branches, and subtracts nothing for deletions.
  */
 #include "lease/state/quota.h"
 #include "lease/twophase/internal.h"
@@ -33,8 +33,9 @@ static void charge_growth(struct lease_state *l, struct bytes path, struct bytes
     quota_reserve(l, existing_above(l, path), owner, nodes, bytes);
 }
 
-/* Counts the growth of one PUT or CREATE.  `may_recreate` means that the transaction also
- * deletes nodes, so an existing node may be created again, with a different owner. */
+/* Counts the nodes and bytes that one PUT or CREATE may add. `may_recreate` means that the
+ * transaction also deletes nodes, so an existing node may be created again, with a different
+ * owner. */
 static void count_write(struct lease_state *l, const struct lease_command *c, bool may_recreate,
                         int64_t sign)
 {

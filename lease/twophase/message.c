@@ -12,7 +12,8 @@
 
 enum {
     TWOPHASE_FORMAT = 1,
-    /* Upper bound for the bytes of any encoding here, without its strings and lists. */
+    /* Upper bound for the size of an encoded message, vote or decision, not counting its strings
+     * and lists. */
     FIXED_MAX = 160,
 };
 

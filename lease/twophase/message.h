@@ -7,10 +7,11 @@
  *                     | PREPARE           ^ VOTE y        | COMMIT y      ^ DONE
  *     participant     '-----> reserves ---'               '---> applies --'
  *
- * y is the number of the participant's reservation.  Messages may be lost, late or repeated.  A
- * participant logs PREPARE as LEASE_CMD_RESERVE, and COMMIT or ABORT as
- * LEASE_CMD_TWOPHASE_STEP.  DECIDE and FORGET are never sent: the coordinator only logs them,
- * also as LEASE_CMD_TWOPHASE_STEP. docs/transactions-protocol.md explains the protocol.
+ * A cell *reserves* the paths that it has checked, until the decision.  y is the number of the
+ * participant's *reservation*, its record of the prepared transaction.  Messages may be lost, late
+ * or repeated.  A participant logs PREPARE as LEASE_CMD_RESERVE, and COMMIT or ABORT as
+ * LEASE_CMD_TWOPHASE_STEP.  DECIDE and FORGET are never sent: the coordinator only logs them, also
+ * as LEASE_CMD_TWOPHASE_STEP.  docs/transactions-protocol.md explains the protocol.
  */
 #ifndef LEASE_TWOPHASE_MESSAGE_H
 #define LEASE_TWOPHASE_MESSAGE_H
@@ -22,9 +23,10 @@ enum {
     /* The largest *share*, in bytes.  A cell's share of a transaction consists of the
      * conditions and operations on the names that the cell serves. */
     TWOPHASE_SHARE_MAX = LEASE_CONTENT_MAX + 16 * 1024,
-    /* The largest encoded results of one branch (`then` or `else`), in bytes. */
+    /* The size limit for the encoded results of one branch (`then` or `else`), in bytes. */
     TWOPHASE_RESULTS_MAX = LEASE_TXN_READS_MAX + 12 * 1024,
-    /* The largest encoded message, in bytes: a vote with the results of both branches. */
+    /* The size of the largest encoded message, which is a vote with the results of both
+     * branches. */
     TWOPHASE_MESSAGE_MAX = 2 * TWOPHASE_RESULTS_MAX + 2048,
 };
 
@@ -37,53 +39,60 @@ struct twophase_id {
     uint64_t number; /* Counts the transactions that this master has started, from 1. */
 };
 
-/* The priority of a request that was refused several times because of conflicts.  The request
- * that has been refused for longest has *precedence*: masters keep its names free for it.
- * Ranks come from wall clocks, which therefore affect fairness, but never safety. */
+/* The priority of a request that was refused several times because of conflicts.  The request whose
+ * refusals began earliest has *precedence*: masters refuse other transactions on its paths, so that
+ * its retry succeeds.  Priorities come from wall clocks, so clock errors affect fairness, but never
+ * safety. */
 struct twophase_rank {
     /* When the request was first refused, or one of the TWOPHASE_RANK_* values.  Lower wins. */
     uint64_t since_ms;
     uint64_t key; /* A hash that identifies the request across its retries. */
 };
 
-/* Values of twophase_rank.since_ms that aren't times, and the offset that keeps times clear of
+/* Special values of twophase_rank.since_ms, and an offset that keeps real times distinct from
  * them. */
 enum {
-    TWOPHASE_RANK_NONE = 0, /* The request has no rank, and never gets precedence. */
-    /* The best rank.  The orders that freeze a directory for a migration, or seal a cell for a
-     * new map, get precedence over all clients' requests. */
+    TWOPHASE_RANK_NONE = 0, /* The request has no priority over others. */
+    /* The highest priority, above all clients' requests.  It is for the commands that freeze a
+     * directory for a migration, or prepare a cell for a new shard map. */
     TWOPHASE_RANK_GROUP_ORDER = 1,
-    /* Added to the wall clock to form a rank, so that even a clock that reads 0 or 1 can't
-     * produce one of the two values above. */
+    /* Added to the wall-clock time that is stored in `since_ms`, so that even a clock that reads 0
+     * or 1 can't produce one of the two values above. */
     TWOPHASE_RANK_CLOCK_BASE = 2,
 };
 
-/* The types of two-phase commit messages.  A message between cells has `from` and `to`, and
- * one about a single transaction has its `id`. */
+/* The types of two-phase commit messages.  The comments name fields of struct twophase_message.
+ * Every message between cells also has `from` and `to`, and every message about a single
+ * transaction has `id`. */
 enum twophase_step {
-    /* Asks a participant to check and reserve `share`.  Also carries `rank`, and the client's
-     * `principal`, `label`, `session` and `secret_hash`. */
+    /* Asks a participant to check its conditions and operations (`share`), and to reserve their
+     * paths.  Also carries `rank`, and the client's `principal`, `label`, `session` and
+     * `secret_hash`. */
     TWOPHASE_PREPARE = 1,
-    /* The participant's answer to PREPARE, in `vote`.  `reservation` is 0 if it has refused. */
+    /* The participant's answer to PREPARE, in `vote`. `reservation` is the number under which it
+     * has stored the prepared transaction, or 0 if it has refused. */
     TWOPHASE_VOTE,
-    /* Tells a participant to execute the branch that `succeeded` selects, for its
-     * `reservation`. */
+    /* Tells a participant to commit the prepared transaction with the number `reservation`: to
+     * execute the `then` branch if `succeeded`, and otherwise `else`. */
     TWOPHASE_COMMIT,
-    /* Tells a participant to release `reservation` without executing anything. */
+    /* Tells a participant to discard the prepared transaction without executing anything. */
     TWOPHASE_ABORT,
-    /* The participant acknowledges COMMIT: its `reservation` no longer exists. */
+    /* The participant acknowledges COMMIT: it has applied and deleted the prepared transaction. */
     TWOPHASE_DONE,
-    /* A participant that still has `reservation` requests the coordinator's decision. */
+    /* A participant asks the coordinator whether to commit or abort a transaction that it prepared
+     * a while ago. */
     TWOPHASE_ASK,
-    /* Tests whether another cell's master answers, which it does with PONG.  A coordinator
+    /* PING tests whether another cell's master is reachable, and PONG is the answer.  A coordinator
      * starts transactions only with cells that have answered. */
     TWOPHASE_PING,
     TWOPHASE_PONG,
-    /* Tells the receiver to take over a migrating directory that its old cell has handed over
-     * with `ticket`, in case the program that drove the migration has died. */
+    /* Tells the destination cell of a migration to start serving the directory, in case the program
+     * that drove the migration has died. `ticket` proves that the source cell has handed the
+     * directory over. */
     TWOPHASE_TAKE,
-    /* Logged by the coordinator to commit or abort, as `decision` and `succeeded` specify.
-     * `reservation` is the coordinator's own. */
+    /* Logged by the coordinator to commit or abort, as the fields `decision` and `succeeded`
+     * specify. `reservation` is the number of the coordinator's own record of the prepared
+     * transaction. */
     TWOPHASE_DECIDE,
     /* Logged by the coordinator to delete the commit decisions in `forgotten`, which all
      * participants have applied. */
@@ -95,14 +104,14 @@ struct twophase_message {
     enum twophase_step step;
     uint64_t from, to; /* The ids of the sending and the receiving cell. */
     struct twophase_id id;
-    /* The number that a cell's log assigned to its reservation when the cell voted. */
+    /* The number under which a cell stored the prepared transaction when it voted. */
     uint64_t reservation;
     union {
         /* COMMIT, DECIDE: all conditions of the transaction hold, so the `then` branch is
          * executed instead of `else`. */
         bool succeeded;
-        /* ABORT: the client has its outcome and won't retry, so the participant can stop
-         * keeping names free for the request. */
+        /* ABORT: the client has its outcome and won't retry, so the participant can stop giving the
+         * request priority over conflicting transactions. */
         bool is_final;
     };
     struct bytes principal;
@@ -112,7 +121,7 @@ struct twophase_message {
     struct twophase_rank rank;
     struct group_ticket ticket;
     union {
-        struct bytes data;      /* The payload of any step, as the codec sees it. */
+        struct bytes data;      /* Whichever of the four members below is in use; for the codec. */
         struct bytes share;     /* PREPARE: the participant's conditions and operations. */
         struct bytes vote;      /* VOTE: an encoded struct twophase_vote. */
         struct bytes decision;  /* DECIDE: an encoded struct twophase_decision. */
@@ -120,7 +129,8 @@ struct twophase_message {
     };
 };
 
-/* The predicted outcome of one branch (`then` or `else`) of a cell's share of a transaction. */
+/* The predicted outcome of one cell's operations in one branch (`then` or `else`) of a
+ * transaction. */
 struct twophase_branch {
     enum lease_rc rc;
     /* The results of the branch's operations, for lease_txn_result().  Changed nodes have
@@ -128,27 +138,27 @@ struct twophase_branch {
     struct bytes results;
 };
 
-/* A cell's answer to PREPARE.  The cell can't know whether the conditions in other cells hold,
- * so it reports the outcome of both branches. */
+/* A cell's answer to PREPARE.  The cell can't know whether the conditions in other cells hold, so
+ * it reports the outcome of both the `then` and the `else` branch. */
 struct twophase_vote {
-    /* LEASE_OK means that the cell has reserved its share.  With LEASE_MOVED or LEASE_PAUSED,
+    /* LEASE_OK means that the cell has prepared the transaction.  With LEASE_MOVED or LEASE_PAUSED,
      * the client may retry the transaction.  Any other value refuses the transaction for good,
-     * whichever branch its conditions would choose. */
+     * regardless of whether its conditions hold. */
     enum lease_rc rc;
-    /* An enum service_outcome.  Not 0 if the participant's master refused the share before
-     * logging it, for lack of disk space or memory. */
+    /* An enum service_outcome.  Nonzero if the participant lacks disk space or memory, so that its
+     * master refused the PREPARE without logging it. */
     uint8_t outcome;
     uint8_t pause; /* With LEASE_PAUSED: the reason, an enum lease_pause. */
-    /* With LEASE_MOVED: a top-level name of the share that is served by `cell` instead.  That
-     * cell may first need `ticket` to complete the name's migration. */
+    /* With LEASE_MOVED: a top-level name in the transaction that `cell` serves, rather than the
+     * voting cell.  If the name's migration is unfinished, `cell` needs `ticket`, the proof of the
+     * handover, to complete it. */
     struct bytes top;
     uint64_t cell;
     struct group_ticket ticket;
-    /* A bitmap of the share's conditions, in which a set bit means that the condition is false. */
+    /* A bitmap of the conditions that this cell has evaluated; a set bit means false. */
     uint8_t unmet[LEASE_TXN_MAX / 8];
     union {
-        struct twophase_branch then; /* The outcome of the `then` branch, if `rc` is
-                                         * LEASE_OK. */
+        struct twophase_branch then; /* The outcome of the `then` branch, if `rc` is LEASE_OK. */
         /* If the transaction is refused for good: `results` identifies the condition or
          * operation that caused the refusal. */
         struct twophase_branch refusal;
@@ -156,19 +166,19 @@ struct twophase_vote {
     struct twophase_branch otherwise;
 };
 
-/* A participant cell, and the number of the reservation for which it voted. */
+/* A participant cell, and the number under which that cell has stored the prepared transaction. */
 struct twophase_participant {
     uint64_t cell, reservation;
 };
 
-/* The decision that the coordinator's master proposes in DECIDE. */
+/* The decision to commit or abort, which the coordinator's master proposes for its own log. */
 struct twophase_decision {
     /* LEASE_OK commits the transaction.  LEASE_PAUSED aborts it without storing an outcome, so
      * the client may retry.  Any other value aborts it, and is stored as the request's outcome. */
     enum lease_rc rc;
     struct bytes results; /* The results of the whole transaction, for the client. */
-    /* The number of `participants`.  A commit lists only those that write in the chosen branch;
-     * an abort lists none. */
+    /* The number of `participants`.  A commit lists only the cells that write in the branch (`then`
+     * or `else`) that is executed; an abort lists none. */
     uint32_t count;
     struct twophase_participant participants[GROUP_CELLS_MAX];
 };

@@ -40,8 +40,8 @@ static uint32_t add_names_of(struct twophase_name *names, uint32_t count,
                              const struct lease_command *c)
 {
     if (use_of(c->type) != 0) {
-        /* A CREATE of a numbered node counts as writing the whole directory, because the number
-         * that it gets depends on all names in that directory. */
+        /* Creating a sequential node (one whose name ends in a generated number) counts as writing
+         * the whole directory, because the number depends on all names in that directory. */
         count = add_name(names, count, c->sequential ? lease_directory_of(c->path) : c->path,
                          use_of(c->type));
     }
@@ -63,9 +63,9 @@ uint32_t lease_names_of(const struct lease_command *command,
     for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition c;
         lease_next_condition(&body, &c);
-        /* The conditions "locked" and "free" conflict even with a reservation that only reads
-         * the name.  That transaction may depend on a holder that has failed since, so the lock
-         * must not appear free before its decision. */
+        /* A test of whether a lock is held or free conflicts even with a prepared transaction that
+         * only reads the node.  That transaction may require the lock to be held by a session that
+         * has failed since, so the lock must not appear free until the transaction is decided. */
         const bool asks_if_free = c.test == LEASE_IF_LOCKED || c.test == LEASE_IF_FREE;
         count = add_name(ret_names, count, lease_condition_path(&c),
                          asks_if_free ? TWOPHASE_LOCKS : TWOPHASE_READS);
@@ -110,7 +110,8 @@ static int compare_key(const void *key, const struct tree_link *link)
     return order != 0 ? order : tree_compare_numbers(k->number, name_of(link)->number);
 }
 
-/* Returns the tree in which a reservation's name belongs. */
+/* Returns the index for a path of the prepared transaction `r`: the tree of paths that block reads,
+ * or the tree of those that may still be read. */
 static struct tree *tree_of(struct lease_state *l, const struct reservation *r, bool written)
 {
     return written || r->holder_lost ? &l->twophase.written : &l->twophase.read;
@@ -153,8 +154,8 @@ void reserved_names_remove(struct lease_state *l, struct reservation *r)
 
 /* ----------------------------------------------------------------- searches */
 
-/* Each find_*() function below returns the number of a reservation that holds a matching name,
- * or 0 if there is none. */
+/* Each find_*() function below searches the paths that prepared transactions have reserved.  It
+ * returns the record number of a transaction with a matching path, or 0 if there is none. */
 
 static const struct reserved_name *first_from(const struct tree *tree, struct bytes path)
 {
@@ -216,10 +217,11 @@ bool lease_reserved_near(const struct lease_state *l, struct bytes path)
     return lease_reserved(l, path, TWOPHASE_WRITES) != 0;
 }
 
-/* Returns a reservation for which deferred work on this path is waiting: a grant of the lock,
- * or the deletion of the abandoned node or of its nearest existing ancestor.  Returns 0 if
- * there is none.  New reservations of the path are refused meanwhile, or overlapping read-only
- * transactions could defer that work forever. */
+/* Returns the number of a prepared transaction that is holding up work on this path, or 0 if there
+ * is none.  Such work is granting the lock to a waiter, or deleting an unused ephemeral or expired
+ * node (the path's own or its nearest existing ancestor).  No further transaction may reserve the
+ * path meanwhile, because overlapping read-only transactions could otherwise hold up the work
+ * forever. */
 static uint64_t find_deferring(const struct lease_state *l, struct bytes path)
 {
     struct node *node = NULL;
@@ -251,8 +253,9 @@ uint64_t lease_reserved_against(const struct lease_state *l,
         names[0].use = TWOPHASE_WRITES;
     }
     uint8_t buffer[NUMBERED_PATH_MAX];
-    /* A plain CREATE of a numbered node conflicts only on the name that it will get, if that
-     * name is free.  So producers can append to a queue while transactions remove other items. */
+    /* Outside a transaction, creating a sequential node conflicts only on the numbered name that
+     * the node will get, provided that no node has that name yet.  So producers can append to a
+     * queue directory while transactions remove other items from it. */
     if (command->sequential) {
         const struct bytes path =
             numbered_path(command->path, l->counters.instances + 1, buffer);
@@ -265,14 +268,15 @@ uint64_t lease_reserved_against(const struct lease_state *l,
     for (uint32_t i = 0; i < count; i++) {
         uint64_t other = lease_reserved(l, names[i].path, names[i].use);
         other = other == 0 && reserves ? find_deferring(l, names[i].path) : other;
-        /* Report the oldest conflicting reservation, because its age tells the master whether a
-         * retry is likely to succeed soon. */
+        /* Report the oldest conflicting transaction, which has the lowest number.  Its age tells
+         * the master whether a retry of the command is likely to succeed soon. */
         number = other != 0 && (number == 0 || other < number) ? other : number;
     }
     return number;
 }
 
-/* Returns whether any reservation holds the node's name or, with `or_below`, a name below it. */
+/* Returns whether a prepared transaction has reserved the node's path or, with `or_below`, a path
+ * below it. */
 static bool has_node(const struct lease_state *l, const struct node *node, bool or_below)
 {
     if (l->twophase.reservations == 0) {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * prepare.c -- the first phase of two-phase commit, as a cell's log applies it: the cell checks
- * its share of a cross-cell transaction, reserves the share's names, and produces its vote.
+ * prepare.c -- the first phase of two-phase commit, as a cell's log applies it: the cell checks its
+ * *share* of a cross-cell transaction (the conditions and operations on the names that it serves),
+ * reserves those names against conflicting commands, and produces its vote.
  *
- * Everything that could refuse the share is checked here, for both branches, so the commit
+ * Everything that could refuse the share is checked here, for both `then` and `else`, so the commit
  * can't fail.  The vote also contains the results of the operations, which lets the coordinator
- * answer the client as soon as it has decided.  The instance numbers of new nodes and the time
- * of the change must therefore be fixed here, too.
+ * answer the client as soon as it has decided.  The instance numbers of new nodes and the time of
+ * the change must therefore be fixed here, too.
  */
 #include "lease/state/outcome.h"
 #include "lease/twophase/internal.h"
@@ -15,8 +16,9 @@
 
 /* ------------------------------------------------------------------ results */
 
-/* Returns the result that the operation just planned will have at commit.  To compute it, fills
- * in the fields that the plan leaves out of its copy of the node: content, checksum and time. */
+/* Returns the result that the operation `c` will have at commit. `plan` is a dry run that has just
+ * simulated `c` on a copy of the node.  The dry run omits the node's content, checksum and
+ * modification time, so this function fills them in. */
 static struct lease_op_result predict(struct plan *plan, const struct lease_at *at,
                                       const struct lease_command *c)
 {
@@ -37,7 +39,8 @@ static struct lease_op_result predict(struct plan *plan, const struct lease_at *
     return txn_result_of(c, &result);
 }
 
-/* Returns an upper bound for the size of the encoded results of a branch. */
+/* Returns an upper bound for the size of the encoded results of a transaction's `then` or `else`
+ * branch. */
 static size_t results_size(const struct lease_state *l, struct txn_list list)
 {
     size_t reads = 0;
@@ -54,15 +57,19 @@ static size_t results_size(const struct lease_state *l, struct txn_list list)
            (reads < LEASE_TXN_READS_MAX ? reads : LEASE_TXN_READS_MAX);
 }
 
-/* What planning both branches of a share has found, as far as the reservation needs it. */
+/* The findings from the dry runs of a transaction's `then` and `else` branches that are needed to
+ * record the transaction as prepared. */
 struct plan_summary {
     uint64_t last_instance; /* The highest instance number that either branch uses. */
     uint8_t accepted;
-    bool skipped_transient_name; /* Set if either branch's struct plan has this flag. */
+    /* In either branch, a sequential node might get a different number at commit; see struct
+     * plan. */
+    bool skipped_transient_name;
 };
 
-/* Checks one branch of a share without executing it.  Returns the branch's predicted outcome,
- * whose results are written to `w`, and updates `found`. */
+/* Checks this cell's operations in one branch (`then` or `else`) of a transaction, without
+ * executing them.  Returns the branch's predicted outcome, writes the predicted results to `w`, and
+ * updates `found`. */
 static struct twophase_branch plan_branch(struct lease_state *l, const struct lease_at *at,
                                           struct txn_list list, const struct session *session,
                                           struct writer w, struct plan_summary *found)
@@ -110,8 +117,9 @@ static void put_vote(struct lease_state *l, const struct twophase_vote *vote,
     txn_end_results(l, &w, ret_result);
 }
 
-/* Returns whether the client's principal has all rights that the share needs.  If not, writes a
- * vote that refuses the transaction and identifies the denied condition or operation. */
+/* Returns whether the client's principal has all rights for this cell's conditions and operations.
+ * If not, writes a vote that refuses the transaction and identifies the denied condition or
+ * operation. */
 static bool check_share_rights(struct lease_state *l, const struct lease_command *c,
                                struct lease_result *ret_result)
 {
@@ -129,7 +137,8 @@ static bool check_share_rights(struct lease_state *l, const struct lease_command
     return rc == LEASE_OK;
 }
 
-/* Evaluates the share's conditions, plans both branches, and writes the vote to `ret_result`. */
+/* Evaluates the transaction's conditions on this cell's nodes, makes a dry run of both the `then`
+ * and the `else` branch, and writes the vote to `ret_result`. */
 static struct plan_summary vote_on(struct lease_state *l, const struct lease_at *at,
                                    const struct lease_command *c, const struct session *session,
                                    struct lease_result *ret_result)
@@ -152,14 +161,16 @@ static struct plan_summary vote_on(struct lease_state *l, const struct lease_at 
         plan_branch(l, at, otherwise, session, writer_over(room + half, size - half), &found);
     put_vote(l, &vote, ret_result);
     memory_release(l, room, size);
-    l->refused_by = NULL; /* A quota that refuses a branch doesn't refuse the command. */
+    /* The dry runs may have recorded an exceeded quota.  That belongs in the vote, and must not be
+     * reported as a failure of the command that is being applied. */
+    l->refused_by = NULL;
     return found;
 }
 
-/* Creates the reservation for a share that has been voted on, and sets
- * `ret_result->reservation`.  Returns false, and reserves nothing, if a numbered node might get
- * a different number at commit than the vote predicts.  The instance counter advances even
- * then, so the client's next attempt begins beyond the names that were in the way. */
+/* Records a transaction as prepared after this cell has voted, and sets `ret_result->reservation`
+ * to the record's number.  Returns false, and records nothing, if a sequential node might get a
+ * different number at commit than the vote predicts.  The counter that numbers new nodes advances
+ * even then, so the client's next attempt skips the names that made the number uncertain. */
 static bool reserve(struct lease_state *l, const struct lease_at *at,
                     struct lease_reservation view, struct plan_summary found,
                     struct lease_result *ret_result)
@@ -182,9 +193,9 @@ static bool reserve(struct lease_state *l, const struct lease_at *at,
 
 /* ---------------------------------------------------------------- admission */
 
-/* Checks that this cell can execute or reserve the share now: it serves all the share's names,
- * and none of them is frozen for a migration or reserved.  If the cell doesn't serve a name or
- * has frozen it, `ret_top` is set to that top-level name. */
+/* Checks that this cell can execute or prepare the transaction `c` now: the cell serves all its
+ * paths, and none of them is frozen for a migration or reserved by another transaction.  If the
+ * cell doesn't serve a path or has frozen it, sets `ret_top` to the path's first component. */
 static struct lease_placement check_placement(const struct lease_state *l,
                                               const struct lease_command *c,
                                               struct bytes *ret_top)
@@ -218,8 +229,9 @@ static enum lease_rc pause_txn(struct lease_state *l, enum lease_pause why)
 
 /* -------------------------------------------------------------- coordinator */
 
-/* The coordinator's own first phase: votes on its share and reserves it.  Returns LEASE_WAITING
- * if the transaction now awaits its decision. */
+/* Runs the first phase of two-phase commit for the coordinator's own conditions and operations:
+ * votes on them, and records them as prepared.  Returns LEASE_WAITING if the transaction now awaits
+ * its decision. */
 static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
                                const struct lease_command *c, const struct session *session,
                                struct lease_result *ret_result)
@@ -228,8 +240,8 @@ static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
     const struct twophase_id id = {
         .coordinator = g->cell, .epoch = at->epoch, .number = c->twophase.number};
     struct lease_decision known;
-    /* A cell that is leaving the group must not become a coordinator: once it has left the map,
-     * participants can no longer ask it for the decision. */
+    /* A cell that is leaving the group must not become a coordinator: once it has left the shard
+     * map, participants can no longer ask it for the decision. */
     if (g->membership != GROUP_MEMBER || group_is_leaving(l)) {
         return pause_txn(l, LEASE_PAUSE_SEALED);
     }
@@ -238,8 +250,9 @@ static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
         reservation_find(l, id) != NULL || lease_decision_find(l, id, &known)) {
         return pause_txn(l, LEASE_PAUSE_UNDECIDED);
     }
-    /* If the principal lacks a right, the reservation is empty and holds no names.  The denial
-     * still goes through DECIDE, which stores it as the outcome like any other refusal. */
+    /* If the client lacks an access right, an empty transaction is prepared, which reserves no
+     * paths.  The coordinator then logs an abort, and so stores the denial as the request's
+     * outcome, like any other refusal. */
     const bool allowed = check_share_rights(l, c, ret_result);
     const struct lease_reservation view = {
         .id = id,
@@ -263,8 +276,8 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
                                      struct lease_result *ret_result)
 {
     if (!lease_in_group(l) && c->twophase.number == 0) {
-        /* The master expected the cell to have joined a group by now, but it hasn't.  So this
-         * is an ordinary transaction. */
+        /* The master queued this command on the assumption that the cell would have joined a group
+         * of cells by now.  It hasn't, so execute an ordinary, single-cell transaction. */
         return machine_txn(l, at, c, session, ret_result);
     }
     if (!lease_in_group(l) || !lease_share_is_sharded(c)) {
@@ -291,7 +304,8 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
     }
     struct bytes top;
     l->group->refusal = check_placement(l, c, &top);
-    /* If a name has migrated since the master divided the transaction, the client must retry. */
+    /* If a directory has migrated since the master divided the transaction among the cells, the
+     * client must retry. */
     if (l->group->refusal.rc == LEASE_MOVED) {
         return pause_txn(l, LEASE_PAUSE_MOVING);
     }
@@ -304,8 +318,9 @@ enum lease_rc machine_twophase_start(struct lease_state *l, const struct lease_a
 
 /* -------------------------------------------------------------- participant */
 
-/* Returns the client's session in this cell, if the PREPARE proves by its secret and principal
- * that the session belongs to the client.  Otherwise returns NULL. */
+/* Returns the session that the PREPARE message `m` names as the client's session in this cell.
+ * Returns NULL if there is no such session, or if its secret or principal doesn't match the
+ * message. */
 static const struct session *session_of_client(const struct lease_state *l,
                                                const struct twophase_message *m)
 {
@@ -317,8 +332,8 @@ static const struct session *session_of_client(const struct lease_state *l,
     return proven ? session : NULL;
 }
 
-/* Applies a participant's PREPARE: reserves the share if possible, and sets `ret_result->vote`.
- * A malformed or repeated PREPARE produces no vote. */
+/* Applies a PREPARE message at a participant: prepares the transaction if possible, and sets
+ * `ret_result->vote`.  A malformed or repeated PREPARE produces no vote. */
 enum lease_rc machine_reserve(struct lease_state *l, const struct lease_at *at,
                               const struct lease_command *c, struct session *session,
                               struct lease_result *ret_result)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * records.c -- the two stored records of two-phase commit, with their indices and invariants:
- * the reservation (a prepared share of a transaction) and the coordinator's commit decision.
+ * records.c -- the two stored records of two-phase commit, with their indices and invariants: the
+ * reservation (a prepared transaction, with its *share*: this cell's conditions and operations) and
+ * the coordinator's commit decision.
  *
  *     id            u64 coordinator | u64 epoch | u64 number
  *     reservation   id | u8 is_coordinator, holder_lost, accepted |
@@ -328,9 +329,9 @@ bool twophase_record_load(struct lease_state *l, struct record_key key, struct r
 
 /* --------------------------------------------------------------- invariants */
 
-/* Invariant L26: only a member of a group has reservations.  The cell serves every reserved
- * name, and none of them is frozen for a migration.  Without reservations, no space is counted
- * for them. */
+/* Checks invariant L26 of the state machine: only a cell that is a member of a group has prepared
+ * transactions.  The cell serves every path that they have reserved, and none of those paths is
+ * frozen for a migration.  If no transaction is prepared, no space is set aside. */
 bool twophase_consistent(const struct lease_state *l)
 {
     const struct twophase_index *twophase = &l->twophase;

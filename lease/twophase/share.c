@@ -25,15 +25,16 @@ static uint32_t first_of(const struct twophase_layout *layout, enum lease_sectio
            (section > LEASE_SECTION_THEN ? layout->then : 0u);
 }
 
-/* Returns whether element `index` is an operation that depends on a lock in a different cell. */
+/* Returns whether the transaction's element (condition or operation) at `index` is an operation
+ * that requires a lock in a different cell to be held. */
 static bool has_foreign_guard(const struct twophase_layout *layout, uint32_t index)
 {
     return layout->guard_voter[index] != layout->voter[index];
 }
 
-/* Returns whether element `index` of the whole transaction appears in the given section of the
- * voter's share.  An operation whose guard names a lock in another cell appears twice: as an
- * operation in its own cell, and as a condition in the lock's cell. */
+/* Returns whether the transaction's condition or operation at `index` is sent to the cell `voter`,
+ * in the given section (`if`, `then` or `else`).  An operation that requires a lock in another cell
+ * is sent twice: as an operation to its own cell, and as a condition to the lock's cell. */
 static bool is_in_share(const struct twophase_layout *layout, uint32_t index, uint32_t voter,
                         enum lease_section section)
 {
@@ -139,7 +140,8 @@ void twophase_outline_encode(const struct lease_command *txn, struct writer *w)
 
 /* ------------------------------------------------------------------ joining */
 
-/* The earliest condition or operation found so far that refuses the transaction. */
+/* Of the conditions and operations found so far to make the transaction fail, the one that comes
+ * first in the transaction. */
 struct refusal {
     enum lease_rc rc; /* The refusal's result code; LEASE_OK if nothing has refused yet. */
     uint32_t index;
@@ -152,9 +154,9 @@ static void note_refusal(struct refusal *first, enum lease_rc rc, uint32_t index
     }
 }
 
-/* Records a refusal from a vote, after translating the refused element's position in the
- * voter's share to its position in the whole transaction.  If the vote is inconsistent with the
- * share, records LEASE_PAUSED instead. */
+/* Records that the cell `voter` has refused a condition or operation.  The cell saw only its own
+ * conditions and operations, so the index that it reports is translated to an index in the whole
+ * transaction.  If no such index exists, records LEASE_PAUSED instead. */
 static void note_refusal_of(struct refusal *first, const struct twophase_layout *layout,
                             uint32_t voter, enum lease_rc rc, struct bytes results)
 {
@@ -179,8 +181,9 @@ static uint32_t voters_count(const struct twophase_layout *layout)
     return last + 1;
 }
 
-/* Reads the votes' bitmaps, and sets `ret_unmet` for each false condition, and for each
- * operation whose guard in another cell doesn't hold.  Returns true if all conditions hold. */
+/* Collects the false conditions from the cells' votes.  Sets `ret_unmet` for each false condition,
+ * and for each operation that requires a lock in another cell that isn't held.  Returns true if all
+ * of the transaction's conditions hold. */
 static bool find_unmet(const struct twophase_layout *layout, const struct twophase_vote *votes,
                        bool ret_unmet[LEASE_TXN_MAX])
 {
@@ -202,8 +205,8 @@ static const struct twophase_branch *branch_of(const struct twophase_vote *vote,
     return succeeded ? &vote->then : &vote->otherwise;
 }
 
-/* Returns whether metadata from another cell's vote is valid for the client protocol.  The
- * metadata becomes part of a stored outcome, so an invalid value would reach the client on
+/* Returns whether node metadata from another cell's vote is valid in the client protocol.  The
+ * metadata is stored with the request's outcome, so an invalid value would reach the client on
  * every retry. */
 static bool fits_protocol(const struct lease_stat *stat)
 {
@@ -214,8 +217,9 @@ static bool fits_protocol(const struct lease_stat *stat)
                                    (stat->kind == LEASE_FILE || stat->kind == LEASE_DIRECTORY));
 }
 
-/* Merges the cells' results for the chosen branch into `w`, in the order of the transaction's
- * operations.  Returns a refusal if the results are malformed or too large. */
+/* Merges the cells' results for the branch that is executed (`then` if `succeeded`, otherwise
+ * `else`) into `w`, in the order of the transaction's operations.  Returns a refusal if the results
+ * are malformed or too large. */
 static struct refusal merge(const struct twophase_layout *layout,
                             const struct twophase_vote *votes, bool succeeded, struct writer *w)
 {
@@ -243,9 +247,9 @@ static struct refusal merge(const struct twophase_layout *layout,
     return (struct refusal){.rc = LEASE_OK};
 }
 
-/* Returns the first refusal among the operations of the chosen branch.  As in a transaction
- * within one cell, a failed guard takes priority over a refusal by the operation that it
- * guards. */
+/* Returns the first operation that fails in the branch to be executed (`then` if `succeeded`,
+ * otherwise `else`).  If an operation requires a lock that isn't held and also fails for another
+ * reason, the lock is reported, as in a single-cell transaction. */
 static struct refusal check_list(const struct twophase_layout *layout,
                                  const struct twophase_vote *votes, bool succeeded,
                                  const bool unmet[LEASE_TXN_MAX])

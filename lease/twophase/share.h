@@ -19,31 +19,33 @@
 struct twophase_layout {
     uint8_t conditions, then, otherwise;
     uint8_t voter[LEASE_TXN_MAX];
-    /* The voter that serves the lock of the element's guard; equal to `voter` if there is no
-     * guard. */
+    /* For each operation with a guard (a lock that must be held), the cell that serves that lock.
+     * For all other elements, the same cell as in `voter`. */
     uint8_t guard_voter[LEASE_TXN_MAX];
-    /* Bitmaps of the voters that write in each branch: [0] for `else`, [1] for `then`. */
+    /* Bitmaps of the cells that write in each branch: [0] for `else`, [1] for `then`. */
     uint32_t writers[2];
 };
 
-/* Computes a transaction's layout.  The callback `voter_of` returns the voter that serves a
- * top-level name, as a number below GROUP_CELLS_MAX. */
+/* Computes which cell is responsible for each condition and operation of a transaction.  The
+ * callback `voter_of` returns the cell that serves a top-level name, as an index below
+ * GROUP_CELLS_MAX. */
 void twophase_layout_make(const struct lease_command *txn,
                           uint32_t (*voter_of)(void *context, struct bytes top), void *context,
                           struct twophase_layout *ret_layout);
 
-/* Write one voter's share of a transaction, and the transaction's *outline*.  The outline is
- * the whole transaction without file contents, which is enough to interpret its results.  `w`
- * needs room for `txn->txn_body.size + LEASE_TXN_MAX` bytes. */
+/* twophase_share_encode() writes the conditions and operations that belong to the cell `voter`.
+ * twophase_outline_encode() writes the whole transaction without file contents, which is enough to
+ * interpret its results.  For both, `w` needs room for `txn->txn_body.size + LEASE_TXN_MAX`
+ * bytes. */
 void twophase_share_encode(const struct lease_command *txn,
                            const struct twophase_layout *layout, uint32_t voter,
                            struct writer *w);
 void twophase_outline_encode(const struct lease_command *txn, struct writer *w);
 
-/* Joins the votes, one for each voter, into the outcome of the whole transaction.  Returns its
- * result code, and writes its results to `w`, which needs room for the results of all votes.
- * No vote may be LEASE_MOVED or LEASE_PAUSED.  Returns LEASE_PAUSED if a vote is inconsistent
- * with its share. */
+/* Joins the votes, one from each cell, into the outcome of the whole transaction.  Returns the
+ * transaction's result code, and writes its results to `w`, which needs room for the results of all
+ * votes.  No vote may be LEASE_MOVED or LEASE_PAUSED. Returns LEASE_PAUSED if a vote doesn't match
+ * the operations that its cell was sent. */
 enum lease_rc twophase_join(const struct twophase_layout *layout,
                             const struct twophase_vote *votes, struct writer *w);
 

@@ -29,15 +29,16 @@
 #include "lease/twophase/message.h"
 
 enum {
-    /* The most reservations that a cell holds at once. */
+    /* The most cross-cell transactions that may be prepared in one cell at once. */
     TWOPHASE_RESERVATIONS_MAX = 4096,
-    /* The largest total size of the shares that a cell has reserved. */
+    /* The limit for the total encoded size of those transactions' conditions and operations. */
     TWOPHASE_RESERVED_BYTES_MAX = 64 * 1024 * 1024,
     TWOPHASE_DECISIONS_MAX = 65536,
 };
 
-/* A read-only view of a reservation: a cell's prepared share of a cross-cell transaction.  The
- * byte strings are borrowed until the next change of the state. */
+/* A read-only view of a *reservation*: the record that this cell has prepared a cross-cell
+ * transaction, and has reserved its paths until the decision.  The byte strings are borrowed until
+ * the next change of the state. */
 struct lease_reservation {
     uint64_t number;
     struct twophase_id id;
@@ -47,21 +48,26 @@ struct lease_reservation {
     struct bytes label;
     uint64_t session; /* The client's session in this cell; 0: none. */
     uint64_t request; /* At the coordinator only: the id of the client's request. */
-    uint64_t wall_ms; /* The wall-clock time of the vote, for display only. */
+    /* The wall-clock time of this cell's vote, which changed nodes get as their modification time.
+     * No timeout depends on it. */
+    uint64_t wall_ms;
     /* This cell's conditions and operations, encoded as for struct lease_txn_reader. */
     struct bytes share;
-    /* The number of reserved names; lease_reserved_name() returns each. */
+    /* The number of paths that the transaction has reserved here; lease_reserved_name() returns
+     * each. */
     uint32_t names;
 };
 
 struct lease_reserved_name {
     struct bytes path;
-    bool written; /* The share may change the node; if false, it only reads the node. */
+    /* The prepared transaction may change the node; if false, it only reads the node. */
+    bool written;
 };
 
 /* A read-only view of the coordinator's record that a cross-cell transaction has committed. */
 struct lease_decision {
-    uint64_t number; /* The number that the coordinator's own reservation had. */
+    /* The number under which the coordinator had stored the prepared transaction. */
+    uint64_t number;
     struct twophase_id id;
     bool succeeded;
     uint32_t count;
@@ -76,9 +82,9 @@ struct lease_twophase_counts {
 
 struct lease_twophase_counts lease_twophase_counts(const struct lease_state *l);
 
-/* Iterate over the reservations, or the commit decisions, from the oldest to the newest: each
- * function finds the record with the lowest number above `after`, and returns false if there is
- * none. */
+/* Iterate over the prepared transactions (reservations), or over the commit decisions, from the
+ * oldest to the newest.  Each function finds the record with the lowest number above `after`, and
+ * returns false if there is none. */
 bool lease_reservation_next(const struct lease_state *l, uint64_t after,
                             struct lease_reservation *ret_reservation);
 bool lease_decision_next(const struct lease_state *l, uint64_t after,
@@ -86,12 +92,12 @@ bool lease_decision_next(const struct lease_state *l, uint64_t after,
 bool lease_decision_find(const struct lease_state *l, struct twophase_id id,
                          struct lease_decision *ret_decision);
 
-/* Returns one of the names that reservation `number` holds.  `index` counts from 0, and no name
- * occurs twice. */
+/* Returns one of the paths that the prepared transaction with this `number` has reserved. `index`
+ * counts from 0, and no path occurs twice. */
 struct lease_reserved_name lease_reserved_name(const struct lease_state *l, uint64_t number,
                                                uint32_t index);
 
-/* How a request uses a name, which determines the reservations that it conflicts with. */
+/* How a request uses a path, which determines the prepared transactions that it conflicts with. */
 enum twophase_use {
     TWOPHASE_READS = 1,
     /* The request acquires, releases or tests the node's lock, or opens or closes the node. */
@@ -104,8 +110,8 @@ struct twophase_name {
     enum twophase_use use;
 };
 
-/* The most names that one command can use: each operation has a path, and perhaps the path of a
- * lock that guards it. */
+/* The most paths that one command can use: each operation of a transaction has a path, and may also
+ * name a lock that must be held. */
 enum { TWOPHASE_NAMES_MAX = 2 * LEASE_TXN_MAX };
 
 /* Lists the names that a command uses, and how it uses them.  Returns their number.  A name may
@@ -113,19 +119,20 @@ enum { TWOPHASE_NAMES_MAX = 2 * LEASE_TXN_MAX };
 uint32_t lease_names_of(const struct lease_command *command,
                         struct twophase_name ret_names[TWOPHASE_NAMES_MAX]);
 
-/* Returns whether all names in a transaction are valid paths that belong to one cell each,
- * unlike the root, acl/ and .group, which every cell has.  Only such names can be reserved. */
+/* Returns whether all paths in a transaction are valid and belong to exactly one cell each.  A
+ * cross-cell transaction may use only such paths.  The root, acl/ and .group don't qualify, because
+ * every cell has its own. */
 bool lease_share_is_sharded(const struct lease_command *share);
 
-/* Return the number of a reservation that conflicts with this use of a path, or with any name
- * that a command uses.  Both return 0 if there is no conflict. */
+/* Return the record number of a prepared transaction that conflicts with this use of a path, or
+ * with any path that a command uses.  Both functions return 0 if there is no conflict. */
 uint64_t lease_reserved(const struct lease_state *l, struct bytes path, enum twophase_use use);
 uint64_t lease_reserved_against(const struct lease_state *l,
                                 const struct lease_command *command);
 
-/* Returns whether a cross-cell transaction has reserved the path, an ancestor or a descendant.
- * If so, the node may change when that reservation ends, without a prior invalidation of
- * clients' caches. */
+/* Returns whether a prepared cross-cell transaction uses this path, an ancestor or a descendant.
+ * If so, the node may change when that transaction ends, without a prior invalidation of clients'
+ * caches. */
 bool lease_reserved_near(const struct lease_state *l, struct bytes path);
 
 #endif

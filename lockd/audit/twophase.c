@@ -2,9 +2,10 @@
  *
  * twophase.c -- writes a participant's audit lines for a cross-cell transaction.
  *
- * The lines are written when COMMIT arrives, because the decision is final then, and no reply
- * to a client follows when the cell applies it.  So the lines have no revision, and a repeated
- * COMMIT may produce them twice.
+ * Audit lines are normally written with the reply to a client, but a participant sends no such
+ * reply.  So it writes them when COMMIT arrives, at which point the decision is final.  The
+ * operations haven't been applied yet, so the lines have no revision, and a repeated COMMIT may
+ * produce them twice.
  */
 #include "lockd/audit/twophase.h"
 

@@ -3,8 +3,8 @@
  * route.c -- a master's connection to the master of one other cell; route.h has the contract.
  *
  * When the other cell rejects this replica's identity (ROUTE_LOCKED_OUT), the route closes its
- * client.  The next attempt creates a new client, which reads the certificates and the
- * credential again, in case an operator has repaired them.
+ * liblockd client.  The next attempt to connect creates a new client, which reads the certificates
+ * and the credential again, in case an operator has repaired them.
  */
 #include "lockd/cells/route.h"
 
@@ -19,10 +19,10 @@
 #include <string.h>
 
 enum {
-    /* The timeout of the first attempt to connect to an endpoint.  The client engine doubles it
-     * for later attempts. */
+    /* The timeout of the first attempt to connect to an endpoint.  liblockd doubles the timeout for
+     * later attempts. */
     CONNECT_MS = 500,
-    /* The client engine's memory overhead for each queued message. */
+    /* The memory that liblockd needs for each queued message, in addition to the message itself. */
     CALL_BYTES = 2048,
 };
 
@@ -31,21 +31,22 @@ struct route {
     const char *self;
     char name[GROUP_NAME_MAX + 1];
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
-    /* The TLS context that the certificates had when the route was created, to detect a reload;
-     * NULL without TLS. */
+    /* This replica's TLS context when the route was created; NULL without TLS. If the current
+     * context differs, the certificates have been reloaded. */
     struct tls_context *context;
     struct connection_tls tls;   /* The TLS settings, which `driver` borrows. */
     const char *obstacle;
 
-    /* The client engine for the other cell.  NULL while the route has no client; `driver` and
-     * `ready` are then unused. */
+    /* The liblockd client that talks to the other cell.  NULL until the first message, and after a
+     * failure has closed the client; `driver` and `ready` are then unused. */
     struct engine *engine;
     struct driver driver;
     ev_io ready;
 
     size_t queued_bytes;
     bool unflushed;
-    /* Since when queued messages have been waiting without any receipt from the other cell. */
+    /* The time since which queued messages have been waiting without any acknowledgement from the
+     * other cell. */
     uint64_t waits_since_ms;
     /* With ROUTE_LOCKED_OUT: the earliest time for the next attempt to connect. */
     uint64_t retry_ms;
@@ -85,8 +86,9 @@ static void close_client(struct route *r)
     r->unflushed = false;
 }
 
-/* Updates the route's state from the other cell's receipt for one message.  Returns false if
- * that cell doesn't let this replica in, so the connection must be closed. */
+/* Updates the route's state from the other cell's reply to one message.  Returns false if the
+ * connection must be closed, because that cell denies this replica access or is too old for
+ * cross-cell transactions. */
 static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_answer *answer)
 {
     if (answer->rc == LOCKD_OK) {
@@ -173,8 +175,8 @@ static void open_client(struct route *r, uint64_t now_ms)
 
 /* ------------------------------------------------------------------ lifetime */
 
-/* Duplicates `text` into `ret_copy`, or sets that to NULL if the text is empty.  Returns false
- * if memory runs out. */
+/* Sets `*ret_copy` to a heap copy of `text`, or to NULL if `text` is empty.  Returns false if
+ * memory runs out. */
 static bool copy_text(const char *text, char **ret_copy)
 {
     *ret_copy = text[0] != '\0' ? strdup(text) : NULL;
@@ -194,8 +196,9 @@ struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
     memcpy(r->name, cell->name.data, cell->name.size);
     memcpy(r->endpoints, cell->endpoints.data, cell->endpoints.size);
     if (access->certificates != NULL) {
-        /* The route's copy of the certificates is never reloaded.  When the daemon loads
-         * changed files, route_fits() returns false, and the route is replaced. */
+        /* The connection gets its own copy of this replica's certificates, which is never reloaded.
+         * When the daemon loads new certificate files, route_fits() returns false, and the whole
+         * route is replaced. */
         r->tls.certificates = tls_source_copy(access->certificates);
         r->context = tls_context_share(tls_source_context(access->certificates));
     }

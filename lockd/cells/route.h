@@ -3,10 +3,9 @@
  * route.h -- a *route* carries this master's two-phase commit messages to the master of one
  * other cell.
  *
- * A route is an ordinary client of that cell. liblockd's engine finds the master, pipelines the
- * messages in order, and repeats unanswered ones after a fail-over.  liblockd's driver provides
- * the sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies
- * failures.
+ * A route is an ordinary client of that cell.  liblockd's engine finds the master, pipelines the
+ * messages in order, and repeats unanswered ones after a fail-over.  liblockd's driver provides the
+ * sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies failures.
  */
 #ifndef LOCKD_CELLS_ROUTE_H
 #define LOCKD_CELLS_ROUTE_H
@@ -19,12 +18,13 @@
 enum {
     /* A message that the other cell hasn't acknowledged within this time is dropped. */
     ROUTE_MESSAGE_MS = 2000,
-    /* The largest total size of a route's unacknowledged messages. */
+    /* The limit for the total size of the unacknowledged messages to one cell. */
     ROUTE_QUEUE_BYTES = 32 * 1024 * 1024,
     /* A cell that acknowledges no message for this long is reported as silent.  A usual
      * fail-over takes less time. */
     ROUTE_SILENT_MS = 1000,
-    /* The interval between attempts to connect to a cell that doesn't let this replica in. */
+    /* The interval between attempts to connect after a failure that needs an operator, such as a
+     * failed TLS handshake or denied access. */
     ROUTE_LOCKOUT_MS = 500,
     ROUTE_WHY_MAX = 512,
 };
@@ -48,28 +48,29 @@ enum route_state {
     ROUTE_SILENT,     /* No master of the other cell answers. */
     /* The other cell's master receives the messages, but refuses them until an operator acts. */
     ROUTE_REFUSED,
-    /* The messages don't reach the other cell's service until an operator acts: for example,
-     * TLS fails or this replica is denied access. */
+    /* Until an operator acts, the messages don't reach the other cell's two-phase commit code: for
+     * example, the TLS handshake fails or this replica is denied access. */
     ROUTE_LOCKED_OUT,
 };
 
 struct route;
 
-/* Creates a route to the cell, without connecting yet.  Returns NULL if memory runs out. */
+/* Creates a route (this master's client connection) to the cell, without connecting yet.  Returns
+ * NULL if memory runs out. */
 struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
                         const struct route_access *access);
 void route_free(struct route *r);
 
-/* Returns whether the route still matches the cell's endpoints and this replica's certificates.
- * If not, the route must be replaced. */
+/* Returns whether the route was created with the other cell's current endpoints and this replica's
+ * current certificates.  If not, the route must be replaced. */
 bool route_fits(const struct route *r, const struct group_cell *cell,
                 const struct route_access *access);
 
 void route_send(struct route *r, uint64_t now_ms, struct bytes message);
 void route_flush(struct route *r, uint64_t now_ms);
 
-/* Call when a message from the route's cell arrives.  That proves that the cell takes part in
- * transactions again, so it clears ROUTE_REFUSED. */
+/* Call when a message arrives from the cell that `r` connects to.  The message proves that the cell
+ * takes part in transactions again, so this function clears the state ROUTE_REFUSED. */
 void route_heard(struct route *r);
 
 /* Checks whether the other cell has been silent for too long; call it at short intervals.
@@ -78,8 +79,8 @@ bool route_check(struct route *r, uint64_t now_ms);
 
 enum route_state route_state(const struct route *r);
 
-/* Returns a text for the operator that explains the route's last failure, and what to do about
- * it. */
+/* Returns a text for the operator that explains why messages to the other cell last failed, and
+ * what to do about it. */
 const char *route_why(const struct route *r);
 
 #endif

@@ -49,8 +49,8 @@ static uint32_t index_of(const struct routes *all, uint64_t cell)
 
 /* -------------------------------------------------------------------- checks */
 
-/* Logs each change of a route's state.  While messages keep failing, repeats the warning every
- * RECENT_MS. */
+/* Logs each change in the state of the connection to one other cell.  While messages to that cell
+ * keep failing, repeats the warning every RECENT_MS. */
 static void log_state(struct target *t, uint64_t now_ms, bool failed)
 {
     const enum route_state state = route_state(t->route);
@@ -123,8 +123,8 @@ void routes_free(struct routes *all)
 
 /* ------------------------------------------------------------------ messages */
 
-/* Creates the route to a cell.  Returns NULL if memory runs out, or if the table is still full
- * of cells from an old map, which the next check removes. */
+/* Adds a route (a client connection) to a cell.  Returns NULL if memory runs out, or if the table
+ * is still full of cells from an old shard map; on_check() soon removes those. */
 static struct target *add_target(struct routes *all, const struct group_cell *cell)
 {
     const struct route_access access = all->handler.access(all->handler.context);

@@ -18,12 +18,13 @@
 #include "lockd/cells/route.h"
 
 enum {
-    ROUTES_CHECK_MS = 50,     /* The interval at which open routes are checked. */
-    ROUTES_UNUSED_MS = 60000, /* A route is closed after this long without a message. */
+    /* The interval at which the connections to other cells are checked for failures. */
+    ROUTES_CHECK_MS = 50,
+    ROUTES_UNUSED_MS = 60000, /* A connection is closed after this long without a message. */
 };
 
 struct routes_handler {
-    /* Returns the group's current map, or NULL if the cell has none or this replica isn't the
+    /* Returns the current shard map, or NULL if the cell has none or this replica isn't the
      * master. */
     const struct group_map *(*map)(void *context);
     struct route_access (*access)(void *context);
@@ -36,23 +37,23 @@ struct routes_handler {
 
 struct routes;
 
-/* Creates an empty set of routes.  Returns NULL if memory runs out. */
+/* Creates an empty set of connections to other cells.  Returns NULL if memory runs out. */
 struct routes *routes_new(struct ev_loop *ev, const struct routes_handler *handler);
 void routes_free(struct routes *all); /* `all` may be NULL. */
 
 /* Queues a copy of the message for the cell `to`.  routes_flush() sends it. */
 void routes_send(struct routes *all, const struct group_cell *to, struct bytes message);
 
-/* Writes the queued messages to the sockets, for each route that has found its cell's master. */
+/* Writes the queued messages to the sockets, for each cell whose master has been found. */
 void routes_flush(struct routes *all);
 
-/* Returns the explanation for the failing route with index `at`, counting only failing routes,
- * from 0.  Returns NULL if there are no more.  `all` may be NULL. */
+/* Iterates over the cells to which messages are failing.  Returns the explanation for the one with
+ * index `at`, counted from 0, or NULL if there are no more. `all` may be NULL. */
 const char *routes_warning(const struct routes *all, uint32_t at);
 
-/* Call for each message that arrives from another cell.  If that cell doesn't let this replica
- * in, so that no answer can reach it, returns the reason.  Otherwise returns NULL.  `all` may
- * be NULL. */
+/* Call for each message that arrives from another cell.  If this replica can't send its answer to
+ * that cell, for example because TLS fails or access is denied (ROUTE_LOCKED_OUT), returns the
+ * reason as text.  Otherwise returns NULL. `all` may be NULL. */
 const char *routes_heard(struct routes *all, uint64_t cell);
 
 #endif

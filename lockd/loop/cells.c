@@ -3,9 +3,10 @@
  * cells.c -- connects the event loop to the other cells of a group: sends the service's
  * two-phase commit messages, and passes incoming ones to the service.
  *
- * Each direction has its own connection, to the receiver's client port.  The reply to a message
- * is only a receipt.  The receipt also reports if the sender's cell doesn't let the receiver
- * in, because the sender would otherwise wait for an answer without ever learning the cause.
+ * Each direction has its own connection, to the receiver's client port.  The reply to a message is
+ * only a receipt; an answer, such as a vote, travels over the opposite connection.  If TLS or
+ * authorisation fails on that connection, the receipt reports it.  Otherwise the sender would wait
+ * for the answer without ever learning the cause.
  */
 #include "lockd/loop/internal.h"
 
@@ -49,9 +50,9 @@ static bool has_endpoint(struct bytes endpoints, const char *suffix, bool exact)
     return false;
 }
 
-/* Returns the index of this replica's client port that the group's map lists.  The map may
- * spell the host differently, or predate this replica, so a matching port number is accepted if
- * no address matches.  If nothing matches, returns the first port. */
+/* A replica may listen on several client ports.  Returns the index of the one that the shard map
+ * lists for this cell.  The map may spell the host differently, or predate this replica, so a
+ * matching port number is accepted if no address matches.  If nothing matches, returns 0. */
 static uint32_t port_in_map(const struct loop *l)
 {
     const struct group_map *map = lease_group_map(service_state(l->service));
@@ -122,9 +123,9 @@ void loop_send_relays(struct loop *l, const struct service_output *out)
 
 /* ----------------------------------------------------------------- receiving */
 
-/* Returns the replica name in the client's certificate, regardless of the principal that the
- * setting `identities` maps it to.  Returns NULL if the client has no replica's certificate, or
- * has identified itself with a credential. */
+/* If the client is a replica that has authenticated with its certificate, returns the replica name
+ * in that certificate, even if the setting `identities` maps it to a different principal.  Returns
+ * NULL for any other client, including one that has identified itself with a credential. */
 static const char *replica_name(struct loop *l, uint64_t client)
 {
     const struct identity *identity = identities_find(clients_identities(l->clients), client);

@@ -16,8 +16,8 @@
 enum {
     /* The shortest interval between two PINGs to the same cell. */
     PING_MS = 50,
-    /* The delay before a client retries if its transaction was refused only because the first
-     * PING to a cell is still unanswered. */
+    /* The delay before a client retries a transaction that was refused only because a participant
+     * hasn't yet answered this master's first PING. */
     FIRST_RETRY_MS = 5,
     /* Upper bound for the fixed words in the error text that cells_explain() writes. */
     DETAIL_TEXT_MAX = 128,
@@ -101,8 +101,8 @@ void cells_failed(struct service *s, uint64_t cell, bool refuses, const char *wh
     other->failed_ms = s->now_ms;
     memcpy(other->why, why, size);
     other->why[size] = '\0';
-    /* Drop the hints that point to the failed cell, because their names may have migrated
-     * elsewhere since. */
+    /* Drop the cached redirects that point to the failed cell, because the directories may have
+     * migrated elsewhere since. */
     for (uint32_t i = 0; i < TWOPHASE_HINTS; i++) {
         struct name_hint *hint = &s->twophase->hints[i];
         hint->cell = hint->cell == cell ? 0 : hint->cell;
@@ -120,8 +120,9 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
     if (other == NULL) {
         return;
     }
-    /* Report a permanent error only if the cell refused recently.  The cause of an older
-     * refusal may have been repaired, which the pending PING will show. */
+    /* Report a permanent error only if the other cell rejected this master's messages recently.
+     * The cause of an older rejection may have been repaired, which the answer to the next PING
+     * will show. */
     const bool refuses = other->refuses && s->now_ms - other->failed_ms < TWOPHASE_VOTE_MS;
     const size_t size = TWOPHASE_WHY_MAX + GROUP_NAME_MAX + DETAIL_TEXT_MAX;
     struct writer w = writer_over(keep_bytes(s, size), size);
@@ -145,9 +146,9 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
 
 /* -------------------------------------------------------------------- names */
 
-/* Passes a migration's ticket to the destination cell, so that the cell takes over the
- * directory.  The program that drove the migration may have died after the source cell handed
- * the directory over. */
+/* Sends the destination cell of a migration the ticket, which proves that the source cell has
+ * handed the directory over.  The destination then starts serving the directory, even if the
+ * program that drove the migration has died. */
 static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ticket)
 {
     if (ticket.number != 0 && cell == s->cell_id) {
@@ -158,9 +159,9 @@ static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ti
     }
 }
 
-/* Returns the cache entry for the name with this hash or, if there is none, the oldest entry of
- * its bucket.  The cache has several entries per bucket because a transaction needs the hints
- * for all its names at once, so two names must not evict each other. */
+/* Returns the cached redirect for the top-level name with this hash or, if there is none, the
+ * oldest entry in the hash's bucket.  Buckets have several entries because a transaction needs the
+ * redirects for all its names at once, so two names must not evict each other. */
 static struct name_hint *hint_for(struct service *s, uint64_t hash)
 {
     struct name_hint *bucket =

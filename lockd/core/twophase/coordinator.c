@@ -3,12 +3,12 @@
  * coordinator.c -- the coordinator of two-phase commit: collects the participants' votes, logs
  * the decision, and answers the client.
  *
- * A transaction commits only if this file queues its DECIDE command, in the same mastership
- * that started it.  The transaction is in memory from before its first PREPARE until that
- * DECIDE is applied.  So a transaction of this or an earlier mastership that is neither in
- * memory nor has a stored decision will never commit, whatever else is on its way into the log.
- * That is why an abort can be reported before it is logged, and why even a deposed master
- * answers correctly.
+ * A transaction commits only if this file queues its DECIDE command (the log record of the
+ * decision), in the same mastership that started the transaction.  The transaction is in memory
+ * from before its first PREPARE until that DECIDE is applied.  So if a transaction of this or an
+ * earlier mastership isn't in memory and has no stored decision, it will never commit, even if log
+ * entries are still in flight.  That is why an abort can be reported before it is logged, and why
+ * even a deposed master answers correctly.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -84,8 +84,9 @@ static bool is_aborting(const struct coordinated_txn *txn)
 
 /* ------------------------------------------------- messages to participants */
 
-/* Sends ABORT to each participant that has a reservation, except those in the bitmap
- * `participants`, which are to commit.  `is_final` tells them that the client won't retry. */
+/* Sends ABORT to each participant that has prepared the transaction, except those in the bitmap
+ * `participants`, which are to commit. `is_final` tells the receivers that the client won't
+ * retry. */
 static void release_voters(struct service *s, struct coordinated_txn *txn,
                            uint32_t participants, bool is_final)
 {
@@ -121,8 +122,8 @@ static bool has_all_votes(const struct coordinated_txn *txn)
     return i == txn->count;
 }
 
-/* Computes the decision from the votes of all cells.  A commit lists the participants that
- * write in the chosen branch. */
+/* Computes the commit or abort decision from the votes of all cells.  A commit decision lists the
+ * participants that write in the branch (`then` or `else`) to be executed. */
 static void join_votes(struct service *s, struct coordinated_txn *txn,
                        struct twophase_decision *decision)
 {
@@ -149,8 +150,8 @@ static void join_votes(struct service *s, struct coordinated_txn *txn,
     }
 }
 
-/* Queues the DECIDE command once all cells have voted or the transaction must abort.  If the
- * command queue is full, the next tick tries again. */
+/* Queues the command that logs the decision (DECIDE), once all cells have voted or the transaction
+ * must abort.  If the command queue is full, the next timer tick tries again. */
 static void try_to_decide(struct service *s, struct coordinated_txn *txn)
 {
     if (txn->phase != TWOPHASE_VOTING || !(is_aborting(txn) || has_all_votes(txn))) {
@@ -160,9 +161,9 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
     if (!is_aborting(txn)) {
         join_votes(s, txn, &decision);
     }
-    /* Refuse the transaction if its decision wouldn't fit into a log entry together with the
-     * message and the command around it.  That happens only in tests, which configure small
-     * entries. */
+    /* Refuse the transaction if the encoded decision, with the headers of the message and the
+     * command that wrap it, wouldn't fit into a log entry.  That happens only in tests, which
+     * configure small entries. */
     const size_t envelopes_size = 2 * twophase_message_size(&(struct twophase_message){0});
     if (twophase_decision_size(&decision) + envelopes_size > s->batch_bytes) {
         decision = (struct twophase_decision){.rc = LEASE_TOO_LARGE};
@@ -180,8 +181,8 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
     }
 }
 
-/* Aborts the transaction for this reason, and tells the participants at once.  Does nothing if
- * the transaction is already aborting, or if its DECIDE is queued. */
+/* Aborts the transaction for this reason, and tells the participants at once.  Does nothing if the
+ * transaction is already aborting, or if its decision is already queued for the log. */
 static void abort_txn(struct service *s, struct coordinated_txn *txn, struct abort_reason why)
 {
     if (txn->phase < TWOPHASE_DECIDING && !is_aborting(txn)) {
@@ -191,8 +192,9 @@ static void abort_txn(struct service *s, struct coordinated_txn *txn, struct abo
     }
 }
 
-/* Takes over a coordinator's reservation whose transaction isn't in memory, for example after a
- * change of master, and aborts it.  Such a transaction must never commit. */
+/* Aborts an orphan: a transaction that this cell has prepared as coordinator, but that isn't in
+ * this master's memory, for example after a change of master.  An orphan must never commit.
+ * Returns the in-memory entry that is created to log the abort. */
 static struct coordinated_txn *abort_orphan(struct service *s,
                                             const struct lease_reservation *r)
 {
@@ -203,8 +205,9 @@ static struct coordinated_txn *abort_orphan(struct service *s,
     return txn;
 }
 
-/* Records the client request that receives the transaction's outcome.  A retry replaces the
- * earlier request, which is answered with SERVICE_UNKNOWN. */
+/* Records which client request is to be answered with the transaction's outcome.  If the request is
+ * a retry, it replaces the earlier one, which is answered with SERVICE_UNKNOWN (outcome
+ * unknown). */
 static void set_requester(struct service *s, struct coordinated_txn *txn,
                           const struct pending *requester)
 {
@@ -260,15 +263,15 @@ bool twophase_started(struct service *s, const struct pending *requester,
 
 /* -------------------------------------------------------------------- votes */
 
-/* Handles the first VOTE or ASK from a participant: stores the vote, or aborts the transaction
- * if the participant can't take part now. */
+/* Handles a participant's first message about a transaction.  Stores its vote, or aborts the
+ * transaction if the participant can't prepare it now or the vote was lost. */
 static void count_vote(struct service *s, struct coordinated_txn *txn, struct voter *voter,
                        const struct twophase_message *m)
 {
     struct twophase_vote vote;
     voter->reservation = m->reservation;
-    /* An ASK before any vote means that the VOTE was lost.  A lost or malformed vote aborts the
-     * transaction. */
+    /* If a participant asks for the decision (TWOPHASE_ASK) before its vote has arrived, the vote
+     * was lost.  A lost or malformed vote aborts the transaction. */
     if (m->step == TWOPHASE_ASK || !twophase_vote_decode(m->vote, &vote) ||
         (vote.rc == LEASE_OK && m->reservation == 0)) {
         abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_RESERVED});
@@ -401,8 +404,8 @@ static void time_out(struct service *s, struct coordinated_txn *txn)
     }
     abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_UNDECIDED});
     if (txn->phase == TWOPHASE_STARTING) {
-        /* The START command hasn't been applied yet.  If it is applied later, abort_orphan()
-         * aborts the reservation that it creates. */
+        /* The command that prepares the transaction in this cell hasn't been applied yet.  If it is
+         * applied later, abort_orphan() aborts the transaction then. */
         coordinator_remove(s, txn);
     }
 }
@@ -415,8 +418,8 @@ static void tick_txn(struct service *s, struct coordinated_txn *txn)
         return;
     }
     /* The client may have to wait long, because a participant is down or is invalidating its
-     * clients' caches.  Report the request as held, so that the client's connection is still
-     * read. */
+     * clients' caches.  Report the request as blocked, so that the server keeps reading further
+     * requests from the client's connection. */
     if (txn->requester.op != 0) {
         caches_note_held(s, &txn->requester);
     }

@@ -2,8 +2,9 @@
  *
  * decisions.c -- the coordinator repeats COMMIT until every participant has acknowledged it.
  *
- * Only then may the coordinator delete its stored commit decision.  Abort is presumed, so a
- * participant that asked after the deletion would be told to abort.
+ * Only then may the coordinator delete its stored commit decision.  A transaction without a stored
+ * decision is presumed aborted, so a participant that asked for the decision after the deletion
+ * would be told to abort.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -69,9 +70,10 @@ void decisions_flush(struct service *s)
     }
 }
 
-/* Once every participant has acknowledged COMMIT, removes the transaction from memory and
- * schedules its stored decision for deletion.  A cell whose id has left the group's map counts
- * as done: it was emptied, restored or lost, so it has no reservation. */
+/* Once every participant has acknowledged COMMIT, removes the transaction from memory and schedules
+ * its stored decision for deletion.  A participant whose id is no longer in the shard map needn't
+ * acknowledge: it was emptied, restored from a backup or lost, so it has no prepared transaction
+ * left. */
 static void forget_if_done(struct service *s, struct coordinated_txn *txn)
 {
     struct twophase *all = s->twophase;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * divide.c -- starts two-phase commit for a client's transaction, with this cell as the
- * coordinator: divides the transaction into one share for each cell, and queues the START
- * command.
+ * coordinator: divides the transaction into one *share* for each cell (the conditions and
+ * operations on that cell's names), and queues the START command, which prepares this cell's share.
  *
- * The master only guesses which cell serves each name; each cell verifies the guess in its own
- * log.  Even a request that the master refuses goes through the log, because it may be a retry
- * whose outcome is already stored.
+ * The master only guesses which cell serves each name; each cell verifies the guess when it applies
+ * its share from its log.  Even a request that the master refuses goes through the log, because it
+ * may be a retry whose outcome is already stored.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -19,9 +19,9 @@
 
 /* -------------------------------------------------------------------- names */
 
-/* Returns whether the transaction has several top-level names, and so may involve several
- * cells.  Returns false if it has a name that every cell has (the root, acl/, .group): the log
- * refuses to combine those with other names, so no two-phase commit is needed. */
+/* Returns whether the transaction uses several top-level names, and so may involve several cells.
+ * Returns false if it uses a name that exists in every cell (the root, acl/, .group): the state
+ * machine refuses to combine those with other names, so no two-phase commit is needed. */
 static bool has_several_tops(const struct lease_command *txn)
 {
     struct twophase_name names[TWOPHASE_NAMES_MAX];
@@ -37,9 +37,9 @@ static bool has_several_tops(const struct lease_command *txn)
     return several;
 }
 
-/* Finds the top-level name whose cell is to coordinate the transaction: the one in the
- * request's JSON member "home", or else that of the first operation.  Returns false if the name
- * is invalid, or is one that every cell has. */
+/* Finds the top-level name whose cell is to coordinate the transaction.  The client may choose it
+ * with the request's JSON member "home"; the default is the top-level name of the first operation.
+ * Returns false if the name is invalid, or exists in every cell (such as acl/). */
 static bool find_coordinating_name(const struct service *s, const struct service_txn *txn,
                                    struct bytes *ret_top)
 {
@@ -56,20 +56,20 @@ static bool find_coordinating_name(const struct service *s, const struct service
     return group_is_sharded(*ret_top);
 }
 
-/* The cells found so far while a transaction is divided; the context of voter_of(). */
+/* The cells that a transaction involves, collected while its operations are assigned to cells.
+ * Passed to voter_of() as `context`. */
 struct division {
     struct service *s;
-    uint64_t
-        cells[GROUP_CELLS_MAX]; /* The id of each cell, by voter index; this cell is first. */
+    uint64_t cells[GROUP_CELLS_MAX]; /* The cells' ids; this cell's is first. */
     uint32_t count;
-    /* The top-level name that was looked up last, and its voter.  Consecutive operations
-     * usually have the same top-level name. */
+    /* The top-level name that was looked up last, and the index of its cell in `cells`.
+     * Consecutive operations usually have the same top-level name. */
     struct bytes top;
     uint32_t voter;
 };
 
-/* Returns the index of the cell that probably serves a top-level name, and adds that cell to
- * the division if it is new. */
+/* Returns the index in the division's `cells` of the cell that probably serves a top-level name.
+ * Appends the cell to that array if it is new. */
 static uint32_t voter_of(void *context, struct bytes top)
 {
     struct division *d = context;
@@ -85,15 +85,16 @@ static uint32_t voter_of(void *context, struct bytes top)
         d->cells[d->count++] = cell;
     }
     d->top = top;
-    /* If there are too many cells, the index wraps around.  The wrongly chosen cell then
-     * refuses the name in its log. */
+    /* If there are too many cells, the index wraps around and selects a wrong cell.  That is safe,
+     * because a cell refuses names that it doesn't serve. */
     d->voter = voter % GROUP_CELLS_MAX;
     return d->voter;
 }
 
 /* ------------------------------------------------------------------- shares */
 
-/* Encodes one cell's share of the transaction into the buffer `room`, and returns the bytes. */
+/* Encodes the conditions and operations that belong to the cell `voter` into the buffer `room`, and
+ * returns the bytes. */
 static struct bytes share_for(struct service *s, const struct lease_command *txn,
                               const struct twophase_layout *layout, uint32_t voter,
                               struct owned_buffer *room)
@@ -104,8 +105,8 @@ static struct bytes share_for(struct service *s, const struct lease_command *txn
     return bytes_of(w.data, w.size);
 }
 
-/* Returns the PREPARE message for a participant, still without its share.  The message
- * identifies the client: its principal, its label, and its session in that cell. */
+/* Returns the PREPARE message for a participant, still without the conditions and operations.  The
+ * message identifies the client: its principal, its label, and its session in that cell. */
 static struct twophase_message prepare_for(const struct service *s,
                                            const struct service_request *request,
                                            const struct coordinated_txn *coordinated,
@@ -116,8 +117,8 @@ static struct twophase_message prepare_for(const struct service *s,
                                  .to = cell,
                                  .id = coordinated->id,
                                  .rank = coordinated->rank};
-    /* The root principal comes from this replica's local socket, and is valid only in this
-     * cell.  So participants receive no principal for root. */
+    /* A client is "root" only by connecting to this replica's local socket, which gives it no
+     * rights in other cells.  So for root, the PREPARE carries no principal. */
     if (!group_is_word(request->principal, LEASE_ROOT)) {
         m.principal = request->principal;
     }
@@ -135,8 +136,8 @@ static struct twophase_message prepare_for(const struct service *s,
     return m;
 }
 
-/* Encodes the PREPARE message for each participant, and keeps it for retransmission.  Returns
- * false if a participant's share is too large. */
+/* Encodes the PREPARE message for each participant, and keeps it for retransmission.  Returns false
+ * if one participant's conditions and operations exceed the size limit. */
 static bool encode_prepares(struct service *s, const struct service_request *request,
                             const struct lease_command *txn,
                             struct coordinated_txn *coordinated)
@@ -158,8 +159,8 @@ static bool encode_prepares(struct service *s, const struct service_request *req
 
 /* ----------------------------------------------------------------- requests */
 
-/* Returns the id of the first participant that isn't known to answer, or 0 if all answer.
- * Sends a PING to each such cell. */
+/* Returns the id of the first participant that isn't known to be reachable, or 0 if all are
+ * reachable.  Sends a PING to each participant in doubt. */
 static uint64_t find_silent(struct service *s, const struct coordinated_txn *coordinated)
 {
     uint64_t silent = 0;
@@ -170,8 +171,9 @@ static uint64_t find_silent(struct service *s, const struct coordinated_txn *coo
     return silent;
 }
 
-/* Queues the coordinator's START command.  The command carries a refusal if a share is too
- * large, a participant doesn't answer, or another request has precedence. */
+/* Queues the command that starts two-phase commit by preparing the coordinator's own operations.
+ * The command only logs a refusal if any cell's operations are too large, if a participant doesn't
+ * answer, or if a conflicting request has priority. */
 static void queue_start(struct service *s, const struct service_request *request,
                         const struct lease_command *txn, struct lease_command *command,
                         struct coordinated_txn *coordinated)
@@ -192,9 +194,9 @@ static void queue_start(struct service *s, const struct service_request *request
     if (queued == QUEUE_REFUSED || command->twophase.refusal != LEASE_OK) {
         coordinator_remove(s, coordinated);
     } else if (queued == QUEUE_JOINED && lease_reserved_against(s->state, command) == 0) {
-        /* Send PREPARE now, so that all cells log their reservations in parallel.  If the
-         * coordinator's own START is held back or will meet a conflict, PREPARE is sent only
-         * once START has succeeded. */
+        /* Send PREPARE now, so that all cells prepare in parallel.  This is skipped if the
+         * coordinator's own command is held back or will meet a conflict; PREPARE is then sent only
+         * after that command has succeeded. */
         coordinator_prepare(s, coordinated);
     }
 }
@@ -247,7 +249,8 @@ bool twophase_request(struct service *s, const struct service_request *request,
         reply_to(s, request, SERVICE_BAD_NAME)->refused_path =
             keep_copy(s, request->txn->coordinating_name);
     } else if (!group_serves(s, command.path)) {
-        /* Another cell serves the name.  Applying the command redirects the client there. */
+        /* Another cell must coordinate the transaction.  Applying the command redirects the client
+         * there. */
         commands_queue(s, request, &command);
     } else if (shortage != SERVICE_DONE) {
         reply_to(s, request, shortage);

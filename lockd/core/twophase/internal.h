@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * internal.h -- a master's in-memory state for two-phase commit, shared by the files of this
- * folder. lease/twophase/twophase.h defines the terms.
+ * folder.  lease/twophase/twophase.h defines the terms.
  *
  *     twophase.c      dispatches messages, applied commands and ticks to the files below
  *     divide.c        coordinator: divides a client's transaction among the cells, and starts it
@@ -26,13 +26,14 @@ enum {
     TWOPHASE_VOTE_MS = 2000,
     /* A read that has waited this long for a transaction's decision gets LEASE_PAUSED. */
     TWOPHASE_READ_MS = 1000,
-    /* The most commit decisions that one FORGET command deletes. */
+    /* The most stored commit decisions that one log command (FORGET) deletes. */
     TWOPHASE_FORGET_MAX = 512,
-    /* Entries in the cache of hints; see struct name_hint. */
+    /* Entries in the cache of redirects for migrated names; see struct name_hint. */
     TWOPHASE_HINTS = 1024,
-    /* Entries in each bucket of the cache of hints. */
+    /* Entries in each bucket of the cache of redirects. */
     TWOPHASE_HINT_WAYS = 8,
-    /* The most requests whose consecutive refusals a master counts at once. */
+    /* The most client requests for which a master counts, at one time, how often they were refused
+     * in a row because of conflicts. */
     TWOPHASE_REFUSAL_COUNTERS = 1024,
     /* Bytes of the text that explains why another cell can't be reached. */
     TWOPHASE_WHY_MAX = 512,
@@ -48,19 +49,19 @@ struct owned_buffer {
  * and the others are the participants. */
 struct voter {
     uint64_t cell;
-    /* The number of the cell's reservation.  0 if the cell has none, or needs no further COMMIT
-     * or ABORT. */
+    /* The number under which the cell has stored the prepared transaction. 0 if the cell hasn't
+     * prepared it, or needs no further COMMIT or ABORT. */
     uint64_t reservation;
     struct owned_buffer prepare; /* The encoded PREPARE, kept for retransmission. */
     struct owned_buffer vote;    /* The cell's encoded vote; empty until it arrives. */
 };
 
 enum twophase_phase {
-    /* The coordinator's START command is queued, but not yet applied. */
+    /* The command that prepares the coordinator's own operations is queued, but not yet applied. */
     TWOPHASE_STARTING = 1,
-    /* The coordinator has reserved its own share, and waits for the participants' votes. */
+    /* The coordinator has prepared its own operations, and waits for the participants' votes. */
     TWOPHASE_VOTING,
-    /* The coordinator's DECIDE command is queued, but not yet applied. */
+    /* The command that logs the commit or abort decision is queued, but not yet applied. */
     TWOPHASE_DECIDING,
     /* The commit is logged, but some participants haven't acknowledged it yet. */
     TWOPHASE_COMMITTED,
@@ -71,8 +72,8 @@ enum twophase_phase {
 struct abort_reason {
     /* The reason given to the client.  LEASE_PAUSE_NONE while the transaction can still commit. */
     enum lease_pause pause;
-    /* SERVICE_DONE, or a participant's lack of disk space or memory, which the client then
-     * receives instead of LEASE_PAUSED. */
+    /* Normally SERVICE_DONE. If a participant lacks disk space or memory, this is SERVICE_LOW_SPACE
+     * or SERVICE_LOW_MEMORY, and the client receives that error instead of LEASE_PAUSED. */
     enum service_outcome outcome;
     uint64_t cell; /* With LEASE_PAUSE_SILENT: the cell that doesn't answer. */
 };
@@ -90,8 +91,8 @@ struct coordinated_txn {
     bool prepared; /* PREPARE has been sent to the participants. */
     /* All conditions of the transaction hold.  Valid from the phase TWOPHASE_DECIDING on. */
     bool succeeded;
-    /* When the current wait began: at the transaction's creation, its first PREPARE or its
-     * first COMMIT.  Retransmissions and the timeout count from this time. */
+    /* When the transaction's current wait began.  Set at its creation, and again when PREPARE and
+     * COMMIT are first sent.  Retransmissions and the timeout for votes count from this time. */
     uint64_t since_ms;
     struct twophase_layout layout;
     struct owned_buffer outline;
@@ -110,8 +111,9 @@ struct other_cell {
     char why[TWOPHASE_WHY_MAX]; /* Why the cell doesn't answer; "" if nothing has failed. */
 };
 
-/* A cached redirect: the cell to which a participant said that a top-level name has migrated.
- * Hints find the names that aren't in the cell that the group's map assigns them to. */
+/* A cached redirect: a participant has reported that the top-level name with this hash is served by
+ * `cell`.  Redirects locate the names that have migrated away from their default cell in the shard
+ * map. */
 struct name_hint {
     uint64_t name_hash, cell;
     uint64_t set_ms;
@@ -124,12 +126,14 @@ struct refusal_counter {
     uint32_t count;
 };
 
-/* The request that currently has precedence in this cell.  Until `until_ms`, the master refuses
- * other cross-cell transactions that conflict with this request's names. */
+/* The request that this cell currently protects from starvation, after repeated conflicts.  Until
+ * `until_ms`, the master refuses other cross-cell transactions that conflict with this request's
+ * paths. */
 struct priority_request {
     struct twophase_rank rank;
     uint64_t until_ms;
-    /* The request's names: `count` structs twophase_name, followed by the bytes of their paths. */
+    /* The paths that the request uses: an array of `count` struct twophase_name, followed by the
+     * bytes of the paths. */
     struct owned_buffer names;
     uint32_t count;
 };
@@ -138,16 +142,16 @@ struct twophase {
     uint64_t numbers; /* The number of the last transaction that was started here. */
     struct hash_table by_id;
     struct list all;
-    /* The numbers of the commit decisions that all participants have applied.  The next FORGET
-     * command deletes them. */
+    /* The numbers of the stored commit decisions that all participants have applied, and that the
+     * next FORGET command will delete. */
     uint64_t forgotten[TWOPHASE_FORGET_MAX];
     uint32_t forgotten_count;
 
     uint64_t tick_ms;
-    /* The number of the newest reservation that existed at the last tick. */
+    /* The record number of the newest prepared transaction at the last timer tick. */
     uint64_t seen_number;
-    /* The number of the newest reservation that existed at the tick before the last.
-     * Reservations up to this number have lasted a whole tick, so their decisions are overdue. */
+    /* The value of `seen_number` one tick earlier.  Transactions up to this number have stayed
+     * prepared for a whole tick, so their decisions are *overdue*. */
     uint64_t old_number;
 
     struct other_cell cells[GROUP_CELLS_MAX];
@@ -163,7 +167,8 @@ struct twophase {
 
     struct list parked;
     uint32_t parked_count;
-    /* A reservation may have ended, so the parked reads must be checked again. */
+    /* A prepared transaction may have ended, so the reads that wait in `parked` must be checked
+     * again. */
     bool parked_due;
     uint64_t parked_wake_ms;
 };
@@ -184,9 +189,9 @@ void owned_free(struct service *s, struct owned_buffer *owned);
 /* Encodes a message into memory that stays valid until service_advance(). */
 struct bytes twophase_encode_kept(struct service *s, const struct twophase_message *message);
 
-/* Queue a command, or a message as LEASE_CMD_TWOPHASE_STEP, on the master's own behalf: no
- * client receives a reply, and the command waits for no cache invalidation.  Both return false
- * if the command queue is full. */
+/* Queue a command for the log on the master's own behalf: no client receives a reply, and the
+ * command waits for no cache invalidation. twophase_queue_step() first wraps its message in a
+ * LEASE_CMD_TWOPHASE_STEP command.  Both return false if the command queue is full. */
 bool twophase_queue(struct service *s, struct lease_command command);
 bool twophase_queue_step(struct service *s, const struct twophase_message *message);
 
@@ -195,8 +200,9 @@ bool twophase_queue_step(struct service *s, const struct twophase_message *messa
 enum service_outcome twophase_shortage(const struct service *s,
                                        const struct lease_command *share);
 
-/* Returns the reason to give a client whose request was paused.  That is `placement->pause`,
- * except that a conflict with an overdue reservation becomes LEASE_PAUSE_UNDECIDED. */
+/* Returns the reason to give a client whose request gets LEASE_PAUSED (retry later).  Normally that
+ * is `placement->pause`.  It is LEASE_PAUSE_UNDECIDED if the request conflicts with a transaction
+ * that has stayed prepared for a whole timer tick. */
 enum lease_pause twophase_pause_of(const struct service *s,
                                    const struct lease_placement *placement);
 
@@ -209,11 +215,12 @@ void coordinator_remove(struct service *s, struct coordinated_txn *txn);
 /* Sends PREPARE to each participant that hasn't voted yet. */
 void coordinator_prepare(struct service *s, struct coordinated_txn *txn);
 
-/* Handles a participant's VOTE, ASK or DONE. */
+/* Handles a participant's message: a vote, a request for the decision, or an acknowledgement of
+ * COMMIT. */
 void coordinator_receive(struct service *s, const struct twophase_message *m);
 
-/* Call when a DECIDE is applied.  Answers the client, and sends COMMIT or ABORT to the
- * participants. */
+/* Call when the coordinator's logged decision (DECIDE) is applied.  Answers the client, and sends
+ * COMMIT or ABORT to the participants. */
 void coordinator_decided(struct service *s, const struct lease_at *at,
                          const struct twophase_message *m, const struct lease_result *result);
 
@@ -228,8 +235,9 @@ void coordinator_lost(struct service *s);
 void decisions_send_abort(struct service *s, const struct coordinated_txn *txn,
                           const struct voter *voter, bool is_final);
 
-/* Answers a participant's VOTE or ASK about a transaction that is decided or unknown: with
- * COMMIT if the stored decision names the participant's reservation, and otherwise with ABORT. */
+/* Answers a participant's vote, or its request for the decision, when the transaction is already
+ * decided or is unknown.  Sends COMMIT if a stored commit decision lists that participant with the
+ * same `reservation` number, and otherwise ABORT. */
 void decisions_answer(struct service *s, const struct twophase_message *m);
 
 /* decisions_deliver() sends COMMIT to the participants that haven't acknowledged it, and
@@ -238,7 +246,8 @@ void decisions_answer(struct service *s, const struct twophase_message *m);
 void decisions_deliver(struct service *s, struct coordinated_txn *txn);
 void decisions_done(struct service *s, struct coordinated_txn *txn, struct voter *participant);
 
-/* Queues a FORGET command for the commit decisions that all participants have acknowledged. */
+/* Queues a command that deletes the stored commit decisions that all participants have
+ * acknowledged. */
 void decisions_flush(struct service *s);
 
 /* Resumes sending COMMIT for all stored decisions.  Call when this replica becomes master. */
@@ -246,43 +255,48 @@ void decisions_begin(struct service *s);
 
 /* ------------------------------------------------------------ participant.c */
 
-/* Handles a PREPARE: queues its RESERVE command, or sends a refusing vote at once. */
+/* Handles a PREPARE message: queues the command that prepares the transaction in this cell
+ * (LEASE_CMD_RESERVE), or sends a refusing vote at once. */
 void participant_prepare(struct service *s, const struct twophase_message *m);
 
-/* Queues the command by which this cell takes over the migrating directory with this ticket. */
+/* Queues the command by which this cell starts serving a directory that is migrating to it.
+ * `ticket` identifies the migration, and proves that the source cell has handed the directory
+ * over. */
 void participant_take(struct service *s, struct group_ticket ticket);
 
-/* Call when a RESERVE command is applied.  Sends the resulting vote to the coordinator. */
+/* Call when a logged PREPARE (LEASE_CMD_RESERVE) is applied.  Sends the resulting vote to the
+ * coordinator. */
 void participant_vote(struct service *s, const struct lease_command *command,
                       const struct lease_result *result);
 
-/* Asks the coordinators for the decisions on all overdue reservations. */
+/* For each transaction that has stayed prepared here for a whole timer tick, asks its coordinator
+ * for the decision. */
 void participant_tick(struct service *s);
 
 /* ------------------------------------------------------------------ cells.c */
 
-/* Queues a message for the cell `message.to`, with this cell as the sender.  The message is
- * dropped if the group's map doesn't have the receiver. */
+/* Queues a message for the cell `message.to`, with this cell as the sender.  The message is dropped
+ * if the receiver isn't in the shard map. */
 void cells_send(struct service *s, struct twophase_message message);
 void cells_send_encoded(struct service *s, uint64_t cell, struct bytes message);
 bool cells_has(const struct service *s, uint64_t cell);
 
-/* Returns whether the cell is known to answer, so that a transaction may include it.  If not,
+/* Returns whether the cell is known to be reachable, so that a transaction may include it.  If not,
  * sends the cell a PING, unless one was sent just before. */
 bool cells_try(struct service *s, uint64_t cell);
 void cells_answered(struct service *s, uint64_t cell);
 void cells_failed(struct service *s, uint64_t cell, bool refuses, const char *why);
 
-/* Adds an explanation to the reply for a transaction that was paused because `cell` doesn't
- * answer.  If the cell actively refuses this one's messages, turns the reply into a permanent
- * error. */
+/* Adds an explanation to the client's reply when a transaction can't run because the participant
+ * `cell` doesn't answer.  If that cell is rejecting this master's messages, also turns the reply
+ * from "retry later" into a permanent error. */
 void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply);
 
 /* Returns the id of the cell that probably serves a top-level name. */
 uint64_t cells_locate(struct service *s, struct bytes top);
 
-/* Remembers the cell to which a participant's LEASE_MOVED vote redirects a name, for the
- * client's next attempt. */
+/* Call for a vote with LEASE_MOVED, which reports that a different cell serves one of the
+ * transaction's names.  Caches that redirect for the client's next attempt. */
 void cells_follow(struct service *s, const struct twophase_vote *vote);
 
 /* ------------------------------------------------------------- precedence.c */
@@ -291,16 +305,17 @@ void cells_follow(struct service *s, const struct twophase_vote *vote);
 uint64_t precedence_key(const struct service *s, uint64_t client,
                         const struct lease_command *command);
 
-/* Returns the rank of the request with this key: TWOPHASE_RANK_NONE until it has been refused
- * several times in a row. */
+/* Returns the rank (the priority in conflicts) of the request with this key.  A request has
+ * TWOPHASE_RANK_NONE until it has been refused several times in a row. */
 struct twophase_rank precedence_rank(const struct service *s, uint64_t key);
 
-/* Returns the rank of a request that has begun to wait just now. */
+/* Returns the rank for a request that begins to wait now.  Earlier times rank higher. */
 struct twophase_rank precedence_rank_from_now(const struct service *s, uint64_t key);
 
-/* Return whether a request with this rank may use its names now.  The answer is false if they
- * conflict with the names of a better-ranked request that has precedence.  If the request has
- * the best rank itself, these calls give it precedence. */
+/* Return whether a request may use its paths now.  One request at a time has *precedence*, which
+ * protects it from starvation; both functions return false if that request has a higher priority
+ * (`rank`) and conflicting paths.  If the given request has the highest priority itself, it takes
+ * over the precedence. */
 bool precedence_admits(struct service *s, struct twophase_rank rank,
                        const struct twophase_name *names, uint32_t count);
 bool precedence_admits_command(struct service *s, struct twophase_rank rank,
@@ -311,7 +326,8 @@ bool precedence_admits_command(struct service *s, struct twophase_rank rank,
 void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
                        struct service_reply *reply);
 
-/* Call when a request will not be retried.  Resets its refusal count, and ends its precedence. */
+/* Call when a request will not be retried.  Resets its count of refusals, and ends any priority
+ * that it has over conflicting requests. */
 void precedence_served(struct service *s, uint64_t key);
 
 /* ----------------------------------------------------------------- parked.c */

@@ -4,9 +4,9 @@
  * transaction may write.
  *
  * The coordinator may already have committed the transaction and answered its client while this
- * cell still has the old state.  So a linearizable read waits until no reservation can change
- * what it reads.  The master has confirmed its leadership for the read before parking it, so
- * any later state of the same mastership may answer the read.
+ * cell still has the old state.  So a linearizable read waits until no prepared transaction can
+ * change what it reads.  Before parking a read, the master has confirmed that it is still master.
+ * So it may answer the read from any later state, as long as it remains master.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -17,8 +17,8 @@
 #include "paxos/base/pure.h"
 
 enum {
-    /* A read that has waited this long competes for precedence, so that new transactions can't
-     * starve it. */
+    /* After waiting this long, a read requests priority over new transactions on its path, so that
+     * they can't starve it. */
     RANK_AFTER_MS = 10,
 };
 
@@ -43,8 +43,8 @@ static void unpark(struct service *s, struct parked_read *p)
     table_free(s, p, parked_size(&p->read), 1);
 }
 
-/* Returns the number of a reservation for whose decision the read must wait, or 0 if the read
- * can be answered now. */
+/* Returns the record number of a prepared transaction whose decision the read must wait for, or 0
+ * if the read can be answered now. */
 static uint64_t blocking_reservation(const struct service *s, const struct pending_read *read,
                                      const uint8_t *names)
 {
@@ -70,9 +70,9 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
     if (blocking_reservation(s, read, names) == 0) {
         return false;
     }
-    /* Refuse the read at once if the reservation is overdue or too many reads are parked.
-     * Reads that wait in vain would keep the other requests on their connection from being
-     * read. */
+    /* Refuse the read at once if too many reads are waiting, or if the blocking transaction has
+     * been undecided for a whole timer tick.  While reads wait in vain, the server might stop
+     * reading other requests from their connection. */
     if (blocking_reservation(s, read, names) <= all->old_number ||
         all->parked_count == s->config.reads_max) {
         refuse_read(s, read);
@@ -90,9 +90,9 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
     return true;
 }
 
-/* Handles a parked read that is still blocked.  Refuses the read if it has waited too long.
- * Otherwise requests precedence for its name, unless the blocking reservation is overdue
- * anyway. */
+/* Handles a read that a prepared transaction still blocks.  Refuses the read if it has waited too
+ * long.  Otherwise requests priority over new transactions on the read's path, unless the blocking
+ * transaction has been undecided for so long that priority wouldn't help. */
 static void keep_waiting(struct service *s, struct parked_read *p, uint64_t reservation)
 {
     const uint64_t waited_ms = s->now_ms - p->since_ms;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * participant.c -- the participant of two-phase commit: a cell that executes its share of a
+ * participant.c -- the participant of two-phase commit: a cell that executes some operations of a
  * transaction that another cell coordinates.
  *
- * The participant's master keeps no state in memory.  It logs each PREPARE, COMMIT and ABORT,
- * and sends the vote that applying the PREPARE produces.  It never ends a reservation on a
+ * The participant's master keeps no state in memory.  It logs each PREPARE, COMMIT and ABORT, and
+ * sends the vote that applying the PREPARE produces.  It never ends a prepared transaction on a
  * timeout, but asks the coordinator for the decision until an answer arrives.
  */
 #include "lockd/core/twophase/internal.h"
@@ -14,7 +14,9 @@
 
 #include "paxos/base/pure.h"
 
-enum { TAKE_ORDER_MAX = 128 }; /* Upper bound for the size of an encoded GROUP_TAKE. */
+/* Upper bound for the encoded size of GROUP_TAKE, the command that makes a cell start serving a
+ * migrated directory. */
+enum { TAKE_ORDER_MAX = 128 };
 
 static void send_vote(struct service *s, const struct twophase_message *prepare,
                       const struct twophase_vote *vote, uint64_t reservation)
@@ -47,8 +49,8 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
                                     .outcome = (uint8_t)twophase_shortage(s, &reserve),
                                     .pause = LEASE_PAUSE_UNDECIDED};
     if (refusal.outcome == SERVICE_DONE && !s->closing) {
-        /* Give each transaction a queue key of its own, so that a RESERVE that waits for cache
-         * invalidations doesn't hold up other transactions.  The key is made odd because the
+        /* A command that waits for cache invalidations holds up all later commands with the same
+         * queue key, so give each transaction its own key.  The key is made odd because the
          * master's other commands use the key 0. */
         const uint64_t queue_key =
             table_hash_pair(s, m->id.coordinator ^ m->id.epoch, m->id.number) | 1;
@@ -90,10 +92,10 @@ void participant_take(struct service *s, struct group_ticket ticket)
                                              .order = bytes_of(room, w.size)});
 }
 
-/* Asks the coordinator for the decision on a reservation.  The coordinator is looked up by
- * name, because a restored cell has a new id.  If the group's map no longer has that name, the
- * reservation is aborted: a cell leaves the map only when it has no commit decisions left, or
- * when an operator has declared it lost. */
+/* Asks the coordinator whether to commit or abort the prepared transaction `r`.  The coordinator is
+ * looked up by name, because a cell gets a new id when it is restored from a backup.  If the name
+ * is no longer in the shard map, the transaction is aborted: a cell leaves the map only when it has
+ * no commit decisions left, or when an operator has declared it lost. */
 static void ask_coordinator(struct service *s, const struct lease_reservation *r)
 {
     const struct group_cell *coordinator =

@@ -2,12 +2,12 @@
  *
  * precedence.c -- keeps cross-cell transactions from starving each other, or ordinary requests.
  *
- * A conflict is refused at once, so a request with many names might never find them all free.
- * Therefore a master counts each request's consecutive refusals.  After a few, the request gets
- * a *rank*: the time of its first refusal.  Each cell gives *precedence* to its best-ranked
- * request: for a moment, it refuses other cross-cell transactions on that request's names.  All
- * cells compare the same ranks, so the oldest request wins everywhere.  No request is queued
- * here, and nothing in this file affects safety.
+ * A request that conflicts with a prepared transaction is refused at once, so a request with many
+ * names might never find them all free.  Therefore a master counts each request's consecutive
+ * refusals.  After a few, the request gets a *rank*: the time of its first refusal.  Each cell
+ * gives *precedence* to its best-ranked request: for a moment, it refuses other cross-cell
+ * transactions on that request's names.  All cells compare the same ranks, so the oldest request
+ * wins everywhere.  No request is queued here, and nothing in this file affects safety.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -16,18 +16,20 @@
 #include "paxos/base/pure.h"
 
 enum {
-    /* A request gets a rank after this many consecutive refusals. */
+    /* After this many consecutive refusals, a request gets a rank: a priority over newer requests
+     * that conflict with it. */
     RANK_AFTER_REFUSALS = 4,
     /* A request's refusal count restarts after this long without a refusal. */
     COUNTER_EXPIRY_MS = 1000,
     /* The number of table slots in which a request's refusal counter may be stored. */
     COUNTER_PROBES = 8,
-    /* How long a request's names are kept free after its last attempt. */
+    /* How long after its last attempt the highest-priority request keeps conflicting transactions
+     * out. */
     PRIORITY_MS = 100,
-    /* The client's backoff after its first conflict, and again once its request has a rank.  In
-     * between, the backoff doubles with each refusal. */
+    /* The client's backoff after its first conflict.  The backoff doubles with each refusal, and
+     * returns to this value after RANK_AFTER_REFUSALS refusals. */
     RETRY_CONFLICT_MS = 2,
-    /* The client's backoff while a different request has precedence. */
+    /* The client's backoff if it was refused in favour of a request with a higher priority. */
     RETRY_OUTRANKED_MS = 16,
 };
 
@@ -52,9 +54,10 @@ static bool is_counter_of(const struct service *s, const struct refusal_counter 
     return is_active(s, counter) && counter->rank.key == key;
 }
 
-/* Returns the refusal counter for this key or, if it has none, the table slot to use for it: a
- * free slot, or else that of the request that began to be refused last.  With only one slot per
- * key, two requests could evict each other forever, and neither would get a rank. */
+/* Returns the refusal counter of the request with this key.  If the request has none, returns the
+ * table slot to use: a free one, or else the one whose request has been waiting for the shortest
+ * time.  Several slots are probed because two requests that shared a single slot could evict each
+ * other forever, and neither would gain priority. */
 static struct refusal_counter *counter_for(const struct service *s, uint64_t key)
 {
     struct refusal_counter *slot =
@@ -103,8 +106,8 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
                        struct service_reply *reply)
 {
     group_direct_pause(s, pause, reply);
-    /* Only conflicts earn precedence.  A request that was paused for a different reason can't
-     * succeed soon, so keeping its names free would only block other requests. */
+    /* Only conflicts earn a request priority.  A request that must retry for a different reason
+     * can't succeed soon, so keeping its paths free would only block other requests. */
     if (pause != LEASE_PAUSE_RESERVED && pause != LEASE_PAUSE_OUTRANKED) {
         precedence_served(s, key);
         return;
@@ -130,7 +133,8 @@ static bool outranks(struct twophase_rank a, struct twophase_rank b)
            (a.since_ms != b.since_ms ? a.since_ms < b.since_ms : a.key < b.key);
 }
 
-/* Returns whether a use of a name conflicts with the request that has precedence. */
+/* Returns whether this use of a path conflicts with any path of `priority`, the request that is
+ * being protected from starvation. */
 static bool is_in_the_way(const struct priority_request *priority,
                           const struct twophase_name *name)
 {

@@ -68,11 +68,13 @@ bool twophase_queue_step(struct service *s, const struct twophase_message *messa
 bool twophase_may_delay(const struct service *s, const struct lease_command *command)
 {
     if (command->type == LEASE_CMD_TWOPHASE_START) {
-        /* A START that the master has refused reserves nothing, so it isn't urgent. */
+        /* This command only logs that the master has refused the transaction.  It prepares nothing,
+         * so it isn't urgent. */
         return command->twophase.refusal != LEASE_OK;
     }
-    /* COMMIT, ABORT and FORGET aren't urgent, because the client already has its answer, unless
-     * a read may be waiting for the reservation to end.  DECIDE is always urgent. */
+    /* Logging the coordinator's decision (DECIDE) is always urgent.  The later steps can wait,
+     * because the client already has its answer.  They are urgent only if a read may be waiting for
+     * the transaction to end. */
     struct twophase_message m;
     return command->type == LEASE_CMD_TWOPHASE_STEP && s->twophase->parked_count == 0 &&
            !reads_wait(s) && twophase_message_decode(command->message, &m) &&
@@ -118,9 +120,10 @@ enum lease_pause twophase_pause_of(const struct service *s,
                : placement->pause;
 }
 
-/* Gives precedence to a FREEZE (of a directory that is to migrate) or a SEAL (of a cell whose
- * map is to change) that a reservation has refused.  Otherwise a steady stream of cross-cell
- * transactions could block the migration or the change forever. */
+/* Call when a command that administers the group has been applied.  A prepared transaction can make
+ * two of them fail: GROUP_FREEZE, which starts a migration, and GROUP_SEAL, which starts a change
+ * of the shard map.  Gives the failed command priority over new cross-cell transactions, because a
+ * steady stream of those could otherwise block it forever. */
 static void group_order_applied(struct service *s, struct bytes encoded,
                                 enum group_verdict verdict)
 {
@@ -151,9 +154,9 @@ static void step_applied(struct service *s, const struct lease_at *at, struct by
     if (m.step == TWOPHASE_DECIDE) {
         coordinator_decided(s, at, &m, result);
     } else if (m.step == TWOPHASE_COMMIT) {
-        /* Acknowledge COMMIT only now that it has passed through the log.  A deposed master's
-         * state may lack the reservation, and its early DONE would let the coordinator forget
-         * the decision too soon. */
+        /* Acknowledge COMMIT only now that it has passed through the log.  A deposed master might
+         * not know of the prepared transaction.  If it acknowledged on receipt, the coordinator
+         * could delete the decision before this cell has committed. */
         cells_send(s, (struct twophase_message){.step = TWOPHASE_DONE,
                                                 .to = m.from,
                                                 .id = m.id,
@@ -241,8 +244,8 @@ enum service_outcome service_relayed(struct service *s, uint64_t now_ms, struct 
 {
     service_set_time(s, now_ms);
     struct twophase_message m;
-    /* Redirect before checking the sender, because a follower's map may not have the sender's
-     * cell yet. */
+    /* A follower redirects the sender to the master without authorising it first, because the
+     * follower's shard map may not list the sender's cell yet. */
     if (s->epoch == 0) {
         return SERVICE_NOT_MASTER;
     }
@@ -332,8 +335,8 @@ void twophase_forget(struct service *s)
     parked_forget(s);
 }
 
-/* A new master begins to serve when its first log entry is applied, and that entry has no
- * commands.  So look for such an entry at the end of the chosen ones. */
+/* A new master begins to serve when its first log entry is applied, and that entry has no commands.
+ * So check whether the last entry that Paxos has just chosen is of that kind. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready)
 {
     const struct lease_twophase_counts counts = lease_twophase_counts(s->state);
@@ -348,8 +351,8 @@ void twophase_begin(struct service *s)
     struct lease_reservation r = {.number = 0};
     while (lease_reservation_next(s->state, r.number, &r)) {
     }
-    /* Make the inherited reservations overdue at the first tick, so that their coordinators are
-     * asked for the decisions at once. */
+    /* Treat the transactions that were prepared under earlier masters as overdue at the first timer
+     * tick, so that their coordinators are asked for the decisions at once. */
     all->seen_number = r.number;
     all->tick_ms = s->now_ms;
     coordinator_begin(s);

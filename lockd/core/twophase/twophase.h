@@ -3,10 +3,10 @@
  * twophase.h -- two-phase commit for cross-cell transactions, as the rest of the service uses
  * it.
  *
- * The cells' masters drive the protocol, so a client that dies blocks nothing.  All state in
- * this folder is in memory and belongs to one mastership; the next master continues from the
- * stored records of lease/twophase/twophase.h.  On hot paths, callers test `s->in_group` first,
- * so that a cell outside any group pays nothing.
+ * The cells' masters drive the protocol, so a client that dies blocks nothing.  All state in this
+ * folder is in memory and is dropped when the replica stops being master; the next master continues
+ * from the stored records of lease/twophase/twophase.h.  On hot paths, callers test `s->in_group`
+ * first, so that a cell outside any group pays nothing.
  */
 #ifndef LOCKD_CORE_TWOPHASE_TWOPHASE_H
 #define LOCKD_CORE_TWOPHASE_TWOPHASE_H
@@ -21,13 +21,14 @@ struct pending_read;
 bool twophase_request(struct service *s, const struct service_request *request,
                       const struct lease_command *txn);
 
-/* Returns whether this two-phase commit command may wait briefly to share a log entry with a
- * later command.  An entry of its own would keep the disks busy just when the client's next
+/* Returns whether this two-phase commit command may wait briefly to share a log entry with a later
+ * command.  Writing a separate entry for it would keep the disks busy just when the client's next
  * transaction arrives. */
 bool twophase_may_delay(const struct service *s, const struct lease_command *command);
 
-/* Call when a linearizable read arrives.  If the path is reserved, proposes the delayed
- * commands at once, because the COMMIT or ABORT that the read must wait for may be among them. */
+/* Call when a linearizable read arrives.  If a prepared transaction blocks the read, proposes at
+ * once the commands that twophase_may_delay() has held back, because that transaction's COMMIT or
+ * ABORT may be among them. */
 void twophase_read_arrived(struct service *s, struct bytes path);
 
 /* Call when a LEASE_CMD_TWOPHASE_START that this replica proposed is applied.  Returns true if
@@ -36,8 +37,9 @@ void twophase_read_arrived(struct service *s, struct bytes path);
 bool twophase_started(struct service *s, const struct pending *requester,
                       const struct lease_command *command, const struct lease_result *result);
 
-/* Call for each reply to a command in a group, after group_direct_command().  Counts refusals
- * that cross-cell transactions have caused, and sets the client's backoff. */
+/* Call for each reply to a command if this cell belongs to a group, after group_direct_command().
+ * If a cross-cell transaction caused the command to be refused, counts the refusal and sets the
+ * client's backoff in the reply. */
 void twophase_answered(struct service *s, const struct lease_command *command,
                        struct service_reply *reply);
 
@@ -51,8 +53,9 @@ void twophase_applied(struct service *s, const struct lease_at *at,
  * answered after the decision; the caller must not answer it. */
 bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names);
 
-/* Answers the parked reads that no reservation blocks any more.  Returns false if this turn had
- * no room for all their replies. */
+/* Answers the reads that parked_take() has held back and that no prepared transaction blocks any
+ * more.  Returns false if the output of this turn of the event loop had no room for all their
+ * replies. */
 bool parked_answer(struct service *s);
 
 void parked_keep_principals(struct service *s);
@@ -62,17 +65,18 @@ void parked_keep_principals(struct service *s);
 void twophase_tick(struct service *s);
 uint64_t twophase_wake_ms(const struct service *s);
 
-/* Returns whether the coming service_advance() may make this replica the master while the state
- * has unfinished cross-cell transactions.  The service then needs another turn at once, to
- * resume them. */
+/* Returns whether the coming service_advance() may make this replica the master while there are
+ * unfinished cross-cell transactions.  If so, the event loop must run the service again at once, so
+ * that it resumes them. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready);
 
-/* Returns the messages to send to other cells in this turn.  They are valid until
+/* Returns the messages to send to other cells in this turn of the event loop.  They are valid until
  * twophase_recycle(). */
 const struct service_relay *twophase_relays(const struct service *s, uint32_t *ret_count);
 void twophase_recycle(struct service *s);
 
-/* Returns whether any client's transaction or read is waiting for a decision. */
+/* Returns whether any client's transaction or read is waiting for a cross-cell transaction to
+ * commit or abort. */
 bool twophase_has_waiters(const struct service *s);
 
 /* Drops the waiting requests of clients that have disconnected.  Their transactions continue. */
