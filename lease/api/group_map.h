@@ -39,7 +39,8 @@ enum {
 struct group_cell {
     struct bytes name;
     uint64_t id; /* Unique id.  A cell restored from a backup keeps its name but gets a new id. */
-    /* The cell's relative share of the names.  With weight 0 it gets only pinned names. */
+    /* How many names hash to this cell, relative to the other cells.  With weight 0 it gets only
+     * the names that are pinned to it. */
     uint32_t weight;
     struct bytes endpoints;
     uint64_t seed; /* Hash of the cell's name, for rendezvous hashing. */
@@ -74,8 +75,8 @@ static inline bool group_is_word(struct bytes text, const char *word)
     return bytes_equal(text, bytes_of(word, strlen(word)));
 }
 
-/* Returns true if this top-level name is sharded, that is, stored in only one cell.  Every cell has
- * its own copy of the others: the root directory (empty name), acl/ and the map file. */
+/* Returns true if this top-level name is sharded, that is, stored in only one cell.  Three names
+ * aren't, and exist in every cell: the root directory (empty name), acl/ and the map file. */
 static inline bool group_is_sharded(struct bytes top)
 {
     return top.size > 0 && !group_is_word(top, "acl") && !group_is_word(top, GROUP_FILE);
@@ -113,7 +114,8 @@ static inline uint64_t group_hash(struct bytes name)
     return group_mix(hash);
 }
 
-/* Finds the pin of a top-level name by binary search.  Returns NULL if the name isn't pinned. */
+/* Finds a top-level name's pin (its fixed assignment to a cell) by binary search.  Returns NULL if
+ * the name isn't pinned. */
 static inline const struct group_pin *group_find_pin(const struct group_map *map, struct bytes top)
 {
     for (uint32_t low = 0, high = map->pins_count; low < high;) {
@@ -128,11 +130,13 @@ static inline const struct group_pin *group_find_pin(const struct group_map *map
     return NULL;
 }
 
-/* Returns the cell to which the map assigns a top-level name: the root cell if the name isn't
- * sharded, the pinned cell if it has a pin, and otherwise the winner of rendezvous hashing.
+/* Returns the cell to which the map assigns a top-level name: the first cell if the name isn't
+ * sharded, the chosen cell if the map pins the name, and otherwise the winner of rendezvous
+ * hashing.
  *
  * Each cell draws one score per unit of its weight, and the highest score wins.  The usual formula
- * for weights needs a logarithm, which different machines may round differently. */
+ * for weights is avoided because it needs a logarithm, which different machines may round
+ * differently. */
 static inline const struct group_cell *group_default_cell(const struct group_map *map,
                                                           struct bytes top)
 {

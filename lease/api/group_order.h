@@ -5,9 +5,9 @@
  *
  * The "mover" is the program that drives both (`lockctl group`).  It sends an "order", a command,
  * to one cell, and the cell answers with a "report" of its state.  Orders may be lost, delayed or
- * duplicated, and several movers may run at once.  This is safe because a cell first issues a
- * number through its own log (a seal, a migration number or a ticket), and executes the following
- * orders only if they quote its current number.  docs/groups-protocol.md explains the protocol.
+ * duplicated, and several movers may run at once.  This is safe because a cell begins each map
+ * change or migration by issuing a number through its own log, and executes the later orders only
+ * if they quote that number.  docs/groups-protocol.md explains the protocol.
  */
 #ifndef LEASE_API_GROUP_ORDER_H
 #define LEASE_API_GROUP_ORDER_H
@@ -15,82 +15,83 @@
 #include "lease/api/group_map.h"
 
 enum {
-    /* The most bytes of data in one order or report.  Larger data is sent in pieces. */
+    /* The most bytes of data in one message to or from a cell.  Larger data is sent in pieces. */
     GROUP_PIECE_MAX = 256 * 1024,
     /* The largest directory that can migrate: its serialised size, and its number of nodes. */
     GROUP_MIGRATION_BYTES_MAX = 8 * 1024 * 1024,
     GROUP_MIGRATION_NODES_MAX = 20000,
-    /* The longest encoded order or report: a piece, plus room for the fixed fields and names. */
+    /* The longest encoded message: GROUP_PIECE_MAX bytes of data, plus fixed fields and names. */
     GROUP_MESSAGE_MAX = GROUP_PIECE_MAX + 1024,
     /* How long a migration may pause the writes to a directory before the master cancels it. */
     GROUP_FREEZE_MS_DEFAULT = 800,
     GROUP_FREEZE_MS_MAX = 60000,
-    /* The most directories that a cell can have announced for migration at one time. */
+    /* The most directories that a cell can have announced to its clients as about to migrate. */
     GROUP_ANNOUNCED_MAX = 256,
-    /* A master withdraws its migration announcements after this long without a sign of a mover. */
+    /* A master cancels announced migrations if `lockctl group` has sent nothing for this long. */
     GROUP_ANNOUNCE_MS = 30000,
 };
 
-/* The kinds of orders.  Names in backquotes are members of struct group_order. */
+/* The kinds of orders (requests from `lockctl group` to a cell).  Names in backquotes are members
+ * of struct group_order. */
 enum group_step {
     /* The first five are queries: linearizable reads, which change nothing. */
 
-    /* Returns only the cell's report, including the digest of its ACLs. */
+    /* Returns only the cell's state (struct group_report), including a hash of its ACLs. */
     GROUP_LOOK = 1,
     /* Returns the text of the cell's shard map. */
     GROUP_MAPS,
     /* Returns a page of the sharded top-level names that exist in the cell. */
     GROUP_NAMES,
-    /* Asks whether the directory `name` could be frozen for migration now. */
+    /* Asks whether the directory `name` is ready to start migrating now. */
     GROUP_PROBE,
-    /* Returns one piece of the payload (the serialised directory) of the outgoing `migration`. */
+    /* Returns one piece of the serialised directory that the outgoing `migration` carries. */
     GROUP_READ,
 
-    /* The next three change the shard map.  Every cell gets them in this sequence. */
+    /* The next three steps change the shard map.  Every cell gets them in this sequence. */
 
-    /* Stores the next map, and stops the cell from creating top-level names until GROUP_OPEN. */
+    /* Stores the next map, and "seals" the cell: it creates no top-level names until GROUP_OPEN. */
     GROUP_SEAL,
-    /* Records which cell has each name that isn't where the next map would put it. */
+    /* Records the actual cell of each existing name that the next map assigns to another cell. */
     GROUP_ASSIGN,
     /* Puts the next map in force, and lets the cell create top-level names again. */
     GROUP_OPEN,
 
     /* The remaining steps migrate a top-level directory from a source cell to a destination. */
 
-    /* To the source: ask the lock holders in the directory `name` to open sessions at the
-     * destination `peer`, and to bind their present sessions to those. */
+    /* To the source: ask the clients that hold locks in the directory `name` to open sessions at
+     * the destination `peer`, and to register those as the sessions that will inherit the locks. */
     GROUP_ANNOUNCE,
     /* To the source: cancel the announced migration of `name`, or all if `name` is empty. */
     GROUP_WITHDRAW,
-    /* To the source: pause writes to the announced directory `name`, serialise it into a payload,
-     * and issue a migration number. */
+    /* To the source: pause writes to the announced directory `name`, serialise the directory (the
+     * migration's "payload"), and issue a migration number. */
     GROUP_FREEZE,
-    /* To the destination: prepare to receive `name` from the source `peer`, and issue a ticket.
-     * The mover chooses the ticket's secret at random, and passes it in `ticket.secret`. */
+    /* To the destination: prepare to receive `name` from the source `peer`, and issue a "ticket"
+     * that identifies the transfer.  The sender chooses `ticket.secret` at random. */
     GROUP_EXPECT,
-    /* To the destination: store one piece of the payload for `ticket`. */
+    /* To the destination: store one piece of the serialised directory for the transfer `ticket`. */
     GROUP_PIECE,
-    /* To the destination: the payload for `ticket` is complete, so validate it.  A cell that
-     * accepts this order can no longer refuse the directory. */
+    /* To the destination: all pieces of the transfer `ticket` have been sent, so validate them.  A
+     * cell that accepts this order can no longer refuse the directory. */
     GROUP_FULL,
     /* To the source: hand the frozen directory over to `peer`, which has issued `ticket`.  This
      * is the commit point of the migration. */
     GROUP_GIVE,
     /* To the destination: unpack the directory, and start serving it.  Any client may send this
-     * order, because knowing `ticket` proves that the source has handed the directory over. */
+     * order, because the source reveals `ticket` only after it has handed the directory over. */
     GROUP_TAKE,
-    /* To the source: the destination has completed `migration`, so discard the payload. */
+    /* To the source: the destination has completed `migration`, so discard the stored data. */
     GROUP_ACK,
     /* To the source: cancel the uncommitted `migration`, and resume writes to the directory. */
     GROUP_THAW,
-    /* To the destination: discard the payload for `ticket`. */
+    /* To the destination: discard the data received for the transfer `ticket`. */
     GROUP_DROP,
     GROUP_STEP_LAST = GROUP_DROP,
 };
 
-/* Bits that select a cell's outgoing and incoming migration.  If the other cell of a migration is
- * lost, the payload may be the only copy of the directory.  GROUP_OPEN then unpacks ("adopts") the
- * selected payloads, and discards the others. */
+/* Bits that select a cell's migrations.  If a migration's other cell is lost, the serialised
+ * directory stored here may be the only copy.  At the end of the map change, the cell unpacks
+ * ("adopts") the directories of the selected migrations, and discards the others. */
 enum group_adopt { GROUP_ADOPT_OUTGOING = 1, GROUP_ADOPT_INCOMING = 2 };
 
 /* The destination cell's identifier for a migration.  The source cell reveals the secret to
@@ -99,7 +100,7 @@ struct group_ticket {
     uint64_t number, secret;
 };
 
-/* A command or query from the mover to one cell.  `step` selects the member of the union, and
+/* A command or query from `lockctl group` to one cell.  `step` selects the member of the union, and
  * enum group_step says which of the common members each step uses. */
 struct group_order {
     enum group_step step;
@@ -107,7 +108,7 @@ struct group_order {
     struct bytes name;          /* The top-level directory that migrates. */
     uint64_t peer;              /* The id of the other cell of the migration. */
     uint64_t migration;         /* The number that the source cell issued for the migration. */
-    struct group_ticket ticket; /* The ticket that the destination cell issued for it. */
+    struct group_ticket ticket; /* The destination cell's identifier for the migration. */
     union {
         struct {
             bool next; /* Return the next map of a change in progress, not the map in force. */
@@ -116,56 +117,58 @@ struct group_order {
             struct bytes after; /* List the names that sort after this one. */
         } names;
         struct {
-            uint64_t index; /* Which piece of the payload to return, counted from 0. */
+            uint64_t index; /* Which piece of the serialised directory to return, from 0. */
         } read;
         struct {
             struct bytes map; /* The text of the next map. */
             uint64_t nonce;   /* A random number, by which the cell recognises a resent order. */
-            /* The epoch of the newest map in force that the mover has seen in any cell. */
+            /* The epoch of the newest map that the sender has seen in force in any cell. */
             uint64_t known_epoch;
-            /* The id of a lost cell, or 0.  If its cross-cell transactions block the map change,
-             * they are aborted. */
+            /* The id of a permanently failed cell, or 0.  Cross-cell transactions that it
+             * coordinates are aborted if they block the map change. */
             uint64_t lost_cell;
-            /* Bits of enum group_adopt: the migrations that can't finish because their other cell
-             * is lost, and so don't block the map change. */
+            /* Bits of enum group_adopt: the migrations whose other cell is lost.  They can never
+             * finish, so they don't block the map change. */
             uint8_t orphans;
         } seal;
         struct {
-            uint64_t seal; /* The number that the cell issued in answer to GROUP_SEAL. */
-            /* For each name: u64 id of the cell that keeps it | u8 length, name.  A cell restored
-             * from a backup deletes its copy of a name that another cell keeps. */
+            /* The number that the cell issued when this map change began (GROUP_SEAL). */
+            uint64_t seal;
+            /* For each top-level name: u64 id of the cell that keeps it | u8 length, name.  A
+             * restored cell deletes its outdated copy of a directory that another cell keeps. */
             struct bytes entries;
-            /* Treat the cell as restored although it shows no group, because its backup was made
-             * before it joined. */
+            /* The cell was restored from a backup made before it joined the group, so its own state
+             * doesn't show that it is a restored member. */
             bool restored;
         } assign;
         struct {
-            uint64_t seal; /* The number that the cell issued in answer to GROUP_SEAL. */
-            /* The largest revision or instance number that any cell reported with its last page
-             * of names.  The cell raises its own counters above it. */
+            /* The number that the cell issued when this map change began (GROUP_SEAL). */
+            uint64_t seal;
+            /* The largest revision or instance number in any cell, as reported when the cells'
+             * names were listed.  The receiving cell raises its own counters above this number. */
             uint64_t revision_floor;
-            uint8_t adopt; /* Bits of enum group_adopt: the migration payloads to unpack. */
+            uint8_t adopt; /* Bits of enum group_adopt: the migrations whose directory to unpack. */
         } open;
         struct {
             /* The master cancels the migration after this long; 0 selects the default. */
             uint64_t duration_ms;
         } freeze;
         struct {
-            uint64_t epoch; /* The epoch of the source's map, which the destination must share. */
+            uint64_t epoch; /* The epoch of the source's map; the destination's must be equal. */
         } expect;
         struct {
-            uint64_t index;    /* The position of this piece in the payload, counted from 0. */
+            uint64_t index;    /* This piece's position in the serialised directory, from 0. */
             struct bytes data; /* The bytes of the piece. */
         } piece;
         struct {
-            /* Discard even a complete payload, because the mover has seen that the source cell no
-             * longer has this migration. */
+            /* Discard the directory even if it was received completely.  Set only once the source
+             * cell is known to have ended this migration. */
             bool even_if_full;
         } drop;
     };
 };
 
-/* A cell's verdicts on an order: success, or the reason for a refusal, each with its message. */
+/* A cell's verdicts on a request: success, or the reason for a refusal, each with its message. */
 #define GROUP_VERDICT_MAP(X)                                                                       \
     X(GROUP_DONE, "done")                                                                          \
     X(GROUP_MALFORMED, "the order is malformed")                                                   \
@@ -200,19 +203,19 @@ enum group_membership {
     GROUP_MEMBER,
     /* The cell was removed from the group, and only redirects clients to the members. */
     GROUP_FORMER,
-    /* The cell was restored from a member's backup, and serves no sharded name until a map lists
-     * its new id. */
+    /* The cell was restored from a member's backup, which gave it a new id.  It serves no sharded
+     * name until a map lists that id. */
     GROUP_RESTORED,
 };
 
 /* How far a migration has progressed in one of its two cells. */
 enum group_phase {
     GROUP_IDLE = 0,
-    /* The cell may still cancel the migration: the source has only frozen the directory, or the
-     * destination is still receiving the payload. */
+    /* The cell may still cancel the migration: the source has only paused writes to the directory,
+     * or the destination is still receiving the directory. */
     GROUP_PENDING,
     /* The cell can't cancel the migration on its own any more: the source has handed the directory
-     * over, or the destination has accepted the complete payload. */
+     * over, or the destination has received and validated all of it. */
     GROUP_COMMITTED,
 };
 
@@ -222,41 +225,42 @@ struct group_migration {
     enum group_phase phase;
     uint64_t peer;   /* The id of the other cell. */
     uint64_t number; /* The migration number, which the source cell issued. */
-    /* The destination cell's ticket.  The source has it only after handing the directory over. */
+    /* The destination's identifier for the migration; the source has it only once committed. */
     struct group_ticket ticket;
-    uint32_t pieces; /* How many pieces of the payload this cell stores. */
+    uint32_t pieces; /* How many pieces of the serialised directory this cell stores. */
     struct bytes name;
 };
 
-/* A cell's answer to an order: its verdict, and the cell's state after the order. */
+/* A cell's answer to a struct group_order: success or refusal, and the cell's resulting state. */
 struct group_report {
     enum group_verdict verdict;
     enum group_membership membership;
     bool locks_closed;
     uint64_t cell;
     uint64_t epoch; /* The epoch (version) of the cell's map in force; 0 if it has none. */
-    /* The epoch of the map in the last GROUP_SEAL that the cell accepted, even if that map change
-     * is over; 0 if there was none. */
+    /* The epoch of the new map in the last map change that this cell began (GROUP_SEAL), even if
+     * that change is over; 0 if there was none. */
     uint64_t sealed_epoch;
     uint64_t seal;    /* The number that the cell issued for a map change in progress, or 0. */
     uint64_t highest; /* The cell's largest revision or instance number. */
-    /* A hash of acl/ and of the root directory's ACL names.  Set only in answer to GROUP_LOOK. */
+    /* A hash of the cell's ACLs: the files in acl/, and the names of the lists that protect the
+     * root directory.  Set only in answer to the query GROUP_LOOK. */
     uint64_t acls_digest;
     uint64_t names_count; /* How many sharded top-level names exist in the cell. */
-    /* The destination cell and the number of the directories that are announced for migration. */
+    /* The destination cell of the announced migrations, and how many directories they concern. */
     uint64_t announced_to;
     uint32_t announced_count;
     struct group_migration outgoing, incoming;
-    /* The result of a query, by the query's step.  It is empty in answer to other orders. */
+    /* The result of a query; the query's step selects the member.  Empty in answer to a command. */
     union {
         struct bytes data; /* The result of any query, for code that only copies or encodes it. */
         struct bytes map;  /* GROUP_MAPS: the map's text; empty if the cell has no such map. */
         /* GROUP_NAMES: sorted names, each followed by '\n'; empty if there are no more. */
         struct bytes names;
-        /* GROUP_PROBE with GROUP_UNBOUND: the label of a session that has yet to bind itself to
-         * the destination cell. */
+        /* For the query GROUP_PROBE with the verdict GROUP_UNBOUND: the label of a session that
+         * delays the migration, because its client has no session at the destination cell yet. */
         struct bytes unbound_label;
-        struct bytes piece; /* GROUP_READ: the requested piece of the migration's payload. */
+        struct bytes piece; /* GROUP_READ: the requested piece of the serialised directory. */
     };
 };
 
@@ -286,12 +290,12 @@ static inline const char *group_verdict_text(enum group_verdict verdict)
 
 /* ---------------------------------------------------------------- encoding */
 
-/* The version byte with which encoded orders and reports begin.  Orders are stored in the log, so
- * their encoding must stay readable. */
+/* The version byte with which an encoded group_order or group_report begins.  A group_order is
+ * stored in the log, so its old encodings must stay readable. */
 enum { GROUP_FORMAT = 1 };
 
-/* An order as it is encoded: every step has the same fields, and unused ones are 0.  Only the
- * codec and debugging output use this form.  All other code uses struct group_order. */
+/* A struct group_order as it is encoded: every kind of order has the same fields, and unused ones
+ * are 0.  Only the codec and debugging output use this form. */
 struct group_raw_order {
     enum group_step step;
     uint64_t cell, peer, number, amount;
@@ -341,8 +345,8 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
     return raw;
 }
 
-/* Sorts the fields of a decoded order into the members that its step uses.  The common members are
- * filled in for every step, but mean something only where enum group_step says so. */
+/* Converts the encoded form into a struct group_order.  The members outside the union are always
+ * filled in, but are meaningful only for the steps that enum group_step documents them for. */
 static inline struct group_order group_order_from_raw(const struct group_raw_order *raw)
 {
     struct group_order o = {.step = raw->step,
@@ -400,8 +404,7 @@ static inline void group_order_encode(const struct group_order *order, struct wr
     write_bytes(w, raw.data);
 }
 
-/* Decodes an order, whose byte strings then point into `bytes`.  Returns false if `bytes` is
- * malformed. */
+/* Decodes `bytes`, into which `*ret_order` then points.  Returns false if they are malformed. */
 static inline bool group_order_decode(struct bytes bytes, struct group_order *ret_order)
 {
     struct reader r = reader_over(bytes);

@@ -20,9 +20,8 @@
 #include "lease/lease.h"
 #include "lease/api/group_order.h"
 
-/* Returns true if this cell has a group's map, or is in the middle of joining a group.  If it
- * returns false, callers can skip all functions below except lease_group_query() and
- * lease_group_report(). */
+/* Returns true if this cell has a group's shard map, or is in the middle of joining a group.
+ * Otherwise the only useful functions below are lease_group_query() and lease_group_report(). */
 bool lease_in_group(const struct lease_state *l);
 
 /* Returns the group's shard map that is in force in this cell, or NULL if there is none.  The
@@ -32,25 +31,25 @@ const struct group_map *lease_group_map(const struct lease_state *l);
 /* The reasons for which a request gets LEASE_PAUSED. */
 enum lease_pause {
     LEASE_PAUSE_NONE = 0,
-    /* The directory is frozen for a migration.  Or the request would overtake an earlier request of
-     * its session that got LEASE_PAUSED or LEASE_MOVED, and that the client has neither resent nor
-     * acknowledged. */
+    /* Writes to the directory are paused for a migration.  Also used when the request would
+     * overtake an earlier one of its session: one that got LEASE_PAUSED or LEASE_MOVED, and that
+     * the client has neither resent nor acknowledged. */
     LEASE_PAUSE_MOVING,
-    /* The directory is about to migrate, so the client must first bind its session to a session in
-     * the destination cell. */
+    /* The directory is about to migrate.  The client must first open a session in the destination
+     * cell, and register it as the one that inherits its locks (LEASE_CMD_BIND). */
     LEASE_PAUSE_UNBOUND,
     /* The top-level name doesn't exist, and can't be created during the current map change. */
     LEASE_PAUSE_SEALED,
     /* This cell was restored from a backup, and the group hasn't readmitted it yet. */
     LEASE_PAUSE_RESTORED,
-    /* A cross-cell transaction has reserved a name that the request needs, or has conflicted with
-     * the request. */
+    /* A cross-cell transaction has locked ("reserved") a path that the request needs, or has
+     * conflicted with the request. */
     LEASE_PAUSE_RESERVED,
     LEASE_PAUSE_SILENT, /* Another cell that the cross-cell transaction needs doesn't answer. */
-    /* The cross-cell transaction that reserves the name has been undecided for a long time, or the
-     * cell has too many reservations. */
+    /* The cross-cell transaction that blocks the path has been undecided for a long time, or too
+     * many such transactions are prepared in this cell. */
     LEASE_PAUSE_UNDECIDED,
-    /* The name is kept free for another request, which has been refused for longer and would
+    /* The path is kept free for another request, which has been retrying for longer and would
      * otherwise starve; see struct twophase_rank. */
     LEASE_PAUSE_OUTRANKED,
     LEASE_PAUSE_LAST = LEASE_PAUSE_OUTRANKED,
@@ -61,30 +60,33 @@ struct lease_placement {
     enum lease_rc rc; /* LEASE_OK if this cell serves the name; else LEASE_MOVED or LEASE_PAUSED. */
     enum lease_pause pause;
     uint64_t cell;    /* The id of the cell that serves the name; 0 with LEASE_PAUSED. */
-    uint64_t bind_to; /* With LEASE_PAUSE_UNBOUND: the cell to bind the session to. */
+    /* With LEASE_PAUSE_UNBOUND: the cell in which the client must open a session. */
+    uint64_t bind_to;
     uint64_t epoch;   /* The epoch (version) of this cell's map; 0 if it has none. */
-    /* With LEASE_MOVED, unless ticket.number is 0: the directory is in transit, and the client
-     * completes the migration by sending this ticket to `cell`. */
+    /* With LEASE_MOVED: the token of a migration that is still in transit, or a `number` of 0 if
+     * there is none.  The client completes the migration by sending this token to `cell`. */
     struct group_ticket ticket;
-    /* With LEASE_PAUSE_RESERVED: the number of a reservation that blocks the request. */
+    /* With LEASE_PAUSE_RESERVED: the number of the reservation (the locks of a prepared cross-cell
+     * transaction) that blocks the request. */
     uint64_t reservation;
     bool cacheable; /* With LEASE_OK: whether clients may cache what they read at this path. */
 };
 
-/* Decides whether this cell may answer a read of `path`.  A directory that is frozen for a
- * migration may still be read. */
+/* Decides whether this cell may answer a read of `path`.  A migration pauses only writes, so a
+ * directory may be read until it is handed over. */
 struct lease_placement lease_group_placement(const struct lease_state *l, struct bytes path);
 
-/* Returns the details (cell to ask, or reason for the pause) after lease_apply() has refused this
- * command with LEASE_MOVED or LEASE_PAUSED.  If a resent request got its stored LEASE_MOVED again,
- * the name may have come back since, so `cell` may be this cell.  It is 0 if the command names no
- * node. */
+/* Returns the cell to ask, or the reason for the pause, after lease_apply() has refused this
+ * command with LEASE_MOVED or LEASE_PAUSED.
+ *
+ * A resent request gets its stored LEASE_MOVED again even if the name has migrated back since, so
+ * the result's `cell` may be this cell.  `cell` is 0 if the command names no node. */
 struct lease_placement lease_group_refusal(const struct lease_state *l,
                                            const struct lease_command *command);
 
-/* Returns the id of the cell to which the client should bind this session, because directories are
- * about to migrate there.  Returns 0 if no binding is needed, so the client may end an existing
- * one. */
+/* Returns the id of the cell to which directories are about to migrate, if this session's client
+ * needs a session there to inherit its locks.  Returns 0 otherwise; the client may then end any
+ * session that it opened for that purpose. */
 uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t session);
 
 /* What a client needs to merge this cell's listing of the root directory with the other cells'
@@ -94,7 +96,8 @@ struct lease_migrations {
     /* A top-level name that has left this cell but may not have reached its destination; empty if
      * there is none. */
     struct bytes in_transit;
-    /* The cell was restored from a backup, so its names may have migrated or been deleted since. */
+    /* The cell was restored from a backup, so the top-level names that it lists may be out of
+     * date. */
     bool stale;
 };
 
@@ -103,23 +106,26 @@ struct lease_migrations lease_group_migrations(const struct lease_state *l);
 /* The unfinished migration steps that this cell's master must undo after a timeout, in case the
  * mover (the program that drives migrations) has died. */
 struct lease_group_pending {
-    uint64_t frozen;    /* The number of the migration whose directory is frozen; 0 if none is. */
-    uint32_t freeze_ms; /* How long the directory may stay frozen before the master thaws it. */
-    bool announced;     /* Directories are announced for migration; GROUP_WITHDRAW cancels that. */
+    /* The number of the migration that has paused ("frozen") writes to its directory; 0 if none
+     * has. */
+    uint64_t frozen;
+    /* How long writes may stay paused before the master cancels the migration. */
+    uint32_t freeze_ms;
+    bool announced;     /* Migrations have been announced to clients, and are still pending. */
 };
 
 struct lease_group_pending lease_group_pending(const struct lease_state *l);
 
 enum { LEASE_GROUP_REPORT_MAX = GROUP_MESSAGE_MAX - GROUP_PIECE_MAX };
 
-/* Encodes the report with which this cell answers an order that it has just executed.  `verdict`
- * comes from the command's result, and `cell` is this cell's id.  `w` needs room for
- * LEASE_GROUP_REPORT_MAX bytes. */
+/* Encodes this cell's answer (a struct group_report) to the LEASE_CMD_GROUP that it has just
+ * executed. `verdict` comes from the command's result, and `cell` is this cell's id. `w` needs room
+ * for LEASE_GROUP_REPORT_MAX bytes. */
 void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_verdict verdict,
                         struct writer *w);
 
-/* Executes a query (a read-only order), and encodes the report that answers it.  `cell` is this
- * cell's id.  `w` needs room for GROUP_MESSAGE_MAX bytes. */
+/* Executes a read-only query, and encodes the answer (a struct group_report). `cell` is this cell's
+ * id.  `w` needs room for GROUP_MESSAGE_MAX bytes. */
 void lease_group_query(const struct lease_state *l, uint64_t cell, const struct group_order *query,
                        struct writer *w);
 

@@ -6,12 +6,12 @@
  * An "order" is a command from the "mover", the program that changes the shard map and migrates
  * directories between cells.
  *
- *     placement.c    decides which cell serves a name; binds sessions to other cells
+ *     placement.c    decides which cell serves a name; links sessions across cells
  *     order.c        decodes an order, and calls the function that executes it
  *     map_change.c   the orders that change the map; the effect of a restore from backup
  *     migration.c    the orders that migrate a directory
- *     pack.c         serialises a directory into a migration's payload, and removes it
- *     unpack.c       validates a payload, and recreates the directory from it
+ *     pack.c         serialises a directory for a migration, and removes the directory
+ *     unpack.c       validates a serialised directory, and recreates the directory
  *     report.c       answers orders and queries
  *     records.c      creates, finds and removes the records
  *     rows.c         stores and loads the records, and checks their invariants
@@ -27,14 +27,14 @@
 #include "lease/machine/machine.h"
 
 enum {
-    /* The source cell's revision keeps growing while a directory is frozen for migration.  The
-     * destination cell skips this many revisions, so that its revisions exceed any that clients saw
-     * at the source. */
+    /* The source cell's revision keeps growing while it migrates a directory.  So the destination
+     * cell skips this many revisions, and its revisions then exceed any that clients saw at the
+     * source. */
     GROUP_REVISION_GAP = 1 << 20,
     GROUP_PIECES_MAX = GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX,
     /* When a session's request is paused or redirected, its later requests are held back so that
-     * they stay in order.  This is the most request numbers that the cell tracks for that purpose
-     * (binding.deferred); a session can't have more requests unanswered. */
+     * they stay in order.  The cell tracks at most this many request numbers per session for that
+     * purpose, which suffices because a session can't have more requests unanswered. */
     GROUP_DEFERRED_MAX = SESSION_RANGES_MAX,
 };
 
@@ -48,8 +48,8 @@ struct top_name {
 };
 
 /* The stored state of one migration of a directory.  The members are those of struct
- * group_migration, except that this struct owns the name.  The payload is in `struct piece`
- * records, under the id that migration_key() returns. */
+ * group_migration, except that this struct owns the name.  The serialised directory is stored
+ * separately, in `struct piece` records whose id is migration_key(). */
 struct migration {
     enum group_phase phase;
     uint64_t peer;
@@ -64,17 +64,18 @@ struct migration {
 struct group {
     struct record record;
     enum group_membership membership;
-    uint64_t cell; /* This cell's id, taken from the last SEAL order. */
-    /* The counter from which seals, migrations, tickets and name records get their numbers. */
+    uint64_t cell; /* This cell's id, as given in the request that began the last map change. */
+    /* The last number issued.  Map changes, migrations and name records all draw from this
+     * counter. */
     uint64_t last_number;
     uint64_t sealed_epoch;
-    /* While the cell is sealed for a map change: the number of that seal, which is also the id of
-     * the `struct piece` that holds the next map.  Otherwise 0. */
+    /* The number of the map change in progress, or 0 if there is none.  It is also the id of the
+     * `struct piece` that holds the next map. */
     uint64_t seal;
-    /* The random nonce of the last SEAL order, by which a resent order is recognised. */
+    /* The nonce of the request that began the last map change; it identifies a resent request. */
     uint64_t nonce;
-    uint64_t relocations; /* The number of LEASE_RELOCATED events so far. */
-    /* The revision of the last LEASE_RELOCATED event (a migration or a map change). */
+    uint64_t relocations; /* The number of migrations and map changes so far. */
+    /* The revision of the last migration or map change. */
     uint64_t relocated;
     /* The destination cell of the directories that are announced for migration; 0 if there are
      * none. */
@@ -84,7 +85,7 @@ struct group {
 
     /* The following members aren't stored in this record, but rebuilt from other records. */
 
-    struct tree overrides; /* Placement overrides (struct name_record), sorted by name. */
+    struct tree overrides; /* Exceptions to the shard map (struct name_record), by name. */
     /* Directories announced for migration (struct name_record), sorted by name. */
     struct tree announcements;
     uint32_t announced_count;
@@ -97,15 +98,16 @@ struct group {
 };
 
 /* A record about one top-level name.  It is either a placement override, which says that the name
- * is in `cell` whatever the map says, or an announcement that the directory is about to migrate.
- * Its key is (a number from group_next_number(), 0). */
+ * is in `cell` whatever the shard map says, or an announcement that the directory is about to
+ * migrate.  Its key is (a number from group_next_number(), 0). */
 struct name_record {
     struct record record;
     struct tree_link by_name;
-    /* For an override, the id of the cell that has the name, which may be this cell.  0 identifies
-     * an announcement. */
+    /* In a placement override: the id of the cell that has the name, which may be this cell.  In
+     * the announcement of a migration: 0. */
     uint64_t cell;
-    /* The seal number of the map change that wrote this override; 0 if a migration wrote it. */
+    /* The number of the map change that wrote this placement override; 0 if a migration wrote
+     * it. */
     uint64_t seal;
     uint8_t name_size;
     uint8_t name[];
@@ -116,15 +118,16 @@ struct name_record {
 struct binding {
     struct record record;
     /* `partner` is the session in `cell` that inherits this session's locks when their directory
-     * migrates there.  Both are 0 if the session isn't bound. */
+     * migrates there.  Both are 0 if the client has registered no such session. */
     uint64_t cell, partner;
-    /* A range that covers the session's requests that got LEASE_PAUSED or LEASE_MOVED, which later
-     * requests must not overtake.  {0, 0} if there are none. */
+    /* A range of request numbers that covers the session's paused and redirected requests, which
+     * later requests must not overtake. {0, 0} if there are none. */
     struct lease_range deferred;
 };
 
-/* A stored block of bytes: one piece of a migration's payload, or the text of the next map during a
- * map change.  Its key is (the number of the migration, ticket or seal; the piece's index). */
+/* A stored block of bytes: one piece of a directory serialised for migration, or the text of the
+ * next shard map.  Its key is (the number that this cell issued for the migration or map change,
+ * the piece's index). */
 struct piece {
     struct record record;
     uint64_t checksum;
@@ -175,40 +178,40 @@ static inline bool group_is_frozen(const struct group *g, struct bytes top)
 
 /* --------------------------------------------- called by the rest of lease/ */
 
-/* These functions require `l->group` to be non-NULL, except machine_group(), machine_bind(),
- * effects_group() and group_record_load(). */
+/* The functions in this section require `l->group` to be non-NULL, except machine_group(),
+ * machine_bind(), effects_group() and group_record_load(). */
 
 /* Decides whether this cell may execute the command now.  Returns LEASE_OK or the refusal, such as
  * LEASE_MOVED or LEASE_PAUSED.  `session` is NULL for a command outside any session. */
 enum lease_rc group_admit(struct lease_state *l, const struct lease_command *c,
                           const struct session *session);
 
-/* Like group_admit(), for the command that starts a cross-cell transaction: decides whether this
- * cell serves `c->path`, the name that makes it the transaction's coordinator. */
+/* Like group_admit(), for the command that starts a cross-cell transaction.  Checks only `c->path`,
+ * because the cell that serves this path coordinates the transaction. */
 enum lease_rc group_admit_twophase(struct lease_state *l, const struct lease_command *c,
                                    const struct session *session);
 
 struct lease_placement group_paused(const struct group *g, enum lease_pause why);
 
-/* Returns a placement with LEASE_PAUSED if a cross-cell transaction has reserved a name that the
- * command needs, and otherwise one with LEASE_OK. */
+/* Checks whether a prepared cross-cell transaction has locked a path that the command needs.  The
+ * result's `rc` is LEASE_PAUSED if so, and otherwise LEASE_OK. */
 struct lease_placement group_check_reservations(const struct lease_state *l,
                                                 const struct lease_command *c);
 
 /* Returns true if a map change is in progress, and the next map no longer lists this cell. */
 bool group_is_leaving(const struct lease_state *l);
 
-/* Call whenever a node changes.  If the node is in the directory that is frozen for migration, this
- * cancels the migration, because the packed payload would be out of date. */
+/* Call whenever a node changes.  If the node's directory has already been serialised for an
+ * uncommitted migration, this cancels the migration, because the serialised copy is out of date. */
 void group_path_changed(struct lease_state *l, struct bytes path);
 void binding_on_session_ended(struct lease_state *l, const struct session *session);
 
-/* Call when an operator ends a session.  Removes the session's binding, so that no migration passes
- * its locks to a session in another cell that would live on.  A migration then waits until the
- * session expires, as it does for any unbound lock holder. */
+/* Call when an operator ends a session.  Unlinks the session from the one in another cell that
+ * would inherit its locks, so that the locks can't survive through a migration.  A migration of
+ * their directory then waits until the session has expired. */
 void binding_on_session_ending(struct lease_state *l, const struct session *session);
 
-/* Call first when the state is converted to that of a new cell, as in a restore from backup. */
+/* Call as the first step of turning this state into a new cell's, as a restore from backup does. */
 void group_restored(struct lease_state *l);
 
 machine_execute machine_group, machine_bind;
@@ -230,51 +233,54 @@ void group_create(struct lease_state *l);
 uint64_t group_next_number(struct lease_state *l);
 void top_set(struct top_name *name, struct bytes text);
 
-/* Return the placement override, or the migration announcement, of a top-level name; NULL if it has
- * none. */
+/* These look up a top-level name's placement override (its exception to the shard map), and the
+ * announcement of its migration.  Each returns NULL if the name has none. */
 struct name_record *override_find(const struct group *g, struct bytes name);
 struct name_record *announcement_find(const struct group *g, struct bytes name);
 
-/* Adds a name record with the key `number`: a placement override that points to `cell`, or a
- * migration announcement if `cell` is 0.  The name must not have a record of that kind yet. */
+/* Adds a record about `name`, with the key `number`.  The record places the name in `cell`
+ * regardless of the shard map or, if `cell` is 0, announces that the name will migrate.  The name
+ * must not have a record of that kind yet. */
 struct name_record *name_record_add(struct lease_state *l, uint64_t number, struct bytes name,
                                     uint64_t cell, uint64_t seal);
 void override_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal);
 
-/* Removes a placement override or a migration announcement.  Does nothing if `entry` is NULL. */
+/* Removes and frees a record that name_record_add() made.  Does nothing if `entry` is NULL. */
 void name_record_remove(struct lease_state *l, struct name_record *entry);
 
 struct binding *binding_find(const struct lease_state *l, uint64_t session);
 struct binding *binding_ensure(struct lease_state *l, uint64_t session);
 
 /* Returns the id of the session in `cell` that would inherit the locks of `session` in a migration,
- * or 0 if `session` isn't bound to that cell. */
+ * or 0 if the client has registered none there. */
 uint64_t binding_partner(const struct lease_state *l, uint64_t session, uint64_t cell);
 
 struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index, struct bytes data);
 struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t index);
 void pieces_remove(struct lease_state *l, uint64_t number);
 
-/* Resets the outgoing or the incoming migration to idle, and deletes its payload. */
+/* Resets the outgoing or the incoming migration to idle, and deletes its serialised directory. */
 void migration_end(struct lease_state *l, struct migration *migration);
 
-/* Returns the id under which a migration's pieces are stored.  It is the number that this cell
- * issued: the migration number if outgoing, the ticket number if incoming. */
+/* Returns the record id under which a migration's serialised directory is stored.  That is the
+ * number that this cell issued: `number` for the outgoing migration, `ticket.number` for the
+ * incoming one. */
 uint64_t migration_key(const struct group *g, const struct migration *migration);
 
 /* ------------------------------------------------------------------ orders */
 
-/* The type of the functions that execute one kind of order.  The caller has checked that the order
- * is addressed to this cell and, except for SEAL, that `l->group` exists. */
+/* The type of the functions that each execute one kind of struct group_order.  The caller has
+ * checked that the order is addressed to this cell.  `l->group` is non-NULL, except possibly in
+ * order_seal(). */
 typedef enum group_verdict group_execute(struct lease_state *l, const struct lease_at *at,
                                          const struct group_order *order);
 group_execute order_seal, order_assign, order_open;
 group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
 
-/* Checks whether the directory `name` could be frozen for migration now, and returns the verdict
- * that a FREEZE order would get.  With GROUP_UNBOUND, `ret_label` is the label of a session that
- * holds something in the directory and isn't bound to the destination. */
+/* Checks whether the directory `name` is ready to start migrating, and returns GROUP_DONE or the
+ * obstacle.  GROUP_UNBOUND means that a client holds a lock or an ephemeral node in the directory,
+ * but has no session at the destination yet; `ret_label` is then the label of its session here. */
 enum group_verdict migration_probe(const struct lease_state *l, struct bytes name,
                                    struct bytes *ret_label);
 void announcements_withdraw_all(struct lease_state *l);
@@ -285,8 +291,8 @@ void announcements_withdraw_all(struct lease_state *l);
 void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
                      uint64_t revision, uint64_t instances);
 
-/* Returns a hash of everything in acl/ and of the root directory's ACL names.  Cells with the same
- * access control lists get the same hash. */
+/* Returns a hash of the cell's access control lists: everything in acl/, and the names of the lists
+ * that protect the root directory.  Cells with the same lists get the same hash. */
 uint64_t group_acls_digest(const struct lease_state *l);
 uint64_t group_names_count(const struct lease_state *l);
 
@@ -316,14 +322,14 @@ struct migration_header {
     uint64_t number, revision, instances, acls;
 };
 
-/* Checks whether the directory `top` can migrate to the cell `peer`, and computes the size of its
- * payload.  Returns GROUP_DONE, GROUP_TOO_LARGE, or GROUP_UNBOUND with the label of a session that
- * isn't yet bound to `peer`. */
+/* Checks whether the directory `top` can migrate to the cell `peer`, and computes its serialised
+ * size.  Returns GROUP_DONE, GROUP_TOO_LARGE or GROUP_UNBOUND.  The last means that the session
+ * labelled `ret_label` has no session in `peer` yet to inherit its locks. */
 enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
                                      uint64_t peer, size_t *ret_size, struct bytes *ret_label);
 
-/* Serialises the directory `top`, and stores the result as the payload of the outgoing migration,
- * whose `number` and `peer` must already be set. */
+/* Serialises the directory `top`, and stores the bytes for the outgoing migration, whose `number`
+ * and `peer` must already be set. */
 void migration_pack(struct lease_state *l, const struct node *top);
 
 /* Deletes the directory `top` and everything below it, without generating watch events.  Requests
@@ -334,18 +340,18 @@ void directory_remove(struct lease_state *l, const struct lease_at *at, struct n
  * at the end. */
 const struct node *directory_next(const struct node *top, const struct node *node);
 
-/* Decodes the header of a migration's payload.  Returns false if the header is malformed. */
+/* Decodes the header of a serialised directory.  Returns false if the header is malformed. */
 bool migration_read_header(struct reader *r, struct migration_header *ret_header);
 
-/* Validates the payload of a migration, and returns GROUP_DONE if it is well formed.  With
- * `must_fit`, also checks that this cell has room for the directory, the same ACLs as the source,
- * and the same principal for each lock holder. */
+/* Validates the serialised directory that a migration has stored, and returns GROUP_DONE if it is
+ * well formed.  With `must_fit`, also checks that this cell has room for the directory, the same
+ * ACLs as the source, and the same principal for each lock holder. */
 enum group_verdict migration_check(const struct lease_state *l, const struct migration *migration,
                                    bool must_fit);
 
-/* Recreates the directory from a payload that migration_check() has accepted, and records its
- * arrival in the event history.  `orphan` means that the migration's other cell is lost, and may
- * have changed the directory after the payload was made. */
+/* Recreates a migration's directory from its serialised form, which migration_check() must have
+ * accepted, and records the arrival in the event history. `orphan` means that the migration's other
+ * cell is lost, and may have changed the directory after it was serialised. */
 void migration_unpack(struct lease_state *l, const struct lease_at *at,
                       const struct migration *migration, bool orphan);
 

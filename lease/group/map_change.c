@@ -7,11 +7,11 @@
  * commands ("orders") to every cell:
  *
  *     SEAL     the cell stores the next map, and stops creating top-level names
- *     ASSIGN   the cell records a placement override for each existing name that isn't in the
- *              cell to which the next map assigns it
+ *     ASSIGN   the cell records the actual cell of each existing name that the next map
+ *              assigns to a different cell (a "placement override")
  *     OPEN     the cell switches to the next map, and may create top-level names again
  *
- * All cells are sealed before any cell opens, so two cells never both create the same name.
+ * All cells execute SEAL before any executes OPEN, so two cells never both create the same name.
  */
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
@@ -51,10 +51,10 @@ static bool is_of_other_group(const struct lease_state *l, const struct group_ma
     return joined.cells_count > 1 && !bytes_equal(joined.name, map->name);
 }
 
-/* Returns true if this migration prevents sealing the cell for a map change.  The mover lists every
- * cell's names during the change, and would miss a directory in transit.  The exception is a
- * migration whose other cell is lost: it can never finish, so the mover decides what happens to its
- * payload. */
+/* Returns true if this migration prevents a map change from starting.  The change lists every
+ * cell's top-level names, and would miss a directory in transit.  A migration whose other cell is
+ * lost doesn't block: it can never finish, so the map change decides which cell gets the
+ * directory. */
 static bool migration_blocks_seal(const struct group *g, const struct migration *migration,
                                   const struct group_map *map, bool peer_is_lost)
 {
@@ -81,8 +81,9 @@ static enum group_verdict check_seal(const struct lease_state *l, const struct g
     if (is_of_other_group(l, map)) {
         return GROUP_OTHER_GROUP;
     }
-    /* Refuse a next map that isn't newer than the last one sealed here.  Also refuse a mover that
-     * hasn't seen this cell's map in force, because that mover may not know all cells. */
+    /* Refuse a next map that isn't newer than the last one proposed to this cell.  Also refuse a
+     * sender that hasn't seen this cell's current map, because that sender may not know all
+     * cells. */
     if (map->epoch <= g->sealed_epoch ||
         (g->membership != GROUP_ALONE && g->map.epoch > order->seal.known_epoch)) {
         return GROUP_OUTDATED;
@@ -96,9 +97,9 @@ static enum group_verdict check_seal(const struct lease_state *l, const struct g
     return busy ? GROUP_BUSY : GROUP_DONE;
 }
 
-/* Returns true if a cross-cell transaction prevents sealing the cell for a map change.  That is the
- * case if the transaction could create a top-level name here after the mover has listed the names.
- * It is also the case if this cell coordinates a transaction and is about to leave the map, because
+/* Returns true if a cross-cell transaction prevents a map change from starting.  One obstacle is a
+ * transaction that could create a top-level name here after the change has listed the names.  The
+ * other is a transaction that this cell coordinates, if the cell is about to leave the map:
  * participants abort the transactions of a coordinator that has left. */
 static bool twophase_blocks_seal(struct lease_state *l, const struct lease_at *at,
                                  const struct group_order *order, const struct group_map *map)
@@ -170,8 +171,9 @@ static enum group_verdict check_assignments(const struct lease_state *l,
         if (r.failed || cell == 0 || !top_valid(name)) {
             return GROUP_MALFORMED;
         }
-        /* Assigning a name to another cell deletes the local copy.  Allow that only in a cell
-         * restored from a backup, because no other cell can have an outdated copy. */
+        /* Assigning a name to another cell deletes this cell's directory of that name.  Allow that
+         * only after a restore from backup, which is the only way for a cell to have an outdated
+         * directory. */
         if (cell != l->group->cell && !is_restored && node_child(l->root, name) != NULL) {
             return GROUP_OWNED;
         }
@@ -202,8 +204,8 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
 
 /* -------------------------------------------------------------------- open */
 
-/* Removes all placement overrides except those that ASSIGN wrote during the map change with this
- * seal number.  If `seal` is 0, removes all overrides. */
+/* Removes the placement overrides (exceptions to the shard map), except those that the map change
+ * with the number `seal` wrote.  If `seal` is 0, removes them all. */
 static void keep_overrides_of(struct lease_state *l, uint64_t seal)
 {
     struct name_record *override = name_record_of(tree_first(&l->group->overrides));
@@ -234,8 +236,9 @@ static void write_map(struct lease_state *l, const struct lease_at *at, struct b
     assert(valid);
 }
 
-/* Returns the revision in the header of a migration's payload, if this cell is to adopt (unpack)
- * that payload.  Returns 0 if adoption isn't `wanted` or the migration isn't committed. */
+/* Returns the revision in the header of a migration's serialised directory, if this cell is to
+ * adopt (unpack) that directory.  Returns 0 if `wanted` is false or the migration isn't
+ * committed. */
 static uint64_t adopted_revision(const struct lease_state *l, const struct migration *migration,
                                  bool wanted)
 {
@@ -247,7 +250,7 @@ static uint64_t adopted_revision(const struct lease_state *l, const struct migra
 }
 
 /* Ends a migration whose other cell is lost.  If `adopts` is true and the directory doesn't exist
- * here, it is first recreated from the migration's payload. */
+ * here, first recreates it from the migration's serialised copy. */
 static void settle_orphan(struct lease_state *l, const struct lease_at *at,
                           struct migration *migration, bool adopts)
 {
@@ -269,8 +272,9 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
         max_of(order->open.revision_floor + GROUP_REVISION_GAP, max_of(outgoing, incoming));
 
     /* After a restore from backup, watchers may have seen changes that are now lost.  Clear the
-     * event history, so that they get a gap.  The restore alone doesn't ensure that: it derives its
-     * revision from the wall clock, and the group's revisions may be ahead of the clock. */
+     * event history, so that they are told that they have missed events.  The jump in revisions at
+     * the restore doesn't ensure that, because it is based on the wall clock, and the group's
+     * revisions may be ahead of the clock. */
     if (g->membership == GROUP_RESTORED) {
         history_clear(l);
     }
@@ -281,8 +285,8 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
     write_map(l, at, piece_data(l, g->seal, 0));
     keep_overrides_of(l, is_in_map ? g->seal : 0);
     g->membership = is_in_map ? GROUP_MEMBER : GROUP_FORMER;
-    /* Adopt the incoming payload before the outgoing one.  If both hold the same directory, then it
-     * left this cell and was on its way back, so the incoming copy is the newer one. */
+    /* Unpack the incoming migration before the outgoing one.  If both carry the same directory,
+     * then it left this cell and was on its way back, so the incoming copy is the newer one. */
     settle_orphan(l, at, &g->incoming, incoming != 0);
     settle_orphan(l, at, &g->outgoing, outgoing != 0);
 }
@@ -316,8 +320,8 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
 /* ----------------------------------------------------------------- restore */
 
 /* Takes a cell that was restored from a backup out of service until a map lists its new id.  The
- * payloads of committed migrations (handed over, or fully received) are kept, because each may be
- * the last copy of its directory. */
+ * serialised directories of committed migrations (handed over, or fully received) are kept, because
+ * each may be the last copy of its directory. */
 void group_restored(struct lease_state *l)
 {
     struct group *g = l->group;

@@ -7,10 +7,11 @@
  *     source        ANNOUNCE --> FREEZE m ------------------------> GIVE m ----------> ACK m
  *     destination                     EXPECT t --> PIECE t --> FULL t      --> TAKE t
  *
- * m is the migration number that the source issues, and t the ticket that the destination issues.
- * GIVE is the commit point.  Before it, THAW cancels the migration at the source.  After FULL, the
- * destination can no longer refuse.  A resent order gets the same answer again, and a delayed one
- * has no effect, because its number is no longer current.
+ * m is the migration number that the source issues, and t the "ticket", the destination's
+ * identifier for the transfer.  GIVE hands the directory over, and is the commit point.  Before it,
+ * THAW cancels the migration at the source.  After FULL (all pieces have arrived and are valid),
+ * the destination can no longer refuse.  A resent order gets the same answer again, and a delayed
+ * one has no effect, because its number is no longer current.
  */
 #include "lease/group/internal.h"
 #include "lease/twophase/internal.h"
@@ -45,8 +46,8 @@ enum group_verdict order_announce(struct lease_state *l, const struct lease_at *
     if (node_child(l->root, order->name) == NULL) {
         return GROUP_MISSING;
     }
-    /* All announced directories must have the same destination, because a session can be bound to
-     * only one other cell at a time. */
+    /* All announced directories must have the same destination, because a session can name only one
+     * session in another cell to inherit its locks. */
     if (g->announced_count > 0 && g->announced_to != order->peer) {
         return GROUP_BUSY;
     }
@@ -176,8 +177,9 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
     if (migration->phase == GROUP_PENDING || g->membership != GROUP_MEMBER) {
         return GROUP_OUTDATED;
     }
-    /* Other cells may still redirect clients for this name to this cell.  So keep the placement
-     * override that points to the destination, unless the map points there anyway. */
+    /* Other cells may still redirect clients to this cell for the migrated name.  So keep the
+     * record (`override`) that sends them on to the destination, unless the shard map points there
+     * anyway. */
     struct name_record *override = override_find(g, top_text(&migration->name));
     if (g->seal == 0 && override != NULL &&
         override->cell == group_default_cell(&g->map, name_record_text(override))->id) {
@@ -283,16 +285,18 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
         return GROUP_NO_MEMBER;
     }
     if (migration->phase == GROUP_IDLE || migration->ticket.number != order->ticket.number) {
-        /* TAKE is sent only after the source has handed the directory over, and such a migration is
-         * never dropped.  So an unknown ticket means that an earlier TAKE has completed it. */
+        /* This request is sent only after the source has handed the directory over, and from then
+         * on the migration can't be cancelled.  So if `ticket` matches no migration here, an
+         * earlier request has already completed it. */
         return GROUP_DONE;
     }
     if (migration->phase != GROUP_COMMITTED || !is_incoming(g, order->ticket)) {
         return GROUP_OUTDATED;
     }
     if (g->seal != 0) {
-        /* A cell with a complete incoming payload can be sealed only if the source cell is lost.
-         * The mover then decides during the map change which cell gets the directory. */
+        /* A map change is in progress although this migration is unfinished, which is allowed only
+         * if the source cell is lost.  The map change then decides which cell gets the
+         * directory. */
         return GROUP_SEALED;
     }
     const struct bytes name = top_text(&migration->name);
@@ -314,8 +318,8 @@ enum group_verdict order_drop(struct lease_state *l, const struct lease_at *at,
     if (!is_incoming(g, order->ticket)) {
         return GROUP_DONE;
     }
-    /* Keep a complete payload unless the order says otherwise: since the mover last looked, the
-     * payload may have become complete, and the source may have handed the directory over. */
+    /* Unless the sender insists, keep a completely received directory.  The transfer may have
+     * finished since the sender last checked, and the source may have given up its own copy. */
     if (g->incoming.phase == GROUP_COMMITTED && !order->drop.even_if_full) {
         return GROUP_OUTDATED;
     }

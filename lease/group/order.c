@@ -13,8 +13,9 @@
 
 static const struct {
     group_execute *execute;
-    /* Whether clients' caches must be invalidated before the step executes.  GIVE doesn't need
-     * that, because clients can't cache anything in a frozen directory. */
+    /* Whether clients' caches must be invalidated before the step executes.  The handover of a
+     * directory (GROUP_GIVE) doesn't need that, because clients haven't been allowed to cache the
+     * directory since its writes were paused. */
     bool drops_caches;
 } steps[GROUP_STEP_LAST + 1] = {
     [GROUP_SEAL] = {order_seal, true},          [GROUP_ASSIGN] = {order_assign, true},
@@ -33,9 +34,9 @@ static enum group_verdict execute(struct lease_state *l, const struct lease_at *
     if (!group_order_decode(c->order, &order) || group_is_query(order.step)) {
         return GROUP_MALFORMED;
     }
-    /* Refuse an order that is addressed to a different cell id (the command carries this cell's
-     * id).  A cell restored from a backup has a new id, and must not execute its predecessor's
-     * orders. */
+    /* Refuse an order that is addressed to a different cell; `c->group.cell` is this cell's id.  A
+     * cell restored from a backup has a new id, and must not execute what was meant for the
+     * original cell. */
     if (order.cell != c->group.cell || order.cell == 0) {
         return GROUP_OTHER_CELL;
     }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * pack.c -- the source cell's side of a migration: serialises a directory into a payload, and
- * deletes the directory once it is handed over.
+ * pack.c -- the source cell's side of a migration: serialises a directory, and deletes the
+ * directory once it is handed over.
  *
- * internal.h describes the payload's format.  Requests that wait for a lock aren't included; their
- * clients retry at the destination cell.
+ * internal.h describes the serialised format (the migration's "payload").  Requests that wait for a
+ * lock aren't included; their clients retry at the destination cell.
  */
 #include "lease/group/internal.h"
 #include "lease/state/opener.h"
@@ -13,8 +13,8 @@
 #include "lease/state/timer.h"
 #include "paxos/base/pure.h"
 
-/* The fixed sizes in bytes of a payload's header and entries, excluding variable-length names and
- * content.  The terms follow the format in internal.h. */
+/* The sizes in bytes of the header and the entries of a serialised directory, excluding
+ * variable-length names and content.  The terms follow the format in internal.h. */
 enum {
     HEADER_SIZE = 1 + 4 * 8,
     NODE_SIZE = 4 + 6 * 8 + LEASE_RIGHTS + 1 + 4 + 2 * 8 + 1 + 2 * 8 + 2 * 4,
@@ -33,8 +33,9 @@ const struct node *directory_next(const struct node *top, const struct node *nod
     return node == top ? NULL : node_next(node);
 }
 
-/* Returns `claim`, or NULL if it is a waiter.  A lock's list has its holders and lock-delays first
- * and its waiters last, so a loop with this function stops at the first waiter. */
+/* Returns `claim`, or NULL if it is still waiting for the lock.  A lock's list of claims has its
+ * holders and lock-delays first and its waiters last, so a loop with this function skips all
+ * waiters. */
 static const struct claim *unless_waiter(const struct claim *claim)
 {
     return claim == NULL || claim->state == CLAIM_WAITS ? NULL : claim;
@@ -51,8 +52,8 @@ struct measure {
     const struct lease_state *l;
     uint64_t peer;
     size_t size;
-    /* A session that holds something in the directory but isn't bound to the destination cell; NULL
-     * if there is none. */
+    /* A session that holds a lock or an ephemeral node in the directory, but has no session in the
+     * destination cell to inherit it; NULL if there is none. */
     const struct session *unbound;
 };
 

@@ -4,9 +4,9 @@
  * records which session in another cell inherits a session's locks (its "binding").
  *
  * A cell serves every top-level name that exists in it.  It serves a name that doesn't exist, and
- * so may create it, only if a placement override or the shard map assigns the name to this cell,
- * and no map change is in progress.  docs/groups-protocol.md shows why two cells never serve the
- * same name at the same time.
+ * so may create it, only if the name is assigned to this cell and no map change is in progress.
+ * The shard map assigns the name, unless the cell has stored an exception (a "placement override").
+ * docs/groups-protocol.md shows why two cells never serve the same name at the same time.
  */
 #include "lease/group/internal.h"
 #include "lease/state/opener.h"
@@ -71,8 +71,9 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
     } else if (group_is_sharded(top) && node_child(l->root, top) == NULL && top_valid(top)) {
         placement = placement_of_missing(g, top);
     }
-    /* Clients must not cache a frozen directory or the root directory.  A migration removes the
-     * former and changes the latter's child count, without waiting for cache invalidation. */
+    /* Clients must not cache a directory that is migrating away, or the root directory.  The
+     * migration removes the one and changes the other's child count, without waiting for cache
+     * invalidation. */
     placement.cacheable = placement.rc == LEASE_OK && path.size > 0 && !group_is_frozen(g, top);
     return placement;
 }
@@ -82,8 +83,8 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
 /* A summary of the paths that a command uses, from which its cell is determined. */
 struct path_summary {
     bool named;
-    /* The paths have different top-level names, or one is a top-level name whose sequence number
-     * isn't assigned yet. */
+    /* The paths may belong to different cells: their top-level names differ, or one is a top-level
+     * name that has yet to get its sequence number appended. */
     bool has_several_tops;
     bool writes_map; /* The command would modify or lock the map file, GROUP_FILE. */
     struct bytes top;
@@ -141,9 +142,9 @@ static struct path_summary summarise_paths(const struct lease_command *c)
     return summary;
 }
 
-/* Tells whether an earlier request of the session still holds back later ones.  Returns
- * LEASE_PAUSED if the client has yet to resend the request, LEASE_MOVED if the request was
- * redirected and will be resent under a new number, and LEASE_OK if it holds nothing back. */
+/* Tells whether `request`, an earlier request of the session, still holds back later ones.  Returns
+ * LEASE_PAUSED if the client has yet to resend it, LEASE_MOVED if it was redirected and will be
+ * resent under a new number, and LEASE_OK if it holds nothing back. */
 static enum lease_rc deferral_of(const struct lease_state *l, const struct session *session,
                                  uint64_t request)
 {
@@ -190,9 +191,10 @@ static void defer(struct lease_state *l, uint64_t session, uint64_t request)
     record_changed(l, &binding->record);
 }
 
-/* Returns true if the command would acquire or open something in a directory that is announced for
- * migration, and its session isn't bound to the destination cell yet.  Without this rule, a busy
- * lock would always have an unbound holder, and its directory could never be frozen. */
+/* Returns true if the command must wait until its client has registered a session at a migration's
+ * destination cell.  That applies to acquiring or opening a node in a directory that is about to
+ * migrate.  Without this rule, a busy lock could always have a holder without such a session, and
+ * its directory could never migrate. */
 static bool must_bind(const struct lease_state *l, const struct lease_command *c, struct bytes top)
 {
     const struct group *g = l->group;
@@ -232,7 +234,8 @@ static struct lease_placement placement_of_command(struct lease_state *l,
         placement = group_paused(g, LEASE_PAUSE_MOVING);
     }
     /* Remember the refused request, so that the session's later requests don't overtake it.  A
-     * cross-cell transaction is exempt: it may be aborted, so it has no such guarantee anyway. */
+     * cross-cell transaction isn't remembered: it may be aborted, so its order isn't guaranteed
+     * anyway. */
     if (placement.rc != LEASE_OK && !is_twophase) {
         defer(l, c->session, c->request);
     }
@@ -300,8 +303,8 @@ static bool is_announced(const struct group *g, struct bytes top)
     return announcement_find(g, top) != NULL;
 }
 
-/* Returns true if the session has a lock claim or an open ephemeral node under any top-level name
- * for which `matches` returns true. */
+/* Returns true if the session holds or awaits a lock, or has an ephemeral node open, under any
+ * top-level name for which `matches` returns true. */
 static bool holds_something_in(const struct group *g, const struct session *session,
                                bool (*matches)(const struct group *g, struct bytes top))
 {
@@ -325,8 +328,9 @@ uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
         return 0;
     }
     const struct session *session = session_find(l, id);
-    /* Ask a bound session to stay bound as long as any directory is announced, even if it holds
-     * nothing there.  That way the client binds only once for a series of migrations. */
+    /* A client that already has a session at the destination should keep it while any migration is
+     * announced, even if it holds nothing in those directories.  That way one such session serves a
+     * whole series of migrations. */
     const bool wanted = session != NULL && (binding_partner(l, id, g->announced_to) != 0 ||
                                             holds_something_in(g, session, is_announced));
     return wanted ? g->announced_to : 0;
@@ -339,8 +343,9 @@ static void set_binding(struct lease_state *l, const struct session *session, ui
     if (binding->cell == cell && binding->partner == partner) {
         return;
     }
-    /* If the session holds something in the frozen directory, cancel the migration: its payload
-     * still names the session's previous partner as the one that inherits the locks. */
+    /* If the session holds something in a directory that is already serialised for migration,
+     * cancel the migration.  The serialised copy would pass the locks to the old `partner`
+     * session. */
     if (l->group->outgoing.phase == GROUP_PENDING &&
         holds_something_in(l->group, session, group_is_frozen)) {
         migration_end(l, &l->group->outgoing);
@@ -356,7 +361,7 @@ enum lease_rc machine_bind(struct lease_state *l, const struct lease_at *at,
 {
     (void)at;
     (void)ret_result;
-    /* Outside a group no directory can migrate, so the binding is ignored. */
+    /* Outside a group no directory can migrate, so the command is ignored. */
     if (l->group != NULL) {
         const uint64_t partner = c->bind.cell == 0 ? 0 : c->bind.partner;
         set_binding(l, session, partner == 0 ? 0 : c->bind.cell, partner);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * records.c -- creates, finds and removes the in-memory records that a cell keeps for its group:
- * placement overrides, migration announcements, session bindings and pieces of payloads.
+ * exceptions to the shard map ("placement overrides"), announcements of migrations, links to
+ * sessions in other cells ("bindings"), and pieces of serialised directories.
  */
 #include "lease/group/internal.h"
 #include "paxos/base/pure.h"
@@ -16,7 +17,8 @@ void group_create(struct lease_state *l)
 
 uint64_t group_next_number(struct lease_state *l)
 {
-    /* No record_changed() is needed here: machine_group() calls it after each successful order. */
+    /* No record_changed() is needed here: machine_group() calls it after each successful
+     * command. */
     return next_number(&l->group->last_number);
 }
 

@@ -7,7 +7,7 @@
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
-/* A reply to the NAMES query ends with the first name that takes it to this size. */
+/* A page of top-level names ends with the first name that takes it to this size. */
 enum { NAMES_PAGE_BYTES = 64 * 1024 };
 
 static const struct node *acl_directory(const struct lease_state *l)
@@ -100,8 +100,9 @@ void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_v
     assert(!w->failed);
 }
 
-/* Appends a page of this cell's top-level names, starting behind `after`, to an encoded report
- * whose data is empty.  Then patches the data's length, which is the report's last field. */
+/* Appends a page of this cell's top-level names, those that sort after `after`, to the encoded
+ * group_report in `w`.  That report must end with an empty data field, whose length is then
+ * patched. */
 static void append_names(const struct lease_state *l, struct bytes after, struct writer *w)
 {
     const size_t begin = w->size;
@@ -126,8 +127,8 @@ static struct bytes map_text(const struct lease_state *l, bool next)
                : node_content(node_child(l->root, group_file_name()));
 }
 
-/* Answers the queries MAPS, PROBE and READ, which need the cell's group record.  Returns the
- * verdict, and sets the report's data. */
+/* Answers the queries that need `l->group`: GROUP_MAPS, GROUP_PROBE and GROUP_READ.  Stores the
+ * result in `report`, and returns GROUP_DONE or the reason for a refusal. */
 static enum group_verdict answer(const struct lease_state *l, const struct group_order *query,
                                  struct group_report *report)
 {

@@ -166,8 +166,9 @@ bool group_record_load(struct lease_state *l, struct record_key key, struct read
 
 /* -------------------------------------------------------------- invariants */
 
-/* Invariant L24: every stored piece belongs to the outgoing migration, the incoming migration or
- * the next map, and none is missing.  Every payload that may still be unpacked is well formed. */
+/* Invariant L24: every stored `struct piece` belongs to the outgoing migration, the incoming
+ * migration or the next shard map, and none is missing.  Every serialised directory that may still
+ * be unpacked is well formed. */
 static bool pieces_consistent(const struct lease_state *l)
 {
     const struct group *g = l->group;
@@ -192,9 +193,9 @@ static bool pieces_consistent(const struct lease_state *l)
             migration_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
 }
 
-/* Invariant L25: directories are announced for migration only in a member that isn't sealed for a
- * map change.  A frozen directory exists and is announced.  A directory that is migrating to this
- * cell doesn't exist here yet. */
+/* Invariant L25: only a member of the group with no map change in progress has announced
+ * migrations.  A directory whose writes are paused for migration exists and is announced.  A
+ * directory that is migrating to this cell doesn't exist here yet. */
 static bool migrations_consistent(const struct lease_state *l)
 {
     const struct group *g = l->group;

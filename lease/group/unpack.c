@@ -13,7 +13,8 @@
 #include "lease/state/timer.h"
 #include "paxos/base/pure.h"
 
-/* A node as decoded from a payload, without the lock claims and openers that follow it there. */
+/* A node as decoded from a serialised directory, without its lock holders and open handles, which
+ * follow it in the encoding. */
 struct packed_node {
     uint8_t depth, kind, ephemeral, expired;
     struct bytes name;
@@ -39,8 +40,8 @@ struct packed_claim {
 
 /* ----------------------------------------------------------------- reading */
 
-/* Concatenates the stored pieces of a migration's payload into one new buffer.  The caller frees it
- * with memory_release(), after which the state is as it was before. */
+/* Concatenates the stored pieces of a migration's serialised directory into one new buffer.  The
+ * caller frees the buffer with memory_release(); that leaves `l` unchanged overall. */
 static struct bytes join_pieces(struct lease_state *l, const struct migration *migration)
 {
     const uint64_t key = migration_key(l->group, migration);
@@ -138,7 +139,7 @@ struct check {
     bool other_principal;
 };
 
-/* Checks that the node continues the payload's depth-first order, and makes it the end of
+/* Checks that the node comes next in a depth-first walk of the directory, and makes it the end of
  * `c->path`.  The node must be the first child of the previous node, or a later sibling of that
  * node or of one of its ancestors. */
 static bool check_position(struct check *c, const struct packed_node *n)
@@ -177,9 +178,9 @@ static bool node_valid(const struct migration_header *header, const struct packe
            (n->content_generation > 0 || (!is_file && n->content.size == 0));
 }
 
-/* Validates a lock holder or opener in the payload.  Also notes whether its session in this cell
- * has a different principal, because the client could then neither release the lock nor renew the
- * lease. */
+/* Validates a decoded holder of a lock or of an open handle.  Also notes whether the session that
+ * inherits it in this cell has a different principal.  With such a mismatch, the client could
+ * neither release the lock nor renew the lease. */
 static bool check_holder(struct check *c, const struct packed_holder *holder)
 {
     const struct session *session = session_find(c->l, holder->partner);
@@ -189,9 +190,9 @@ static bool check_holder(struct check *c, const struct packed_holder *holder)
     return !c->r.failed && holder->principal.size <= LEASE_PRINCIPAL_MAX;
 }
 
-/* Returns true if `claim` can hold the same lock together with the preceding claim.  Both must be
- * shared.  Holders of a semaphore (`places` > 0) have ascending fencing tokens, and holders of an
- * ordinary shared lock have equal ones. */
+/* Returns true if `claim` and `before`, two consecutive holders of one lock, are compatible.  Both
+ * must hold it in shared mode.  Holders of a semaphore (`places` > 0) have ascending fencing
+ * tokens, and holders of an ordinary shared lock have equal ones. */
 static bool claim_follows(const struct packed_claim *before, const struct packed_claim *claim)
 {
     return claim->mode == LEASE_SHARED && before->mode == LEASE_SHARED &&
@@ -287,9 +288,9 @@ struct unpacking {
     struct node *path[LEASE_DEPTH_MAX];
 };
 
-/* Returns the session in this cell that inherits the holder's locks, or NULL if the holder counts
- * as failed.  A missing session is never created here, because an expired session must not come
- * back to life. */
+/* Returns the session in this cell that inherits the holder's locks, or NULL if the holder is to be
+ * treated as failed.  A missing session is never created here, because an expired session must not
+ * come back to life. */
 static struct session *partner_of(const struct unpacking *u, const struct packed_holder *holder)
 {
     return u->orphan ? NULL : session_find(u->l, holder->partner);
@@ -300,8 +301,8 @@ static void unpack_claim(struct unpacking *u, struct node *node)
     const struct packed_claim packed = read_claim(&u->r);
     struct session *session = partner_of(u, &packed.holder);
     if (session != NULL && claim_find(session, node->record.key.id, packed.holder.handle) != NULL) {
-        /* Two sessions at the source were bound to the same session here and used the same handle.
-         * Treat the second one as a failed holder. */
+        /* Two sessions at the source named the same session here to inherit their locks, and used
+         * the same handle.  Treat the second one as a failed holder. */
         session = NULL;
     }
     if (session == NULL && packed.delay_ms == 0) {
@@ -311,7 +312,7 @@ static void unpack_claim(struct unpacking *u, struct node *node)
     claim->node = node;
     claim->session = packed.holder.partner;
     claim->handle = packed.holder.handle;
-    claim->request = 1; /* A dummy: only a waiting claim needs its real request number. */
+    claim->request = 1; /* A dummy: only a waiter needs its real request number. */
     claim->since_wall_ms = packed.since_wall_ms;
     claim->delay_ms = packed.delay_ms;
     claim->mode = packed.mode;
@@ -330,9 +331,10 @@ static void unpack_opener(struct unpacking *u, struct node *node)
     }
 }
 
-/* Returns the generation number for an unpacked node.  Normally that is the `packed` one.  If the
- * migration's other cell is lost (`orphan`), clients may have seen different content under that
- * number, so it is raised to the current revision, as in a restore from backup. */
+/* Returns the generation number for an unpacked node.  Normally that is `packed`, the serialised
+ * one.  If the migration's other cell is lost (`orphan`), clients may have seen different content
+ * under that generation.  It is then raised to the current revision, as in a restore from
+ * backup. */
 static uint64_t generation(const struct unpacking *u, uint64_t packed)
 {
     const uint64_t least = u->orphan ? u->l->counters.revision : 0;

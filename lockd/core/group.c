@@ -12,7 +12,8 @@
 
 /* How long a client should wait before it retries a paused request, by reason for the pause. */
 enum {
-    RETRY_MOVING_MS = 10,  /* A migration or a session binding takes only a few log entries. */
+    /* A migration, or preparing a session for one, takes only a few log entries. */
+    RETRY_MOVING_MS = 10,
     RETRY_SEALED_MS = 100, /* A map change takes several round trips to every cell. */
     /* A cross-cell transaction may be waiting for another cell to elect a master. */
     RETRY_UNDECIDED_MS = 100,
@@ -41,8 +42,8 @@ static void copy_name(char to[SERVICE_CELL_MAX], struct bytes name)
     to[name.size] = '\0';
 }
 
-/* Queries this cell's own state for the next map of a map change in progress.  The returned report
- * points into `room`, which must have GROUP_MESSAGE_MAX bytes. */
+/* Queries this cell's own state for the shard map that a change in progress will install.  The
+ * result points into `room`, which must have GROUP_MESSAGE_MAX bytes. */
 static struct group_report query_next_map(const struct service *s, uint8_t *room)
 {
     struct writer w = writer_over(room, GROUP_MESSAGE_MAX);
@@ -166,8 +167,8 @@ enum lease_rc group_direct(struct service *s, struct bytes path, struct service_
 }
 
 /* Clients may not cache the root directory (the empty path), because a migration changes its
- * metadata without waiting for cache invalidation.  Nor may they cache a path that a cross-cell
- * transaction's reservation affects. */
+ * metadata without waiting for cache invalidation.  Nor may they cache a path that a prepared
+ * cross-cell transaction may change. */
 bool group_may_cache(const struct service *s, struct bytes path)
 {
     return path.size > 0 && lease_group_placement(s->state, path).cacheable &&

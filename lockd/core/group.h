@@ -25,8 +25,8 @@ void group_refresh(struct service *s);
  * of the group or of one of its cells. */
 bool group_has_alias(const struct service *s, struct bytes word);
 
-/* Returns true if `word` is the name of a cell in the map in force or, during a map change, in the
- * next map. */
+/* Returns true if `word` is the name of a cell in the current shard map or, during a map change, in
+ * the next one. */
 bool group_has_cell(const struct service *s, struct bytes word);
 
 /* Returns true if this cell would answer a read of `path` now, rather than redirect or pause it. */
@@ -45,13 +45,13 @@ void group_direct_pause(struct service *s, enum lease_pause pause, struct servic
  * reply: which cell to ask, or when to retry. */
 void group_direct_command(struct service *s, const struct lease_command *command,
                           struct service_reply *reply);
-/* Adds to a KeepAlive reply the cell to which the client should bind its session, if directories
- * are about to migrate there. */
+/* If directories are about to migrate, adds their destination cell to a KeepAlive reply.  That asks
+ * the client to open a session there, which will inherit its locks. */
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply);
 
-/* Adds this cell's migration counter, and any name in transit, to the reply to a listing of the
- * root directory.  Returns LEASE_PAUSED instead if the cell was restored from a backup, because its
- * names may be stale. */
+/* Adds what a client needs to merge the cells' listings of the root directory to `reply`: this
+ * cell's count of migrations, and any name in transit.  Returns LEASE_PAUSED instead if the cell
+ * was restored from a backup, because its listing may be stale. */
 enum lease_rc group_direct_root_list(struct service *s, struct service_reply *reply);
 
 void group_init(struct service *s);
@@ -62,30 +62,32 @@ void group_destroy(struct service *s);
 /* Handles a client's request OP_GROUP_TAKE, OP_GROUP_ORDER or OP_GROUP_QUERY. */
 void orders_request(struct service *s, const struct service_request *request);
 
-/* Returns true if the encoded order makes the state grow, and so must be refused while disk space
- * or memory is low. */
+/* Returns true if executing `order` (an encoded struct group_order) makes the state grow, so that
+ * it must be refused while disk space or memory is low. */
 bool order_grows(const struct service *s, struct bytes order);
 
-/* Returns true if the encoded order may change data that clients have cached. */
+/* Returns true if executing `order` may change data that clients have cached. */
 bool order_concerns_caches(struct bytes order);
 
-/* Fill in the reply to an order that was just applied, or to a query.  Its content is the encoded
- * report (struct group_report). */
+/* These fill in the reply to a LEASE_CMD_GROUP that was just applied, and to a read-only query.
+ * The reply's content is an encoded struct group_report. */
 void order_answer(struct service *s, const struct lease_result *result,
                   struct service_reply *reply);
 void query_answer(struct service *s, struct bytes query, struct service_reply *reply);
 
-/* Maintain the timeouts after which the master cancels an abandoned migration.  Call orders_begin()
- * when this replica starts to serve as master, and orders_applied() after each command. */
+/* These maintain the timeouts after which the master cancels an abandoned migration.  Call
+ * orders_begin() when this replica starts to serve as master, and orders_applied() after each
+ * command. */
 void orders_begin(struct service *s);
 void orders_applied(struct service *s, const struct lease_command *command);
 
-/* Returns the time at which the master must next thaw a frozen directory or withdraw migration
- * announcements, or UINT64_MAX if neither is pending. */
+/* Returns the time at which the master must next cancel a stalled or merely announced migration, or
+ * UINT64_MAX if there is none. */
 uint64_t orders_wake_ms(const struct service *s);
 
-/* If a migration timeout has expired, builds the THAW or WITHDRAW command for the master to
- * propose, and returns true.  The command's content is valid until the next call. */
+/* If a migration has timed out, builds the command that cancels it (GROUP_THAW or GROUP_WITHDRAW)
+ * for the master to propose, and returns true.  The command's content is valid until the next
+ * call. */
 bool orders_due(struct service *s, struct lease_command *ret_command);
 
 void orders_init(struct service *s);

@@ -6,9 +6,9 @@
  * The mover sends "orders", which go through the log, and "queries", which are linearizable reads.
  * The cell answers both with a report of its state.
  *
- * The mover may die at any time.  So after a timeout the master itself thaws a frozen directory,
- * and withdraws the announcements of planned migrations.  Both actions are safe at any time, so
- * neither depends on an accurate clock.
+ * The mover may die at any time.  So after a timeout the master itself resumes the writes that a
+ * migration has paused (it "thaws" the "frozen" directory), and withdraws the announcements of
+ * planned migrations.  Both actions are safe at any time, so neither depends on an accurate clock.
  */
 #include "lockd/core/group.h"
 
@@ -22,28 +22,32 @@
 #include "paxos/base/pure.h"
 
 enum {
-    /* Buffer size for an encoded order that has a name but no data; 128 covers the fixed fields. */
+    /* Buffer size for an encoded struct group_order that has a name but no data; 128 covers the
+     * fixed fields. */
     SHORT_ORDER_MAX = 128 + GROUP_TOP_MAX,
-    /* A newly elected master thaws a frozen directory after at most this long, because writers have
-     * already had to wait for the election. */
+    /* If a newly elected master finds writes paused for a migration, it resumes them after at most
+     * this long, because the writers have already had to wait for the election. */
     INHERITED_FREEZE_MS = 200,
 };
 
 /* The master's timeouts for migrations.  They are reset whenever this replica becomes master. */
 struct orders {
-    uint64_t frozen; /* The number of the migration whose directory is frozen; 0 if none is. */
-    /* When to thaw the frozen directory; UINT64_MAX if none is frozen or THAW is already
-     * proposed. */
+    /* The number of the migration that has paused ("frozen") writes to its directory; 0 if none
+     * has. */
+    uint64_t frozen;
+    /* When to cancel the migration `frozen`; UINT64_MAX if there is none, or its cancellation is
+     * already proposed. */
     uint64_t thaw_at_ms;
     /* When to withdraw the migration announcements; UINT64_MAX if there are none. */
     uint64_t withdraw_at_ms;
-    /* The cell's count of migrations after the previous order.  If a TAKE order raises it, then a
-     * directory has arrived, which caches_names_arrived() must be told. */
+    /* The cell's count of migrations and map changes, as of the previous LEASE_CMD_GROUP.  If a
+     * GROUP_TAKE command raises the count, a directory has arrived, and caches_names_arrived() must
+     * be called. */
     uint64_t relocations;
     uint8_t due[SHORT_ORDER_MAX];
 };
 
-/* Returns the step (the kind) of an encoded order, or 0 if the order is malformed. */
+/* Returns the step (the kind) of an encoded struct group_order, or 0 if it is malformed. */
 static enum group_step step_of(struct bytes encoded)
 {
     struct group_order order;
@@ -91,9 +95,9 @@ static void request_order(struct service *s, const struct service_request *reque
 
 void orders_request(struct service *s, const struct service_request *request)
 {
-    /* Any client may send TAKE.  Other orders and queries are open to administrators as well as
-     * root, because root can connect only on a replica's own machine, and the mover must reach all
-     * cells. */
+    /* Any client may complete a migration (OP_GROUP_TAKE).  The other requests are restricted, but
+     * root alone wouldn't do: root can connect only on a replica's own machine, and `lockctl group`
+     * must reach all cells.  So administrators may send them too. */
     if (request->op != OP_GROUP_TAKE && !is_unrestricted(s, request->principal) &&
         !is_administrator(s, request->principal)) {
         refuse_request(s, request, LEASE_DENIED);
@@ -138,7 +142,8 @@ void order_answer(struct service *s, const struct lease_result *result, struct s
         assert(!w.failed);
         reply->report = bytes_of(w.data, w.size);
     } else if (verdict != GROUP_DONE) {
-        /* A client's OP_GROUP_TAKE gets only an error text; the full report is for operators. */
+        /* Any client may send OP_GROUP_TAKE, so it gets only an error text.  The full report of the
+         * cell's state is for operators. */
         reply->outcome = SERVICE_NOT_POSSIBLE;
         reply->detail = group_verdict_text(verdict);
     }
@@ -161,8 +166,8 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
     assert(!w.failed);
     reply->report = bytes_of(w.data, w.size);
 
-    /* PROBE and READ queries prove that a mover is still working on a migration, so they restart
-     * the timeout.  Other queries may come from mere monitoring. */
+    /* These two queries prove that `lockctl group` is still working on a migration, so they restart
+     * its timeout.  Other queries may come from mere monitoring. */
     if (s->in_group && (order.step == GROUP_PROBE || order.step == GROUP_READ)) {
         postpone_withdrawal(s);
     }
@@ -195,13 +200,14 @@ void orders_begin(struct service *s)
 
 void orders_applied(struct service *s, const struct lease_command *command)
 {
-    /* Any command, not only an order, can thaw the frozen directory by changing it. */
+    /* Any command that changes a migrating directory cancels the migration, so check after every
+     * command. */
     update_thaw_timeout(s, GROUP_FREEZE_MS_MAX);
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
     const enum group_step step = step_of(command->order);
-    /* TAKE doesn't prove that the mover is alive, because any client may send it. */
+    /* Any client may send GROUP_TAKE, so it doesn't prove that `lockctl group` is still running. */
     if (step != GROUP_TAKE) {
         postpone_withdrawal(s);
     }

@@ -7,8 +7,9 @@
  * request.  In both cases the watch is first only flagged and freed later, because the walk over
  * the history holds pointers to it.
  *
- * If a client has missed a LEASE_RELOCATED event for a name that is in this cell now, it gets a gap
- * event, because the name may have changed while it was in another cell.
+ * If a name has left this cell and come back before the client was told, the client gets a gap
+ * event (which says that changes were missed), because the name may have changed while it was in
+ * another cell.
  */
 #include "lockd/core/watch/watch.h"
 
@@ -29,9 +30,9 @@ bool watch_is_stray(const struct service *s, const struct watch *w)
            !group_serves(s, watch_path(w));
 }
 
-/* Returns true if the top-level name exists in this cell and already existed at the time of
- * `event`, a map change.  A map change never moves an existing name.  If the name has migrated here
- * since, that migration has its own event. */
+/* Returns true if the top-level name exists in this cell, and already existed at the time of
+ * `event`, a change of the shard map.  Such a change never moves an existing name, so it didn't
+ * affect this one.  If the name has migrated here since, that migration has its own event. */
 static bool existed_at(const struct service *s, struct bytes top, const struct lease_event *event)
 {
     struct lease_stat stat;
@@ -52,8 +53,8 @@ static bool is_relocated(const struct service *s, const struct watch *w,
     return group_is_sharded(top) ? !existed_at(s, top, event) : s->in_group && watch_is_stray(s, w);
 }
 
-/* Scans all of the client's watches for those that the migration or map change affects, because
- * these events are too rare to justify an index by top-level name. */
+/* Scans all of the client's watches for those that the migration or map change affects.  A linear
+ * scan suffices, because these events are too rare to justify an index by top-level name. */
 struct watch *notify_relocated(struct service *s, struct watch *first, const struct change *change)
 {
     struct watcher *c = first->interest->watcher;

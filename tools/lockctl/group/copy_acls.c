@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * copy_acls.c -- copies the access control lists (the directory acl/, and the root directory's ACL
- * names) from one cell of a group to another.
+ * copy_acls.c -- copies the access control lists (the directory acl/, and the names of the lists
+ * that protect the root directory) from one cell of a group to another.
  *
  * A node refers to its lists by name, and each list is a file in acl/.  The copy writes all files
  * before it sets any node's ACL names, so no node refers to a missing list, and the operator's
@@ -60,8 +60,8 @@ static struct wire_request request_for(enum operation method, const char *name)
 }
 
 /* Sends a request to the cell, and prints an error if it fails.  "No such node" and "exists" count
- * as success, because clients may change the ACLs during the copy.  The mover compares the two
- * cells' ACLs again afterwards. */
+ * as success, because clients may change the ACLs during the copy.  `lockctl group` compares the
+ * two cells' ACLs again afterwards. */
 static enum exit_code call(const struct lockctl *ctl, struct remote *r,
                            struct wire_request *request, struct wire_reply *ret_reply)
 {
@@ -144,8 +144,8 @@ static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
     return EXIT_DONE;
 }
 
-/* Reads the metadata, content and ACL names of `node->name` from the cell.  If the node doesn't
- * exist there, `node->kind` stays WIRE_KIND_NONE. */
+/* Reads the metadata and content of `node->name` from the cell, and the names of the ACLs that
+ * protect it.  If the node doesn't exist there, `node->kind` stays WIRE_KIND_NONE. */
 static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
                                 struct acl_node *node)
 {
@@ -210,7 +210,7 @@ static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
     if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
         return out_of_memory(ctl);
     }
-    /* For the root directory only the ACL names are read, not its content or children. */
+    /* For the root directory, read only the names of its ACLs, not its content or children. */
     tree->nodes[0].kind = WIRE_DIRECTORY;
     for (size_t i = 0; i < tree->count; i++) {
         enum exit_code code = (i == 0 ? read_lists : read_node)(ctl, r, &tree->nodes[i]);
@@ -261,9 +261,9 @@ static bool same_lists(const struct acl_node *a, const struct acl_node *b)
     return true;
 }
 
-/* Returns true if the node looks like one of the initial access lists that the setting
- * "first_admin" in lockd.conf creates: acl/admins with a single line, or a list that only includes
- * admins. */
+/* Returns true if the node looks like one of the access lists that the setting "first_admin" in
+ * lockd.conf creates in a new cell: acl/admins with a single line, or a list whose only line
+ * includes acl/admins. */
 static bool is_initial_list(const struct acl_node *node)
 {
     const struct bytes content = bytes_of(node->content.data, node->content.size);
@@ -274,9 +274,9 @@ static bool is_initial_list(const struct acl_node *node)
                : bytes_equal(content, bytes_of(operators, sizeof operators - 1));
 }
 
-/* Refuses a joining cell that has an access list which the copy would overwrite or delete, because
- * those lists protect the cell's existing data.  The initial lists of a cell without data protect
- * nothing, so they may be replaced. */
+/* Refuses to add a cell to the group if copying the group's ACLs would overwrite or delete one of
+ * the cell's own access lists, which protect its existing data.  In a cell without data, the lists
+ * created at its first start protect nothing, so they may be replaced. */
 static enum exit_code check_joiner(const struct copier *c)
 {
     struct wire_request request = request_for(OP_NODE_STAT, ROOT);
@@ -330,8 +330,8 @@ static enum exit_code ask_principal(struct remote *r, char ret_principal[PRINCIP
 }
 
 /* Checks that the operator has the same principal in the joining cell as in the source cell.  The
- * copied ACLs are known to admit only that principal (and root), so any other could be locked
- * out. */
+ * copied ACLs are known to admit only that principal and root, so under another principal the
+ * operator could be locked out. */
 static enum exit_code check_principal(const struct copier *c)
 {
     char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
@@ -352,9 +352,9 @@ static enum exit_code check_principal(const struct copier *c)
 
 /* ----------------------------------------------------------------- writing */
 
-/* Returns true if this node of the destination must be deleted before the copy can write: the
- * source has a node of the same name (but another kind), or has a file where the node has a parent
- * directory. */
+/* Returns true if `node`, which exists only in the destination cell, must be deleted before the
+ * source's nodes can be written.  That is so if the source has a node of the same name but another
+ * kind, or if one of the node's ancestors is a file in the source. */
 static bool is_in_the_way(const struct copier *c, const struct acl_node *node)
 {
     const struct acl_tree *wanted = &c->wanted;
@@ -393,9 +393,9 @@ static bool lists_administrators(const struct copier *c, const struct acl_node *
            strcmp(node->name + sizeof ACLS, c->found.nodes[1].lists[RIGHT_WRITE]) == 0;
 }
 
-/* Creates or updates the nodes that differ in the destination: only the administrators' list if
- * `administrators` is true, else all others.  That list is written last, because it may include the
- * operator only by way of another list. */
+/* Creates or updates the destination's nodes that differ from the source's.  With `administrators`,
+ * writes only the list of administrators; without it, all other nodes.  The administrators' list
+ * must be written last, because it may admit the operator only by including another list. */
 static enum exit_code write_contents(struct copier *c, bool administrators)
 {
     enum exit_code code = EXIT_DONE;
@@ -427,9 +427,10 @@ static struct wire_request set_lists(const struct acl_node *node)
     return request;
 }
 
-/* Starts using the operator's credential with a joining cell that didn't know it before.  A cell
- * accepts a credential only once its file is protected by ACLs, and from then on accepts group
- * orders only if acl/ is protected too.  So one transaction sets the ACL names of both. */
+/* Starts using the operator's credential with a joining cell that didn't know it before.  The cell
+ * accepts a credential only once ACLs protect the credential's file.  But as soon as any node has
+ * ACLs, the cell accepts `lockctl group` requests only if acl/ is protected too.  So one
+ * transaction protects both the file and acl/. */
 static enum exit_code resume_credential(struct copier *c)
 {
     if (!remote_withholds_credential(c->to)) {
@@ -459,9 +460,10 @@ static enum exit_code resume_credential(struct copier *c)
                                                           : out_of_memory(c->ctl);
 }
 
-/* Sets the ACL names of the destination's nodes, starting with acl/ and ending with the root
- * directory.  Once any node has an ACL, the cell accepts group orders only from the administrators
- * named by acl/.  In any other sequence, an interrupted copy could lock the operator out. */
+/* Gives each node in the destination the same ACLs as in the source, starting with acl/ and ending
+ * with the root directory.  Once any node has an ACL, the cell accepts `lockctl group` requests
+ * only from the administrators that the ACLs of acl/ name.  In any other sequence, an interrupted
+ * copy could lock the operator out. */
 static enum exit_code write_lists(struct copier *c)
 {
     enum exit_code code = EXIT_DONE;

@@ -18,7 +18,7 @@
 #include <sys/random.h>
 
 enum {
-    /* How long one attempt to send an order waits for the cell to have a master. */
+    /* How long one attempt to send a request waits for the cell to have a master. */
     FAIL_OVER_MS = 2000,
     SLEEP_MS_MAX = 500,
 };

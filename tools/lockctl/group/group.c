@@ -13,7 +13,8 @@
 #include <stdlib.h>
 
 /* A cell restored from a backup starts its revisions at the Unix time in seconds, shifted left by
- * this many bits.  No cell issues 2^21 revisions a second, so that exceeds all earlier ones. */
+ * this many bits.  No cell issues 2^21 revisions a second, so the result exceeds all earlier
+ * revisions. */
 enum { REVISION_BITS = 21 };
 
 struct group_command {
@@ -71,8 +72,8 @@ static const struct option_row group_options[] = {
              "a session at the new cell; default 60s"},
     OPTIONS_END};
 
-/* Sets the goal's name from the first argument, without the prefix /ls/<group>/.  Returns false
- * after printing an error. */
+/* Sets `c->goal.name` to the path in the first argument, without the prefix /ls/<group>/.  Returns
+ * false after printing an error. */
 static bool take_path(struct group_command *c)
 {
     c->full_name = full_name(c->ctl, c->arguments[0]);
@@ -88,8 +89,8 @@ static bool take_path(struct group_command *c)
 
 static struct remote *find(struct group_command *c, const char *what, const char *endpoints)
 {
-    /* Refuse white space in the list, except in a socket path: "a b" would be taken for one host
-     * name. */
+    /* Refuse white space in the list of endpoints, except in a socket path: "a b" would be taken
+     * for one host name. */
     struct remote *r =
         endpoints[strcspn(endpoints, "\n\t ")] != 0 && strncmp(endpoints, "unix:", 5) != 0
             ? NULL
@@ -146,8 +147,8 @@ static struct group_cell cell_of(const struct remote_facts *facts)
                                .endpoints = bytes_of_text(facts->endpoints)};
 }
 
-/* Asks the cell that `group create` or `group add` is about for its id, name and client
- * endpoints. */
+/* Reads the id, name and client endpoints of the cell at `endpoints`, for `group create` or `group
+ * add`. */
 static enum exit_code describe(struct group_command *c, const char *endpoints,
                                struct remote_facts *ret_facts)
 {
@@ -175,8 +176,8 @@ static void set_goal_cell(struct mover_goal *goal, const struct remote_facts *fa
     goal->endpoints = cell.endpoints;
 }
 
-/* Checks that the NAME argument's prefix /ls/<group> refers to the group at --endpoints.  The mover
- * gets only the rest of the path, which could exist in a different group too. */
+/* Checks that the NAME argument's prefix /ls/<group> refers to the group at --endpoints.  The
+ * prefix is dropped afterwards, and the rest of the path could exist in the wrong group too. */
 static enum exit_code check_group_of_name(const struct group_command *c, struct remote *entry)
 {
     struct wire_request request = remote_request(OP_NODE_STAT);
@@ -192,8 +193,8 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
 }
 
 /* Contacts the cell at --endpoints, so that later requests reach it at that address whatever the
- * map says.  With --lost, also offers the cell to the mover for readmission, in case it was
- * restored from a backup. */
+ * shard map says.  With --lost, also lists the cell as a candidate for readmission to the group, in
+ * case it was restored from a backup. */
 static enum exit_code contact_entry_cell(struct group_command *c)
 {
     struct remote_facts *facts = &c->facts[GROUP_CELLS_MAX - 1];

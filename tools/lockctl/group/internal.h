@@ -13,16 +13,17 @@
 #include "tools/lockctl/group/mover/mover.h"
 #include "tools/lockctl/group/remote.h"
 
-/* Runs a mover with this goal until it ends, and prints its progress messages and its result. */
+/* Runs the mover (the state machine for map changes and migrations) until it reaches `goal` or
+ * fails, and prints its progress messages and its result. */
 enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal);
 
-/* Makes acl/ and the root directory's ACL names in the cell `to` equal to those in `from`.  With
- * `joining`, refuses if that would overwrite or delete one of the joining cell's own lists.  Prints
- * the reason if it fails. */
+/* Copies the access control lists from the cell `from` to the cell `to`: the directory acl/, and
+ * the names of the lists that protect the root directory.  With `joining`, refuses to overwrite or
+ * delete a list that `to` already has.  Prints the reason if it fails. */
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
                          bool joining);
 
-/* Print the state of the whole group, or the location of one top-level name.  `m` must have
+/* These print the state of the whole group, and which cell has one top-level name.  `m` must have
  * completed the goal MOVER_SHOW. */
 void show_group(struct remotes *all, const struct mover *m);
 void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes name);

@@ -15,8 +15,8 @@
 
 enum {
     PAUSE_MS = 20,
-    /* After a request has timed out, the next one gets at least this long.  The allowance roughly
-     * doubles with each further timeout, up to ANSWER_MS_MAX. */
+    /* After a request has timed out, the next one's timeout is at least this long.  That minimum
+     * roughly doubles with each further timeout, up to ANSWER_MS_MAX. */
     ANSWER_MS = 1500,
     ANSWER_MS_MAX = 48000,
     /* How long to retry while a cell's level (its cluster version) is too low for groups.  A new or
@@ -237,7 +237,9 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
     const bool denied = reply->error == WIRE_DENIED;
     char why[CELL_WHY_MAX];
     snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
-    /* A read is denied without an epoch only if the port has refused the client. */
+    /* Tell a failed authentication from a denial by an ACL.  Except for administrative requests, a
+     * denial lacks the master's epoch only if the replica has accepted no principal for this
+     * client. */
     const bool by_port = denied && reply->epoch == 0 && !operation_is(reply->method, OP_IS_ADMIN);
     const char *advice = by_port ? identity_advice(r->all->ctl) : "";
     print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,

@@ -33,13 +33,13 @@ struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoi
 /* The facts about a cell that remote_describe() takes from its master's status. */
 struct remote_facts {
     uint64_t id;
-    /* The cell's name.  The buffer holds one byte more than a group allows, so that an overlong
-     * name is still too long after truncation. */
+    /* The cell's name.  The buffer holds one byte more than the longest valid name, so that an
+     * overlong name is still rejected after it was truncated to fit. */
     char name[GROUP_NAME_MAX + 2];
-    /* The client addresses of the cell's replicas, separated by commas, and truncated like
-     * `name`. */
+    /* The client addresses of the cell's replicas, separated by commas.  This buffer, too, has one
+     * byte more than is valid. */
     char endpoints[GROUP_ENDPOINTS_MAX + 2];
-    /* The number of reservations that cross-cell transactions hold in the cell, and the age of the
+    /* How many prepared cross-cell transactions hold locks in the cell, and the age of the
      * oldest. */
     uint64_t reservations, reserved_ms;
     char reserved_home[GROUP_NAME_MAX + 1];
@@ -49,8 +49,8 @@ struct remote_facts {
  * Prints the reason if it fails. */
 enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts);
 
-/* Returns one of the cell's endpoints at which a different cell answers, or NULL if there is none.
- * Call remote_describe() first. */
+/* Returns an endpoint in this connection's list at which a different cell answers, or NULL if there
+ * is none.  Call remote_describe() first. */
 const char *remote_foreign_endpoint(struct remote *r);
 
 /* Sends a request to the cell's master, and retries across a fail-over for up to `wait_ms`, so the
@@ -79,7 +79,8 @@ uint64_t remote_credential_id(const struct remote *r);
 const char *remote_endpoints(const struct remote *r);
 /* Returns why the last request to this cell failed, or "" if it didn't. */
 const char *remote_trouble(const struct remote *r);
-/* Returns true if the cell has refused to let this client connect. */
+/* Returns true if connecting to the cell failed for a reason that no retry can fix, such as a
+ * rejected TLS certificate. */
 bool remote_is_refused(const struct remote *r);
 
 static inline struct wire_request remote_request(enum operation method)

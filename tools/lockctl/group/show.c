@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * show.c -- the output of `lockctl group show`: the state of a group's cells, or the location of
- * one top-level name, and advice on what the operator should do next.
+ * show.c -- the output of `lockctl group show`: the state of a group's cells, or which cell has one
+ * top-level name, and advice on what the operator should do next.
  */
 #include "tools/lockctl/group/internal.h"
 
@@ -146,9 +146,9 @@ static uint32_t count_shared(const char *list, struct bytes other)
     return count;
 }
 
-/* Advises updating the map if the cell has replicas that the map doesn't list: once all listed
- * replicas are replaced, new clients can't find the cell.  If the map shares no address with the
- * replicas, its endpoints came from --advertise, and can't be compared. */
+/* Advises updating the shard map if the cell has replicas that the map doesn't list.  Otherwise,
+ * once all listed replicas are replaced, new clients couldn't find the cell.  If the map lists none
+ * of the replicas' addresses, its endpoints came from --advertise, so no advice is given. */
 static void advise_on_endpoints(const struct group_view *v, const struct row *row)
 {
     const char *endpoints = row->facts.endpoints;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * change.c -- the mover's side of one change of a group's shard map: seal every cell (SEAL), decide
- * which cell keeps each top-level name (ASSIGN), and switch every cell to the new map (OPEN).
+ * change.c -- performs one change of a group's shard map: stop every cell from creating top-level
+ * names (SEAL), decide which cell keeps each top-level name (ASSIGN), and switch every cell to the
+ * new map (OPEN).
  *
- * Orders are sent one at a time, and the first refusal ends the change.  So if a joining cell has
- * switched to a map, the old members have too.  An interrupted change is never resumed: the mover
- * starts a new one, whose seals replace the old ones.
+ * These requests ("orders") are sent one at a time, and the first refusal ends the change.  So if a
+ * joining cell has switched to a map, the old members have too.  An interrupted change is never
+ * resumed: a new change is started, and supersedes the old one in each cell.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -52,9 +53,10 @@ static bool is_in_change(const struct mover *m, uint64_t cell)
     return false;
 }
 
-/* Returns true if the migration's payload may be the only copy of its directory: the migration is
- * committed, and either its other cell is lost or this cell was restored from a backup.  A cell
- * that is merely leaving the group still takes part in the change, so it isn't lost. */
+/* Returns true if the migration's serialised directory may be the only copy left.  That is so if
+ * the migration is committed, and either its other cell is lost or `peer` was restored from a
+ * backup.  A cell that is merely leaving the group still takes part in the map change, so it isn't
+ * lost. */
 static bool is_orphan(const struct mover *m, const struct peer *peer,
                       const struct group_migration *migration)
 {
@@ -63,7 +65,8 @@ static bool is_orphan(const struct mover *m, const struct peer *peer,
 }
 
 /* Returns the id of a member that is lost, and so isn't included in this map change, or 0 if there
- * is none.  A SEAL order can name only one, so successive retries cycle through them. */
+ * is none.  The request that starts the change can name only one lost cell, so successive retries
+ * cycle through them. */
 static uint64_t choose_lost_cell(const struct mover *m)
 {
     uint64_t lost[GROUP_CELLS_MAX];
@@ -107,8 +110,8 @@ void mover_list_copies(struct mover *m, mover_step *then)
 {
     m->listing.count = 0;
     for (uint32_t i = 0; i < m->change.count; i++) {
-        /* Skip a cell that was to join but is no longer in the target map: its names aren't the
-         * group's. */
+        /* Skip a cell that was to join but is no longer in the new map: its top-level names don't
+         * belong to the group. */
         struct peer *peer = m->change.peers[i];
         if (stays(m, peer) || !mover_is_joining(peer)) {
             m->listing.peers[m->listing.count++] = peer;
@@ -190,13 +193,14 @@ static void keep(struct mover *m, const struct peer *peer)
     mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
 }
 
-/* Returns the revision floor for the OPEN orders: a number that no cell's revisions or instance
- * numbers have exceeded.
+/* Returns a number that no cell's revisions or instance numbers have exceeded.  Every cell raises
+ * its counters above it when it switches to the new map.
  *
- * A lost cell can't be asked for its numbers.  The goal's floor, which comes from the wall clock,
- * bounds them unless the group's numbers have overtaken the clock, as happens when many names
- * migrate soon after a restore.  In that case the lost cell started from the same number as the
- * other cells and as its own backup, and is at most LOST_LEAD_MAX ahead of them. */
+ * A lost cell can't be asked for its counters, so two estimates cover it.  `goal.revision_floor`,
+ * which comes from the wall clock, is usually high enough.  But the group's counters can overtake
+ * the clock, as when many names migrate soon after a restore.  In that case the lost cell started
+ * from the same value as the other cells and its own backup, and is at most LOST_LEAD_MAX ahead of
+ * them. */
 static uint64_t choose_floor(const struct mover *m)
 {
     bool lost = m->goal.lost;
@@ -212,9 +216,10 @@ static uint64_t choose_floor(const struct mover *m)
     return floor;
 }
 
-/* Decides which copy of each top-level name survives the map change, and sets every copy's `owner`
- * to the cell that has the surviving one.  The list is sorted with the preferred copy first.  Then
- * starts sending the ASSIGN orders. */
+/* Decides which cell keeps each top-level name, and then starts telling the cells.  After a restore
+ * or an interrupted migration, several cells may have a copy of the same directory.  `m->names`
+ * lists each name's preferred copy first, and that copy's cell becomes the `owner` of all of
+ * them. */
 static void on_copies(struct mover *m)
 {
     if (mover_abandon_clashing(m)) {
@@ -236,8 +241,9 @@ static void on_copies(struct mover *m)
                       SHOWN(copy->owner->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
             return;
         }
-        /* Let the owner adopt (unpack) its migration payload.  If that cell has several copies of
-         * the name, it chooses among them itself. */
+        /* The directory survives in this cell as a migration's serialised data, so have the cell
+         * adopt (unpack) it.  If the cell has several copies of the directory, it chooses among
+         * them itself. */
         if (copy->owner == copy->at &&
             (copy->rank == COPY_OUTGOING || copy->rank == COPY_INCOMING)) {
             copy->at->adopt |=
@@ -270,9 +276,10 @@ static void seal_next(struct mover *m)
 
 /* ------------------------------------------------------------------ assign */
 
-/* Returns true if `peer` needs an ASSIGN entry for copy `i`.  A cell with a superseded copy needs
- * one to delete it.  If the surviving copy isn't in its default cell, both that cell and the owner
- * need one as a placement override. */
+/* Returns true if `peer` must be told which cell keeps the directory `m->names.copies[i]`.  A cell
+ * with a superseded copy must be told, so that it deletes that copy.  If the surviving copy isn't
+ * in the cell that the new map assigns, both that cell and the copy's cell must record the
+ * exception. */
 static bool needs_assignment(const struct mover *m, size_t i, const struct peer *peer)
 {
     const struct copy *copy = &m->names.copies[i];
@@ -290,7 +297,7 @@ static void on_assigned(struct mover *m)
 
 static void assign_next(struct mover *m)
 {
-    /* The longest entry of an ASSIGN order: a cell id, a length byte and a name. */
+    /* The longest entry in `assign.entries`: a cell id, a length byte and a name. */
     enum { ASSIGNMENT_MAX = 8 + 1 + GROUP_TOP_MAX };
     for (; m->change.next < m->change.count; m->change.next++, m->change.next_copy = 0) {
         struct peer *peer = m->change.peers[m->change.next];
@@ -320,8 +327,9 @@ static void assign_next(struct mover *m)
 
 /* -------------------------------------------------------------------- open */
 
-/* Handles the answer to OPEN.  Success is judged by the cell's state rather than by the verdict,
- * because a resent OPEN is refused even if the first one was executed. */
+/* Handles a cell's answer to the request to switch to the new map (GROUP_OPEN).  Success is judged
+ * by the cell's state rather than by its verdict, because a resent request is refused even if the
+ * first one was executed. */
 static void on_opened(struct mover *m)
 {
     if (m->report.seal == 0 && m->report.sealed_epoch == m->change.target.map.epoch) {

@@ -26,9 +26,10 @@ bool mover_is_joining(const struct peer *peer)
            ((membership == GROUP_ALONE && !peer->is_successor) || membership == GROUP_FORMER);
 }
 
-/* Returns true if an interrupted map change has left this cell sealed, and a new change must unseal
- * it even if no map lists it any more.  That applies to a cell that was joining, and to an empty
- * member.  An unlisted member that still has names was removed as lost, and is left alone. */
+/* Returns true if an interrupted map change has left this cell "sealed" (unable to create top-level
+ * names), and a new change must release it even if no map lists it any more.  That applies to a
+ * cell that was joining, and to an empty member.  An unlisted member that still has names was
+ * removed as lost, and is left alone. */
 bool mover_is_left_sealed(const struct peer *peer)
 {
     const struct group_report *report = &peer->cell.report;
@@ -79,8 +80,8 @@ static void end_removal(struct mover *m)
     }
 }
 
-/* Continues once the map that the goal requires is in force: finishes, or makes the cells' ACLs
- * equal and lists their names in order to plan migrations. */
+/* Continues once the shard map that the goal requires is in force.  Either finishes, or prepares
+ * for migrations: makes the cells' ACLs equal, and lists their top-level names. */
 static void continue_after_change(struct mover *m)
 {
     const struct group_map *map = &m->in_force.map;
@@ -150,9 +151,9 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
 
 /* -------------------------------------------------------------------- ACLs */
 
-/* Returns the cell whose ACLs are authoritative: the root cell or, if that is lost or replaced, the
- * first member that isn't; failing that, the root cell of the target map.  Returns NULL if the
- * authoritative cell is down, because no other cell is sure to have the newest ACLs. */
+/* Returns the cell whose ACLs are authoritative.  That is the first cell of the current map that
+ * isn't lost or replaced or, if there is none, the first cell of the new map.  Returns NULL if that
+ * cell is down, because no other cell is sure to have the newest ACLs. */
 static const struct peer *source_of_acls(struct mover *m)
 {
     const struct group_map *map = &m->in_force.map;
@@ -188,8 +189,8 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
 
 /* ------------------------------------------------------ planning migrations */
 
-/* Returns the cell in which the goal wants this top-level name.  That may be the cell that already
- * has it. */
+/* Returns the cell in which the operator's command wants this top-level name.  That may be the cell
+ * that already has it. */
 static struct peer *destination(struct mover *m, const struct copy *copy)
 {
     const struct group_map *map = &m->in_force.map;
@@ -204,8 +205,8 @@ static struct peer *destination(struct mover *m, const struct copy *copy)
     return mover_peer(m, group_default_cell(map, copy->name)->id);
 }
 
-/* Returns the other cell of an unfinished migration if that cell is unavailable, so that the
- * migration can't end.  Otherwise returns NULL. */
+/* If a migration is unfinished and can't end because its other cell is unavailable, returns that
+ * cell.  Otherwise returns NULL. */
 static struct peer *absent_other_cell(struct mover *m, const struct group_migration *migration)
 {
     struct peer *peer = migration->phase == GROUP_IDLE ? NULL : mover_peer(m, migration->peer);
@@ -222,8 +223,8 @@ static struct peer *obstacle(struct mover *m, const struct copy *copy)
     if (absent == NULL) {
         absent = absent_other_cell(m, &copy->to->cell.report.incoming);
     }
-    /* If the two cells' ACLs differ, the root cell is needed too, because its ACLs are
-     * authoritative. */
+    /* If the source's and the destination's ACLs differ, the map's first cell must be available
+     * too, because its ACLs are authoritative. */
     struct peer *root = mover_peer(m, m->in_force.map.cells[0].id);
     if (absent == NULL && copy->at->cell.report.acls_digest != copy->to->cell.report.acls_digest &&
         root->cell.presence != MOVER_PRESENT) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * goal.c -- validates the names, endpoints and weight in the mover's goal (the task that an
- * operator has given to `lockctl group`), before the mover sends any order.
+ * operator has given to `lockctl group`), before any request is sent to a cell.
  */
 #include "tools/lockctl/group/mover/internal.h"
 

@@ -22,8 +22,8 @@
 #include "tools/lockctl/group/mover/mover.h"
 
 enum {
-    /* The most cells that one round can know: those of the goal, of the map in force, of the next
-     * map and of one older map, plus the cell that is contacted first. */
+    /* The most cells that the mover can track at once: those that the operator named, those of the
+     * current, the next and one older shard map, and the cell that is contacted first. */
     MOVER_PEERS_MAX = 4 * GROUP_CELLS_MAX + 1,
     MOVER_TEXT_MAX = 1024,
 };
@@ -36,21 +36,24 @@ struct name_buffer {
     uint8_t data[GROUP_TOP_MAX];
 };
 
-/* What the mover knows about one cell in the current round.  The byte strings in `cell` point into
- * the buffers at the end of this struct. */
+/* What the mover knows about one cell in the current round (one pass of reading all cells and then
+ * acting).  The byte strings in `cell` point into the buffers at the end of this struct. */
 struct peer {
     struct mover_cell cell;
-    /* The round can't continue without this cell, so queries to it are resent until it answers. */
+    /* The mover can't continue without this cell, so queries to it are resent until it answers. */
     bool needed;
-    bool lost; /* The cell is gone permanently: the goal says so, or a restored cell replaces it. */
-    /* The newest map in force lists this cell, which may not have switched to that map yet. */
+    /* The cell is gone permanently: the operator says so, or a restored cell replaces it. */
+    bool lost;
+    /* The group's current shard map lists this cell, though the cell itself may not have switched
+     * to that map yet. */
     bool member;
-    /* In the target map this cell replaces a member that has the same name but a different id. */
+    /* In the new map, this cell replaces a member that has the same name but a different id. */
     bool is_successor;
-    /* The number that the cell issued when this mover sealed it for a map change, which later
-     * orders must quote; 0 until then. */
+    /* The number that the cell issued when this mover began a map change there; 0 until then.  The
+     * later requests of that change must quote it. */
     uint64_t seal;
-    /* Bits of enum group_adopt: the migration payloads that the cell is to unpack on OPEN. */
+    /* Bits of enum group_adopt: the unfinished migrations whose directories the cell is to unpack
+     * when it switches to the new map. */
     uint8_t adopt;
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
     struct name_buffer outgoing, incoming;
@@ -62,18 +65,18 @@ struct held_map {
     uint8_t text[GROUP_MAP_MAX];
 };
 
-/* Where a copy of a top-level name was found: in a running member, a cell restored from a backup,
- * the payload of an outgoing or incoming migration, or a cell that is joining.  If a name has
- * several copies, the one with the lowest rank survives. */
+/* Where a copy of a top-level directory was found: in a running member, in a cell restored from a
+ * backup, in the data of an outgoing or incoming migration, or in a cell that is joining.  If a
+ * directory has several copies, the one that comes first in this enum survives. */
 enum copy_rank { COPY_LIVE, COPY_RESTORED, COPY_OUTGOING, COPY_INCOMING, COPY_JOINING };
 
 struct copy {
     struct bytes name; /* The top-level name.  Its bytes belong to the `pages` of the copy_list. */
     enum copy_rank rank;
-    struct peer *at;    /* The cell in which this copy was found. */
+    struct peer *at;    /* The cell in which this copy of the directory was found. */
     struct peer *to;    /* For a migration: the destination cell. */
-    struct peer *owner; /* During a map change: the cell whose copy of this name survives. */
-    /* During a map change: the id of the cell to which the target map assigns the name. */
+    struct peer *owner; /* During a map change: the cell that keeps the directory. */
+    /* During a map change: the id of the cell to which the new map assigns the name. */
     uint64_t default_cell;
 };
 
@@ -83,19 +86,20 @@ struct copy_list {
     struct name_page *pages;
 };
 
-/* One directory in the current batch of migrations.  It is announced at its source cell, or is
- * about to be. */
+/* One directory in the current batch of migrations.  Its migration has been announced to the source
+ * cell, or is about to be. */
 struct window_slot {
     const struct copy *copy;
     bool announced;
     unsigned thaws;
-    /* When the mover began to wait for a lock holder to bind its session to the destination; 0 if
-     * it hasn't had to wait. */
+    /* When the mover began to wait for a lock holder to open a session at the destination cell; 0
+     * if it hasn't had to wait. */
     uint64_t unbound_ms;
 };
 
-/* The sequence in which cells switch to the new map.  Remaining members go first, so that they have
- * raised their revisions above those of the departing cells before these leave. */
+/* The sequence in which cells switch to the new shard map.  The members that stay go first:
+ * switching raises their revisions above a departing cell's, which must happen before that cell
+ * leaves. */
 enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
 
 enum migration_result {
@@ -113,11 +117,11 @@ struct mover {
     uint64_t now_ms;
     uint64_t random;
 
-    /* The current action and the state of the order in flight, managed by mover.c. */
+    /* What the caller must do next, and the state of the request in flight; managed by mover.c. */
     struct mover_action action, note;
     bool has_action;
     mover_step *then, *on_answer;
-    struct group_order order; /* The order that was sent last. */
+    struct group_order order; /* The request that was last sent to a cell. */
     struct peer *asked;       /* The cell to which `order` was sent. */
     bool awaited;             /* The caller has yet to pass the answer to mover_receive(). */
     bool until_answered;      /* If no answer comes, `order` is sent again. */
@@ -131,20 +135,20 @@ struct mover {
     size_t notes_size, notes_capacity, notes_read;
     char text[MOVER_TEXT_MAX];
     enum mover_outcome outcome;
-    /* When the mover first had to retry since it last made progress; 0 if it hasn't had to. */
+    /* When the current series of retries began; 0 if there was no retry since the last progress. */
     uint64_t blocked_ms;
     unsigned retries;
     uint64_t noted_ms;
 
-    /* What the current round has read from the cells. */
+    /* What the mover has read from the cells since it last started over. */
     struct peer peers[MOVER_PEERS_MAX];
     uint32_t peers_count;
     struct held_map in_force, sealed;
     uint64_t highest_epoch;
     struct copy_list names;
 
-    /* The latest cell's answer to GROUP_LOOK, kept while its maps are read.  Only its numbers may
-     * be used, because the memory of its byte strings is reused. */
+    /* The state (the answer to GROUP_LOOK) of the cell whose shard maps are being read.  Use only
+     * its numeric members, because the memory behind its byte strings has been reused. */
     struct group_report looked;
     struct group_map parsed; /* Scratch space for a map that is being examined or built. */
 
@@ -162,18 +166,18 @@ struct mover {
         mover_step *then;
     } listing;
 
-    /* The facts that the mover keeps from one round to the next. */
+    /* The facts that the mover keeps when it starts over and reads all cells again. */
     struct {
         bool cell_lost; /* A map listed a cell that the operator has declared lost. */
         bool cell_seen; /* A map listed the cell that is to be removed, so that cell existed. */
         /* When the lost cells' leases will have expired; 0 until the mover starts to wait for
          * that. */
         uint64_t leases_end_ms;
-        unsigned misses; /* The number of rounds that haven't found the goal's top-level name. */
+        unsigned misses; /* How many searches have failed to find `goal.name`. */
         unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
         uint64_t copied_to;
-        /* When the mover began to wait for a restored cell to reopen its locks; 0 if it isn't
-         * waiting. */
+        /* When the mover began to wait for a cell restored from a backup to grant locks again; 0 if
+         * it isn't waiting. */
         uint64_t closed_ms;
         /* The id of a cell that turned out to be unable to join, or 0.  `refusal` has the
          * reason. */
@@ -182,16 +186,17 @@ struct mover {
         uint32_t kept_count;
         /* The ids of cells that were to leave the group but still have names. */
         uint64_t kept[GROUP_CELLS_MAX];
-        /* The names that couldn't be migrated.  Only `name` is set in each copy. */
+        /* The top-level names that couldn't be migrated.  Only `name` is set in each element. */
         struct copy_list skipped;
     } remembered;
 
-    /* How often in a row a cell has refused an order because of a cross-cell transaction. */
+    /* How often in a row a cell has refused a request because of a cross-cell transaction. */
     unsigned reserved_waits;
 
     struct {
         struct held_map target;
-        /* The cells that take part in the map change, in the sequence in which they are sealed. */
+        /* The cells that take part in the map change, in the sequence in which they are
+         * contacted. */
         struct peer *peers[MOVER_PEERS_MAX];
         uint32_t count, next;
         size_t next_copy;
@@ -230,23 +235,24 @@ struct mover {
 
 /* ----------------------------------------------------------------- mover.c */
 
-/* Sends an order to a cell, resends it until the cell answers, and then runs `then`.  If a cell
- * with a different id answers, a new round starts instead.  The order's byte strings must stay
- * valid until the answer. */
+/* Sends the request `order` to a cell, resends it until the cell answers, and then runs `then`.  If
+ * a cell with a different id answers, the mover starts over instead.  The byte strings in `order`
+ * must stay valid until the answer. */
 void mover_send(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
 
-/* Sends an order to a cell once, and then runs `then` whether or not an answer came.  `then` must
- * check `m->answered`, and the cell id in the report. */
+/* Sends `order` to a cell once, and then runs `then` whether or not an answer came.  `then` must
+ * check `m->answered`, and that `m->report.cell` is the expected cell. */
 void mover_send_once(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
 
 void mover_wait(struct mover *m, uint64_t wait_ms, mover_step *then);
 void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer *to);
 
-/* Starts a new round after a random backoff.  If the mover has made no progress for the goal's
- * `timeout_ms`, it fails instead, with the formatted text as the reason. */
+/* Starts over, reading all cells again, after a random backoff.  If the mover has made no progress
+ * for `goal.timeout_ms`, it fails instead, with the formatted text as the reason. */
 MOVER_PRINTF(2) void mover_retry(struct mover *m, const char *format, ...);
 
-/* Calls mover_retry() because a cell has refused the last order, with its verdict as the reason. */
+/* Calls mover_retry() after a cell has refused the last request, and passes on the cell's
+ * reason. */
 void mover_retry_refused(struct mover *m);
 
 /* Handles the verdict GROUP_RESERVED (a cross-cell transaction is in the way): runs `again` after a
@@ -274,14 +280,14 @@ bool mover_note_due(const struct mover *m, uint64_t interval_ms);
 
 void mover_survey(struct mover *m);
 
-/* Resumes the survey (the reading of all cells' state), and this time keeps asking `peer`, which
- * didn't answer before. */
+/* Resumes reading the cells' state, and this time keeps asking `peer`, which didn't answer
+ * before. */
 void mover_await(struct mover *m, struct peer *peer);
 
-/* Adds `cell` to the cells that the round knows, and resumes the survey to read its state. */
+/* Adds `cell` to `m->peers`, and resumes reading the cells' state so as to include it. */
 void mover_survey_also(struct mover *m, const struct group_cell *cell);
 
-/* Returns the round's entry for the cell with this id, or NULL if there is none. */
+/* Returns the element of `m->peers` for the cell with this id, or NULL if there is none. */
 struct peer *mover_peer(struct mover *m, uint64_t id);
 
 /* Like mover_peer(), but returns NULL unless the cell has answered and isn't awaiting readmission
@@ -295,15 +301,16 @@ const struct group_map *mover_newest_map(const struct mover *m);
 /* ----------------------------------------------------------------- names.c */
 
 /* Reads the top-level names of the cells in `listing.peers` into `m->names`, and then runs `then`.
- * If `only` isn't empty, looks for just that name.  Starts a new round if a cell that this mover
- * sealed no longer has that seal. */
+ * If `only` isn't empty, looks for just that name.  Starts over if a cell shows that this mover's
+ * map change has been superseded there. */
 void mover_list(struct mover *m, struct bytes only, mover_step *then);
 
-/* Appends `copy` to the list, with its own copy of the name's bytes.  Returns false if out of
+/* Appends an element to the list, and duplicates the bytes of its name.  Returns false if out of
  * memory. */
 bool copy_list_add(struct copy_list *list, struct copy copy);
 
-/* Sorts the list by name, and copies of the same name by rank. */
+/* Sorts the list by name, and elements with the same name by enum copy_rank, the preferred
+ * first. */
 void copy_list_sort(struct copy_list *list);
 
 /* Returns true if the list, which must be sorted, contains `name`. */
@@ -312,14 +319,15 @@ void copy_list_clear(struct copy_list *list);
 
 /* ---------------------------------------------------------- the other files */
 
-/* The mover's first step: validates the goal, and starts the first round. */
+/* The mover's first step: validates `m->goal`, and starts reading the cells' state. */
 void mover_check_goal(struct mover *m);
 void mover_settle(struct mover *m);
 void mover_decide(struct mover *m);
 
-/* Computes the map that the goal requires next (the "target"), stores it in `change.target` with
- * the next free epoch, and sets `lost` on the cells that it gives up.  Returns false if it has
- * instead ended the mover or resumed the survey; the calling step must then return. */
+/* Computes the shard map that the goal requires next, and stores it in `change.target` with the
+ * next free epoch.  Sets `lost` on the cells that this map gives up.  Returns false if the mover
+ * has instead ended, or must first read another cell's state; the caller must then return at
+ * once. */
 bool mover_make_target(struct mover *m);
 bool mover_target_in_force(const struct mover *m);
 
@@ -328,36 +336,37 @@ bool mover_target_in_force(const struct mover *m);
 bool mover_is_joining(const struct peer *peer);
 bool mover_is_left_sealed(const struct peer *peer);
 
-/* Starts the map change to `change.target`, after waiting for or establishing its preconditions. */
+/* Starts changing the shard map to `change.target`, once the preconditions in prepare.c hold. */
 void mover_prepare_change(struct mover *m);
 
-/* If the cell's ACLs differ from the group's, has them copied to it (or fails after too many
- * copies), and returns true; a new round follows.  Returns false if there is nothing to do, and the
- * calling step continues. */
+/* Returns false if the cell already has the group's ACLs.  Otherwise requests a copy, after which
+ * the mover starts over, and returns true; the caller must then return at once.  After too many
+ * copies that didn't help, the mover fails instead. */
 bool mover_align_acls(struct mover *m, const struct peer *peer);
 
 /* Handles a required cell that is unavailable: waits for it if it merely hasn't answered, and
  * otherwise ends the mover with advice for the operator. */
 void mover_handle_absent(struct mover *m, struct peer *peer);
 
-/* Fills `m->names` with every copy of a top-level name in the cells of the map change, including
- * the payloads of migrations whose other cell is lost.  Sorts the list, and runs `then`. */
+/* Fills `m->names` with the top-level directories of all cells in the map change, one element per
+ * cell that has a copy.  Includes directories in transit whose migration has lost its other cell.
+ * Sorts the list, and runs `then`. */
 void mover_list_copies(struct mover *m, mover_step *then);
 
 /* If a joining cell has a top-level name that the group has too, gives up on adding that cell, and
  * returns true. */
 bool mover_abandon_clashing(struct mover *m);
 
-/* Performs the map change: sends SEAL, then ASSIGN, then OPEN to the cells in `change.peers`, all
- * of which must have answered in this round. */
+/* Performs the map change in its three phases (see change.c) on the cells in `change.peers`, all of
+ * which must have answered since the mover last started over. */
 void mover_change(struct mover *m);
 
-/* Migrates each directory in `m->names` from its cell `at` to its cell `to`, then starts a new
- * round. */
+/* Migrates each directory in `m->names` from its cell `at` to its cell `to`, then starts over by
+ * reading all cells again. */
 void mover_migrate_all(struct mover *m);
 
-/* Tries once to migrate a directory that is already announced, and then runs `then`, which finds
- * the outcome in `m->migration.result`. */
+/* Makes one attempt to migrate a directory, whose migration must already be announced to the source
+ * cell.  Then runs `then`, which finds the outcome in `m->migration.result`. */
 void mover_migrate(struct mover *m, const struct copy *copy, mover_step *then);
 
 #endif

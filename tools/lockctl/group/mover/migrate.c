@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * migrate.c -- one attempt of the mover to migrate one directory between two cells: freeze it at
- * the source, copy its payload piece by piece, commit (GIVE), and activate it at the destination
- * (TAKE).  lease/group/migration.c executes these orders.
+ * migrate.c -- one attempt to migrate one directory between two cells: pause its writes and
+ * serialise it at the source (FREEZE), copy the bytes piece by piece, commit (GIVE), and activate
+ * it at the destination (TAKE).  lease/group/migration.c executes these requests ("orders") in the
+ * cells.
  *
  * Writes to the directory are paused from FREEZE to TAKE, so nothing here sleeps or prints.  A
- * second mover may advance or cancel the same migration concurrently.  So each step looks at the
- * state in the cell's report, not only at the verdict on its own order.
+ * second mover (another `lockctl group`) may advance or cancel the same migration concurrently.  So
+ * each step looks at the state in the cell's report, not only at the verdict on its own order.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -41,9 +42,11 @@ static void on_taken(struct mover *m)
                end_attempt);
 }
 
-/* Continues after the source cell has answered GIVE or THAW.  If the source has handed the
- * directory over, sends TAKE with the ticket that the source accepted, which may be another
- * mover's.  If the migration was cancelled, tells the destination to drop its payload. */
+/* Continues after the source cell has answered a request to commit or to cancel the migration.  If
+ * the source has handed the directory over, tells the destination to start serving it.  That
+ * request quotes the transfer id (`ticket`) that the source accepted, which another mover may have
+ * obtained.  If the migration was cancelled, tells the destination to discard what it has
+ * received. */
 static void take_or_drop(struct mover *m)
 {
     const struct group_migration *outgoing = &m->report.outgoing;
@@ -109,7 +112,7 @@ static void on_piece_read(struct mover *m)
         thaw(m);
         return;
     }
-    /* The piece needn't be copied: the report's buffer isn't overwritten until this order is
+    /* The piece's bytes needn't be copied: `m->report` keeps them until this request is
      * answered. */
     const struct group_order piece = {.step = GROUP_PIECE,
                                       .ticket = m->migration.ticket,

@@ -11,12 +11,11 @@
 #include <stdlib.h>
 
 enum {
-    /* An unanswered order is first resent at once, then after this delay, which doubles each
+    /* An unanswered request is first resent at once, then after this delay, which doubles each
      * time. */
     REPEAT_MS = 10,
     REPEAT_DOUBLINGS_MAX = 5,
-    /* The longest random backoff before the mover starts over after a conflict; it doubles each
-     * time. */
+    /* The upper bound of the random backoff after a conflict.  It doubles with each retry. */
     RETRY_MS = 40,
     RETRY_DOUBLINGS_MAX = 6,
 };
@@ -285,7 +284,7 @@ void mover_out_of_memory(struct mover *m)
     mover_end(m, MOVER_NO_MEMORY, "out of memory");
 }
 
-/* Ends the mover after a failure.  First tries once to withdraw its migration announcements,
+/* Ends the mover after a failure.  First tries once to cancel the migrations that it has announced,
  * because they make clients wait for a destination cell that may be down. */
 static void give_up(struct mover *m)
 {

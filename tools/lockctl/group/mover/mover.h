@@ -40,17 +40,17 @@ enum mover_goal_kind {
     /* Read the group's state without changing it.  If `name` isn't empty, also find the cell that
      * has this top-level name. */
     MOVER_SHOW,
-    /* Create the group `group_name`, with the cell at `entry` as its root cell.  `cell`, `id` and
+    /* Create the group `group_name`, with the cell at `entry` as its first cell.  `cell`, `id` and
      * `endpoints` describe that cell. */
     MOVER_CREATE,
     /* Add the cell described by `cell`, `id` and `endpoints` to the group, readmit it after a
      * restore, or update its entry in the map.  Then rebalance. */
     MOVER_ADD,
-    /* Migrate all names out of `cell`, and remove it from the map.  With `lost`, give its names up
-     * instead. */
+    /* Migrate all names out of `cell`, and remove it from the map.  With `lost`, abandon the cell's
+     * data instead of migrating it. */
     MOVER_REMOVE,
     MOVER_PIN,   /* Pin the top-level `name` to `cell` in the map, and migrate it there. */
-    MOVER_UNPIN, /* Remove the pin of the top-level `name`, and migrate it to its default cell. */
+    MOVER_UNPIN, /* Unpin the top-level `name`, and migrate it to the cell that it hashes to. */
     MOVER_MOVE,  /* Migrate the top-level `name` to `cell` without changing the map. */
     MOVER_REBALANCE, /* Migrate every top-level name to the cell that the map assigns it. */
 };
@@ -71,23 +71,24 @@ struct mover_goal {
     /* Whether `weight` is set.  If not, a member keeps its weight, and a new cell gets weight 1. */
     bool has_weight;
     uint32_t weight;
-    /* MOVER_ADD: the cell was restored from a backup made before it joined the group.  It replaces
-     * the member of the same name, although its own state shows no group. */
+    /* MOVER_ADD: the cell was restored from a backup made before it joined the group.  It is to
+     * replace the member of the same name, although its own state doesn't mention the group. */
     bool restored;
     /* MOVER_ADD, and MOVER_REMOVE with `lost`: further cells that have failed.  A map change needs
      * every cell, so all failures must be handled together.  `lost_cells` has the names of cells to
-     * give up.  `restored_cells` has cells to readmit with a new id and endpoints, if they were
-     * restored from backups; one that answers at its endpoints in the map needn't be listed. */
+     * give up.  `restored_cells` has the new ids and endpoints of cells that were restored from
+     * backups and are to be readmitted.  A restored cell that answers at its old endpoints needn't
+     * be listed. */
     const struct bytes *lost_cells;
     const struct group_cell *restored_cells;
     uint32_t lost_count, restored_count; /* The arrays' lengths; at most GROUP_CELLS_MAX. */
 
-    /* The operator confirms that every member of the group has failed.  Otherwise restored cells
-     * are readmitted only if a surviving member answers, because a map from a backup may lack cells
-     * that are still running. */
+    /* The operator confirms that every member of the group has failed.  Without this, cells
+     * restored from backups are readmitted only if a surviving member answers.  The reason is that
+     * a backup's shard map may lack cells that joined later and are still running. */
     bool no_survivor;
 
-    bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its names are given up. */
+    bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its data is abandoned. */
     /* A number above every revision and instance number that a lost cell has issued. */
     uint64_t revision_floor;
     /* How long to wait for a lost cell's leases to expire.  Default: MOVER_LOST_MS. */
@@ -127,8 +128,8 @@ struct mover_action {
     struct bytes endpoints; /* MOVER_SEND, MOVER_COPY_ACLS: the endpoints of the receiving cell. */
     struct bytes cell;      /* The name of the receiving cell; empty if it isn't known yet. */
     uint64_t id;            /* The id of the receiving cell; 0 if it isn't known yet. */
-    /* MOVER_SEND: the order.  Send it with the method group.query if group_is_query() is true for
-     * its step, else with group.order. */
+    /* MOVER_SEND: the request for the cell.  Send it with the RPC method group.query if
+     * group_is_query(order.step) is true, and otherwise with group.order. */
     struct group_order order;
     struct bytes source; /* MOVER_COPY_ACLS: the endpoints of the cell to copy from. */
     uint64_t source_id;
@@ -148,20 +149,20 @@ struct mover;
 struct mover *mover_create(const struct mover_goal *goal);
 
 /* Advances the mover, and returns the action that the caller must perform.  Pass a fresh `random`
- * number each time, because the secrets of migration tickets are made from it.  After MOVER_SEND,
- * call mover_receive() before calling this again.  After MOVER_END, every call returns
- * MOVER_END. */
+ * number each time, because the secret that authorises the last step of a migration is made from
+ * it.  After MOVER_SEND, call mover_receive() before calling this again.  After MOVER_END, every
+ * call returns MOVER_END. */
 const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t random);
 
-/* Passes the cell's answer to the last MOVER_SEND to the mover, which copies it.  Pass NULL if no
- * answer came in time; the mover allows for the order being executed later.  The caller must
- * discard late answers to earlier orders. */
+/* Gives the mover the cell's answer to the last MOVER_SEND; the mover copies it.  Pass NULL if no
+ * answer came in time.  It is harmless if the cell still executes that request later, but the
+ * caller must discard its late answer. */
 void mover_receive(struct mover *m, uint64_t now_ms, const struct group_report *report);
 
 struct mover_totals {
     uint64_t moved, skipped; /* Top-level names that were migrated, and that couldn't be. */
     uint64_t changes;        /* The number of completed map changes. */
-    /* The longest pause of a directory's writes: from sending FREEZE until TAKE was answered. */
+    /* The longest time for which a migration paused a directory's writes, as seen by the mover. */
     uint64_t longest_pause_ms;
 };
 
@@ -181,15 +182,16 @@ struct mover_cell {
     uint64_t id;
     struct bytes name, endpoints;
     enum mover_presence presence;
-    /* The cell's latest report, without its `data`.  Not valid if the cell hasn't answered. */
+    /* The cell's latest report of its state, without `data`.  Not valid if the cell hasn't
+     * answered. */
     struct group_report report;
     /* How many of this cell's top-level names the map assigns to another cell. */
     uint64_t misplaced;
     bool has_name; /* This cell has the top-level name that the goal asks about. */
 };
 
-/* Return the newest map that is in force in any cell, and the next map of an unfinished map change,
- * respectively.  Each returns NULL if there is no such map. */
+/* The first returns the newest shard map that is in force in any cell.  The second returns the map
+ * that an unfinished map change would install.  Each returns NULL if there is no such map. */
 const struct group_map *mover_map_in_force(const struct mover *m);
 const struct group_map *mover_map_sealed(const struct mover *m);
 

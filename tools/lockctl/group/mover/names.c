@@ -47,8 +47,8 @@ static int compare_names(const void *a, const void *b)
     return bytes_compare(((const struct copy *)a)->name, ((const struct copy *)b)->name);
 }
 
-/* Sorts by name, then by rank, then by cell.  No two copies compare equal, so the result doesn't
- * depend on the implementation of qsort(). */
+/* Orders by name, then by preference (enum copy_rank), then by cell.  No two elements compare
+ * equal, so the result doesn't depend on the implementation of qsort(). */
 static int compare_copies(const void *first, const void *second)
 {
     const struct copy *a = first, *b = second;
@@ -107,8 +107,8 @@ static void list_next_cell(struct mover *m)
     if (m->listing.next == m->listing.count) {
         m->listing.then(m);
     } else {
-        /* The cell lists the names after a given one.  To find `only`, start after its longest
-         * proper prefix, which sorts before it. */
+        /* The cell lists the names that sort after a given one.  So to find the name `only`, pass
+         * it without its last byte, which sorts before it. */
         ask_for_page(m, bytes_of(only.data, only.size == 0 ? 0 : only.size - 1));
     }
 }

@@ -3,7 +3,7 @@
  * prepare.c -- establishes the preconditions of a change of a group's shard map: all cells answer,
  * the leases of lost cells have expired, no names clash, and the ACLs are equal.
  *
- * The change begins by sealing the cells, which stops them from creating top-level names.  So the
+ * The change begins by stopping all cells from creating top-level names ("sealing" them).  So the
  * mover must not begin a change that it can't finish.
  */
 #include "tools/lockctl/group/mover/internal.h"
@@ -14,8 +14,8 @@ enum {
     /* The most map changes that one mover makes.  A goal needs only a few, so more indicate that
      * another mover with a conflicting goal keeps undoing them. */
     CHANGES_MAX = 16,
-    /* A cell restored from a backup keeps its locks closed for a minute.  The mover polls it at
-     * this interval, and gives up after CLOSED_MS_MAX. */
+    /* A cell restored from a backup grants no locks for a minute.  The mover polls it at this
+     * interval, and gives up after CLOSED_MS_MAX. */
     CLOSED_POLL_MS = 500,
     CLOSED_MS_MAX = 5 * 60 * 1000,
     WAIT_NOTE_MS = 10000,
@@ -33,9 +33,10 @@ static void add_peer(struct mover *m, struct peer *peer)
     }
 }
 
-/* Lists the cells to seal in `change.peers`.  The existing members come first, in map order, so
- * that competing movers meet at the same cell and only one gets past it.  A joining cell is sealed
- * only after all members have the map that lists it. */
+/* Fills `change.peers` with the cells that take part in the map change.  The existing members come
+ * first, in map order, so that competing movers collide at the same cell and only one gets past it.
+ * Joining cells come later, so all members have stored the map that lists them before they are
+ * contacted. */
 static void choose_peers(struct mover *m)
 {
     const struct group_map *maps[] = {&m->in_force.map, &m->change.target.map};
@@ -107,10 +108,10 @@ static void count_down(struct mover *m)
     mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
 }
 
-/* Waits once for the leases of lost cells to expire.  A member restored from a backup needs no such
- * wait, because it keeps its locks closed for that long.  The exception is a replacement whose
- * backup predates the group: only the operator's word says that it was restored, so the mover
- * waits. */
+/* Waits, at most once, until the leases that lost cells have granted have expired.  Replacing a
+ * member by its restored backup normally needs no wait, because a restored cell grants no locks for
+ * that long.  But if the backup predates the group, only the operator vouches that the cell was
+ * restored, so the mover waits then too. */
 static bool wait_for_lost_leases(struct mover *m)
 {
     bool lost = m->remembered.cell_lost;
@@ -126,9 +127,9 @@ static bool wait_for_lost_leases(struct mover *m)
     return true;
 }
 
-/* Copies the group's ACLs where needed, and then changes the map.  A new cell must have them before
- * it serves anything.  If the root cell, whose ACLs are authoritative, is leaving, all cells must
- * have them first. */
+/* Copies the group's ACLs where needed, and then changes the shard map.  A new cell must have the
+ * ACLs before it serves anything.  The map's first cell has the authoritative ACLs, so if that cell
+ * is leaving, all cells must get them first. */
 static void align_acls_and_change(struct mover *m)
 {
     const struct group_map *old = &m->in_force.map, *target = &m->change.target.map;

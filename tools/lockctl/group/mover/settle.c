@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * settle.c -- completes or cancels the migrations that the mover finds in progress when it reads
- * the cells' state.
+ * settle.c -- completes or cancels the migrations that the mover (the state machine behind `lockctl
+ * group`) finds in progress when it reads the cells' state.
  *
  * The mover that started such a migration may be dead, and there is no way to tell.  If it is
  * alive, it finds its migration cancelled or completed, which is harmless.  A migration whose other
@@ -20,8 +20,8 @@ void mover_settle(struct mover *m)
     next_outgoing(m);
 }
 
-/* Advances `settle.peer` to the next live cell, and returns that cell's report.  After the last
- * cell, returns NULL and rewinds for the next pass. */
+/* Advances `settle.peer` to the next live cell, and returns the state that this cell last reported.
+ * After the last cell, returns NULL and rewinds for the next pass. */
 static const struct group_report *next_report(struct mover *m)
 {
     while (m->settle.next < m->peers_count) {
@@ -87,9 +87,10 @@ static void drop(struct mover *m, bool even_if_full)
     mover_send(m, m->settle.peer, order, next_incoming);
 }
 
-/* Handles the source cell's fresh report about a migration that the destination has as incoming.
- * If the source no longer has that migration number, the migration is over for good, because
- * numbers are never reused.  So the destination may drop the payload even if it is complete. */
+/* Decides about an incoming migration, now that its source cell has reported its current state.  If
+ * the source no longer has a migration with that number, the migration is over for good, because
+ * numbers are never reused.  The destination may then discard the received directory, even a
+ * complete one. */
 static void on_source_seen(struct mover *m)
 {
     const struct group_migration *outgoing = &m->report.outgoing;

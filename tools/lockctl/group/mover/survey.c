@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * survey.c -- the first phase of each of the mover's rounds: discovers the cells of the group, and
- * reads their state and their newest shard maps.
+ * survey.c -- the first phase of each round of the mover (the state machine behind `lockctl
+ * group`): discovers the cells of the group, and reads their state and their newest shard maps.
  *
  * Any cell's map may be out of date, so the survey asks every cell in the newest maps that it has
  * seen so far.  It asks each cell once, and waits for an unresponsive cell only when a later step
@@ -43,8 +43,9 @@ static bool learn_cell(struct mover *m, const struct group_cell *cell)
     return true;
 }
 
-/* Returns the most recent description (name and endpoints) of `cell`: from the goal, else from the
- * next map of an unfinished change, else from the map in force, else `cell` itself. */
+/* Returns the most recent description (name and endpoints) of `cell`: from the operator's command,
+ * else from the next map of an unfinished change, else from the map in force, else `cell`
+ * itself. */
 static const struct group_cell *describe(const struct mover *m, const struct group_cell *cell)
 {
     if (cell->id == m->goal_cell.id) {
@@ -72,7 +73,8 @@ void mover_survey(struct mover *m)
     m->window.from = m->window.to = NULL;
     copy_list_clear(&m->names);
 
-    /* Start with the cell at the goal's `entry` endpoints, whose id is unknown until it answers. */
+    /* Start with the cell at the endpoints that the operator gave.  Its id is unknown until it
+     * answers. */
     m->peers[0] = (struct peer){.cell.endpoints = m->goal.entry, .needed = true};
     m->peers_count = 1;
     mover_send(m, &m->peers[0], (struct group_order){.step = GROUP_LOOK}, on_look);
@@ -116,8 +118,9 @@ static void ask_next(struct mover *m)
                 return;
             }
         }
-        /* Add the goal's own cells only after the members have been asked, and loop once more for
-         * them.  Their maps are trusted only if they match the group found so far. */
+        /* Add the cells that the operator wants to add or readmit only now, and loop once more to
+         * ask them.  The members had to be asked first, because the added cells' maps are trusted
+         * only if they match the members'. */
         if (!learn_cells(m, &m->goal_cell, 1) ||
             !learn_cells(m, m->goal.restored_cells, m->goal.restored_count)) {
             mover_retry(m, "the map keeps changing");
@@ -131,8 +134,9 @@ static void conclude(struct mover *m, enum mover_presence presence)
 {
     const struct group_report *looked = &m->looked;
     m->asked->cell.presence = presence;
-    /* Take `highest_epoch` only from the survey's reports.  A higher epoch in a later report
-     * belongs to a map that this mover hasn't read, and so must not supersede. */
+    /* Raise `highest_epoch` only here, where the cell's shard maps have been read too.  The mover's
+     * next map gets the epoch above it.  An epoch taken from a later answer would let that map
+     * supersede one that the mover has never seen. */
     if (presence == MOVER_PRESENT) {
         const uint64_t epoch =
             looked->epoch > looked->sealed_epoch ? looked->epoch : looked->sealed_epoch;
@@ -177,9 +181,9 @@ static bool shares_a_cell(const struct group_map *a, const struct group_map *b)
     return false;
 }
 
-/* Returns true if `map`, which the cell just asked has sent, belongs to the group found so far.
- * Two groups may have the same name, so the maps must also share a cell id.  A cell restored from a
- * backup is exempt, because all ids in its old map may have been replaced. */
+/* Returns true if `map`, which `m->asked` has just sent, belongs to the same group as the maps read
+ * so far.  Two groups may have the same name, so the maps must also have a cell id in common.  A
+ * cell restored from a backup is exempt, because all ids in its old map may have been replaced. */
 static bool is_of_this_group(const struct mover *m, const struct group_map *map)
 {
     const struct group_map *known = mover_newest_map(m);
@@ -211,9 +215,8 @@ static void on_map(struct mover *m)
         conclude(m, MOVER_FOREIGN);
         return;
     }
-    /* This cell is sealed, and has an older map than the group's newest: a map change was
-     * interrupted halfway.  Ask the cells of that older map too, since they may also be left
-     * sealed. */
+    /* This cell is stuck in a map change that was interrupted halfway: its shard map is older than
+     * the group's newest.  Ask the cells of that older map too, since they may also be stuck. */
     if (m->looked.seal != 0 && m->parsed.epoch < m->in_force.map.epoch &&
         !learn_cells(m, m->parsed.cells, m->parsed.cells_count)) {
         mover_retry(m, "the map keeps changing");

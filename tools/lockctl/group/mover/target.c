@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * target.c -- computes the "target", the shard map that the mover's goal requires next, and refuses
- * goals that are impossible in the group's present state.
+ * target.c -- computes the "target", the shard map that the mover's goal (the operator's command)
+ * requires next, and refuses goals that are impossible in the group's present state.
  *
  * The target is the newest known map with the goal applied to it.  The newest map may be that of an
  * interrupted change, in which case the next change completes that one too.
@@ -111,8 +111,8 @@ static bool apply_create(struct mover *m, struct group_map *map)
                   SHOWN(map->name));
 }
 
-/* Replaces the map's entry `cell` with the id and endpoints of `to`, a cell restored from its
- * backup.  Refuses if the original cell still answers. */
+/* Replaces the id and endpoints in the map entry `cell` with those of `to`, which was restored from
+ * that cell's backup.  Refuses if the original cell still answers. */
 static bool readmit(struct mover *m, struct group_cell *cell, const struct group_cell *to)
 {
     if (mover_peer(m, cell->id)->cell.presence == MOVER_PRESENT) {
@@ -171,8 +171,8 @@ static bool apply_add(struct mover *m, struct group_map *map)
     const enum group_membership membership = peer->cell.report.membership;
     const bool restored =
         membership == GROUP_RESTORED || (membership == GROUP_ALONE && m->goal.restored);
-    /* If an unfinished map change was removing the cell when it failed, the newest map lacks it.
-     * Put its entry back, so that the restored cell can replace it. */
+    /* If the original cell failed while a map change was removing it, the newest map lacks its
+     * entry.  Put the entry back, so that the restored cell can take it over. */
     const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->goal_cell.name);
     if (cell == NULL && restored && leaver != NULL && leaver->id != m->goal_cell.id &&
         map->cells_count < GROUP_CELLS_MAX) {
@@ -191,8 +191,8 @@ static bool apply_add(struct mover *m, struct group_map *map)
 }
 
 /* Declares the cell `name` lost, and removes it from `map`.  Refuses if the cell still answers.
- * The map in force is searched too, because an unfinished change may already have removed the cell
- * from the newest map. */
+ * Also looks for the cell in the map in force, because an unfinished map change may already have
+ * removed it from `map`. */
 static bool declare_lost(struct mover *m, struct group_map *map, struct bytes name)
 {
     const struct group_map *maps[] = {&m->in_force.map, map};
@@ -234,8 +234,9 @@ static bool has_pin(const struct group_map *map, const struct group_cell *cell)
     return false;
 }
 
-/* Applies the next stage of removing a cell.  First the cell loses its weight and pins, so that its
- * names migrate away.  Once it is empty, a later map change removes it from the map. */
+/* Applies the next stage of removing a cell.  First the cell gets weight 0 and loses the names
+ * pinned to it, so that all its names migrate away.  Once it is empty, a later map change removes
+ * it from the map. */
 static bool apply_remove(struct mover *m, struct group_map *map)
 {
     struct group_cell *cell = cell_named(map, m->goal.cell);
@@ -306,7 +307,7 @@ static bool is_restored(const struct mover_cell *cell, enum mover_presence prese
 }
 
 /* Looks for a cell restored from a backup that answers at a member's endpoints, and that the mover
- * hasn't read yet.  If there is one, resumes the survey to read it, and returns false. */
+ * hasn't read yet.  If there is one, starts reading its state, and returns false. */
 static bool find_restored(struct mover *m, const struct group_map *map)
 {
     for (const struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
@@ -360,8 +361,9 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     }
     for (struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
         for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
-            /* The cell that the mover contacted first has no known name unless a map or the goal
-             * lists its id.  Identify it by the member at whose endpoints it answers. */
+            /* The name of the cell that the mover contacted first is unknown, unless a map or the
+             * operator's command lists its id.  So match that cell to a member by its endpoints
+             * instead. */
             const bool at_same_endpoints = is_restored(mover_cell(m, c->id), MOVER_REPLACED) &&
                                            mover_cell(m, c->id)->report.cell == p->cell.id &&
                                            p->cell.name.size == 0;
@@ -387,9 +389,9 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Handles the current members whose ids `map` lacks.  If another cell has taken a member's name,
- * the member is lost.  Otherwise it is leaving the group, and is put back with weight 0 if it still
- * has top-level names. */
+/* Handles the current members whose ids are missing from `map`, the new shard map.  If another cell
+ * has taken over a member's name, marks the member as lost.  Otherwise the member is leaving the
+ * group; if it still has top-level names, it is put back into `map` with weight 0. */
 static bool keep_or_lose_members(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;

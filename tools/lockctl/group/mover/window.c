@@ -3,11 +3,11 @@
  * window.c -- migrates many directories in batches, one pair of source and destination cells at a
  * time.
  *
- * Before a directory can migrate, its lock holders must bind their sessions to the destination.
- * They learn of the announced migration only with their next KeepAlive, which may take seconds.  So
- * the mover announces a sliding window of directories at once.  Each pass ("turn") refills the
- * window, and migrates the directories whose holders are bound.  A directory that must wait keeps
- * its slot in the window without delaying the others.
+ * Before a directory can migrate, its lock holders must open sessions at the destination, which
+ * will inherit their locks.  They learn of the announced migration only with their next KeepAlive,
+ * which may take seconds.  So the mover announces a sliding window of directories at once.  Each
+ * pass ("turn") refills the window, and migrates the directories whose holders are ready.  A
+ * directory that must wait keeps its slot in the window without delaying the others.
  */
 #include "tools/lockctl/group/mover/internal.h"
 
@@ -17,15 +17,14 @@
 #include <stdlib.h>
 
 enum {
-    /* How many cancelled attempts to migrate one directory the mover makes before it skips the
-     * directory. */
+    /* The mover skips a directory after this many cancelled attempts to migrate it. */
     THAWS_MAX = 8,
-    /* How many consecutive refusals due to another mover are tolerated before this mover starts
-     * over and ends the other one's migration. */
+    /* After this many refusals in a row due to another mover (a concurrent `lockctl group`), this
+     * mover starts over, and ends the other one's migration. */
     BUSY_MAX = 8,
     BUSY_MS = 100, /* The longest random wait after a refusal due to another mover. */
-    /* The wait after a pass in which no directory migrated.  It grows by this much with each such
-     * pass. */
+    /* The wait after a pass over the pending directories in which none migrated.  The wait grows by
+     * this much with each such pass, up to POLL_MS_MAX. */
     POLL_MS = 20,
     POLL_MS_MAX = 250,
     RENEW_MS = GROUP_ANNOUNCE_MS / 3,
@@ -70,8 +69,8 @@ static struct window_slot *current(struct mover *m)
     return &m->window.slots[m->window.next];
 }
 
-/* Takes the current directory out of the window, and reports progress.  Its slot is refilled in the
- * next pass. */
+/* Takes the current directory out of the window (the batch of pending migrations), and reports
+ * progress.  Its slot is refilled in the next pass. */
 static void free_slot(struct mover *m)
 {
     current(m)->copy = NULL;
@@ -83,7 +82,7 @@ static void free_slot(struct mover *m)
     }
 }
 
-/* Continues the pass with the next directory in the window. */
+/* Continues with the next directory in the batch. */
 static void next_slot(struct mover *m)
 {
     m->window.next++;
@@ -120,9 +119,9 @@ MOVER_PRINTF(2) static void skip(struct mover *m, const char *format, ...)
     withdraw(m);
 }
 
-/* Handles a directory with a lock holder that hasn't bound its session to the destination yet:
- * leaves it for a later pass, or skips it after the goal's `bind_ms`.  `label` identifies the
- * holder's session, and is empty if the cell didn't report it. */
+/* Handles a directory with a lock holder that has no session at the destination cell yet.  Leaves
+ * the directory for a later pass, or skips it once `goal.bind_ms` has passed.  `label` identifies
+ * the holder's session, and is empty if the cell didn't report it. */
 static void await_holder(struct mover *m, struct bytes label)
 {
     struct window_slot *slot = current(m);
@@ -171,8 +170,9 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
         skip(m, "%.*s refuses it: %s", SHOWN(m->window.to->cell.name), group_verdict_text(verdict));
     } else if ((verdict == GROUP_BUSY || verdict == GROUP_OUTDATED) && from->seal == 0 &&
                from->epoch == m->in_force.map.epoch && m->window.busy++ < BUSY_MAX) {
-        /* Another mover is migrating a directory (GROUP_BUSY), or has withdrawn this mover's
-         * announcements (GROUP_OUTDATED), which must then be sent again. */
+        /* Another mover is migrating a directory (GROUP_BUSY), or has cancelled the migrations that
+         * this mover announced (GROUP_OUTDATED).  In the second case they must be announced
+         * again. */
         for (uint32_t i = 0; i < m->window.count; i++) {
             m->window.slots[i].announced = m->window.slots[i].announced && verdict == GROUP_BUSY;
         }
@@ -254,8 +254,8 @@ static void on_announced(struct mover *m)
 
 static void announce_next(struct mover *m)
 {
-    /* Resend the announcements periodically, because a cell withdraws them all after
-     * GROUP_ANNOUNCE_MS without a sign of the mover. */
+    /* Announce the pending migrations again periodically, because the source cell cancels them all
+     * if it gets no request about them for GROUP_ANNOUNCE_MS. */
     const bool renew = m->now_ms - m->window.announced_ms >= RENEW_MS;
     while (m->window.next < m->window.count && current(m)->announced && !renew) {
         m->window.next++;
