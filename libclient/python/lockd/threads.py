@@ -29,7 +29,7 @@ class Refusal:
     """In place of an answer: the call could not begin, or the wait for it has ended."""
 
     detail = refused_part = ffi.new("char[]", b"")
-    left_ms = refused_place = 0
+    epoch = left_ms = refused_place = 0
     quota = ffi.NULL
 
     def __init__(self, rc: int) -> None:
