@@ -77,7 +77,7 @@ def _():
                 (CONFLICT, "for a cell named a", "--dir b --ca-from a a h"),
                 (OTHER, "that lockctl setup created", "--update"),
                 (USAGE, "for a new cell", "--dir a --add h4 h5"),
-                (USAGE, "at h1:7400 already", "--dir a --remove h2 --add h1"),
+                (USAGE, "already has a replica at h1:7400", "--dir a --remove h2 --add h1"),
                 (USAGE, "no replica at h4", "--dir a --remove h1 --remove h4"),
                 (USAGE, "at least one host", "--dir a --remove h1 --remove h2 --remove h3")):
             fails(status, site.shell(f"lockctl setup {arguments}"), reason)
