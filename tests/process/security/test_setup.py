@@ -204,7 +204,8 @@ def _():
         ok(site.shell(f"lockctl setup a {machine.host}; lockctl setup c {other.host};"
                       f"lockctl setup --ca-from a b {machine.host} {other.host}"))
         machine.install()
-        fails(OTHER, other.try_install(f"b/{other.name}"), "belongs to a different cell", "HOST:PORT")
+        fails(OTHER, other.try_install(f"b/{other.name}"), "belongs to a different cell",
+              "HOST:PORT")
         machine.stop()
         fails(OTHER, machine.try_install(f"b/{machine.name}"), "a.json", "HOST:PORT")
         config = machine.config
