@@ -87,7 +87,7 @@ def _():
                     r"lib\S*/pkgconfig/lockd\.pc", r"share/bash-completion/completions/lockctl",
                     r"share/lockd/monitoring/lockd\.rules\.yml",
                     r"share/lockd/monitoring/lockd\.dashboard\.json",
-                    r"share/lockd/conformance/__main__\.py",
+                    r"share/lockd/conformance/__main__\.py", r"share/lockd/openrpc\.json",
                     r"share/man/man1/lockctl\.1", r"share/man/man1/lockbench\.1",
                     r"share/man/man1/lockdump\.1", r"share/man/man1/lockcheck\.1",
                     r"share/man/man5/lockd\.conf\.5", r"share/man/man8/lockd\.8"):

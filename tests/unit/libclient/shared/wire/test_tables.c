@@ -96,6 +96,8 @@ static void check_message(const struct wire_table *table)
 static void test_rows_match_their_structs(void **state)
 {
     (void)state;
+#define CHECK_PARAMS(method, ...) check_message(wire_method_params(method));
+    OPERATION_MAP(CHECK_PARAMS)
 #define CHECK_RESULT(method, ...) check_message(wire_method_result(method));
     OPERATION_MAP(CHECK_RESULT)
 #define CHECK_NOTICE(notice, name) check_message(wire_notice_params(notice));
