@@ -7,6 +7,10 @@
 #include "tests/unit/libclient/shared/wire/sample_notifications.h"
 #include "tests/unit/libclient/shared/wire/support.h"
 
+#include "libclient/shared/wire/requests/params.h"
+
+#include <limits.h>
+
 enum { NAMES_MAX = 128 };
 
 /* The member names of one JSON object. */
@@ -31,7 +35,10 @@ static bool member_fits(const struct wire_field *field)
 {
     const size_t size = field->member.size;
     switch (field->type) {
-    case WIRE_FIELD_NUMBER: /* The parser accepts numbers of 53 bits. */
+    case WIRE_FIELD_NUMBER: /* The parser accepts 53 bits, unless the row bounds or clips them. */
+        return size == sizeof(uint64_t) ||
+               (field->max != 0 && field->max >> (CHAR_BIT * size) == 0) ||
+               (field->take == wire_take_clipped && size == sizeof(uint32_t));
     case WIRE_FIELD_HEX:
         return size == sizeof(uint64_t);
     case WIRE_FIELD_BOOL:
