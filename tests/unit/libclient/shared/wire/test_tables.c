@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_tables.c -- checks what the compiler can't about the tables of results, errors and
- * notifications, and holds the one hand-written printer equal to its table.
+ * test_tables.c -- checks what the compiler can't about the tables of requests, results,
+ * errors and notifications, and holds the one hand-written printer equal to its table.
  */
-#include "libclient/shared/wire/fields.h"
+#include "libclient/shared/wire/requests/params.h"
 #include "tests/unit/libclient/shared/wire/sample_notifications.h"
 #include "tests/unit/libclient/shared/wire/support.h"
-
-#include "libclient/shared/wire/requests/params.h"
 
 #include <limits.h>
 
