@@ -25,7 +25,8 @@ enum {
     /* How long a migration may pause the writes to a directory before the master cancels it. */
     GROUP_FREEZE_MS_DEFAULT = 800,
     GROUP_FREEZE_MS_MAX = 60000,
-    /* The most directories that a cell can have announced to its clients as about to migrate. */
+    /* The limit on how many directories a cell may list as about to migrate.  The cell announces
+     * those migrations to its clients in advance. */
     GROUP_ANNOUNCED_MAX = 256,
     /* A master cancels announced migrations if `lockctl group` has sent nothing for this long. */
     GROUP_ANNOUNCE_MS = 30000,
@@ -44,16 +45,17 @@ enum group_step {
     GROUP_NAMES,
     /* Asks whether the directory `name` is ready to start migrating now. */
     GROUP_PROBE,
-    /* Returns one piece of the serialised directory that the outgoing `migration` carries. */
+    /* Returns one piece of the serialised directory that this cell is sending in `migration`. */
     GROUP_READ,
 
     /* The next three steps change the shard map.  Every cell gets them in this sequence. */
 
     /* Stores the next map, and "seals" the cell: it creates no top-level names until GROUP_OPEN. */
     GROUP_SEAL,
-    /* Records the actual cell of each existing name that the next map assigns to another cell. */
+    /* Records where existing top-level names really are, if the next map assigns them elsewhere. */
     GROUP_ASSIGN,
-    /* Puts the next map in force, and lets the cell create top-level names again. */
+    /* Records which cell really stores each existing top-level name, if the next map assigns the
+     * name to a different cell. */
     GROUP_OPEN,
 
     /* The remaining steps migrate a top-level directory from a source cell to a destination. */
@@ -89,9 +91,10 @@ enum group_step {
     GROUP_STEP_LAST = GROUP_DROP,
 };
 
-/* Bits that select a cell's migrations.  If a migration's other cell is lost, the serialised
- * directory stored here may be the only copy.  At the end of the map change, the cell unpacks
- * ("adopts") the directories of the selected migrations, and discards the others. */
+/* Bits that select a cell's outgoing migration, its incoming one, or both.  If the other cell of a
+ * migration has failed permanently, the serialised directory stored here may be the only copy.  At
+ * the end of the map change, the cell unpacks ("adopts") the directories of the selected
+ * migrations, and discards the others. */
 enum group_adopt { GROUP_ADOPT_OUTGOING = 1, GROUP_ADOPT_INCOMING = 2 };
 
 /* The destination cell's identifier for a migration.  The source cell reveals the secret to
@@ -127,15 +130,17 @@ struct group_order {
             /* The id of a permanently failed cell, or 0.  Cross-cell transactions that it
              * coordinates are aborted if they block the map change. */
             uint64_t lost_cell;
-            /* Bits of enum group_adopt: the migrations whose other cell is lost.  They can never
-             * finish, so they don't block the map change. */
+            /* Bits of enum group_adopt: the migrations that can never finish, because their other
+             * cell has failed permanently or this cell was restored from a backup.  They don't
+             * block the map change. */
             uint8_t orphans;
         } seal;
         struct {
             /* The number that the cell issued when this map change began (GROUP_SEAL). */
             uint64_t seal;
-            /* For each top-level name: u64 id of the cell that keeps it | u8 length, name.  A
-             * restored cell deletes its outdated copy of a directory that another cell keeps. */
+            /* A list of top-level names, each encoded as: u64 id of the cell that keeps it | u8
+             * length, name.  If the receiving cell was restored from a backup, it deletes its
+             * outdated copies of the directories that other cells keep. */
             struct bytes entries;
             /* The cell was restored from a backup made before it joined the group, so its own state
              * doesn't show that it is a restored member. */
@@ -144,10 +149,13 @@ struct group_order {
         struct {
             /* The number that the cell issued when this map change began (GROUP_SEAL). */
             uint64_t seal;
-            /* The largest revision or instance number in any cell, as reported when the cells'
-             * names were listed.  The receiving cell raises its own counters above this number. */
+            /* An upper bound for the revisions and instance numbers of all cells, based on what
+             * they reported during this map change.  The receiving cell raises its own counters
+             * above this number. */
             uint64_t revision_floor;
-            uint8_t adopt; /* Bits of enum group_adopt: the migrations whose directory to unpack. */
+            /* Bits of enum group_adopt.  They select the interrupted migrations whose directory
+             * this cell recreates from its stored copy, because the other cell is lost. */
+            uint8_t adopt;
         } open;
         struct {
             /* The master cancels the migration after this long; 0 selects the default. */
@@ -225,7 +233,8 @@ struct group_migration {
     enum group_phase phase;
     uint64_t peer;   /* The id of the other cell. */
     uint64_t number; /* The migration number, which the source cell issued. */
-    /* The destination's identifier for the migration; the source has it only once committed. */
+    /* The destination cell's identifier for the migration.  At the source, it is set only in the
+     * phase GROUP_COMMITTED. */
     struct group_ticket ticket;
     uint32_t pieces; /* How many pieces of the serialised directory this cell stores. */
     struct bytes name;
@@ -241,13 +250,15 @@ struct group_report {
     /* The epoch of the new map in the last map change that this cell began (GROUP_SEAL), even if
      * that change is over; 0 if there was none. */
     uint64_t sealed_epoch;
-    uint64_t seal;    /* The number that the cell issued for a map change in progress, or 0. */
+    /* The number that this cell gave to the map change in progress; 0 if there is none. */
+    uint64_t seal;
     uint64_t highest; /* The cell's largest revision or instance number. */
     /* A hash of the cell's ACLs: the files in acl/, and the names of the lists that protect the
      * root directory.  Set only in answer to the query GROUP_LOOK. */
     uint64_t acls_digest;
     uint64_t names_count; /* How many sharded top-level names exist in the cell. */
-    /* The destination cell of the announced migrations, and how many directories they concern. */
+    /* The cell to which directories are announced to migrate, and the number of those
+     * directories. */
     uint64_t announced_to;
     uint32_t announced_count;
     struct group_migration outgoing, incoming;
@@ -345,8 +356,8 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
     return raw;
 }
 
-/* Converts the encoded form into a struct group_order.  The members outside the union are always
- * filled in, but are meaningful only for the steps that enum group_step documents them for. */
+/* Converts the encoded form into a struct group_order.  Always fills in the members outside the
+ * union, although each step uses only some of them; see enum group_step. */
 static inline struct group_order group_order_from_raw(const struct group_raw_order *raw)
 {
     struct group_order o = {.step = raw->step,

@@ -42,8 +42,8 @@ enum lease_pause {
     LEASE_PAUSE_SEALED,
     /* This cell was restored from a backup, and the group hasn't readmitted it yet. */
     LEASE_PAUSE_RESTORED,
-    /* A cross-cell transaction has locked ("reserved") a path that the request needs, or has
-     * conflicted with the request. */
+    /* The request needs a path that a prepared cross-cell transaction has reserved.  Also used when
+     * a cross-cell transaction was aborted, and can simply be retried. */
     LEASE_PAUSE_RESERVED,
     LEASE_PAUSE_SILENT, /* Another cell that the cross-cell transaction needs doesn't answer. */
     /* The cross-cell transaction that blocks the path has been undecided for a long time, or too
@@ -62,7 +62,10 @@ struct lease_placement {
     uint64_t cell;    /* The id of the cell that serves the name; 0 with LEASE_PAUSED. */
     /* With LEASE_PAUSE_UNBOUND: the cell in which the client must open a session. */
     uint64_t bind_to;
-    uint64_t epoch;   /* The epoch (version) of this cell's map; 0 if it has none. */
+    /* With LEASE_MOVED: identifies the migration if the directory is still in transit; otherwise
+     * `ticket.number` is 0.  The client completes the migration by sending this ticket to
+     * `cell`. */
+    uint64_t epoch;
     /* With LEASE_MOVED: the token of a migration that is still in transit, or a `number` of 0 if
      * there is none.  The client completes the migration by sending this token to `cell`. */
     struct group_ticket ticket;
@@ -76,21 +79,21 @@ struct lease_placement {
  * directory may be read until it is handed over. */
 struct lease_placement lease_group_placement(const struct lease_state *l, struct bytes path);
 
-/* Returns the cell to ask, or the reason for the pause, after lease_apply() has refused this
- * command with LEASE_MOVED or LEASE_PAUSED.
- *
- * A resent request gets its stored LEASE_MOVED again even if the name has migrated back since, so
- * the result's `cell` may be this cell.  `cell` is 0 if the command names no node. */
+/* Explains why lease_apply() has refused this command.  Returns the cell to ask after LEASE_MOVED,
+ * or the reason for the pause after LEASE_PAUSED. The returned `cell` may be this cell, because a
+ * resent request gets its stored LEASE_MOVED again even if the name has since migrated back. `cell`
+ * is 0 if the command names no node. */
 struct lease_placement lease_group_refusal(const struct lease_state *l,
                                            const struct lease_command *command);
 
-/* Returns the id of the cell to which directories are about to migrate, if this session's client
- * needs a session there to inherit its locks.  Returns 0 otherwise; the client may then end any
- * session that it opened for that purpose. */
+/* Returns the id of a cell in which this session's client needs a second session.  Directories are
+ * about to migrate to that cell, and the second session will inherit the client's locks in them.
+ * Returns 0 if none is needed; the client may then end any session that it opened for this
+ * purpose. */
 uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t session);
 
-/* What a client needs to merge this cell's listing of the root directory with the other cells'
- * listings, while directories migrate between them. */
+/* The state of this cell's migrations.  A client needs it to merge all cells' listings of the root
+ * directory correctly while directories migrate between the cells. */
 struct lease_migrations {
     uint64_t count; /* Increases whenever a top-level name arrives or leaves, or the map changes. */
     /* A top-level name that has left this cell but may not have reached its destination; empty if

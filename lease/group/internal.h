@@ -65,8 +65,8 @@ struct group {
     struct record record;
     enum group_membership membership;
     uint64_t cell; /* This cell's id, as given in the request that began the last map change. */
-    /* The last number issued.  Map changes, migrations and name records all draw from this
-     * counter. */
+    /* The last number that group_next_number() issued.  This one counter numbers the cell's map
+     * changes, migrations, name records and prepared transactions. */
     uint64_t last_number;
     uint64_t sealed_epoch;
     /* The number of the map change in progress, or 0 if there is none.  It is also the id of the
@@ -103,8 +103,8 @@ struct group {
 struct name_record {
     struct record record;
     struct tree_link by_name;
-    /* In a placement override: the id of the cell that has the name, which may be this cell.  In
-     * the announcement of a migration: 0. */
+    /* If the record says where the name is stored: the id of that cell, which may be this cell.  If
+     * the record announces a migration: 0. */
     uint64_t cell;
     /* The number of the map change that wrote this placement override; 0 if a migration wrote
      * it. */
@@ -211,7 +211,8 @@ void binding_on_session_ended(struct lease_state *l, const struct session *sessi
  * their directory then waits until the session has expired. */
 void binding_on_session_ending(struct lease_state *l, const struct session *session);
 
-/* Call as the first step of turning this state into a new cell's, as a restore from backup does. */
+/* Takes the cell out of service in its group until a shard map lists it again.  Call early when a
+ * new cell is built from old state, as in a restore from backup. */
 void group_restored(struct lease_state *l);
 
 machine_execute machine_group, machine_bind;
@@ -238,9 +239,9 @@ void top_set(struct top_name *name, struct bytes text);
 struct name_record *override_find(const struct group *g, struct bytes name);
 struct name_record *announcement_find(const struct group *g, struct bytes name);
 
-/* Adds a record about `name`, with the key `number`.  The record places the name in `cell`
- * regardless of the shard map or, if `cell` is 0, announces that the name will migrate.  The name
- * must not have a record of that kind yet. */
+/* Adds a record with the key `number`.  If `cell` isn't 0, the record assigns `name` to that cell,
+ * overriding the shard map.  If `cell` is 0, the record announces that `name` will migrate.  The
+ * name must not have a record of the same kind yet. */
 struct name_record *name_record_add(struct lease_state *l, uint64_t number, struct bytes name,
                                     uint64_t cell, uint64_t seal);
 void override_set(struct lease_state *l, struct bytes name, uint64_t cell, uint64_t seal);
@@ -323,8 +324,9 @@ struct migration_header {
 };
 
 /* Checks whether the directory `top` can migrate to the cell `peer`, and computes its serialised
- * size.  Returns GROUP_DONE, GROUP_TOO_LARGE or GROUP_UNBOUND.  The last means that the session
- * labelled `ret_label` has no session in `peer` yet to inherit its locks. */
+ * size.  Returns GROUP_DONE, GROUP_TOO_LARGE or GROUP_UNBOUND.  GROUP_UNBOUND means that a client
+ * holds a lock or an ephemeral node in the directory, but has no session in `peer` yet to inherit
+ * it.  `ret_label` is then the label of the client's session here. */
 enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
                                      uint64_t peer, size_t *ret_size, struct bytes *ret_label);
 

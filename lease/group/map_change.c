@@ -81,9 +81,9 @@ static enum group_verdict check_seal(const struct lease_state *l, const struct g
     if (is_of_other_group(l, map)) {
         return GROUP_OTHER_GROUP;
     }
-    /* Refuse a next map that isn't newer than the last one proposed to this cell.  Also refuse a
-     * sender that hasn't seen this cell's current map, because that sender may not know all
-     * cells. */
+    /* Refuse the proposed map unless it is newer than the last one proposed to this cell.  Also
+     * refuse it if the sender hasn't seen this cell's current map, because the sender may then not
+     * know all cells. */
     if (map->epoch <= g->sealed_epoch ||
         (g->membership != GROUP_ALONE && g->map.epoch > order->seal.known_epoch)) {
         return GROUP_OUTDATED;
@@ -97,10 +97,10 @@ static enum group_verdict check_seal(const struct lease_state *l, const struct g
     return busy ? GROUP_BUSY : GROUP_DONE;
 }
 
-/* Returns true if a cross-cell transaction prevents a map change from starting.  One obstacle is a
- * transaction that could create a top-level name here after the change has listed the names.  The
- * other is a transaction that this cell coordinates, if the cell is about to leave the map:
- * participants abort the transactions of a coordinator that has left. */
+/* Returns true if a cross-cell transaction prevents a map change from starting.  That happens in
+ * two cases.  First, the transaction could create a top-level name here after the map change has
+ * listed this cell's names.  Second, this cell coordinates the transaction and is about to leave
+ * the map; the participants would then abort the transaction. */
 static bool twophase_blocks_seal(struct lease_state *l, const struct lease_at *at,
                                  const struct group_order *order, const struct group_map *map)
 {
@@ -236,9 +236,9 @@ static void write_map(struct lease_state *l, const struct lease_at *at, struct b
     assert(valid);
 }
 
-/* Returns the revision in the header of a migration's serialised directory, if this cell is to
- * adopt (unpack) that directory.  Returns 0 if `wanted` is false or the migration isn't
- * committed. */
+/* Returns the revision that is stored in the header of a migration's serialised directory.  Returns
+ * 0 if this cell won't unpack ("adopt") the directory, because `wanted` is false or the migration
+ * isn't committed. */
 static uint64_t adopted_revision(const struct lease_state *l, const struct migration *migration,
                                  bool wanted)
 {
@@ -311,7 +311,9 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
     if (is_in_map || has_served) {
         put_in_force(l, at, order, is_in_map);
     } else {
-        keep_overrides_of(l, 0); /* The cell was to join the group, but the final map omits it. */
+        /* The cell was joining the group, but the final map omits it.  Remove all its exceptions to
+         * the map. */
+        keep_overrides_of(l, 0);
     }
     unseal(l);
     return GROUP_DONE;

@@ -294,9 +294,9 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
         return GROUP_OUTDATED;
     }
     if (g->seal != 0) {
-        /* A map change is in progress although this migration is unfinished, which is allowed only
-         * if the source cell is lost.  The map change then decides which cell gets the
-         * directory. */
+        /* A map change is in progress although this migration is unfinished.  That can happen only
+         * if the source cell has failed permanently.  The map change then decides which cell gets
+         * the directory. */
         return GROUP_SEALED;
     }
     const struct bytes name = top_text(&migration->name);
@@ -318,8 +318,9 @@ enum group_verdict order_drop(struct lease_state *l, const struct lease_at *at,
     if (!is_incoming(g, order->ticket)) {
         return GROUP_DONE;
     }
-    /* Unless the sender insists, keep a completely received directory.  The transfer may have
-     * finished since the sender last checked, and the source may have given up its own copy. */
+    /* Keep a completely received directory, unless the request sets `even_if_full`.  The transfer
+     * may have finished since the requester last checked, and the source may have given up its own
+     * copy. */
     if (g->incoming.phase == GROUP_COMMITTED && !order->drop.even_if_full) {
         return GROUP_OUTDATED;
     }

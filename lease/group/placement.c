@@ -71,9 +71,9 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
     } else if (group_is_sharded(top) && node_child(l->root, top) == NULL && top_valid(top)) {
         placement = placement_of_missing(g, top);
     }
-    /* Clients must not cache a directory that is migrating away, or the root directory.  The
-     * migration removes the one and changes the other's child count, without waiting for cache
-     * invalidation. */
+    /* Clients must not cache a directory that is migrating away, or the root directory.  A
+     * migration removes the directory and changes the root's child count without waiting for caches
+     * to be invalidated. */
     placement.cacheable = placement.rc == LEASE_OK && path.size > 0 && !group_is_frozen(g, top);
     return placement;
 }
@@ -142,9 +142,10 @@ static struct path_summary summarise_paths(const struct lease_command *c)
     return summary;
 }
 
-/* Tells whether `request`, an earlier request of the session, still holds back later ones.  Returns
- * LEASE_PAUSED if the client has yet to resend it, LEASE_MOVED if it was redirected and will be
- * resent under a new number, and LEASE_OK if it holds nothing back. */
+/* Checks whether `request`, an earlier request of the session, still blocks the later ones.
+ * Returns LEASE_PAUSED if the client has yet to resend it.  Returns LEASE_MOVED if it was
+ * redirected, so that the client will resend it under a new number.  Returns LEASE_OK if it blocks
+ * nothing. */
 static enum lease_rc deferral_of(const struct lease_state *l, const struct session *session,
                                  uint64_t request)
 {
@@ -270,8 +271,9 @@ struct lease_placement lease_group_refusal(const struct lease_state *l,
     if (g->refusal.rc != LEASE_OK) {
         return g->refusal;
     }
-    /* The command was a resent request that got its stored LEASE_MOVED again.  The name may have
-     * migrated since, so look up where it is now. */
+    /* The command is a retry, and was answered with the LEASE_MOVED that was stored for the
+     * original request.  The name may have migrated again since then, so look up where it is
+     * now. */
     struct path_summary summary = summarise_paths(command);
     if (command->type == LEASE_CMD_TWOPHASE_START) {
         add_path(&summary, command->path);
@@ -328,9 +330,10 @@ uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
         return 0;
     }
     const struct session *session = session_find(l, id);
-    /* A client that already has a session at the destination should keep it while any migration is
-     * announced, even if it holds nothing in those directories.  That way one such session serves a
-     * whole series of migrations. */
+    /* If the client already has a session at the destination cell, it should keep that session as
+     * long as any directory is announced as about to migrate.  This applies even if the client
+     * holds nothing in those directories.  One session can then serve a whole series of
+     * migrations. */
     const bool wanted = session != NULL && (binding_partner(l, id, g->announced_to) != 0 ||
                                             holds_something_in(g, session, is_announced));
     return wanted ? g->announced_to : 0;
@@ -343,9 +346,9 @@ static void set_binding(struct lease_state *l, const struct session *session, ui
     if (binding->cell == cell && binding->partner == partner) {
         return;
     }
-    /* If the session holds something in a directory that is already serialised for migration,
-     * cancel the migration.  The serialised copy would pass the locks to the old `partner`
-     * session. */
+    /* Cancel the outgoing migration if its directory is already serialised and this session holds a
+     * lock or ephemeral node there.  The serialised copy still names the previous `partner` as the
+     * session that inherits them. */
     if (l->group->outgoing.phase == GROUP_PENDING &&
         holds_something_in(l->group, session, group_is_frozen)) {
         migration_end(l, &l->group->outgoing);

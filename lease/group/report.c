@@ -7,7 +7,7 @@
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
-/* A page of top-level names ends with the first name that takes it to this size. */
+/* The size of a page of top-level names.  Names are added until the page reaches or exceeds it. */
 enum { NAMES_PAGE_BYTES = 64 * 1024 };
 
 static const struct node *acl_directory(const struct lease_state *l)
@@ -100,9 +100,9 @@ void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_v
     assert(!w->failed);
 }
 
-/* Appends a page of this cell's top-level names, those that sort after `after`, to the encoded
- * group_report in `w`.  That report must end with an empty data field, whose length is then
- * patched. */
+/* Appends one page of this cell's top-level names to the encoded group_report in `w`.  The page
+ * starts with the first name that sorts after `after`.  The report must end with an empty data
+ * field; this function fills that field and updates its length. */
 static void append_names(const struct lease_state *l, struct bytes after, struct writer *w)
 {
     const size_t begin = w->size;

@@ -82,8 +82,9 @@ static bool load_migration(struct reader *r, struct migration *ret_migration)
     return row.phase == GROUP_IDLE ? row.pieces == 0 : top_valid(row.name);
 }
 
-/* Loads the row of `struct group`, and returns NULL if it is invalid.  A half-filled record may
- * remain in that case, which is harmless because a failed load frees the whole state. */
+/* Loads `struct group` from its stored form.  Returns NULL if the stored data is invalid.  The
+ * struct may then be left half filled, which is harmless because a failed load frees the whole
+ * state. */
 static struct record *load_group(struct lease_state *l, struct record_key key, struct reader *r)
 {
     const uint8_t membership = read_u8(r);
@@ -193,9 +194,10 @@ static bool pieces_consistent(const struct lease_state *l)
             migration_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
 }
 
-/* Invariant L25: only a member of the group with no map change in progress has announced
- * migrations.  A directory whose writes are paused for migration exists and is announced.  A
- * directory that is migrating to this cell doesn't exist here yet. */
+/* Checks invariant L25.  A cell may have announced migrations only if it is a member of the group
+ * and no map change is in progress.  If writes to a directory are paused for migration, the
+ * directory must exist and its migration must be announced.  A directory that is migrating to this
+ * cell must not exist here yet. */
 static bool migrations_consistent(const struct lease_state *l)
 {
     const struct group *g = l->group;

@@ -41,7 +41,8 @@ struct packed_claim {
 /* ----------------------------------------------------------------- reading */
 
 /* Concatenates the stored pieces of a migration's serialised directory into one new buffer.  The
- * caller frees the buffer with memory_release(); that leaves `l` unchanged overall. */
+ * caller must free the buffer with memory_release().  `l` is used only to find the pieces and to
+ * allocate the buffer. */
 static struct bytes join_pieces(struct lease_state *l, const struct migration *migration)
 {
     const uint64_t key = migration_key(l->group, migration);
@@ -331,10 +332,10 @@ static void unpack_opener(struct unpacking *u, struct node *node)
     }
 }
 
-/* Returns the generation number for an unpacked node.  Normally that is `packed`, the serialised
- * one.  If the migration's other cell is lost (`orphan`), clients may have seen different content
- * under that generation.  It is then raised to the current revision, as in a restore from
- * backup. */
+/* Returns the generation number for a node that is recreated from a migration's serialised
+ * directory.  Normally the node keeps its old generation, `packed`.  But if the migration's other
+ * cell is lost (`u->orphan`), clients may have seen different content under that number.  The
+ * generation is then raised to the current revision, as in a restore from backup. */
 static uint64_t generation(const struct unpacking *u, uint64_t packed)
 {
     const uint64_t least = u->orphan ? u->l->counters.revision : 0;

@@ -243,9 +243,9 @@ bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at
     return all_free;
 }
 
-/* A restore from a backup aborts all prepared transactions: it changes the state against which they
- * were checked, and their nodes may have migrated to other cells since the backup.  Commit
- * decisions are kept, because participants may still be waiting for them. */
+/* Aborts all prepared transactions after a restore from a backup.  The restore changes the state
+ * against which they were checked, and their nodes may have migrated to other cells since the
+ * backup.  Commit decisions are kept, because participants may still be waiting for them. */
 void twophase_restored(struct lease_state *l)
 {
     const struct lease_at at = {.slot = l->slot};

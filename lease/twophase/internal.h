@@ -53,10 +53,10 @@ struct reservation {
     struct lease_reservation view;
     struct vote_terms terms;
     uint64_t checksum; /* The checksum of view.share, verified when the row is loaded. */
-    /* Set when a lock that the transaction depends on has lost a holder since this cell voted.  The
-     * transaction counts as having happened before that loss.  So from then on, a read of any path
-     * that the transaction uses here must wait for the decision, even if the transaction only reads
-     * that path. */
+    /* Set if the transaction depends on a lock, and a holder has lost that lock since this cell
+     * voted.  The transaction is then ordered before that loss.  So from then on, reads of all
+     * paths that the transaction uses in this cell must wait for the decision.  That includes the
+     * paths that the transaction only reads. */
     bool holder_lost;
     size_t size; /* Bytes allocated for this struct, `names` and the byte strings. */
     struct reserved_name names[];
@@ -86,8 +86,8 @@ static inline struct reservation *reservation_after(const struct lease_state *l,
     return reservation_of(record_from(l, (struct record_key){RECORD_RESERVATION, after, 1}));
 }
 
-/* Wraps this cell's conditions and operations of a prepared transaction in a TXN command, so that
- * the functions for ordinary transactions can read them. */
+/* Returns this cell's part of a prepared transaction as a TXN command, so that the functions for
+ * ordinary transactions can read its conditions and operations. */
 static inline struct lease_command share_of(const struct lease_reservation *view)
 {
     return (struct lease_command){
@@ -106,15 +106,15 @@ bool reserved_lock(const struct lease_state *l, const struct node *node);
  * the node must not be deleted. */
 bool reserved_node(const struct lease_state *l, const struct node *node);
 
-/* Call when the node's lock loses a holder, for example because a session expires, which even a
- * prepared transaction can't prevent.  Sets `holder_lost` in each prepared transaction that reads
- * the node. */
+/* Call when the node's lock loses a holder.  Even a prepared transaction can't prevent that, for
+ * example when a session expires.  Sets `holder_lost` in each prepared transaction that reads the
+ * node, so that reads of its paths wait for its decision. */
 void reserved_lock_lost(struct lease_state *l, const struct node *node);
 
-/* No top-level name may be created while the shard map changes, but a prepared transaction might
- * create one if it uses a top-level name that doesn't exist.  Aborts each such transaction whose
- * coordinator is `lost`, a cell that an operator has declared lost.  Returns true if no such
- * transaction remains. */
+/* Returns true if no prepared transaction uses a top-level name that doesn't exist.  Such a
+ * transaction might create the name, which is forbidden while the shard map changes.  Before
+ * checking, aborts those of them that are coordinated by `lost`, a cell that an operator has
+ * declared permanently failed. */
 bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at,
                                 uint64_t lost);
 
@@ -127,9 +127,9 @@ bool twophase_coordinates_any(const struct lease_state *l);
 struct reservation *reservation_of_request(const struct lease_state *l, uint64_t session,
                                            uint64_t request);
 
-/* Adds (`sign` 1) or removes (`sign` -1) the space that all prepared transactions may need, in the
- * usage that counts against quotas and limits.  To create a quota, remove that space first and add
- * it again afterwards. */
+/* Prepared transactions count against quotas and limits with the space that they may need.  This
+ * function adds that space to the usage (`sign` 1) or subtracts it (`sign` -1), for all prepared
+ * transactions.  Subtract it before creating a quota, and add it again afterwards. */
 void growth_count_all(struct lease_state *l, int sign);
 
 /* Aborts all prepared transactions.  Call when a backup is restored as a new cell, during the
@@ -173,8 +173,8 @@ void decision_remove(struct lease_state *l, uint64_t number);
 void reserved_names_add(struct lease_state *l, struct reservation *r);
 void reserved_names_remove(struct lease_state *l, struct reservation *r);
 
-/* Adds (`sign` 1) or removes (`sign` -1) the space that one prepared transaction may need, in the
- * usage that counts against quotas and limits. */
+/* Charges the space that a prepared transaction may need against quotas and limits if `sign` is 1,
+ * or refunds it if `sign` is -1. */
 void growth_count(struct lease_state *l, const struct reservation *r, int sign);
 
 #endif

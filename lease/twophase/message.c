@@ -2,8 +2,8 @@
  *
  * message.c -- encodes and decodes the messages, votes and decisions of two-phase commit.
  *
- * The same bytes travel between cells and are stored in the log, so the format must stay
- * readable.
+ * The same bytes travel between cells and are stored in the log, so later versions must still be
+ * able to read this format.
  */
 #include "lease/twophase/message.h"
 

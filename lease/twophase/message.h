@@ -49,8 +49,8 @@ struct twophase_rank {
     uint64_t key; /* A hash that identifies the request across its retries. */
 };
 
-/* Special values of twophase_rank.since_ms, and an offset that keeps real times distinct from
- * them. */
+/* The special values of twophase_rank.since_ms, and an offset that is added to clock readings so
+ * that they never equal a special value. */
 enum {
     TWOPHASE_RANK_NONE = 0, /* The request has no priority over others. */
     /* The highest priority, above all clients' requests.  It is for the commands that freeze a
@@ -149,9 +149,9 @@ struct twophase_vote {
      * master refused the PREPARE without logging it. */
     uint8_t outcome;
     uint8_t pause; /* With LEASE_PAUSED: the reason, an enum lease_pause. */
-    /* With LEASE_MOVED: a top-level name in the transaction that `cell` serves, rather than the
-     * voting cell.  If the name's migration is unfinished, `cell` needs `ticket`, the proof of the
-     * handover, to complete it. */
+    /* With LEASE_MOVED: the transaction uses the top-level name `top`, but `cell` serves that name,
+     * and the voting cell doesn't.  If the name's migration is unfinished, `cell` needs `ticket` to
+     * complete it.  The ticket proves that the name was handed over. */
     struct bytes top;
     uint64_t cell;
     struct group_ticket ticket;

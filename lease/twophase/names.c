@@ -110,8 +110,9 @@ static int compare_key(const void *key, const struct tree_link *link)
     return order != 0 ? order : tree_compare_numbers(k->number, name_of(link)->number);
 }
 
-/* Returns the index for a path of the prepared transaction `r`: the tree of paths that block reads,
- * or the tree of those that may still be read. */
+/* Returns the tree in which to store a path that the prepared transaction `r` has reserved.  One
+ * tree has the paths whose readers must wait for the transaction; the other has the paths that may
+ * still be read. */
 static struct tree *tree_of(struct lease_state *l, const struct reservation *r, bool written)
 {
     return written || r->holder_lost ? &l->twophase.written : &l->twophase.read;
@@ -217,11 +218,11 @@ bool lease_reserved_near(const struct lease_state *l, struct bytes path)
     return lease_reserved(l, path, TWOPHASE_WRITES) != 0;
 }
 
-/* Returns the number of a prepared transaction that is holding up work on this path, or 0 if there
- * is none.  Such work is granting the lock to a waiter, or deleting an unused ephemeral or expired
- * node (the path's own or its nearest existing ancestor).  No further transaction may reserve the
- * path meanwhile, because overlapping read-only transactions could otherwise hold up the work
- * forever. */
+/* Returns the number of a prepared transaction that is delaying work on this path, or 0 if there is
+ * none.  Two kinds of work can be delayed: granting the node's lock to a waiter, and deleting an
+ * unused ephemeral or expired node.  If the path doesn't exist, its nearest existing ancestor is
+ * checked instead.  While work is delayed, no further transaction may reserve the path.  Otherwise
+ * overlapping read-only transactions could delay the work forever. */
 static uint64_t find_deferring(const struct lease_state *l, struct bytes path)
 {
     struct node *node = NULL;

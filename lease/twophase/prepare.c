@@ -57,13 +57,13 @@ static size_t results_size(const struct lease_state *l, struct txn_list list)
            (reads < LEASE_TXN_READS_MAX ? reads : LEASE_TXN_READS_MAX);
 }
 
-/* The findings from the dry runs of a transaction's `then` and `else` branches that are needed to
- * record the transaction as prepared. */
+/* The results of the dry runs of a transaction's `then` and `else` branches.  The cell needs them
+ * to record the transaction as prepared. */
 struct plan_summary {
     uint64_t last_instance; /* The highest instance number that either branch uses. */
     uint8_t accepted;
-    /* In either branch, a sequential node might get a different number at commit; see struct
-     * plan. */
+    /* At least one branch creates a sequential node whose number might be different at commit; see
+     * the same field in struct plan. */
     bool skipped_transient_name;
 };
 
@@ -161,16 +161,17 @@ static struct plan_summary vote_on(struct lease_state *l, const struct lease_at 
         plan_branch(l, at, otherwise, session, writer_over(room + half, size - half), &found);
     put_vote(l, &vote, ret_result);
     memory_release(l, room, size);
-    /* The dry runs may have recorded an exceeded quota.  That belongs in the vote, and must not be
-     * reported as a failure of the command that is being applied. */
+    /* The dry runs set `refused_by` if they exceeded a quota.  Clear it: the vote reports that
+     * error, and it must not look like a failure of the command that is being applied. */
     l->refused_by = NULL;
     return found;
 }
 
 /* Records a transaction as prepared after this cell has voted, and sets `ret_result->reservation`
  * to the record's number.  Returns false, and records nothing, if a sequential node might get a
- * different number at commit than the vote predicts.  The counter that numbers new nodes advances
- * even then, so the client's next attempt skips the names that made the number uncertain. */
+ * different number at commit than the vote predicts.  That happens if its numbering skipped an
+ * existing node that could vanish before the commit.  The counter for new nodes advances even then,
+ * so the client's next attempt starts past that node. */
 static bool reserve(struct lease_state *l, const struct lease_at *at,
                     struct lease_reservation view, struct plan_summary found,
                     struct lease_result *ret_result)

@@ -25,8 +25,8 @@ static uint32_t first_of(const struct twophase_layout *layout, enum lease_sectio
            (section > LEASE_SECTION_THEN ? layout->then : 0u);
 }
 
-/* Returns whether the transaction's element (condition or operation) at `index` is an operation
- * that requires a lock in a different cell to be held. */
+/* Returns whether item `index` of the transaction is an operation that is conditional on a lock in
+ * a different cell.  The index counts both conditions and operations. */
 static bool has_foreign_guard(const struct twophase_layout *layout, uint32_t index)
 {
     return layout->guard_voter[index] != layout->voter[index];
@@ -140,8 +140,8 @@ void twophase_outline_encode(const struct lease_command *txn, struct writer *w)
 
 /* ------------------------------------------------------------------ joining */
 
-/* Of the conditions and operations found so far to make the transaction fail, the one that comes
- * first in the transaction. */
+/* The reason why a transaction fails.  If several of its conditions or operations fail, this is the
+ * one with the lowest index found so far. */
 struct refusal {
     enum lease_rc rc; /* The refusal's result code; LEASE_OK if nothing has refused yet. */
     uint32_t index;
@@ -181,9 +181,9 @@ static uint32_t voters_count(const struct twophase_layout *layout)
     return last + 1;
 }
 
-/* Collects the false conditions from the cells' votes.  Sets `ret_unmet` for each false condition,
- * and for each operation that requires a lock in another cell that isn't held.  Returns true if all
- * of the transaction's conditions hold. */
+/* Collects the false conditions from the cells' votes.  Sets `ret_unmet` for each false condition.
+ * Also sets it for an operation that requires a lock in another cell, if that lock isn't held.
+ * Returns true if all of the transaction's conditions hold. */
 static bool find_unmet(const struct twophase_layout *layout, const struct twophase_vote *votes,
                        bool ret_unmet[LEASE_TXN_MAX])
 {

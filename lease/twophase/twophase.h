@@ -20,8 +20,8 @@
  * reserved.
  *
  * A *decision* is the coordinator's record of a committed transaction that participants may not
- * have applied yet.  Abort is presumed: a transaction that has no decision, and that no master
- * is driving, is aborted.
+ * have applied yet.  Abort is presumed: a transaction that has no decision, and on which no master
+ * is working, counts as aborted.
  */
 #ifndef LEASE_TWOPHASE_TWOPHASE_H
 #define LEASE_TWOPHASE_TWOPHASE_H
@@ -48,8 +48,8 @@ struct lease_reservation {
     struct bytes label;
     uint64_t session; /* The client's session in this cell; 0: none. */
     uint64_t request; /* At the coordinator only: the id of the client's request. */
-    /* The wall-clock time of this cell's vote, which changed nodes get as their modification time.
-     * No timeout depends on it. */
+    /* The wall-clock time at which this cell voted.  It becomes the modification time of the nodes
+     * that the transaction changes.  No timeout depends on it. */
     uint64_t wall_ms;
     /* This cell's conditions and operations, encoded as for struct lease_txn_reader. */
     struct bytes share;
@@ -130,9 +130,9 @@ uint64_t lease_reserved(const struct lease_state *l, struct bytes path, enum two
 uint64_t lease_reserved_against(const struct lease_state *l,
                                 const struct lease_command *command);
 
-/* Returns whether a prepared cross-cell transaction uses this path, an ancestor or a descendant.
- * If so, the node may change when that transaction ends, without a prior invalidation of clients'
- * caches. */
+/* Returns whether a prepared cross-cell transaction uses this path, or one above or below it.  If
+ * so, the node may change when that transaction ends, and clients' caches won't be invalidated
+ * first. */
 bool lease_reserved_near(const struct lease_state *l, struct bytes path);
 
 #endif

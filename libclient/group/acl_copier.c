@@ -12,8 +12,8 @@
  * newest state.  A cell checks the rights for a transaction before its first operation, so a
  * client can copy a change that revokes its own rights.
  *
- * A client that may not read a node replays its own command on the copy, once.  Then it tests
- * whether the original is still in the state that the command left.
+ * If the client lacks the right to read a node, it repeats its own command on the copy, once.  Then
+ * it tests whether the original is still in the state that the command left.
  */
 #include "libclient/group/acl_copier.h"
 
@@ -25,9 +25,9 @@ enum {
     /* The limit of read-compare-write passes, reached only if other clients keep changing the
      * same nodes. */
     PASSES_MAX = 32,
-    /* The number of refused writes at which copying ACL nodes to a cell fails.  Earlier refusals
-     * are retried: the write may need a directory or an ACL that another client is about to copy
-     * there. */
+    /* Copying ACL nodes to a cell fails once the cell has refused this many writes.  Until then, a
+     * refused write is retried, because it may need a directory or an ACL that another client is
+     * about to copy there. */
     REFUSALS_MAX = 4,
     /* The limit, in bytes, of the node names and contents in one transaction.  It is chosen so that
      * the encoded request fits into one line of the protocol. */
@@ -65,8 +65,8 @@ struct copier {
     char cell[ENGINE_CELL_MAX];
     enum step next, running;
     uint32_t passes, refusals;
-    /* The highest epoch of the group's map that the originals' cell or the target cell has
-     * reported. */
+    /* The highest epoch of the group's map that has been reported by either cell: the one that is
+     * copied from, or the one that is copied to. */
     uint64_t epoch;
     struct node nodes[];
 };
@@ -79,8 +79,8 @@ struct transaction {
 
 /* ----------------------------------------------- reading originals and copies */
 
-/* Requests the stat and ACL names of each node to be copied from the cell of `e`.  If that cell has
- * the originals, requests their contents too. */
+/* Asks the cell of `e` for the stat and the ACL names of every node in the task.  If that cell has
+ * the originals, asks for their contents too. */
 static void read_all(struct copier *k, uint64_t now_ms, struct engine *e)
 {
     static const enum operation methods[] = {OP_NODE_STAT, OP_NODE_GET_ACL, OP_NODE_GET};
@@ -216,8 +216,8 @@ static struct wire_request content_operation(const struct node *n,
     r.has_content = true;
     r.content = r.content.data != NULL ? r.content : (struct wire_text){.data = "", .size = 0};
     if (copy->readable && (!copy->exists || copy->stat.generation != 0)) {
-        /* If the target cell had no copy of the node, the generation is 0, which requires that
-         * there still is none. */
+        /* Write only if the copy hasn't changed since it was read.  If there was no copy, the
+         * generation is 0, which means that the node must not exist. */
         r.if_generation = copy->stat.generation;
     }
     return r;
@@ -281,8 +281,8 @@ static void fill(struct copier *k, struct transaction *t)
 }
 
 /* Returns whether the original nodes, as they were read, can be copied to the target cell.  Returns
- * false if a node changed between its stat and the read of its content.  An ephemeral node also
- * gives false, and makes the whole copying fail. */
+ * false if a node changed between its stat and the read of its content.  If a node is ephemeral,
+ * returns false and also fails the whole copy operation. */
 static bool check_originals(struct copier *k)
 {
     bool usable = true;
@@ -349,10 +349,11 @@ static void take_written(struct copier *k, const struct wire_reply *reply)
 
 /* ----------------------------- testing originals that the client may not read */
 
-/* Tests whether each original node that the client may not read is unchanged since the client wrote
- * it.  The test is a transaction with two writes that both require the generation that the client
- * left.  If the node has changed, the first write fails; otherwise the second does.  Either way,
- * the transaction has no effect. */
+/* Tests whether the original nodes have changed since this client wrote them.  Only the nodes that
+ * the client may not read are tested.  Each test is a transaction with two writes, and both require
+ * the node to have the generation that the client's own write produced.  If the node has changed,
+ * the first write fails.  Otherwise the first write changes the generation, so the second fails.
+ * Either way, the transaction has no effect. */
 static void test_originals(struct copier *k, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < k->task->count; i++) {
@@ -375,11 +376,11 @@ static void test_originals(struct copier *k, uint64_t now_ms)
     }
 }
 
-/* Processes the reply to a transaction of test_originals().  If its first write was refused,
- * another client has changed the original node, and this client's copy of it may be outdated.
- *
- * The error "denied" counts as success.  A client that has lost the right to write can't have
- * overwritten a newer copy in the target cell either, unless that copy gave the right back. */
+/* Handles the reply to a transaction that test_originals() sent to find out whether a node has
+ * changed since this client wrote it.  If the transaction's first write was refused, the node has
+ * changed.  The copy then fails, because it may be outdated.  The error "denied" counts as success:
+ * a client that has lost the right to write can't have overwritten a newer copy in the target cell
+ * either, unless that copy gave the right back. */
 static void take_test(struct copier *k, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_DENIED && reply->refused_place == 0) {

@@ -8,8 +8,8 @@
 
 #include "libclient/group/fanout.h"
 
-/* The change that a command has made to a node that other cells have copies of.  A client that may
- * not read the node replays this change on the copies, instead of copying the node's state. */
+/* Describes how a command has changed a node of which other cells have copies.  If the client may
+ * not read the node, it can't copy the node's state, so it repeats this change on the copies. */
 struct copied_change {
     char *name;
     enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } effect;
@@ -20,13 +20,13 @@ struct copied_change {
     struct wire_text content;
     uint64_t ttl_ms;               /* The time to live that the request specified. */
     uint64_t instance, generation; /* The original node's instance and version after the command. */
-    /* The ACL name that the command set for each right; `data` is NULL for a right that it left
-     * alone. */
+    /* The new ACL name for each access right.  `data` is NULL if the command didn't change that
+     * right's ACL. */
     struct wire_text acl[WIRE_RIGHTS];
 };
 
-/* Called when copying the changed nodes to one cell has finished.  `why` is the reason for a
- * failure, or NULL if that cell's copies are up to date. */
+/* Called when the changed ACL nodes have been copied to one cell, or the copy has failed.  `why` is
+ * the reason for the failure, or NULL if that cell's copies are up to date. */
 typedef void copier_ended(void *context, uint64_t now_ms, const char *cell, const char *why);
 
 /* The changes of ACL nodes that must be copied to other cells.  The caller must keep this struct

@@ -3,9 +3,9 @@
  * acl_copies.c -- after a write to acl/ or to the root directory, updates the copies in the
  * group's other cells.
  *
- * Each cell checks rights against its own copy of the ACLs.  The client that wrote the original
- * copies the change, with its own rights.  Each cell gets a separate copier (acl_copier.c), so
- * that a cell that is down doesn't delay a revocation in the others.
+ * Each cell checks rights against its own copy of the ACLs.  After a client changes an ACL, it uses
+ * its own rights to update the other cells' copies.  Each cell gets a separate copier
+ * (acl_copier.c), so that a cell that is down doesn't delay a revocation in the others.
  */
 #include "libclient/group/acl_copier.h"
 #include "libclient/group/all_cells.h"
@@ -15,8 +15,8 @@
 
 #define ROOT "/ls/local"
 
-/* The size limit of a failure's reason, which leaves room in the error detail for the cell's
- * name and the advice. */
+/* The buffer size for the text that says why copying failed.  The full error message must also have
+ * room for the cell's name and for advice on repairing the copies. */
 enum { WHY_MAX = 112 };
 
 /* The state of copying one command's changes to all other cells. */

@@ -2,10 +2,9 @@
  *
  * all_cells.h -- calls that involve all cells of a group.
  *
- * Such a call first goes to one cell, like any other.  If the reply has `group_epoch`, one of
- * these functions takes over the call's answer, and reports it after the other cells have been
- * contacted.  This also works for a client that doesn't know of the group yet, or of its newest
- * cell.
+ * Such a call first goes to one cell, like any other.  If the cell is in a group, one of these
+ * functions takes over the call, and reports its result after the other cells have been contacted.
+ * This also works for a client that doesn't know of the group yet, or of its newest cell.
  */
 #ifndef LIBCLIENT_GROUP_ALL_CELLS_H
 #define LIBCLIENT_GROUP_ALL_CELLS_H
@@ -16,8 +15,8 @@
  * all cells.  Returns false for any other call. */
 bool root_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
-/* If the call lists all locks, ends the call and builds its answer by asking the cells one
- * after the other.  Returns false for any other call. */
+/* Takes over a call that lists all locks: ends the call, and builds its answer by asking the cells
+ * one after the other.  Returns false for any other call. */
 bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 /* Call before a request for the list of all locks begins.  Splits its page cursor into the
  * index of a cell and that cell's own cursor. */

@@ -21,17 +21,16 @@
 #include "libclient/group/internal.h"
 
 enum {
-    /* A migration's source cell may refuse a call with `paused` and ask the client to send
-     * session.bind first.  The client honours that request for this long, which gives the call time
-     * to be retried.  Until the retry, replies to KeepAlives don't repeat the request, and that
-     * must not cancel it.
-     *
-     * Also the delay before a failed session.bind is repeated. */
+    /* Before a migration, the source cell may refuse a call with `paused`, and ask the client to
+     * name a session that will inherit its locks (session.bind).  The client treats that demand as
+     * valid for at least this long, so that the call has time to be retried.  KeepAlive replies
+     * don't repeat the demand before the retry, and the client must not take that as a
+     * cancellation.  This is also the delay before a failed session.bind is repeated. */
     REQUEST_LASTS_MS = 250,
 };
 
-/* Returns the mask of the cells at which another session inherits this session's locks if they
- * migrate, as named in a confirmed or pending session.bind. */
+/* Returns a bit mask of the cells to which this session's locks may migrate.  These are the cells
+ * named in its confirmed and its pending session.bind request. */
 static uint64_t destination_mask(const struct lockd_session *cs)
 {
     return cs->cell_session.bound_mask | cs->cell_session.pending_mask;
@@ -135,8 +134,9 @@ static void on_bind_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind session_bind = {
     .overtakes = true, .must_arrive = true, .ended = on_bind_ended};
 
-/* Sends session.bind, which makes the session `destination` inherit those locks of `cs` that
- * migrate to its cell.  A NULL `destination` revokes an earlier session.bind. */
+/* Sends a session.bind request for `cs`.  If locks of `cs` then migrate to the cell of the session
+ * `destination`, that session inherits them.  A NULL `destination` revokes an earlier
+ * session.bind. */
 static void bind(struct lockd_session *cs, const struct lockd_session *destination)
 {
     struct wire_request request = request_for(OP_SESSION_BIND, /* name= */ NULL);
@@ -156,9 +156,9 @@ static void bind(struct lockd_session *cs, const struct lockd_session *destinati
     call_begin(cs->cell_session.bind, TIMER_NEVER);
 }
 
-/* Returns the session that should inherit the locks of `cs` at a migration's destination cell, and
- * starts opening it if necessary.  NULL if the cell of `cs` hasn't asked for such a session, or if
- * that session isn't open and healthy yet. */
+/* Returns the session at a migration's destination cell that should inherit the locks of `cs`.
+ * Starts opening that session if necessary.  Returns NULL if the cell of `cs` hasn't asked for such
+ * a session, or if the session isn't open and healthy yet. */
 static const struct lockd_session *choose_destination(struct lockd_session *cs)
 {
     const struct group_map *map = group_map_of(cs->engine);
@@ -172,10 +172,10 @@ static const struct lockd_session *choose_destination(struct lockd_session *cs)
     return is_fit ? destination : NULL;
 }
 
-/* The program may rely on its locks until the end of the lease that was reported to it.  Returns
- * whether the leases last that long for all sessions that could inherit the locks of `cs`:
- * `destination`, and those to which further migrations could pass them.  Starts renewing the leases
- * that are too short. */
+/* Returns whether every session that could inherit the locks of `cs` has a long enough lease.
+ * Those sessions are `destination` and any to which further migrations could pass the locks.  Each
+ * lease must last as long as the one that was reported to the program, because the program may rely
+ * on its locks until then.  Starts renewing the leases that are too short. */
 static bool covers_reported_lease(const struct lockd_session *cs,
                                   const struct lockd_session *destination)
 {
@@ -194,9 +194,8 @@ static bool covers_reported_lease(const struct lockd_session *cs,
         covers = false;
         if (cell_session_is_healthy(other)) {
             struct call *keepalive = other->keepalive;
-            /* Stop extending the lease that is reported to the program.  Otherwise, if a
-             * migration's destination cell grants shorter leases, its lease would never end as late
-             * as the reported one. */
+            /* Stop extending the lease that is reported to the program, so that this session's
+             * lease can catch up.  Otherwise it never would if its cell grants shorter leases. */
             state->lease_capped = true;
             if (keepalive->state == CALL_IDLE && keepalive->sent_ms < state->reported_at_ms) {
                 call_enqueue(keepalive, /* front= */ false);
@@ -220,9 +219,9 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
         if (destination == NULL && cs->cell_session.requested_cell != 0 &&
             cs->cell_session.dependents > 0 &&
             s->group_session.reported_until_ms > now_ms + s->requested_lease_ms / 2) {
-            /* The session at the migration's destination is still being opened.  Stop extending the
-             * lease that is reported to the program, so that the new session's first lease can end
-             * at least as late. */
+            /* The session at the migration's destination is still being opened.  Its lease must end
+             * no earlier than the lease that the program was told of.  Stop extending the latter,
+             * so that the new session's first lease can be long enough. */
             s->group_session.lease_capped = true;
         }
         const bool differs =

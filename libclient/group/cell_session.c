@@ -18,8 +18,9 @@
 
 #include <stdlib.h>
 
-/* The limit of different session ids that one group session reports to the program over time.  Each
- * id stays allocated until the session is freed, so this bounds their memory. */
+/* The maximum number of different session ids that one group session reports to the program during
+ * its lifetime.  Each id stays allocated until the session is freed, so this bounds their
+ * memory. */
 enum { IDS_MAX = 1024 };
 
 struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e)
@@ -44,8 +45,8 @@ struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine
 {
     struct lockd_session *cs = cell_session_at(s, e);
     if (cs != NULL) {
-        /* The existing session may be closing because its cell left the group and has since
-         * rejoined. */
+        /* A session that is closing can't be used.  This happens if its cell left the group and has
+         * since rejoined. */
         return cs->closing == NULL ? cs : NULL;
     }
     const struct lockd_session_options options = {
@@ -63,8 +64,9 @@ bool cell_session_is_healthy(const struct lockd_session *cs)
     return cs->state == LOCKD_SAFE && cs->engine->link.state == LINK_READY;
 }
 
-/* Until the client has the group's map, it knows only one cell.  The program's session then expires
- * with the session at that cell, just as outside a group. */
+/* Returns whether the program's session must expire if this per-cell session does.  That is always
+ * so until the client has the group's map, because it then knows only one cell, just as outside a
+ * group. */
 bool cell_session_is_essential(const struct lockd_session *cs)
 {
     return cs->cell_session.dependents > 0 || group_map_of(cs->engine) == NULL;
@@ -114,8 +116,9 @@ void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum loc
     struct lockd_session *s = cs->cell_session.parent;
     FOR_EACH_CELL_SESSION(other, s)
     {
-        /* Forget that cells have asked for a session at a migration's destination.  Otherwise the
-         * next update would immediately try to open the refused session again. */
+        /* A cell may have asked the client to open the refused session, so that locks can migrate
+         * to it.  Forget all such requests, or the next update would try to open the session again
+         * at once. */
         other->cell_session.requested_cell = 0;
     }
     struct list refused;
@@ -161,9 +164,9 @@ static bool may_have_orphans(const struct lockd_session *cs, const struct list *
     return false;
 }
 
-/* Returns whether one of the calls is a cross-cell transaction that deletes a node, and that its
- * coordinator may still commit.  The transaction acts on behalf of the client's sessions at other
- * cells too, and these have no way to cancel it. */
+/* Returns whether one of the calls is a cross-cell transaction that deletes a node and may still be
+ * committed.  Such a transaction also acts on behalf of the client's sessions at other cells, and
+ * those sessions can't cancel it. */
 static bool may_delete_elsewhere(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -192,10 +195,11 @@ static bool queue_has_release(const struct call_queue *q)
     return has_release(&q->sent) || has_release(&q->paused) || has_release(&q->unsent);
 }
 
-/* Returns whether a pending release or close could leave its lock or handle held, now that the
- * client considers the session `cs` expired.  The cell may keep `cs` for another lease period,
- * during which no other session can release its locks.  A migration could then pass these locks to
- * the client's session at the destination cell, which lives on. */
+/* Returns whether a lock or handle could stay held forever, although the program is releasing it.
+ * This can happen when the client considers the session `cs` expired, but the cell keeps `cs` for
+ * another lease period.  No other session can release the locks of `cs` during that time.  A
+ * migration could then pass them to the client's session at the destination cell, which stays
+ * alive. */
 static bool may_strand_release(const struct lockd_session *cs)
 {
     bool is_freeing =
@@ -207,9 +211,10 @@ static bool may_strand_release(const struct lockd_session *cs)
     return is_freeing && cs->state == LOCKD_EXPIRED && binding_exists(cs);
 }
 
-/* Saves the calls of an ended per-cell session that can safely be retried in a new one: reads,
- * commands that were never sent, and releases and closes.  A release or close is harmless if
- * executed twice, and is still needed if its lock or handle has migrated to another cell. */
+/* Rescues the calls that can safely be retried in a new per-cell session after theirs has ended.
+ * These are reads, unsent commands, lock releases and handle closes.  A release or close is
+ * harmless if executed twice, and is still needed if its lock or handle has migrated to another
+ * cell. */
 static void rescue(struct list *calls, uint64_t now_ms)
 {
     for (struct list *at = calls->next, *next; at != calls; at = next) {

@@ -101,9 +101,9 @@ void fanout_send(struct fanout *f, uint64_t now_ms, struct engine *e,
 
 /* ------------------------------------------------ waiting for the group's map */
 
-/* The stat request is sent only to pass the time until the group's map arrives; its result is
- * ignored.  map.c requests the map itself, usually earlier and over the same connection, so the map
- * has normally arrived when the stat is answered. */
+/* If the client doesn't have the required map of the group yet, this function sends a stat request
+ * just to pass the time, and ignores the result.  The request for the map comes from map.c, usually
+ * earlier and over the same connection, so the map normally arrives before the stat is answered. */
 bool fanout_has_map(struct fanout *f, uint64_t now_ms, struct engine *e, uint64_t epoch)
 {
     const struct wire_request stat = request_for(OP_NODE_STAT, "/ls/local/" GROUP_FILE);

@@ -53,10 +53,10 @@ void fanout_fail(struct fanout *f, enum lockd_rc rc, uint32_t tag, const char *w
 /* Like fanout_fail(), with the error and message of a cell's reply. */
 void fanout_fail_with_reply(struct fanout *f, uint32_t tag, const struct wire_reply *reply);
 
-/* Returns whether the client has the group's map with at least `epoch`, which the cell of `e` has
- * reported.  If not, sends a dummy request, which delays the next step of `f` while the map is
- * read.  That request has the tag FANOUT_TAG_MAP, and isn't passed to `replied`.  Fails `f` instead
- * if the client may only use its given endpoints. */
+/* Returns true if the client's map of the group is at least as new as `epoch`, a map version that
+ * the cell of `e` has reported.  Otherwise sends a dummy request, to delay the next step of `f`
+ * while the map is read.  That request has the tag FANOUT_TAG_MAP, and isn't passed to `replied`.
+ * If the client is restricted to the endpoints that the program gave, `f` fails instead. */
 bool fanout_has_map(struct fanout *f, uint64_t now_ms, struct engine *e, uint64_t epoch);
 #define FANOUT_TAG_MAP UINT32_MAX
 

@@ -44,8 +44,8 @@ static bool begin(struct engine *entry_engine, uint64_t now_ms)
         return false;
     }
     g->entry_engine = entry_engine;
-    /* If the client has had replies already, its first cell gave them for all names, including
-     * names that will now be routed elsewhere. */
+    /* Until now, one cell has answered all of the client's requests.  If there were any replies,
+     * some may have been about names that will now be routed to other cells. */
     g->rerouted = entry_engine->newest_revision > 0;
     g->poll_ms = TIMER_NEVER;
     g->timer.kind = TIMER_GROUP;
@@ -210,10 +210,10 @@ static const char superseded_text[] =
     "its cell doesn't have the id that the group's map names; if it was restored, readmit it "
     "with lockctl group add";
 
-/* Returns whether the engine is connected to a cell that has been replaced.  A cell that was
- * removed from the group keeps running, and a new cell with a different id may get its name.
- * Differing ids prove this only if the client's map of the group is newer than the connected
- * cell's. */
+/* Returns whether the engine is connected to a cell that has been replaced by a new cell of the
+ * same name.  That can happen because a cell keeps running after it is removed from the group.  The
+ * connected cell counts as replaced if the client's map of the group lists a different id for the
+ * name, and is newer than that cell's own map. */
 static bool is_superseded(const struct engine *e)
 {
     const struct group_cell *cell = cell_of_engine(e);
@@ -278,9 +278,10 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     return is_superseded(e) ? superseded_text : NULL;
 }
 
-/* Returns whether the reply comes from the master's newest state and answers a request sent after
- * `must_confirm` was set.  Later sequential reads demand at least this reply's revision, so a
- * lagging follower can no longer answer them with data from before a migration. */
+/* Returns whether this reply makes it safe to read from the cell's followers again after a
+ * migration.  The reply must reflect the master's newest state, and answer a request that was sent
+ * after `must_confirm` was set.  Later sequential reads demand at least this reply's revision, so a
+ * lagging follower can't answer them with data from before the migration. */
 static bool confirms(const struct call *c, const struct wire_reply *reply)
 {
     return reply->has_position && !call_is_replica_read(c) && reply->error != WIRE_MOVED &&

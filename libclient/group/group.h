@@ -48,8 +48,8 @@
 /* ------------------------------------------------------------ the group's map */
 
 /* Returns the newest map of the group that the client has read.  The pointer is valid until the
- * next reply is processed.  NULL if the client isn't in a group, has no map yet, or may only
- * use its given endpoints. */
+ * next reply is processed.  Returns NULL if the client isn't in a group, has no map yet, or is
+ * restricted to the endpoints that the program configured. */
 const struct group_map *group_map_of(const struct engine *e);
 
 /* Returns whether the client is still waiting for its first read of the group's map.  When that
@@ -75,9 +75,9 @@ struct bytes group_top_of(struct wire_text name);
  * malformed.  The reason is then in `e->entry_engine->trouble`. */
 struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *cell);
 
-/* Returns the engine of the cell to which requests about a name are sent.  Outside a group, or
- * before the group's map is read, that is the engine that the program created.  NULL if
- * group_engine_of_cell() can't create the engine. */
+/* Returns the engine (a connection and its queues) to use for requests about `name`.  Outside a
+ * group, or until the group's map has been read, this is the engine that the program created.
+ * Returns NULL if group_engine_of_cell() can't create the engine. */
 struct engine *group_engine_of_name(struct engine *e, struct wire_text name);
 
 /* Follows a redirect: the cell of engine `e` has answered `moved` for the name.  Afterwards

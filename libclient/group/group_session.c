@@ -2,9 +2,9 @@
  *
  * group_session.c -- the group session: the program's session in a group of cells.
  *
- * The group session has the locks and handles, the one counter that numbers them, and the state
- * that the program sees.  It sends nothing itself.  For each cell that it uses it has a
- * per-cell session (cell_session.c), and session_update.c derives its lease from theirs.
+ * The group session owns the locks and handles, a single counter for their ids, and the state that
+ * the program sees.  It sends nothing itself.  For each cell that it uses it has a per-cell session
+ * (cell_session.c), and session_update.c derives its lease from theirs.
  *
  * A session that was opened before the client discovered the group is converted in place, so
  * the program's pointer stays valid.
@@ -30,8 +30,8 @@ static void register_group_session(struct lockd_session *s)
     group_session_set_dirty(s);
 }
 
-/* Handles the timeout of opening or closing a group session.  The call ends with the result and the
- * error text of the underlying per-cell sessions. */
+/* Handles the timeout of a call that opens or closes a group session.  The call takes its result
+ * and error text from the underlying per-cell sessions. */
 static void on_local_call_deadline(struct call *c, uint64_t now_ms)
 {
     const struct lockd_session *s = c->session;
@@ -41,9 +41,9 @@ static void on_local_call_deadline(struct call *c, uint64_t now_ms)
         const struct call *own = c == s->opening ? cs->opening : cs->closing;
         const char *why = cs->engine->trouble;
         rc = own != NULL ? call_abandoned_rc(own, rc) : rc;
-        /* If the program gave a follower's local socket as its endpoint, the errors at further
-         * cells are only a consequence of the error at that first cell.  So the first error text is
-         * kept. */
+        /* Normally the last cell's error text is reported.  But if the program's endpoint is the
+         * local socket of a follower, the errors at other cells only result from the error at that
+         * first cell.  In that case, keep the first error text. */
         const bool keeps = c->answer != NULL && c->answer->detail[0] != 0 &&
                            endpoints_is_local(&s->engine->endpoints);
         if (c->answer != NULL && why[0] != 0 && !keeps) {
@@ -185,8 +185,9 @@ static void hand_over(struct lockd_session *s, struct lockd_session *cs)
     call_queue_wake(cs->engine, &cs->queue);
 }
 
-/* Moves the program's answer and deadline from a per-cell session's open or close call, if
- * there is one, to a new call of the group session.  Returns false if out of memory. */
+/* Creates a call of the group session that takes over from `from`, a per-cell session's open or
+ * close call.  The new call gets the deadline and the `answer` through which the program receives
+ * the result.  Does nothing if `from` is NULL. Returns false if out of memory. */
 static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
                         struct call *from, struct call **ret_own)
 {
@@ -203,9 +204,9 @@ static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
     return true;
 }
 
-/* Adds calls that began before the client discovered the group to the FIFOs that order a session's
- * commands by top-level name.  Skips acquires that were already sent and may wait for their lock.
- * Returns false if out of memory. */
+/* Each session keeps its commands in order with one FIFO for each top-level name.  This function
+ * adds `calls`, which began before the client discovered the group, to those FIFOs.  It skips
+ * blocking acquires that the cell may already have received.  Returns false if out of memory. */
 static bool join_fifos(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {

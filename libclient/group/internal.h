@@ -42,8 +42,8 @@ struct id_copy {
  * yet; see unapplied.c. */
 struct unapplied {
     struct hash_table records;
-    /* The records, oldest first, for which no read is under way to confirm that the cell has
-     * applied the writes. */
+    /* The records of writes that still need a read to confirm that their cell has applied them.
+     * Oldest first.  A record isn't in this list while its read is pending. */
     struct list idle;
     /* A cross-cell write couldn't be recorded.  From now on all sequential reads go to the master,
      * because a follower might not have applied that write. */
@@ -62,7 +62,7 @@ struct group {
     struct call *read;     /* The pending read of the map, or NULL. */
     bool first_read_done;  /* The first read of the map has succeeded or failed. */
     bool refresh_due;      /* The map may be outdated and must be read again. */
-    /* The engine from which the group's map is read next, because its cell has reported a newer
+    /* The connection over which to read the group's map next, because its cell has reported a newer
      * map.  NULL if any cell will do. */
     struct engine *source;
     uint64_t newest_epoch;    /* The highest map epoch that any cell has reported. */
@@ -73,12 +73,12 @@ struct group {
     struct timer timer;       /* Calls group_tick(); is among `entry_engine`'s timers. */
 
     struct hint hints[GROUP_HINTS];
-    /* While the calls of an unreachable cell are being routed again: that cell's engine.
-     * Otherwise NULL. */
+    /* The engine of an unreachable cell, while its calls are being routed again; NULL at all other
+     * times. */
     struct engine *unreachable;
-    /* The routing of some name has changed from one cell to another.  A cell's followers may then
-     * have outdated data, so a new engine sends sequential reads to the master at first
-     * (`must_confirm`). */
+    /* At least one name is now routed to a different cell than before.  That cell's followers may
+     * have outdated data for the name, so every new engine starts by sending its sequential reads
+     * to the master (see `must_confirm`). */
     bool rerouted;
 
     struct list group_sessions; /* All group sessions (struct lockd_session). */
@@ -95,8 +95,8 @@ struct group {
     struct wire_partner txn_sessions[GROUP_CELLS_MAX];
 };
 
-/* Returns the client's engine with this index.  0 is the engine that the program created; the
- * engines for the group's further cells follow. */
+/* Returns one of the client's engines, each of which is the connection to one cell.  Index 0 is the
+ * engine that the program created; the engines for the group's other cells follow. */
 static inline struct engine *group_engine_at(const struct group *g, uint32_t index)
 {
     return index == 0 ? g->entry_engine : g->entry_engine->subengines[index - 1];
@@ -159,17 +159,17 @@ bool engine_is_unreachable(const struct engine *e, uint64_t now_ms);
 /* Returns the rest of a path after "/ls/<cell>/".  The result is empty for the root directory
  * and for a malformed path. */
 struct bytes route_path_of(struct wire_text name);
-/* Returns the name that determines which cell the call is sent to.  The result is empty for a
- * call that stays with its engine. */
+/* Returns the name that determines which cell the call is sent to.  The result is empty if the call
+ * is tied to a particular cell, or has no name. */
 struct wire_text route_name(const struct call *c);
 /* Returns the cell to ask about a name: the cell that a redirect has named for it, or else the
  * name's default cell in the group's map.  The client must have that map. */
 const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name);
 /* Records that the cell with this id stores the top-level name of `name`. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell);
-/* Call when any name may now be routed to a different cell.  A follower may have outdated data for
- * such a name, so each cell's sequential reads then go to its master until that master has answered
- * once. */
+/* Call whenever the routing of a name may have changed.  The followers of the name's new cell may
+ * have outdated data for it.  So the client then sends each cell's sequential reads to its master,
+ * until that master has answered once. */
 void route_changed(struct group *g);
 /* Moves a call from a per-cell session that has ended to the group session, which retries it in
  * a new per-cell session.  Does nothing if the call is being cancelled or memory is short. */
@@ -194,25 +194,26 @@ bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_
  * lock that must be held for the write to take effect) is under a different top-level name from its
  * node. */
 bool request_guard_needs_twophase(const struct wire_request *r);
-/* Turns a write that is conditional on a lock in possibly another cell into a transaction with one
- * operation.  Does nothing if a cell may already have received the write.  Call it before
- * name_fifo_attach(). */
+/* If a write is conditional on a lock that may be in another cell, turns the write into a
+ * transaction with one operation.  Does nothing if a cell may already have received the write.
+ * Must be called before name_fifo_attach(). */
 void twophase_call_wrap(struct call *c);
-/* Handles the refusal of a write that is conditional on a lock under another top-level name, and
- * was sent before the client knew of the group.  Sends the write again as a cross-cell transaction.
+/* Resends a refused write as a cross-cell transaction, if the write requires a lock under another
+ * top-level name.  Such a write is sent on its own only before the client discovers the group.
  * Returns true if the reply is consumed. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 /* Chooses the coordinator of a cross-cell transaction: the participating cell with the lowest id.
  * Returns a path from the transaction that this cell stores.  The request identifies its
  * coordinator by that path, in the field `home`. */
 struct wire_text twophase_call_coordinating_name(const struct call *c);
-/* Picks another coordinator after a cell has refused to coordinate a transaction, for a client that
- * has no map of the group.  Sets the request's `home`, the path whose cell coordinates, to the
- * transaction's next top-level name.  Returns false if none is left. */
+/* Picks another coordinator after a cell has refused to coordinate a transaction.  Used when the
+ * client has no map of the group.  The cell that stores the request's `home` path is the
+ * coordinator, so this sets `home` to the transaction's next top-level name.  Returns false if none
+ * is left. */
 bool twophase_call_try_next_coordinator(struct call *c);
-/* Lists the client's sessions at the other cells in a cross-cell transaction's request, if the
- * participants must check that the client holds a lock.  The list is in shared scratch space, so
- * the caller must send the call immediately. */
+/* Adds the client's sessions in the other cells to the request for a cross-cell transaction.  Does
+ * so only if those cells need the sessions, for example to check that the client holds a lock.  The
+ * list of sessions is in shared scratch space, so the caller must send the call immediately. */
 void twophase_call_add_sessions(struct call *c);
 /* Handles two special refusals of a cross-cell transaction: one that leaves the outcome unknown,
  * and one from a cell whose version of lockd predates such transactions.  Returns true if it has
@@ -232,8 +233,8 @@ bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
 /* Returns whether the command must wait because it could overtake a cross-cell write of its own
  * session.  If so, the function has paused the call. */
 bool unapplied_delays(struct call *c, uint64_t now_ms);
-/* Call when a group session is being freed.  Clears the pointers to it in the records of cross-cell
- * writes that are committed but perhaps not yet applied. */
+/* Call when a group session is being freed.  Clears the pointers to the session in each struct
+ * unapplied_record, which tracks committed writes that a cell may not have applied yet. */
 void unapplied_disown(struct group *g, const struct lockd_session *session);
 void unapplied_free(struct group *g);
 
@@ -258,12 +259,13 @@ struct engine *name_fifo_engine(const struct call *c);
 /* Returns whether the session's earlier commands to the same top-level names allow this call to
  * be sent now.  If so, the caller must send it. */
 bool name_fifo_admits(struct call *c);
-/* Records whether the reply proves that the call's cell stores the top-level name, which allows
- * later commands to be pipelined. */
+/* Processes the reply to a command.  If the reply proves that the call's cell stores the top-level
+ * name, later commands to that name may be pipelined.  Otherwise any earlier proof is discarded. */
 void name_fifo_answered(struct call *c, const struct wire_reply *reply);
-/* Call after the error `paused`.  Gives up the request numbers of the call and of its session's
- * other commands to the same top-level names, so that they are retried under new numbers.  Does
- * nothing while that could reorder these commands. */
+/* Call when a cell has refused `c` with `paused`.  The cell then refuses the session's later
+ * requests too, until `c` is retried or its request number is abandoned.  Abandons the numbers of
+ * `c` and of the session's other commands to the same top-level names, so they are retried under
+ * new numbers.  Does nothing if that could reorder these commands. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms);
 
 /* ----------------------------------------------------------- group_session.c */
@@ -283,9 +285,9 @@ struct lockd_session *cell_session_at(const struct lockd_session *s, const struc
 /* Returns the per-cell session of `s` at this engine, and starts opening one if there is none.
  * NULL if out of memory, or if the existing one is being closed. */
 struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine *e);
-/* Call when this per-cell session holds or requests a lock or ephemeral handle.  Makes its id the
- * session id that the program sees.  Does nothing if the id that the program sees now belongs to a
- * session that also holds a lock or handle. */
+/* Makes the id of `cs` the session id that the program sees.  Call this function when `cs` holds or
+ * requests a lock or ephemeral handle.  Does nothing if the program already sees the id of a
+ * session that holds one. */
 void cell_session_expose_id(struct lockd_session *cs);
 /* Returns whether the per-cell session's lease is being renewed in time and its engine is
  * connected to the master. */
@@ -296,20 +298,22 @@ bool cell_session_is_essential(const struct lockd_session *cs);
 
 /* ----------------------------------------------------------------- binding.c */
 
-/* Records that the reply to call `c` asks the client for a session at `cell`, a migration's
- * destination, to inherit the locks of the call's session.  A `cell` of 0 means that no such
- * session is needed. */
+/* Before a migration, the source cell asks the client for a session at the destination cell, to
+ * inherit the client's locks.  This function records that the reply to `c` asks for such a session
+ * at `cell`.  A `cell` of 0 means that none is needed. */
 void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell);
-/* Sends session.bind where it is due.  That request tells a migration's source cell which session
- * at the destination inherits the client's locks, or revokes that choice.  Returns true while any
- * such choice is in effect or requested by a cell; the caller must then call again periodically. */
+/* Sends any session.bind requests that are due.  Before a directory migrates, such a request tells
+ * the source cell which session at the destination will inherit the client's locks.  It can also
+ * revoke that choice.  Returns true while a cell is asking for such a choice or one is in effect;
+ * the caller must then call again periodically. */
 bool bindings_update(struct lockd_session *s, uint64_t now_ms);
-/* Call when the per-cell session `cs` has ended.  Sets `dangling` in each session whose locks `cs`
- * was to inherit in a migration. */
+/* Call when the per-cell session `cs` has ended.  If a migration would have passed another
+ * session's locks to `cs`, sets that session's `dangling` flag, because those locks could now be
+ * lost. */
 void bindings_on_session_end(struct lockd_session *cs);
-/* Returns the mask of all cells to which one or more migrations can carry this session's locks.
- * Each step leads to a cell that was named in a session.bind request.  The mask includes the
- * session's own cell. */
+/* Returns a bit mask of the cells that this session's locks could reach through one or more
+ * migrations, including the session's own cell.  A lock can migrate only to a cell that its session
+ * has named in a session.bind request. */
 uint64_t binding_reachable_cells(const struct lockd_session *cs);
 /* Returns whether one or more migrations could pass this session's locks to a session that has
  * ended, so that the locks would be lost. */
@@ -320,9 +324,9 @@ bool binding_exists(const struct lockd_session *cs);
 
 /* ---------------------------------------------------------------- location.c */
 
-/* Call just before a call is sent.  If it requests a lock or ephemeral handle, starts tracking
- * the cells that may get it.  Returns false if the call must wait, because a migration could
- * pass the grant to a session that has ended. */
+/* Call just before sending `c`.  If `c` requests a lock or ephemeral handle, starts tracking which
+ * cells may come to have it.  Returns false if `c` must wait, because a migration could transfer
+ * the lock or handle to a session that has ended. */
 bool location_on_request(struct call *c);
 /* Stops tracking the lock or handle that a call requested, when the cell hasn't executed the
  * call and never will. */

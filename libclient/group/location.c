@@ -9,11 +9,11 @@
  * migrate.  A binding (binding.c) names the session at another cell that inherits a session's
  * locks.  Tracking starts before the reply, which may arrive long after the grant.
  *
- * Only a read, the *lookup*, shrinks the mask: the cell that stores the name also has the lock,
- * and only bindings from that cell onward can move it away.  That conclusion is valid if no
- * binding began or ended during the read, and no session in the mask may have expired.  If one
- * may have, the reply must list the lock's holder explicitly.  A lock thus survives when the
- * cell that it has left is shut down.
+ * Only a read, the *lookup*, shrinks the mask: the cell that stores the name also has the lock, and
+ * only bindings from that cell onward can move it away.  That conclusion is valid if no binding
+ * began or ended during the read, and no session in the mask may have expired.  If one may have
+ * expired, the reply must list the lock's holder explicitly.  A lock thus survives when the cell
+ * that it has migrated away from is shut down.
  */
 #include "libclient/group/internal.h"
 
@@ -29,10 +29,9 @@ static bool is_ambiguous(const struct location *loc)
     return (loc->cells & (loc->cells - 1)) != 0;
 }
 
-/* Adds one lock or handle to the counters `ambiguous_locations` and `dependents` (`delta` 1), or
- * subtracts it (`delta` -1).  A request that isn't granted yet and can only be in one cell doesn't
- * count as depending on that cell's session.  If that session ends, the request just ends with an
- * unknown outcome. */
+/* Counts one lock or handle in `ambiguous_locations` and `dependents`: `delta` is 1 to add it, or
+ * -1 to remove it.  A pending request that can be in only one cell isn't counted in `dependents`.
+ * If the session at that cell ends, such a request just ends with an unknown outcome. */
 static void add_to_counters(struct lockd_session *s, const struct location *loc, size_t delta)
 {
     s->group_session.ambiguous_locations += is_ambiguous(loc) ? delta : 0;
@@ -150,7 +149,7 @@ static struct lock_or_handle from_handle(struct lockd_handle *h)
         .session = h->session, .handle = h, .location = &h->location, .call = h->call};
 }
 
-/* Returns the lock or handle whose cell the read `lookup` is searching for. */
+/* Returns the lock or handle that the call `lookup` is trying to locate. */
 static struct lock_or_handle from_lookup(const struct call *lookup)
 {
     return lookup->request.method == OP_LOCK_LIST ? from_lock(lookup->lock)
@@ -240,7 +239,8 @@ static bool shows_lock(const struct lock_or_handle *item, const struct lockd_ses
                        const struct wire_reply *reply)
 {
     if (item->lock == NULL) {
-        return false; /* No read lists the sessions that have a node open. */
+        /* The item is an open handle, and no request can list a node's open handles. */
+        return false;
     }
     for (uint32_t i = 0; reply->locks_count > 0 && i < reply->locks[0].claims_count; i++) {
         const struct wire_claim *claim = &reply->locks[0].claims[i];
@@ -260,9 +260,9 @@ static bool has_more_holders(const struct wire_reply *reply)
            lock->claims[lock->claims_count - 1].held;
 }
 
-/* Shrinks the mask of cells that may have a lock or handle.  Call it when the read `c` has shown
- * that the cell that answered stores the node.  Returns false if the next page of the lock's
- * holders is needed to decide. */
+/* Narrows down which cells may have a lock or handle, using the reply to the lookup `c`.  The reply
+ * must come from the cell that now stores the node.  Returns false if the caller must first read
+ * the next page of the lock's holders. */
 static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const struct lock_or_handle item = from_lookup(c);
@@ -283,8 +283,8 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
                      /* granted= */ true);
         cell_session_expose_id(cs);
     } else if (all_leases_valid(&item, now_ms)) {
-        /* The name is in a cell to which the lock or handle can't have migrated, so its node
-         * was deleted. */
+        /* The node is now in a cell to which the lock or handle can't have migrated.  So the node
+         * that was locked or opened must have been deleted. */
         set_location(item.session, loc, /* cells= */ 0, /* granted= */ false);
     } else {
         return !is_possible || item.lock == NULL || !has_more_holders(reply);
@@ -325,10 +325,11 @@ static void on_lookup_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind location_lookup = {
     .succeeded = on_lookup_succeeded, .failed = on_looked_up, .ended = on_lookup_ended};
 
-/* Returns the engine at which to start searching for a lock or handle that may have migrated.
- * Chooses a cell that may have it, and where the client's session is healthy; NULL if there is
- * none.  Also NULL if the sessions at all possible cells are healthy and the lock can still
- * migrate, since the result could be outdated at once. */
+/* Chooses the cell to ask first about a lock or handle that may have migrated, and returns its
+ * engine.  The cell must be one that may have the item, and the client's session there must be
+ * healthy.  Returns NULL if there is no such cell.  Also returns NULL if the item can still migrate
+ * and the sessions in all its possible cells are healthy, because the answer could be outdated at
+ * once. */
 static struct engine *engine_to_ask(const struct lock_or_handle *item)
 {
     struct engine *e = NULL;

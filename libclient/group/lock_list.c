@@ -36,8 +36,9 @@ void lock_list_split_cursor(struct call *c)
     if (index > 0 && index < GROUP_CELLS_MAX) {
         c->lock_list_cell = (uint32_t)index;
         c->request.after_instance -= index << CELL_SHIFT;
-        /* This request goes to one cell first, but the cursor continues the list of a later cell.
-         * The reply is then needed only for the epoch of the group's map, so it can be minimal. */
+        /* The cursor points into a later cell's list, and that cell is asked separately.  This
+         * first request then only has to fetch the epoch of the group's map, so it asks for as few
+         * locks as possible. */
         c->request.limit = 1;
     }
 }

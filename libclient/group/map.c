@@ -133,8 +133,9 @@ static void on_fruitless_read(struct group *g, uint64_t now_ms)
         now_ms + random_between(&g->entry_engine->endpoints, pause_ms / 2, pause_ms);
     if (!g->first_read_done) {
         g->first_read_done = true;
-        /* Release the calls that were waiting for the first read of the group's map.  The cell
-         * whose endpoints the program gave will answer them, or refuse them with a reason. */
+        /* Release the calls that were waiting for the first read of the group's map.  Without a
+         * map, they go to the cell that the program connected to.  That cell will answer them, or
+         * refuse them with a reason. */
         reroute_all(g, now_ms);
     }
 }

@@ -34,8 +34,8 @@ struct name_fifo {
     struct hash_link link;
     struct lockd_session *session;
     uint64_t hash; /* Hash of the top-level name and the session. */
-    /* The number of calls' entries (struct name_fifo_entry) that point to this FIFO, including
-     * those that aren't queued in `calls` at present. */
+    /* The reference count: how many struct name_fifo_entry point to this FIFO, whether or not they
+     * are queued in `calls` at present. */
     size_t references;
     struct list calls; /* The queued commands (struct name_fifo_entry), oldest first. */
     /* The engine whose cell executed the last answered command, and so stores the name; NULL if
@@ -73,8 +73,9 @@ static struct name_fifo *find(const struct hash_table *name_fifos, const struct 
     return link != NULL ? HASH_ELEMENT(link, struct name_fifo, link) : NULL;
 }
 
-/* Gives the call an entry for the FIFO that orders its session's commands to the top-level name of
- * `name`.  Creates that FIFO if necessary.  Returns false if out of memory. */
+/* Attaches the call to the FIFO for the top-level name (first path component) of `name`, but
+ * doesn't queue it yet.  The FIFO keeps the session's commands to that name in order, and is
+ * created if necessary.  Returns false if out of memory. */
 static bool add_entry(struct call *c, struct wire_text name)
 {
     struct hash_table *name_fifos = &c->engine->group->name_fifos;
@@ -168,8 +169,8 @@ bool name_fifo_has_later(const struct call *c)
            call_at(c->only_fifo_entry.fifo, c->only_fifo_entry.at.next) != NULL;
 }
 
-/* Queues a call that route_block() has paused for sending again.  Does nothing if `c` is NULL or
- * isn't paused in that way, or if its session is closing or has ended. */
+/* Requeues a call that route_block() has paused, so that it can be sent.  Does nothing if `c` is
+ * NULL or isn't paused in that way, or if its session is closing or has ended. */
 static void wake(struct call *c)
 {
     if (c != NULL && c->blocked && session_usable(program_session(c->session))) {
@@ -236,9 +237,9 @@ struct engine *name_fifo_engine(const struct call *c)
 }
 
 /* Returns whether `c` may be sent without waiting for the reply to `before`, the previous command
- * to the same top-level name.  Never if `before` is a retransmission: the cell may answer it with a
- * `moved` that it stored long ago, although the name has migrated back since.  The cell would then
- * execute `c` first. */
+ * to the same top-level name.  Returns false if `before` is a retransmission.  The cell may have
+ * stored the error `moved` for an earlier attempt, and would repeat that error even if the name has
+ * since migrated back.  It would then execute `c` ahead of `before`. */
 static bool may_follow(const struct call *c, const struct call *before)
 {
     return !c->waits && name_fifo_engine(c) == c->engine && name_fifo_is_single(before) &&
@@ -265,9 +266,9 @@ bool name_fifo_admits(struct call *c)
     if (before != NULL && !may_follow(c, before)) {
         return false;
     }
-    /* The previous command has a higher request number than this one if it was routed to another
-     * cell and back.  The cell could then refuse the previous command with `paused` and still
-     * execute this one, out of order.  So this command gets a new number too. */
+    /* If the previous command was routed to another cell and back, it now has a higher request
+     * number than this one.  The cell could then refuse it with `paused` and still execute this
+     * one, out of order.  So give this command a new number too. */
     if (before != NULL && !c->maybe_executed && c->request.request < before->request.request) {
         call_acknowledge(c);
     }
@@ -296,9 +297,10 @@ void name_fifo_answered(struct call *c, const struct wire_reply *reply)
 /* ------------------------------- new request numbers after the error `paused` */
 
 /* Breaks a deadlock between two commands to one top-level name.  `first` was redirected to another
- * cell and back, and so has a higher request number than `later`, which is unanswered.  The cell
- * makes `first` wait for `later`, while the client makes `later` wait for `first`.  So `later`
- * times out now.  If it is a background call without a deadline, it leaves its FIFOs instead. */
+ * cell and back, which gave it a higher request number than the unanswered command `later`.  The
+ * cell now makes `first` wait for `later`, while the client makes `later` wait for `first`.  This
+ * function makes `later` time out at once.  If `later` is a background call, which has no deadline,
+ * it is removed from its per-name queues instead. */
 static void give_up_if_blocking(const struct call *first, struct call *later, uint64_t now_ms)
 {
     if (!later->blocked || later->request.request >= first->request.request) {
@@ -315,9 +317,9 @@ static void give_up_if_blocking(const struct call *first, struct call *later, ui
     }
 }
 
-/* Returns whether the FIFO has a command other than `c`, from the same per-cell session, that the
- * cell may have received.  If that command and `c` are waiting for each other, also breaks the
- * deadlock. */
+/* Returns whether the FIFO holds another command that the cell may already have received.  Only
+ * commands of the same per-cell session as `c` count.  If that command and `c` are waiting for each
+ * other, also breaks the deadlock. */
 static bool has_other_in_flight(const struct name_fifo *fifo, const struct call *c,
                                 uint64_t now_ms)
 {
@@ -333,10 +335,11 @@ static bool has_other_in_flight(const struct name_fifo *fifo, const struct call 
     return false;
 }
 
-/* After refusing a request with `paused`, a cell refuses all later requests of the session too,
- * until the client retries the first or gives up its number with call_acknowledge().  Giving it up
- * unblocks the commands to other names.  But it would also let later commands to the same names
- * overtake the refused one, so none of those may be in flight. */
+/* Gives up the request number of `c`, which a cell has refused with `paused`, so that the retry
+ * gets a new number.  The cell refuses all later requests of the session until the client retries
+ * `c` or gives up its number.  Giving it up therefore unblocks the commands to other names.  But
+ * later commands to the same names could then overtake `c`.  So `c` keeps its number if one of
+ * those is in flight, or if `c` may already have been executed. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms)
 {
     const uint32_t count = is_in_fifos(c) ? c->fifo_entries_count : 0;

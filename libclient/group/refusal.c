@@ -3,8 +3,8 @@
  * refusal.c -- retries a call after a cell has refused it with the error `moved` (another cell
  * stores the name) or `paused` (the name is temporarily unavailable).
  *
- * `moved` is a final outcome for the request's number: the cell has stored it, and has executed
- * no attempt.  The call therefore goes to the other cell as a new request.
+ * The cell stores `moved` as the final outcome of the request number, and so will never execute
+ * that request.  The call therefore goes to the other cell as a new request.
  *
  * The cell doesn't store `paused`.  If an earlier attempt got no reply, that attempt may still
  * be executed, so the call then keeps its cell and its request number.
@@ -16,11 +16,11 @@ enum {
      * that the cells point at each other. */
     HOPS_AT_ONCE = 2,
     PAUSE_MS_FIRST = 4, /* The first backoff, which doubles with each refusal. */
-    /* The backoff stops doubling at this value.  It is therefore the longest delay that the backoff
-     * adds to a migration's downtime. */
+    /* The backoff stops doubling at this value, so that it adds at most this much to the time for
+     * which a migrating directory is unavailable. */
     PAUSE_MS_SHORT = 32,
-    /* The number of retries whose backoff is at most PAUSE_MS_SHORT.  Together they last longer
-     * than a migration may freeze a directory. */
+    /* The number of retries whose backoff is at most PAUSE_MS_SHORT.  Together these retries take
+     * longer than a migration may, by default, pause the writes to a directory. */
     SHORT_PAUSES = 40,
     /* The backoff once a call has been refused more than SHORT_PAUSES times. */
     PAUSE_MS_LONG = 500,
@@ -133,9 +133,10 @@ static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
     return cells_ms > own_ms ? cells_ms : own_ms;
 }
 
-/* Estimates how long the reply to the next attempt may take: as long as the last attempt took, plus
- * that time again, plus a margin.  The second term is capped: a slow attempt was waiting for
- * another transaction or another cell, and the cell limits such waits. */
+/* Estimates how long the reply to the next attempt may take.  The estimate is the duration of the
+ * last attempt, plus an equal allowance for delays, plus a fixed margin.  The allowance is at most
+ * ROUND_TRIP_MS_MAX: a slower attempt was waiting for another transaction or cell, and the cell
+ * limits such waits. */
 static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
 {
     const uint64_t took_ms = now_ms - c->sent_ms;
@@ -143,9 +144,10 @@ static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
            REPLY_MARGIN_MS;
 }
 
-/* Schedules the retry of a refused call.  If the reply couldn't arrive before the deadline, no
- * retry is sent: an unanswered attempt would make the outcome unknown, whereas this way the
- * call times out with the cell's reason. */
+/* Schedules the retry of a refused call.  If the retry's reply couldn't arrive before the deadline,
+ * the call just waits for its deadline.  It then times out with the cell's reason for the refusal,
+ * whereas an unanswered retry would leave its outcome unknown.  A call is always retried if it must
+ * reach the cell eventually, or may already have been executed. */
 static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const uint64_t at_ms = now_ms + pause_after(c, reply);
@@ -159,7 +161,8 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
                      continues || at_ms + margin_ms < c->deadline_ms ? at_ms : c->deadline_ms);
 }
 
-/* Fails a redirected call of a client that may only use its given endpoints. */
+/* Fails a call that was redirected to another cell, because the client is configured to use only
+ * the endpoints that the program gave it. */
 static void refuse_to_leave(struct call *c, uint64_t now_ms)
 {
     static const char why[] = "another cell of the group stores this name, but this client is "
@@ -178,8 +181,8 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     call_acknowledge(c);
     location_on_refused(c);
     if (now_ms - c->sent_ms >= PAUSE_MS_LONG) {
-        /* The call was pending for long, as when it waits for a lock, so this redirect is due
-         * to a new migration and the backoff starts over. */
+        /* The cell held the call for a long time, for example while it waited for a lock.  So a new
+         * migration caused this redirect, and the backoff starts over. */
         c->refusals = c->hops = 0;
     }
     if (!group_follow(c->engine, now_ms, route_name(c), reply)) {
@@ -206,10 +209,10 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     }
 }
 
-/* After the error `paused`, stops the session from sending commands for one round trip.  The cell
- * refuses in the same way every command that was sent before this refusal arrived, and each of
- * those refusals has the same effect.  Without a break, a busy session would never get out of that
- * cycle. */
+/* Stops the session from sending commands for one round trip after the error `paused`.  To keep the
+ * commands in order, the cell also refuses those that were sent before this error arrived.  Each of
+ * these refusals makes it refuse further commands, so a session that never stopped sending would be
+ * refused forever. */
 static void keep_quiet(const struct call *c, uint64_t now_ms)
 {
     if (c->session == NULL || !operation_is(c->request.method, OP_IS_COMMAND) ||

@@ -2,12 +2,12 @@
  *
  * root_list.c -- lists the group's root directory, by merging one page from each cell.
  *
- * The cells answer at different times.  A directory that migrates meanwhile may be in two
- * cells' pages or in none: the destination may answer before the directory arrives, and the
- * source after it has left.  So the client asks all cells in rounds, and keeps the names from
- * all rounds.  If no cell's count of migrations differs between two rounds, there was a moment
- * between them at which nothing changed cells.  A directory that was in transit at that moment
- * is reported by its source cell, as `given`.
+ * The cells answer at different times.  A directory that migrates meanwhile may be in two cells'
+ * pages or in none: the destination may answer before the directory arrives, and the source after
+ * it has left.  So the client asks all cells in rounds, and keeps the names from all rounds.  If no
+ * cell's count of migrations differs between two rounds, there was a moment between them at which
+ * no directory moved to another cell.  A directory that was in transit at that moment is named in
+ * the field `given` of its source cell's reply.
  *
  * If directories migrate continuously, the counts always differ, and the client stops after
  * ROUNDS_MAX rounds.  A directory is then missed only if it makes a complete migration during
@@ -31,7 +31,7 @@ enum {
 /* Each request carries a tag that identifies its reply.  A request for a cell's page has that
  * cell's index in the group's map as its tag; these are the remaining tags. */
 enum {
-    /* A stat of a directory that is in transit between two cells. */
+    /* The tag of a stat request for a directory that is migrating between two cells. */
     TAG_GIVEN = GROUP_CELLS_MAX,
     TAG_NO_CELL, /* A failure that no cell has caused. */
 };
@@ -53,8 +53,8 @@ struct root_list {
     uint32_t rounds;
     uint64_t epoch;     /* The highest map epoch in any reply. */
     uint64_t map_epoch; /* The epoch of the map that lists this round's cells. */
-    /* In the current round of requests to all cells, no reply has shown a migration or a new map
-     * since the previous round. */
+    /* True while the current round of requests to all cells has found no sign of a migration or a
+     * new map since the previous round. */
     bool stable;
     /* Each cell's count of migrations, from its latest reply. */
     uint64_t moves[GROUP_CELLS_MAX];
@@ -167,8 +167,8 @@ static void take_given(struct root_list *l, const struct call *c,
     if (reply->error == WIRE_OK) {
         add_entry(l, (struct wire_child){.name = name, .stat = reply->stat});
     } else if (reply->error == WIRE_DENIED) {
-        /* The client may not stat the directory.  But the directory has arrived at its
-         * destination, whose list will show it in another round. */
+        /* The client isn't allowed to stat the directory.  But this error shows that the directory
+         * has arrived at its destination cell, so list all cells again to find it there. */
         l->stable = false;
     } else if (reply->error != WIRE_NO_NODE) {
         fanout_fail_with_reply(&l->fanout, TAG_GIVEN, reply);
@@ -290,8 +290,9 @@ static struct root_list *root_list_new(const struct wire_request *r)
     l->request = request_for(OP_NODE_LIST, ROOT);
     l->request.level = r->level;
     l->request.max_age_ms = r->max_age_ms;
-    /* Ask each cell for extra entries.  If a cell's page had only entries that the merge omits,
-     * the program would get no name to continue from. */
+    /* Ask each cell for extra entries, because the merge may omit the map file and the cell's copy
+     * of acl/. If those filled a cell's whole page, the program would get no name at which to start
+     * the next page. */
     l->request.limit = limit + LEFT_OUT_MAX < ENTRIES_MAX ? limit + LEFT_OUT_MAX : ENTRIES_MAX;
     if (r->after.size > 0) {
         copy_terminated(l->after, r->after.size + 1, r->after.data, r->after.size);

@@ -2,10 +2,10 @@
  *
  * route.c -- chooses the cell for a name, and moves a call to that cell's engine.
  *
- * A name is routed to the cell of its routing hint, which an earlier redirect has left, or else
- * to its default cell in the map.  A call is routed when it begins, and again after each wait.
- * A command stays with its cell while that cell may have executed it, because only that cell
- * can recognize a retry as a duplicate.
+ * A name is routed to the cell given by a cached redirect (a routing hint) if there is one, or else
+ * to its default cell in the map.  A call is routed when it begins, and again after each wait.  A
+ * command stays with its cell while that cell may have executed it, because only that cell can
+ * recognize a retry as a duplicate.
  */
 #include "libclient/group/internal.h"
 
@@ -52,9 +52,10 @@ struct wire_text route_name(const struct call *c)
 /* -------------------------------------------------------------- routing hints */
 
 /* Makes the client send this cell's sequential reads to the master until the master has answered
- * once.  A lagging follower may still have old data of a directory that migrated away and has since
- * returned.  The usual protection, demanding the newest revision seen, fails here: the client saw
- * the directory's newer states under another cell's revisions. */
+ * once.  A directory may have migrated away from this cell and back, and a lagging follower may
+ * still have its old data.  Normally the client avoids old data by demanding the newest revision
+ * that it has seen from the cell.  That doesn't help here, because the client saw the directory's
+ * newer data at another cell, which counts its own revisions. */
 static void require_confirmation(struct engine *e)
 {
     e->in_group.must_confirm = true;
@@ -79,8 +80,8 @@ static bool applies(const struct hint *hint, const struct group_map *map, struct
            (map == NULL || map->epoch == hint->epoch || group_is_sharded(top));
 }
 
-/* `to` is the engine of the cell with the id `cell`, or any engine if the group's map doesn't have
- * that cell yet. */
+/* The caller passes the engine of `cell` as `to`.  If the group's map doesn't list that cell yet,
+ * any engine will do. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
 {
     const struct bytes top = group_top_of(name);
@@ -186,8 +187,9 @@ void group_enqueue(struct call *c, bool front)
         c->answer->detail[0] = 0;
     }
     if (!must_stay(c)) {
-        /* If the call can't be moved to the right cell now, it goes to its present cell, whose
-         * refusal causes another attempt to route it. */
+        /* If the call can't be moved to the right cell's queue now, it is sent to the cell that it
+         * is already assigned to.  That cell refuses it, and the client then tries to route it
+         * again. */
         (void)move_to_its_engine(c);
     }
     call_enqueue(c, front && c->engine == from);
@@ -213,7 +215,7 @@ void route_block(struct call *c)
     c->blocked = true;
 }
 
-/* Applies to the write with which an election's winner publishes its value: makes that write
+/* The winner of an election publishes its value with a write.  If `c` is such a write, makes it
  * conditional on holding the election's lock.  Outside a group this is unnecessary, because the
  * write fails once the lock's session has ended.  In a group, the write might be sent in a
  * different per-cell session from the one that held the lock. */

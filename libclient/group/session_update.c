@@ -11,12 +11,13 @@
 #include "libclient/group/internal.h"
 
 enum {
-    /* Interval between updates of a group session that is waiting for a per-cell session or a
-     * connection. */
+    /* A session that spans a group consists of ordinary sessions in single cells.  It is updated at
+     * this interval while it waits for one of those, or for a connection. */
     POLL_MS = 100,
     LOOKUP_MS = 100, /* Interval between attempts to find the cell that has a lock or handle. */
-    /* Interval between attempts to open a session at a further cell, which keeps the group session
-     * alive when its present cells don't respond.  Each attempt tries a different cell. */
+    /* If none of a group session's cells responds, the client tries to keep it alive by opening a
+     * session at another cell.  This is the interval between attempts, each of which tries a
+     * different cell. */
     FALLBACK_MS = 500,
     /* A lease counts as overdue for renewal when this percentage of it has passed. */
     OVERDUE_PERCENT = 40,
@@ -30,8 +31,8 @@ static bool has_calls(const struct lockd_session *cs)
 
 /* ---------------------------------------------------- closing a group session */
 
-/* Returns whether a closing per-cell session has unfinished calls, apart from the close itself
- * and the calls that it keeps allocated for its lease and cache. */
+/* Returns whether a per-cell session that is being closed still has unfinished calls.  The close
+ * request doesn't count, nor do the session's internal calls for its lease and its cache. */
 static bool has_other_calls(const struct lockd_session *cs)
 {
     const struct call *const own[] = {cs->closing, cs->keepalive, cs->cache.begin,
@@ -94,8 +95,8 @@ static const struct lockd_session *lease_source(const struct lockd_session *s,
     return worst != NULL ? worst : best;
 }
 
-/* Sets the end of the lease that the program sees, and remembers the latest end ever reported.
- * While `lease_capped` is set, the lease doesn't grow beyond that remembered end. */
+/* Sets the lease expiry time that the program sees, and remembers the highest value reported so
+ * far.  While `lease_capped` is set, the expiry time can't exceed that value. */
 static void report_lease(struct lockd_session *s, uint64_t now_ms, uint64_t until_ms)
 {
     struct group_session *state = &s->group_session;
@@ -131,9 +132,10 @@ static uint64_t update_state(struct lockd_session *s, uint64_t now_ms)
     return cs != NULL ? TIMER_NEVER : s->valid_until_ms + s->grace_ms;
 }
 
-/* Returns when the group session must open a session at a further cell to stay alive: once all its
- * leases are overdue for renewal, which is before the last one runs low.  TIMER_NEVER if a lock or
- * handle depends on one of its per-cell sessions, since a new session couldn't replace that one. */
+/* Returns the time at which the group session must open a session at another cell to stay alive.
+ * That is when all its leases are overdue for renewal, which is well before the last one expires.
+ * Returns TIMER_NEVER if a lock or handle depends on one of its per-cell sessions, because a new
+ * session couldn't replace that one. */
 static uint64_t fallback_due_ms(const struct lockd_session *s)
 {
     uint64_t due_ms = 0;
@@ -224,9 +226,8 @@ static bool has_opening_cell_session(const struct lockd_session *s)
     return false;
 }
 
-/* Call when no cell is left to try for a group session that is opening.  If the endpoints of every
- * cell have turned out to be unusable for this client (engine_is_refused()), the opening times out
- * immediately instead of at its deadline. */
+/* Makes the opening of a group session time out at once if every cell has failed for a reason that
+ * retrying can't fix, such as an untrusted certificate.  Call it when no cell is left to try. */
 static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
 {
     bool refused = s->opening != NULL && s->opening->deadline_ms != TIMER_NEVER;
@@ -240,10 +241,10 @@ static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
     }
 }
 
-/* Does the periodic work of an open group session.  Retries calls that got no per-cell session,
- * tells cells which sessions inherit migrating locks, and finds out where locks have migrated.
- * Also opens a session at a further cell if the leases aren't being renewed, and drops unused
- * sessions.  Returns the time at which it must run again. */
+/* Does the periodic work of an open group session, and returns when it must run again.  Retries the
+ * calls for which no per-cell session could be created.  Tells cells which sessions inherit
+ * migrating locks, and finds out where locks have migrated.  If all leases are overdue for renewal,
+ * opens a session at another cell to stay alive.  Otherwise drops unused sessions. */
 static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
     /* Calls are queued at the group session itself only if no per-cell session could be created
@@ -259,8 +260,8 @@ static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
     uint64_t due_ms = fallback_due_ms(s);
     if (s->group_session.next_fallback_ms == 0 &&
         !list_empty(&s->group_session.cell_sessions)) {
-        /* The session was opened before the client discovered the group.  Give its first cell the
-         * usual time to respond before trying a session at another cell. */
+        /* The session was opened before the client learned that its cell is part of a group.  Give
+         * that cell FALLBACK_MS to respond before trying to open a session at another cell. */
         s->group_session.next_fallback_ms = now_ms + FALLBACK_MS;
     }
     if (now_ms < due_ms) {

@@ -134,9 +134,10 @@ static bool needs_sessions(const struct wire_request *txn)
            depend_on_session(txn->otherwise, txn->otherwise_count);
 }
 
-/* The participants need the client's sessions if the transaction is conditional on a lock that the
- * client holds, or deletes a locked node, which only the holder may do.  All open per-cell sessions
- * are listed, since the coordinator may know better than the client which cell stores a name. */
+/* Adds the client's open sessions at other cells to a cross-cell transaction, if its participants
+ * need them.  They do if the transaction is conditional on a lock that the client holds, or deletes
+ * a locked node, which only the holder may do.  The sessions at all other cells are added, since
+ * the coordinator may know better than the client which cell stores a name. */
 void twophase_call_add_sessions(struct call *c)
 {
     static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one session per cell");
@@ -161,10 +162,10 @@ void twophase_call_add_sessions(struct call *c)
 
 /* ------------------------------------- the results of a committed transaction */
 
-/* Corrects the revision in the result of an operation that may have run in a cell other than the
- * coordinator.  The reply has the coordinator's revision, which could be ahead of the node's cell,
- * and the program may start a watch from it.  The result gets the node's own revision instead, or 0
- * if that is unknown. */
+/* Corrects the revision in an operation's result, if the operation may have run in a cell other
+ * than the coordinator.  The result arrives with the coordinator's revision, which may be higher
+ * than any in the node's cell.  The program must not start a watch from such a revision.  So the
+ * result gets the node's own revision instead, or 0 if that is unknown. */
 static void localize(const struct call *c, const struct wire_request *operation,
                      struct lockd_answer *result)
 {
@@ -194,7 +195,7 @@ static bool may_be_from_older_build(const struct wire_reply *reply)
 
 bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
-    /* A refusal without a log position wasn't decided in the log, so it doesn't reveal whether
+    /* If a refusal has no log position, it didn't go through the log.  So it doesn't reveal whether
      * an earlier, unanswered attempt was committed. */
     const bool settles_nothing = reply->error != WIRE_OK && !reply->has_position &&
                                  c->maybe_executed && error_is_outcome(reply->error);
@@ -234,8 +235,8 @@ void twophase_call_timed_out(struct call *c)
 
 /* -------------------------------- single writes that are sent as transactions */
 
-/* Converts the reply to a transaction that wraps a single write into the answer that the write
- * itself would have had. */
+/* Handles the reply for a single write that was sent as a transaction.  Converts it into the answer
+ * that a plain write would have received. */
 static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (!reply->succeeded || reply->results_count != 1) {
@@ -292,7 +293,8 @@ static void on_write_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
 static const struct call_kind wrapped_write = {.succeeded = on_write_succeeded,
                                                .failed = on_write_failed};
 
-/* If memory runs out, the write is sent as it is, not as a transaction, and the cell refuses it. */
+/* Turns a write into a transaction if it requires a lock that may be in another cell.  If memory
+ * runs out, the write is sent unchanged, and the cell refuses it. */
 void twophase_call_wrap(struct call *c)
 {
     if (c->kind != &call_plain || !request_guard_needs_twophase(&c->request) ||
@@ -311,9 +313,9 @@ void twophase_call_wrap(struct call *c)
     c->kind = &wrapped_write;
 }
 
-/* The refused write is sent again as a transaction, under a new request number.  That is done only
- * if no later command to the same top-level name is queued, since the write would end up behind
- * that command. */
+/* Resends a write as a transaction, under a new request number, after a cell has refused it for
+ * requiring a lock under another top-level name.  Does nothing if a later command to the same
+ * top-level name is queued, because that command would overtake the write. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_BAD_NAME || c->kind != &call_plain || c->maybe_executed ||

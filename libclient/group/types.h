@@ -11,21 +11,22 @@
 /* The state that an engine (a client's connection to one cell, with its queues) has when the client
  * talks to a group of cells. */
 struct group_engine {
-    /* The engine's number; 0 for the one that the program created.  Also its bit position in masks
-     * of cells. */
+    /* The engine's number; 0 for the engine that the program created.  In a bit mask of cells, the
+     * bit with this number stands for the engine's cell. */
     uint32_t index;
     uint64_t cell_id;     /* The id that the engine's cell has reported; 0 until it has. */
     uint64_t group_epoch; /* The epoch of the group map that the engine's cell has. */
     /* Hash of the cell's endpoints in the map, to detect that a new map changes them. */
     uint64_t endpoints_hash;
     /* Names may have migrated to this cell, and its followers may still have outdated data for
-     * them.  Sequential reads therefore go to the master until it has answered a request. */
+     * them.  So reads at the consistency level `sequential` go to the master, until the master has
+     * answered a request. */
     bool must_confirm;
     /* The number of the last request sent before `must_confirm` was set.  Only the answer to a
      * later request clears that flag. */
     uint64_t confirm_after;
-    /* The program has requested a cross-cell transaction.  Only then does a client that is
-     * restricted to its given endpoints (`only_given`) need the group's state. */
+    /* The program has requested a cross-cell transaction.  A client that may use only the endpoints
+     * it was given (`only_given`) creates its struct group only once this is set. */
     bool expects_twophase;
     /* The pending request that completes a migration to this cell (group.take), or NULL. */
     struct call *take;
@@ -35,17 +36,20 @@ struct group_engine {
  * sends no requests itself; its per-cell sessions do. */
 struct group_session {
     struct list cell_sessions; /* The session's per-cell sessions (struct lockd_session). */
-    struct list dirty;         /* Link in group->dirty while the session awaits an update. */
-    /* Incremented whenever the set of cells to which the session's locks can migrate may have
-     * changed (by session.bind).  A read that searches for a lock's cell is ignored if this counter
-     * changes while the read is pending. */
+    /* Links the session into the list group->dirty while it waits for group_update() to process
+     * it. */
+    struct list dirty;
+    /* Incremented whenever a session.bind request may have changed the cells to which the session's
+     * locks can migrate.  If this happens while the client is asking which cell has a lock, the
+     * reply is ignored. */
     uint64_t binding_changes;
     /* The number of locks and ephemeral handles that may be in more than one cell. */
     size_t ambiguous_locations;
     /* The number of pending reads that find out which cell has a lock or handle that may have
      * migrated. */
     size_t lookups;
-    uint64_t next_lookup_ms; /* The earliest time for starting more such reads. */
+    /* The earliest time to start more of the reads that `lookups` counts. */
+    uint64_t next_lookup_ms;
     /* The earliest time at which another fallback session may be opened: a per-cell session
      * whose only purpose is to keep the group session alive. */
     uint64_t next_fallback_ms;
@@ -53,12 +57,13 @@ struct group_session {
      * lock or handle depends on. */
     enum lockd_rc close_rc;
 
-    /* The latest end of the lease (`valid_until_ms`) that the program may have read.  The
-     * program may rely on its locks until then. */
+    /* The highest lease expiry time (`valid_until_ms`) that the program may have seen.  The program
+     * may rely on its locks until then. */
     uint64_t reported_until_ms;
     uint64_t reported_at_ms; /* When `reported_until_ms` last increased. */
-    /* `reported_until_ms` must not increase for now.  Locks may migrate only once the lease at the
-     * destination cell ends at least that late, and that lease needs time to catch up. */
+    /* While this is set, `reported_until_ms` must not increase.  Locks may migrate only once the
+     * session's lease in the destination cell lasts until `reported_until_ms`, so that lease needs
+     * time to catch up. */
     bool lease_capped;
 
     /* The session id that the program sees.  NULL means the session's own `id_text`. */
@@ -76,10 +81,12 @@ struct cell_session {
     struct list at;
     /* The number of locks and ephemeral handles that depend on this session's lease. */
     size_t dependents;
-    /* The id of a migration's destination cell, if this session's cell has asked the client to name
-     * a session there that inherits the locks (session.bind); otherwise 0. */
+    /* Before a migration, this session's cell asks the client to name a session at the destination
+     * cell that will inherit the locks.  This is the id of that destination cell, or 0 if the cell
+     * isn't asking. */
     uint64_t requested_cell;
-    /* When the cell last asked for session.bind in reply to a call other than a KeepAlive. */
+    /* When the cell last asked the client to name a session that inherits its locks (session.bind).
+     * Replies to KeepAlives don't update this time. */
     uint64_t requested_ms;
     /* The id of the session that inherits this session's locks if they migrate; 0 if there is
      * none. */
@@ -91,22 +98,25 @@ struct cell_session {
     uint64_t next_bind_ms;
     /* After the error `paused`, the session sends no command before this time. */
     uint64_t quiet_until_ms;
-    struct call *bind; /* The pending request that sets `bound_session`, or NULL. */
-    /* The cell to which the pending request `bind` lets this session's locks migrate, as a mask
-     * with one bit; otherwise 0. */
+    /* While the request `bind` is pending, the bit of the cell to which it allows this session's
+     * locks to migrate.  Otherwise 0. */
+    struct call *bind;
+    /* While `bind` is pending, a mask with one bit: the cell to which that request lets this
+     * session's locks migrate.  Otherwise 0. */
     uint64_t pending_mask;
-    /* The copy of this session's id that was given to the program, owned by the parent's list
-     * `ids`.  NULL if the program has never seen the id. */
+    /* The program's copy of this session's id; NULL if the program has never seen the id.  The list
+     * `ids` of the parent group session owns the copy. */
     const char *id_copy;
     /* The session that would inherit this session's locks in a migration may have ended. */
     bool dangling;
-    /* The session has at some time named another to inherit its locks, so they may have
-     * migrated. */
+    /* At some point, this session has designated a session in another cell to inherit its locks.
+     * The locks may therefore have migrated. */
     bool was_bound;
 };
 
-/* Tracks which cells may have a lock, or an open handle of an ephemeral node, since a migration
- * can move either without notice.  Tracking starts when the acquire or open request is sent. */
+/* Tracks which cells may currently store a lock or an open handle of an ephemeral node.  A
+ * migration can move either to another cell without telling the client.  Tracking starts when the
+ * acquire or open request is sent. */
 struct location {
     uint64_t cells; /* Mask of the cells that may have the lock or handle. */
     /* A cell has granted the acquire or open request. */
@@ -117,23 +127,23 @@ struct location {
 
 /* ------------------------------------------------------------------- group.c */
 
-/* Call before a client that is restricted to its given endpoints (`only_given`) makes a
- * request.  Such a client creates the group's state only when a request needs a cross-cell
- * transaction. */
+/* Creates the client's struct group if `request` may need a cross-cell transaction.  If the cell
+ * isn't yet known to be in a group, only notes the need.  Call before each request of a client that
+ * may use only the endpoints it was given (`only_given`); such a client needs the struct for
+ * nothing else. */
 void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *request);
-/* Prepares a new call for routing.  Turns a write that is conditional on a lock in possibly another
- * cell into a transaction.  Attaches a session's command to the FIFOs that keep commands to one
- * top-level name in order.  Returns false if out of memory. */
+/* Prepares a new call for routing.  If a write requires a lock that may be in another cell, wraps
+ * the write in a transaction.  If the call belongs to a session, attaches it to the FIFOs that keep
+ * the session's commands to each top-level name in order.  Returns false if out of memory. */
 bool group_prepare(struct call *c);
 /* Ends all group sessions and closes all engines of the group. */
 void group_close(struct engine *entry_engine, uint64_t now_ms);
 /* Frees all group sessions.  Call it before group_free(). */
 void group_destroy_sessions(struct engine *entry_engine);
-/* Frees the engines that were created for the group's further cells, and the state that all engines
- * share. */
+/* Frees the state that all engines share, and every engine except `entry_engine`. */
 void group_free(struct engine *entry_engine);
-/* Does the work that earlier events have deferred: updates dirty group sessions, starts a due
- * read of the map, and updates the connection of every engine. */
+/* Does the work that earlier events have deferred.  Updates the group sessions that are marked
+ * dirty, starts reading the group's map if that is due, and updates every engine's connection. */
 void group_update(struct engine *e, uint64_t now_ms);
 /* Returns the error text of a cell that the client needs and can't reach; NULL if there is no
  * such cell. */
@@ -142,16 +152,18 @@ const char *group_trouble(const struct engine *entry_engine);
  * client must disconnect from this replica, otherwise NULL. */
 const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_status *status);
 
-/* Returns whether a reply reveals that its cell belongs to a group.  For a client that may only use
- * its given endpoints (`only_given`), the epoch of the group's map alone doesn't count. */
+/* Returns whether a reply reveals that its cell belongs to a group.  `only_given` means that the
+ * client may connect only to the endpoints that the program gave it.  Such a client ignores the
+ * reply's `group_epoch`. */
 static inline bool reply_shows_group(const struct wire_reply *reply, bool only_given)
 {
     return reply->error == WIRE_MOVED || reply->error == WIRE_PAUSED || reply->bind != 0 ||
            (reply->group_epoch != 0 && !only_given);
 }
 
-/* Handles the group's aspects of a reply, such as redirects, before the call's own callbacks
- * run.  Returns true if the reply is consumed, and the caller must not touch the call again. */
+/* Handles the group-related parts of a reply, such as redirects, before the call's own callbacks
+ * run.  Returns true if it has consumed the reply; the caller must then not touch the call
+ * again. */
 bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 /* --------------------------------------------------------------------- map.c */
@@ -180,16 +192,17 @@ void name_fifo_join(struct call *c);
 
 /* ----------------------------------------------------------------- twophase.c */
 
-/* Returns whether the request is a transaction that may involve several cells: it has several
- * top-level names, each of which is stored in only one cell.  That excludes acl/ and the root
- * directory, of which every cell has a copy. */
+/* Returns whether the request is a transaction that may involve several cells, because it uses
+ * several top-level names.  Returns false if it uses acl/ or the root directory, of which every
+ * cell has a copy. */
 bool request_needs_twophase(const struct wire_request *r);
 /* Call when a call's deadline has passed.  For a cross-cell transaction, writes an error detail
  * that names the cell that didn't answer. */
 void twophase_call_timed_out(struct call *c);
-/* Call when the coordinator has committed these operations of a cross-cell transaction, and the
- * results are stored in the call's `answer`.  Replaces the coordinator's revision in the results
- * for other cells' nodes, and records the writes that those cells may not have applied yet. */
+/* Finishes a cross-cell transaction that the coordinator has committed.  The results of
+ * `operations` must already be in the call's `answer`.  Corrects the revisions in the results for
+ * other cells' nodes, which arrive with the coordinator's revision.  Also records the writes that
+ * those cells may not have applied yet. */
 void twophase_call_committed(struct call *c, uint64_t now_ms, const struct wire_request *operations,
                              uint32_t count);
 
@@ -200,11 +213,13 @@ void twophase_call_committed(struct call *c, uint64_t now_ms, const struct wire_
 struct lockd_session *group_session_open(struct engine *entry_engine, uint64_t deadline_ms,
                                          const struct lockd_session_options *options,
                                          uint32_t lease_ms, struct answer *answer);
-/* Starts closing a group session.  On success the session owns `answer`.  Returns false if out
- * of memory. */
+/* Brings a group session up to date.  Opens and closes its per-cell sessions as needed, and tells
+ * cells which sessions inherit migrating locks.  Then derives the group session's state and lease
+ * from the per-cell sessions. */
 bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct answer *answer);
-/* Opens and closes per-cell sessions as needed, and names those that inherit locks in a migration.
- * Then derives the group session's state and lease from theirs. */
+/* Opens and closes per-cell sessions as needed, and tells the cells which sessions inherit the
+ * locks in a migration.  Then derives the group session's state and lease from those of its
+ * per-cell sessions. */
 void group_session_update(struct lockd_session *s, uint64_t now_ms);
 /* Call when a group session has expired or closed.  Ends its per-cell sessions too. */
 void group_session_on_end(struct lockd_session *s, uint64_t now_ms);
@@ -215,8 +230,9 @@ size_t group_sessions_count(const struct engine *entry_engine);
 void group_session_set_dirty(struct lockd_session *s);
 /* Returns the per-cell session whose cache may contain the name, or NULL if there is none. */
 struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name);
-/* Returns until when the group session's cached data is valid: the earliest end of its own
- * lease and of the leases of its non-empty per-cell caches. */
+/* Returns the time at which the group session's cached data stops being valid.  That is when the
+ * first of these leases ends: the group session's own, or that of a per-cell session whose cache
+ * isn't empty. */
 uint64_t group_session_cache_until_ms(const struct lockd_session *s);
 
 /* Call when a cell has opened a per-cell session.  The first one completes the opening of the
@@ -227,7 +243,9 @@ void cell_session_on_opened(struct lockd_session *cs, uint64_t now_ms,
  * for that session. */
 void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum lockd_rc rc,
                              const struct wire_reply *reply);
-/* Call with the result of closing a per-cell session. */
+/* Call this function when closing a per-cell session has finished with the result `rc`.  If the
+ * group session depends on `cs` and has no close error yet, `rc` becomes the result of closing the
+ * group session. */
 void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc);
 /* Call when a per-cell session has ended, before its calls are ended.  Expires the group session if
  * it can't safely continue, as when a lock depended on `cs`.  Otherwise saves the calls that a new

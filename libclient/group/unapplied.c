@@ -28,19 +28,21 @@
 
 enum {
     BUCKETS = 1024,
-    /* A record tracks committed cross-cell writes until a read, the *barrier*, confirms that their
-     * cell has applied them.  With more records than this, barriers start for the oldest even
-     * though no call needs them, so that these records can be freed. */
+    /* The client keeps a record of committed cross-cell writes until a read confirms that their
+     * cell has applied them.  Normally it sends that read only when a call needs it.  Above this
+     * many records, it also sends the read for the oldest record, so that the record can be
+     * freed. */
     IDLE_MAX = 1024,
-    /* The limit of records, reached only while barrier reads keep failing. */
+    /* The most records of unapplied writes that the client keeps.  It reaches this limit only if
+     * the reads that would confirm the writes keep failing. */
     RECORDS_MAX = 8 * 1024,
     /* The timeout of a barrier, the read that waits until a cell has applied committed writes.
      * After a timeout, the read is repeated only when a call needs it. */
     BARRIER_MS = 10000,
 };
 
-/* The committed cross-cell writes of one session, under one top-level name, that the name's
- * cell may not have applied yet. */
+/* Tracks writes that cross-cell transactions have committed, but that the cell storing them may not
+ * have applied yet.  There is one record for each session and top-level name. */
 struct unapplied_record {
     struct hash_link link;
     struct list at; /* Link in the list `idle`, while `barrier` is NULL. */
@@ -51,8 +53,8 @@ struct unapplied_record {
     struct lockd_session *session;
     /* The pending read that waits until the cell has applied the writes, or NULL. */
     struct call *barrier;
-    /* A write was recorded after the read `barrier` started, so its reply won't prove that this
-     * write is applied. */
+    /* Another write was recorded after the read in `barrier` started.  The reply to that read won't
+     * prove that the newer write has been applied. */
     bool has_newer;
     size_t size;
     char name[]; /* The deepest common ancestor of the written names; `size` bytes long. */
@@ -92,8 +94,8 @@ static struct unapplied_record *find(const struct group *g, struct key key)
     return record_of(hash_table_find(&g->unapplied.records, key.top_hash, has_key, &key));
 }
 
-/* Adds a record of a session's write to this name, which is committed but which the name's cell may
- * not have applied yet.  Returns false if there are too many records, or if out of memory. */
+/* Records that the session has committed a write to `name`, which the cell may not have applied
+ * yet.  Returns false if there are too many records, or if out of memory. */
 static bool add(struct group *g, struct lockd_session *session, struct wire_text name)
 {
     struct hash_table *records = &g->unapplied.records;
@@ -154,9 +156,10 @@ static void on_barrier_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     }
 }
 
-/* Handles an error in reply to the read that waits until a cell has applied committed writes.  An
- * error such as "no such node" or "denied" proves that they are applied, just as a result does.
- * Only overload needs a retry. */
+/* Handles an error reply to a barrier: a read that the cell answers only after it has applied the
+ * client's committed writes.  An error such as "no such node" or "denied" proves that the writes
+ * are applied, just as a successful reply does.  The read is retried only if the cell is
+ * overloaded. */
 static void on_barrier_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                               const struct wire_reply *reply)
 {
@@ -208,10 +211,10 @@ static struct wire_text written_name(const struct wire_request *operation)
     return name;
 }
 
-/* Records that a committed cross-cell transaction has touched `name`, whose cell may not have
- * applied it yet.  Skips the top-level name by which the coordinator was chosen, since the
- * coordinator has applied its operations.  `session` is the group session whose later commands must
- * wait, or NULL if none must. */
+/* Records that a committed cross-cell transaction has touched `name`, because the name's cell may
+ * not have applied the transaction yet.  Does nothing if `name` is under the top-level name that
+ * selected the coordinator: that cell has already applied its operations. `session` is the group
+ * session whose later commands must wait, or NULL if none must. */
 static void note(const struct call *c, uint64_t now_ms, struct lockd_session *session,
                  struct wire_text name)
 {
@@ -244,9 +247,9 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
     }
 }
 
-/* For all recorded cross-cell writes, starts the reads that wait until their cells have applied
- * them.  A read of the root directory needs this, since it reflects all top-level names.  Returns
- * whether any writes are recorded. */
+/* Starts a barrier for every recorded cross-cell write.  A barrier is a read that the cell answers
+ * only after it has applied the write.  A read of the root directory needs all these barriers,
+ * because it reflects all top-level names.  Returns whether any writes are recorded. */
 static bool begin_all_barriers(struct group *g, uint64_t now_ms)
 {
     struct hash_walk walk = {.table = &g->unapplied.records};
@@ -256,8 +259,9 @@ static bool begin_all_barriers(struct group *g, uint64_t now_ms)
     return g->unapplied.records.count > 0;
 }
 
-/* For the recorded cross-cell writes under one top-level name, starts the reads that wait until the
- * name's cell has applied them.  Returns whether there are such writes. */
+/* Returns whether any cross-cell writes under this top-level name may still be unapplied.  If so,
+ * starts "barriers" for them: reads that the name's cell answers only after it has applied the
+ * writes. */
 static bool begin_barriers_of_top(struct group *g, uint64_t now_ms, uint64_t top_hash)
 {
     bool has_records = false;

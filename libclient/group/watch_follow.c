@@ -2,13 +2,13 @@
  *
  * watch_follow.c -- moves a watch to another cell when its name migrates.
  *
- * A watch is in the lists, slots and timers of the engine at whose cell it is set.  When that
- * cell ends the watch with the event `moved`, the client finds the new cell with a stat of the
- * name.  Like any call, the stat follows redirects, waits while the name is paused, and
+ * A watch is set in one cell, and belongs to the engine (the client's connection) for that cell.
+ * When that cell ends the watch with the event `moved`, the client finds the new cell with a stat
+ * of the name.  Like any call, the stat follows redirects, waits while the name is paused, and
  * completes an interrupted migration.
  *
- * A name's past events don't migrate.  A watch therefore starts afresh in the new cell, and reports
- * to the program, once it is set there, that events may be missing; see watch_owes_gap().
+ * A name's past events don't migrate.  A watch therefore starts afresh in the new cell.  It then
+ * tells the program that events may be missing; see watch_owes_gap().
  */
 #include "libclient/engine/internal.h"
 
@@ -60,8 +60,8 @@ static void set_again(struct lockd_watch *w, uint64_t now_ms)
     watch_set_timer(w);
 }
 
-/* Handles the reply to the stat that searches for a watch's name: the cell that answered stores
- * the name, so the watch moves to its engine. */
+/* Handles the reply to a stat that was sent to find out which cell stores a watched name.  The cell
+ * that answered stores the name, so the watch moves to that cell's engine. */
 static void on_found(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     (void)reply;

@@ -73,8 +73,8 @@ void route_flush(struct route *r, uint64_t now_ms);
  * takes part in transactions again, so this function clears the state ROUTE_REFUSED. */
 void route_heard(struct route *r);
 
-/* Checks whether the other cell has been silent for too long; call it at short intervals.
- * Returns true if any message has failed since the last call. */
+/* Records a failure if queued messages have waited too long for the other cell to answer.  Returns
+ * true if any message has failed since the last check.  Call this function at short intervals. */
 bool route_check(struct route *r, uint64_t now_ms);
 
 enum route_state route_state(const struct route *r);

@@ -12,10 +12,11 @@
 
 /* How long a client should wait before it retries a paused request, by reason for the pause. */
 enum {
-    /* A migration, or preparing a session for one, takes only a few log entries. */
+    /* A migration takes only a few log entries, and so does preparing a session for it. */
     RETRY_MOVING_MS = 10,
     RETRY_SEALED_MS = 100, /* A map change takes several round trips to every cell. */
-    /* A cross-cell transaction may be waiting for another cell to elect a master. */
+    /* The request conflicts with an undecided cross-cell transaction, which may be waiting for
+     * another cell to elect a master. */
     RETRY_UNDECIDED_MS = 100,
     /* A cell restored from a backup serves nothing until an operator readmits it. */
     RETRY_RESTORED_MS = 1000,

@@ -81,8 +81,8 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
 void orders_begin(struct service *s);
 void orders_applied(struct service *s, const struct lease_command *command);
 
-/* Returns the time at which the master must next cancel a stalled or merely announced migration, or
- * UINT64_MAX if there is none. */
+/* Returns the time at which the master must next cancel a migration that has stalled, or that was
+ * announced but never started.  Returns UINT64_MAX if there is no such migration. */
 uint64_t orders_wake_ms(const struct service *s);
 
 /* If a migration has timed out, builds the command that cancels it (GROUP_THAW or GROUP_WITHDRAW)

@@ -95,9 +95,9 @@ static void request_order(struct service *s, const struct service_request *reque
 
 void orders_request(struct service *s, const struct service_request *request)
 {
-    /* Any client may complete a migration (OP_GROUP_TAKE).  The other requests are restricted, but
-     * root alone wouldn't do: root can connect only on a replica's own machine, and `lockctl group`
-     * must reach all cells.  So administrators may send them too. */
+    /* Any client may complete a migration (OP_GROUP_TAKE).  In a cell with ACLs, only root and
+     * administrators may send the other requests.  Allowing only root wouldn't be enough: root can
+     * connect only on a replica's own machine, but `lockctl group` must reach all cells. */
     if (request->op != OP_GROUP_TAKE && !is_unrestricted(s, request->principal) &&
         !is_administrator(s, request->principal)) {
         refuse_request(s, request, LEASE_DENIED);
@@ -112,8 +112,8 @@ void orders_request(struct service *s, const struct service_request *request)
     }
 }
 
-/* Only receiving a directory and joining a group count as growth.  A member that is short of space
- * must still be able to change its map and to migrate directories away. */
+/* A cell that is short of space refuses only the requests that make it receive a directory or join
+ * a group.  It must still be able to change its map and to migrate directories away. */
 bool order_grows(const struct service *s, struct bytes order)
 {
     const enum group_step step = step_of(order);
@@ -142,8 +142,8 @@ void order_answer(struct service *s, const struct lease_result *result, struct s
         assert(!w.failed);
         reply->report = bytes_of(w.data, w.size);
     } else if (verdict != GROUP_DONE) {
-        /* Any client may send OP_GROUP_TAKE, so it gets only an error text.  The full report of the
-         * cell's state is for operators. */
+        /* This is OP_GROUP_TAKE, which any client may send.  So reply with only an error text; the
+         * full report of the cell's state is for operators. */
         reply->outcome = SERVICE_NOT_POSSIBLE;
         reply->detail = group_verdict_text(verdict);
     }
@@ -166,8 +166,9 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
     assert(!w.failed);
     reply->report = bytes_of(w.data, w.size);
 
-    /* These two queries prove that `lockctl group` is still working on a migration, so they restart
-     * its timeout.  Other queries may come from mere monitoring. */
+    /* The master cancels an announced migration if `lockctl group` stops working on it.  These two
+     * queries prove that it is still working, so they restart that timeout.  Other queries may come
+     * from mere monitoring. */
     if (s->in_group && (order.step == GROUP_PROBE || order.step == GROUP_READ)) {
         postpone_withdrawal(s);
     }
@@ -200,14 +201,15 @@ void orders_begin(struct service *s)
 
 void orders_applied(struct service *s, const struct lease_command *command)
 {
-    /* Any command that changes a migrating directory cancels the migration, so check after every
-     * command. */
+    /* Any command that changes a migrating directory cancels the migration.  So update the
+     * migration's timeout after every command. */
     update_thaw_timeout(s, GROUP_FREEZE_MS_MAX);
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
     const enum group_step step = step_of(command->order);
-    /* Any client may send GROUP_TAKE, so it doesn't prove that `lockctl group` is still running. */
+    /* Announced migrations are cancelled if `lockctl group` falls silent, so each of its commands
+     * restarts that timeout.  GROUP_TAKE doesn't, because any client may send it. */
     if (step != GROUP_TAKE) {
         postpone_withdrawal(s);
     }

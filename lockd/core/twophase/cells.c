@@ -19,7 +19,8 @@ enum {
     /* The delay before a client retries a transaction that was refused only because a participant
      * hasn't yet answered this master's first PING. */
     FIRST_RETRY_MS = 5,
-    /* Upper bound for the fixed words in the error text that cells_explain() writes. */
+    /* The most bytes that cells_explain() writes in addition to the cell's name and the reason for
+     * the failure. */
     DETAIL_TEXT_MAX = 128,
 };
 
@@ -146,7 +147,7 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
 
 /* -------------------------------------------------------------------- names */
 
-/* Sends the destination cell of a migration the ticket, which proves that the source cell has
+/* Sends a migration's ticket to the destination cell.  The ticket proves that the source cell has
  * handed the directory over.  The destination then starts serving the directory, even if the
  * program that drove the migration has died. */
 static void pass_ticket(struct service *s, uint64_t cell, struct group_ticket ticket)

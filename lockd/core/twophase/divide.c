@@ -172,8 +172,9 @@ static uint64_t find_silent(struct service *s, const struct coordinated_txn *coo
 }
 
 /* Queues the command that starts two-phase commit by preparing the coordinator's own operations.
- * The command only logs a refusal if any cell's operations are too large, if a participant doesn't
- * answer, or if a conflicting request has priority. */
+ * The transaction is refused if any cell's operations are too large, if a participant doesn't
+ * answer, or if a conflicting request has priority.  In those cases the command just logs the
+ * refusal. */
 static void queue_start(struct service *s, const struct service_request *request,
                         const struct lease_command *txn, struct lease_command *command,
                         struct coordinated_txn *coordinated)

@@ -32,10 +32,10 @@ enum {
     TWOPHASE_HINTS = 1024,
     /* Entries in each bucket of the cache of redirects. */
     TWOPHASE_HINT_WAYS = 8,
-    /* The most client requests for which a master counts, at one time, how often they were refused
-     * in a row because of conflicts. */
+    /* The size of the master's table of refusal counters.  Each counter records how many times in a
+     * row one client request was refused because of conflicts. */
     TWOPHASE_REFUSAL_COUNTERS = 1024,
-    /* Bytes of the text that explains why another cell can't be reached. */
+    /* The size of the buffer for the text that explains why another cell can't be reached. */
     TWOPHASE_WHY_MAX = 512,
 };
 
@@ -119,7 +119,7 @@ struct name_hint {
     uint64_t set_ms;
 };
 
-/* Counts how often one request was refused in a row because of conflicts. */
+/* Counts how many times in a row one request was refused because of conflicts. */
 struct refusal_counter {
     struct twophase_rank rank;
     uint64_t last_ms;
@@ -224,7 +224,7 @@ void coordinator_receive(struct service *s, const struct twophase_message *m);
 void coordinator_decided(struct service *s, const struct lease_at *at,
                          const struct twophase_message *m, const struct lease_result *result);
 
-/* Aborts all transactions that are still waiting for this cell's vote. */
+/* Aborts all transactions that are still waiting for a vote from `cell`. */
 void coordinator_give_up_on(struct service *s, uint64_t cell);
 void coordinator_tick(struct service *s);
 void coordinator_begin(struct service *s);
@@ -312,10 +312,10 @@ struct twophase_rank precedence_rank(const struct service *s, uint64_t key);
 /* Returns the rank for a request that begins to wait now.  Earlier times rank higher. */
 struct twophase_rank precedence_rank_from_now(const struct service *s, uint64_t key);
 
-/* Return whether a request may use its paths now.  One request at a time has *precedence*, which
- * protects it from starvation; both functions return false if that request has a higher priority
- * (`rank`) and conflicting paths.  If the given request has the highest priority itself, it takes
- * over the precedence. */
+/* Both functions return whether a request may use its paths now.  To prevent starvation, one
+ * request at a time has *precedence*.  Another request is refused if it conflicts with that one and
+ * doesn't have a higher priority (`rank`).  If it has a higher priority, it gets precedence
+ * instead. */
 bool precedence_admits(struct service *s, struct twophase_rank rank,
                        const struct twophase_name *names, uint32_t count);
 bool precedence_admits_command(struct service *s, struct twophase_rank rank,

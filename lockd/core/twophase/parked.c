@@ -52,8 +52,8 @@ static uint64_t blocking_reservation(const struct service *s, const struct pendi
     const bool names_node = read->denied_session == 0 && read->op != OP_GROUP_QUERY &&
                             read->op != OP_SESSION_LIST &&
                             (read->op != OP_LOCK_LIST || read->named);
-    /* A cross-cell transaction can change the root's children, but not the root itself.  So
-     * only a list or stat of the root has to wait. */
+    /* A cross-cell transaction can change the root's children, but not the root itself.  So a read
+     * of the root has to wait only if it is a list or a stat. */
     const bool is_safe = path.size == 0 && read->op != OP_NODE_LIST && read->op != OP_NODE_STAT;
     return names_node && !is_safe ? lease_reserved(s->state, path, TWOPHASE_READS) : 0;
 }
@@ -71,8 +71,8 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
         return false;
     }
     /* Refuse the read at once if too many reads are waiting, or if the blocking transaction has
-     * been undecided for a whole timer tick.  While reads wait in vain, the server might stop
-     * reading other requests from their connection. */
+     * been undecided for a whole timer tick.  Holding such a read is probably futile, and the
+     * server might meanwhile stop reading other requests from the same connection. */
     if (blocking_reservation(s, read, names) <= all->old_number ||
         all->parked_count == s->config.reads_max) {
         refuse_read(s, read);
@@ -91,8 +91,9 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
 }
 
 /* Handles a read that a prepared transaction still blocks.  Refuses the read if it has waited too
- * long.  Otherwise requests priority over new transactions on the read's path, unless the blocking
- * transaction has been undecided for so long that priority wouldn't help. */
+ * long.  Otherwise, after a short wait, asks that new transactions on the same path yield to the
+ * read.  That is skipped if the blocking transaction has long been undecided, because it wouldn't
+ * help. */
 static void keep_waiting(struct service *s, struct parked_read *p, uint64_t reservation)
 {
     const uint64_t waited_ms = s->now_ms - p->since_ms;

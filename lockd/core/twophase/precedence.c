@@ -21,10 +21,10 @@ enum {
     RANK_AFTER_REFUSALS = 4,
     /* A request's refusal count restarts after this long without a refusal. */
     COUNTER_EXPIRY_MS = 1000,
-    /* The number of table slots in which a request's refusal counter may be stored. */
+    /* A lookup of a request's refusal counter probes at most this many slots of the table. */
     COUNTER_PROBES = 8,
-    /* How long after its last attempt the highest-priority request keeps conflicting transactions
-     * out. */
+    /* After each attempt of the highest-priority request, the master refuses conflicting
+     * transactions for this long. */
     PRIORITY_MS = 100,
     /* The client's backoff after its first conflict.  The backoff doubles with each refusal, and
      * returns to this value after RANK_AFTER_REFUSALS refusals. */
@@ -106,8 +106,9 @@ void precedence_refuse(struct service *s, uint64_t key, enum lease_pause pause,
                        struct service_reply *reply)
 {
     group_direct_pause(s, pause, reply);
-    /* Only conflicts earn a request priority.  A request that must retry for a different reason
-     * can't succeed soon, so keeping its paths free would only block other requests. */
+    /* A request gains priority only if it is refused because of conflicts.  A request that must
+     * retry for a different reason can't succeed soon, so keeping its paths free would only block
+     * other requests. */
     if (pause != LEASE_PAUSE_RESERVED && pause != LEASE_PAUSE_OUTRANKED) {
         precedence_served(s, key);
         return;

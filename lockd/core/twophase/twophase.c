@@ -68,8 +68,8 @@ bool twophase_queue_step(struct service *s, const struct twophase_message *messa
 bool twophase_may_delay(const struct service *s, const struct lease_command *command)
 {
     if (command->type == LEASE_CMD_TWOPHASE_START) {
-        /* This command only logs that the master has refused the transaction.  It prepares nothing,
-         * so it isn't urgent. */
+        /* If the master has refused the transaction, this command only logs the refusal.  It then
+         * prepares nothing, so it isn't urgent. */
         return command->twophase.refusal != LEASE_OK;
     }
     /* Logging the coordinator's decision (DECIDE) is always urgent.  The later steps can wait,
@@ -244,8 +244,8 @@ enum service_outcome service_relayed(struct service *s, uint64_t now_ms, struct 
 {
     service_set_time(s, now_ms);
     struct twophase_message m;
-    /* A follower redirects the sender to the master without authorising it first, because the
-     * follower's shard map may not list the sender's cell yet. */
+    /* A follower redirects the sender to the master before it checks the sender's permissions,
+     * because the follower's shard map may not list the sender's cell yet. */
     if (s->epoch == 0) {
         return SERVICE_NOT_MASTER;
     }
@@ -335,8 +335,9 @@ void twophase_forget(struct service *s)
     parked_forget(s);
 }
 
-/* A new master begins to serve when its first log entry is applied, and that entry has no commands.
- * So check whether the last entry that Paxos has just chosen is of that kind. */
+/* Returns whether this replica may be about to become master while cross-cell transactions are
+ * unfinished.  A new master begins to serve when its first log entry is applied, and that entry has
+ * no commands.  So the test is whether the last entry that Paxos has just chosen has none. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready)
 {
     const struct lease_twophase_counts counts = lease_twophase_counts(s->state);

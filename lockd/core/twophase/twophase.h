@@ -26,9 +26,9 @@ bool twophase_request(struct service *s, const struct service_request *request,
  * transaction arrives. */
 bool twophase_may_delay(const struct service *s, const struct lease_command *command);
 
-/* Call when a linearizable read arrives.  If a prepared transaction blocks the read, proposes at
- * once the commands that twophase_may_delay() has held back, because that transaction's COMMIT or
- * ABORT may be among them. */
+/* Call when a linearizable read arrives.  If a prepared transaction blocks the read, the
+ * transaction's COMMIT or ABORT may be among the commands that twophase_may_delay() has held back.
+ * So this function then proposes those commands at once. */
 void twophase_read_arrived(struct service *s, struct bytes path);
 
 /* Call when a LEASE_CMD_TWOPHASE_START that this replica proposed is applied.  Returns true if
@@ -65,9 +65,9 @@ void parked_keep_principals(struct service *s);
 void twophase_tick(struct service *s);
 uint64_t twophase_wake_ms(const struct service *s);
 
-/* Returns whether the coming service_advance() may make this replica the master while there are
- * unfinished cross-cell transactions.  If so, the event loop must run the service again at once, so
- * that it resumes them. */
+/* Returns whether this replica has unfinished cross-cell transactions, and may become the master in
+ * the coming service_advance().  If so, the event loop must run the service again at once, so that
+ * the new master resumes those transactions. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready);
 
 /* Returns the messages to send to other cells in this turn of the event loop.  They are valid until

@@ -274,9 +274,10 @@ static bool is_initial_list(const struct acl_node *node)
                : bytes_equal(content, bytes_of(operators, sizeof operators - 1));
 }
 
-/* Refuses to add a cell to the group if copying the group's ACLs would overwrite or delete one of
- * the cell's own access lists, which protect its existing data.  In a cell without data, the lists
- * created at its first start protect nothing, so they may be replaced. */
+/* Checks that a joining cell can take the group's ACLs.  Fails if the copy would overwrite or
+ * delete one of the cell's own access lists, because these protect its existing data.  If the cell
+ * has no data, the lists that were created at its first start protect nothing, and may be
+ * replaced. */
 static enum exit_code check_joiner(const struct copier *c)
 {
     struct wire_request request = request_for(OP_NODE_STAT, ROOT);
@@ -393,9 +394,10 @@ static bool lists_administrators(const struct copier *c, const struct acl_node *
            strcmp(node->name + sizeof ACLS, c->found.nodes[1].lists[RIGHT_WRITE]) == 0;
 }
 
-/* Creates or updates the destination's nodes that differ from the source's.  With `administrators`,
- * writes only the list of administrators; without it, all other nodes.  The administrators' list
- * must be written last, because it may admit the operator only by including another list. */
+/* Creates or updates the destination's nodes that differ from the source's.  If `administrators` is
+ * true, writes only the list of administrators; otherwise writes all other nodes.  The list of
+ * administrators must be written last, because the operator's access may depend on another list
+ * that it includes. */
 static enum exit_code write_contents(struct copier *c, bool administrators)
 {
     enum exit_code code = EXIT_DONE;
@@ -427,10 +429,10 @@ static struct wire_request set_lists(const struct acl_node *node)
     return request;
 }
 
-/* Starts using the operator's credential with a joining cell that didn't know it before.  The cell
- * accepts a credential only once ACLs protect the credential's file.  But as soon as any node has
- * ACLs, the cell accepts `lockctl group` requests only if acl/ is protected too.  So one
- * transaction protects both the file and acl/. */
+/* Starts presenting the operator's credential to a joining cell, which didn't know it before the
+ * copy.  First sets the ACLs of both the credential's file and acl/, in one transaction.  The file
+ * needs ACLs before the cell accepts the credential.  And once any node has ACLs, acl/ needs them
+ * too, or the cell refuses `lockctl group` requests. */
 static enum exit_code resume_credential(struct copier *c)
 {
     if (!remote_withholds_credential(c->to)) {
@@ -462,8 +464,8 @@ static enum exit_code resume_credential(struct copier *c)
 
 /* Gives each node in the destination the same ACLs as in the source, starting with acl/ and ending
  * with the root directory.  Once any node has an ACL, the cell accepts `lockctl group` requests
- * only from the administrators that the ACLs of acl/ name.  In any other sequence, an interrupted
- * copy could lock the operator out. */
+ * only from administrators, and the ACLs of acl/ define who those are.  In any other order, an
+ * interrupted copy could lock the operator out. */
 static enum exit_code write_lists(struct copier *c)
 {
     enum exit_code code = EXIT_DONE;

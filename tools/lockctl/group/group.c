@@ -176,8 +176,9 @@ static void set_goal_cell(struct mover_goal *goal, const struct remote_facts *fa
     goal->endpoints = cell.endpoints;
 }
 
-/* Checks that the NAME argument's prefix /ls/<group> refers to the group at --endpoints.  The
- * prefix is dropped afterwards, and the rest of the path could exist in the wrong group too. */
+/* Checks that the prefix /ls/<group> of the NAME argument refers to the group at --endpoints.
+ * Later steps ignore the prefix, so without this check they could act on a directory of the same
+ * name in the wrong group. */
 static enum exit_code check_group_of_name(const struct group_command *c, struct remote *entry)
 {
     struct wire_request request = remote_request(OP_NODE_STAT);

@@ -23,8 +23,8 @@ enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal);
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
                          bool joining);
 
-/* These print the state of the whole group, and which cell has one top-level name.  `m` must have
- * completed the goal MOVER_SHOW. */
+/* show_group() prints the state of the whole group. show_name() prints which cell stores the
+ * top-level name `name`. `m` must have completed the goal MOVER_SHOW. */
 void show_group(struct remotes *all, const struct mover *m);
 void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes name);
 

@@ -15,8 +15,8 @@
 
 enum {
     PAUSE_MS = 20,
-    /* After a request has timed out, the next one's timeout is at least this long.  That minimum
-     * roughly doubles with each further timeout, up to ANSWER_MS_MAX. */
+    /* After a request has timed out, the next request gets a timeout of at least this long.  That
+     * minimum roughly doubles each time another request times out, up to ANSWER_MS_MAX. */
     ANSWER_MS = 1500,
     ANSWER_MS_MAX = 48000,
     /* How long to retry while a cell's level (its cluster version) is too low for groups.  A new or
@@ -153,8 +153,8 @@ static bool call_master(struct remote *r, const struct wire_request *request,
     const enum wire_error error = ret_reply->error;
     const bool is_final = error != WIRE_UNKNOWN_OUTCOME && error != WIRE_PAUSED &&
                          (error != WIRE_OVERLOADED || ret_reply->quota != NULL);
-    /* Each answer shrinks the extra timeout by an eighth, so that it fades once the cell is fast
-     * again. */
+    /* Earlier timeouts may have raised the minimum timeout.  Lower it by an eighth with each
+     * answer, so that it fades once the cell is fast again. */
     r->answer_ms -= r->answer_ms / 8;
     r->trouble[0] = 0;
     if (!is_final) {
@@ -237,9 +237,9 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
     const bool denied = reply->error == WIRE_DENIED;
     char why[CELL_WHY_MAX];
     snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
-    /* Tell a failed authentication from a denial by an ACL.  Except for administrative requests, a
-     * denial lacks the master's epoch only if the replica has accepted no principal for this
-     * client. */
+    /* Find out whether authentication failed or an ACL denied the request.  A denial without the
+     * master's epoch means that the replica couldn't authenticate this client.  This test doesn't
+     * work for administrative requests. */
     const bool by_port = denied && reply->epoch == 0 && !operation_is(reply->method, OP_IS_ADMIN);
     const char *advice = by_port ? identity_advice(r->all->ctl) : "";
     print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,

@@ -2,9 +2,9 @@
  *
  * remote.h -- connections to the masters of individual cells.
  *
- * The client library routes each request to the cell of the group that has the request's name.
- * `lockctl group` can't use that, because it must address one particular cell, which may not even
- * be in a group yet.
+ * The client library routes each request to the cell that stores the requested node.  `lockctl
+ * group` can't use that, because it must address one particular cell, which may not even be in a
+ * group yet.
  */
 #ifndef TOOLS_LOCKCTL_GROUP_REMOTE_H
 #define TOOLS_LOCKCTL_GROUP_REMOTE_H
@@ -36,8 +36,8 @@ struct remote_facts {
     /* The cell's name.  The buffer holds one byte more than the longest valid name, so that an
      * overlong name is still rejected after it was truncated to fit. */
     char name[GROUP_NAME_MAX + 2];
-    /* The client addresses of the cell's replicas, separated by commas.  This buffer, too, has one
-     * byte more than is valid. */
+    /* The client addresses of the cell's replicas, separated by commas.  As with `name`, the buffer
+     * has a spare byte, so that an overlong list is still rejected after truncation. */
     char endpoints[GROUP_ENDPOINTS_MAX + 2];
     /* How many prepared cross-cell transactions hold locks in the cell, and the age of the
      * oldest. */
@@ -45,12 +45,12 @@ struct remote_facts {
     char reserved_home[GROUP_NAME_MAX + 1];
 };
 
-/* Reads the cell's id, name and endpoints from its master, for which it waits up to --timeout.
- * Prints the reason if it fails. */
+/* Reads the cell's id, name and endpoints from its master.  Waits up to --timeout for the master to
+ * answer.  Prints the reason if it fails. */
 enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts);
 
-/* Returns an endpoint in this connection's list at which a different cell answers, or NULL if there
- * is none.  Call remote_describe() first. */
+/* Checks that all of this connection's endpoints belong to the same cell.  Returns an endpoint at
+ * which a different cell answers, or NULL if there is none.  Call remote_describe() first. */
 const char *remote_foreign_endpoint(struct remote *r);
 
 /* Sends a request to the cell's master, and retries across a fail-over for up to `wait_ms`, so the

@@ -146,9 +146,10 @@ static uint32_t count_shared(const char *list, struct bytes other)
     return count;
 }
 
-/* Advises updating the shard map if the cell has replicas that the map doesn't list.  Otherwise,
- * once all listed replicas are replaced, new clients couldn't find the cell.  If the map lists none
- * of the replicas' addresses, its endpoints came from --advertise, so no advice is given. */
+/* Advises updating the shard map if the cell has replicas that the map doesn't list.  Without the
+ * update, new clients couldn't find the cell once all listed replicas were replaced.  Gives no
+ * advice if the map lists none of the replicas' addresses, because the map's endpoints then came
+ * from --advertise. */
 static void advise_on_endpoints(const struct group_view *v, const struct row *row)
 {
     const char *endpoints = row->facts.endpoints;

@@ -53,10 +53,10 @@ static bool is_in_change(const struct mover *m, uint64_t cell)
     return false;
 }
 
-/* Returns true if the migration's serialised directory may be the only copy left.  That is so if
- * the migration is committed, and either its other cell is lost or `peer` was restored from a
- * backup.  A cell that is merely leaving the group still takes part in the map change, so it isn't
- * lost. */
+/* Returns true if the serialised directory that `peer` stores for this migration may be the only
+ * copy left.  That is so if the migration is committed, and either the other cell has failed
+ * permanently or `peer` was restored from a backup.  A cell counts as failed if it takes no part in
+ * the map change; a cell that is merely leaving the group does take part. */
 static bool is_orphan(const struct mover *m, const struct peer *peer,
                       const struct group_migration *migration)
 {
@@ -183,8 +183,8 @@ static void on_sealed(struct mover *m)
     }
 }
 
-/* Handles a cell that was to leave the group but turns out to have a top-level name.  The mover
- * starts over, and keeps the cell in the map until it is empty. */
+/* Keeps a cell in the map although it was to leave the group, because it turns out to still store a
+ * top-level name.  The mover starts over, and removes the cell only once it is empty. */
 static void keep(struct mover *m, const struct peer *peer)
 {
     if (m->remembered.kept_count < GROUP_CELLS_MAX) {
@@ -196,11 +196,11 @@ static void keep(struct mover *m, const struct peer *peer)
 /* Returns a number that no cell's revisions or instance numbers have exceeded.  Every cell raises
  * its counters above it when it switches to the new map.
  *
- * A lost cell can't be asked for its counters, so two estimates cover it.  `goal.revision_floor`,
- * which comes from the wall clock, is usually high enough.  But the group's counters can overtake
- * the clock, as when many names migrate soon after a restore.  In that case the lost cell started
- * from the same value as the other cells and its own backup, and is at most LOST_LEAD_MAX ahead of
- * them. */
+ * A lost cell can't be asked for its counters, so they are estimated in two ways.
+ * `goal.revision_floor`, which comes from the wall clock, is usually high enough.  But the group's
+ * counters can overtake the clock, as when many names migrate soon after a restore.  In that case
+ * the lost cell started from the same value as the other cells and its own backup, and is at most
+ * LOST_LEAD_MAX ahead of them. */
 static uint64_t choose_floor(const struct mover *m)
 {
     bool lost = m->goal.lost;
@@ -241,9 +241,9 @@ static void on_copies(struct mover *m)
                       SHOWN(copy->owner->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
             return;
         }
-        /* The directory survives in this cell as a migration's serialised data, so have the cell
-         * adopt (unpack) it.  If the cell has several copies of the directory, it chooses among
-         * them itself. */
+        /* This cell keeps the directory, but its copy is still in the serialised form of a
+         * migration, so tell the cell to unpack it.  If the cell has several copies of the
+         * directory, it chooses among them itself. */
         if (copy->owner == copy->at &&
             (copy->rank == COPY_OUTGOING || copy->rank == COPY_INCOMING)) {
             copy->at->adopt |=
@@ -277,9 +277,9 @@ static void seal_next(struct mover *m)
 /* ------------------------------------------------------------------ assign */
 
 /* Returns true if `peer` must be told which cell keeps the directory `m->names.copies[i]`.  A cell
- * with a superseded copy must be told, so that it deletes that copy.  If the surviving copy isn't
- * in the cell that the new map assigns, both that cell and the copy's cell must record the
- * exception. */
+ * with a superseded copy must be told, so that it deletes that copy.  The new map may also assign
+ * the directory to a cell other than the one with the surviving copy.  Then both of these cells
+ * must be told, so that they record an exception to the map. */
 static bool needs_assignment(const struct mover *m, size_t i, const struct peer *peer)
 {
     const struct copy *copy = &m->names.copies[i];

@@ -8,11 +8,11 @@
 #include <inttypes.h>
 
 enum {
-    /* How often in a row the ACLs are copied to one cell before the mover gives up.  One copy may
+    /* The mover gives up after copying the ACLs to one cell this many times in a row.  One copy may
      * not suffice, because clients can change ACLs meanwhile. */
     ACL_COPIES_MAX = 3,
-    /* How often the cells are listed before a name counts as missing.  A single listing can miss a
-     * name that is migrating at that moment. */
+    /* How many times the mover lists the cells' names before it concludes that a name doesn't
+     * exist.  A single listing can miss a name that is migrating at that moment. */
     MISSES_MAX = 2,
 };
 
@@ -27,9 +27,9 @@ bool mover_is_joining(const struct peer *peer)
 }
 
 /* Returns true if an interrupted map change has left this cell "sealed" (unable to create top-level
- * names), and a new change must release it even if no map lists it any more.  That applies to a
- * cell that was joining, and to an empty member.  An unlisted member that still has names was
- * removed as lost, and is left alone. */
+ * names), and the cell is either joining or an empty member.  A new map change must unseal such a
+ * cell even if no map lists it any more.  In contrast, if no map lists a member that still has
+ * names, that member was removed as permanently failed, and is left alone. */
 bool mover_is_left_sealed(const struct peer *peer)
 {
     const struct group_report *report = &peer->cell.report;
@@ -151,9 +151,9 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
 
 /* -------------------------------------------------------------------- ACLs */
 
-/* Returns the cell whose ACLs are authoritative.  That is the first cell of the current map that
- * isn't lost or replaced or, if there is none, the first cell of the new map.  Returns NULL if that
- * cell is down, because no other cell is sure to have the newest ACLs. */
+/* Returns the cell whose ACLs are authoritative: the first cell in the current map that hasn't been
+ * lost or replaced.  Returns NULL if that cell is down, because no other cell is sure to have the
+ * newest ACLs.  If the current map has no such cell, returns the first cell of the new map. */
 static const struct peer *source_of_acls(struct mover *m)
 {
     const struct group_map *map = &m->in_force.map;
@@ -189,8 +189,8 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
 
 /* ------------------------------------------------------ planning migrations */
 
-/* Returns the cell in which the operator's command wants this top-level name.  That may be the cell
- * that already has it. */
+/* Returns the cell that should store this top-level name, according to the operator's command.  The
+ * name may already be there. */
 static struct peer *destination(struct mover *m, const struct copy *copy)
 {
     const struct group_map *map = &m->in_force.map;
@@ -256,8 +256,9 @@ static void end_without_name(struct mover *m)
     }
 }
 
-/* Waits, retries or finishes when no name can be migrated at present.  `absent` is an unavailable
- * cell that blocks a migration, or NULL.  `found` is true if the cells listed at least one name. */
+/* Decides whether to wait, retry or finish, given that no name can be migrated now.  `absent` is an
+ * unavailable cell that blocks a migration, or NULL.  `found` is true if the cells reported at
+ * least one top-level name. */
 static void end_migrations(struct mover *m, struct peer *absent, bool found)
 {
     const uint64_t skipped = m->totals.skipped;

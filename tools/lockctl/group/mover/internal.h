@@ -97,9 +97,9 @@ struct window_slot {
     uint64_t unbound_ms;
 };
 
-/* The sequence in which cells switch to the new shard map.  The members that stay go first:
- * switching raises their revisions above a departing cell's, which must happen before that cell
- * leaves. */
+/* The order in which cells switch to the new shard map.  A cell that switches raises its revision
+ * above those of all other cells.  The members that stay switch first, because their revisions must
+ * exceed those of a departing cell before it leaves. */
 enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
 
 enum migration_result {
@@ -169,15 +169,16 @@ struct mover {
     /* The facts that the mover keeps when it starts over and reads all cells again. */
     struct {
         bool cell_lost; /* A map listed a cell that the operator has declared lost. */
-        bool cell_seen; /* A map listed the cell that is to be removed, so that cell existed. */
-        /* When the lost cells' leases will have expired; 0 until the mover starts to wait for
-         * that. */
+        /* Some shard map has listed the cell to be removed, which proves that it existed. */
+        bool cell_seen;
+        /* The time by which all leases granted by lost cells will have expired; 0 until the mover
+         * starts to wait for them. */
         uint64_t leases_end_ms;
         unsigned misses; /* How many searches have failed to find `goal.name`. */
         unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
         uint64_t copied_to;
-        /* When the mover began to wait for a cell restored from a backup to grant locks again; 0 if
-         * it isn't waiting. */
+        /* A cell that was restored from a backup grants no locks at first.  This is when the mover
+         * began to wait for that period to end; 0 if it isn't waiting. */
         uint64_t closed_ms;
         /* The id of a cell that turned out to be unable to join, or 0.  `refusal` has the
          * reason. */
@@ -190,7 +191,7 @@ struct mover {
         struct copy_list skipped;
     } remembered;
 
-    /* How often in a row a cell has refused a request because of a cross-cell transaction. */
+    /* How many times in a row a cell has refused a request because of a cross-cell transaction. */
     unsigned reserved_waits;
 
     struct {
@@ -212,8 +213,8 @@ struct mover {
         struct peer *from, *to;
         struct window_slot slots[GROUP_ANNOUNCED_MAX];
         uint32_t count, next;
-        /* This pass over the batch has announced all directories, and now checks which can
-         * migrate. */
+        /* Each pass over the batch first announces the migrations to the source cell, and then asks
+         * which directories are ready to migrate.  True during that second stage. */
         bool probing;
         /* In this pass over the batch, at least one directory was migrated or skipped. */
         bool advanced;
@@ -280,8 +281,8 @@ bool mover_note_due(const struct mover *m, uint64_t interval_ms);
 
 void mover_survey(struct mover *m);
 
-/* Resumes reading the cells' state, and this time keeps asking `peer`, which didn't answer
- * before. */
+/* Waits for `peer`, a cell that didn't answer when the cells' state was read.  Resumes that
+ * reading, and this time retries until `peer` answers or the mover times out. */
 void mover_await(struct mover *m, struct peer *peer);
 
 /* Adds `cell` to `m->peers`, and resumes reading the cells' state so as to include it. */
@@ -301,8 +302,8 @@ const struct group_map *mover_newest_map(const struct mover *m);
 /* ----------------------------------------------------------------- names.c */
 
 /* Reads the top-level names of the cells in `listing.peers` into `m->names`, and then runs `then`.
- * If `only` isn't empty, looks for just that name.  Starts over if a cell shows that this mover's
- * map change has been superseded there. */
+ * If `only` isn't empty, looks for just that name.  The mover starts over if a cell refuses, or
+ * reports that this mover's map change is no longer in progress there. */
 void mover_list(struct mover *m, struct bytes only, mover_step *then);
 
 /* Appends an element to the list, and duplicates the bytes of its name.  Returns false if out of
@@ -324,10 +325,10 @@ void mover_check_goal(struct mover *m);
 void mover_settle(struct mover *m);
 void mover_decide(struct mover *m);
 
-/* Computes the shard map that the goal requires next, and stores it in `change.target` with the
- * next free epoch.  Sets `lost` on the cells that this map gives up.  Returns false if the mover
- * has instead ended, or must first read another cell's state; the caller must then return at
- * once. */
+/* Computes the next shard map on the way to the goal, gives it the next unused epoch, and stores it
+ * in `change.target`.  Sets `lost` on the cells that this map abandons as permanently failed.
+ * Returns false if the mover has ended instead, or must first read another cell's state.  The
+ * caller must then return at once. */
 bool mover_make_target(struct mover *m);
 bool mover_target_in_force(const struct mover *m);
 
@@ -339,22 +340,24 @@ bool mover_is_left_sealed(const struct peer *peer);
 /* Starts changing the shard map to `change.target`, once the preconditions in prepare.c hold. */
 void mover_prepare_change(struct mover *m);
 
-/* Returns false if the cell already has the group's ACLs.  Otherwise requests a copy, after which
- * the mover starts over, and returns true; the caller must then return at once.  After too many
- * copies that didn't help, the mover fails instead. */
+/* Makes sure that the cell gets the group's ACLs.  Returns false if it already has them.  Otherwise
+ * asks for them to be copied to the cell, after which the mover starts over.  If they still differ
+ * after too many attempts, the mover fails instead.  In both cases returns true, and the caller
+ * must return at once. */
 bool mover_align_acls(struct mover *m, const struct peer *peer);
 
-/* Handles a required cell that is unavailable: waits for it if it merely hasn't answered, and
- * otherwise ends the mover with advice for the operator. */
+/* Handles a cell that the mover needs but can't use.  If the cell just hasn't answered, the mover
+ * waits for it.  Otherwise the mover stops, with advice for the operator. */
 void mover_handle_absent(struct mover *m, struct peer *peer);
 
-/* Fills `m->names` with the top-level directories of all cells in the map change, one element per
- * cell that has a copy.  Includes directories in transit whose migration has lost its other cell.
- * Sorts the list, and runs `then`. */
+/* Lists the top-level directories of all cells in the map change.  Fills `m->names` with one
+ * element for each copy of a directory, sorts it, and runs `then`.  A directory that is serialised
+ * for a migration counts as a copy too, if the migration is committed but can't finish because a
+ * cell was lost or restored from a backup. */
 void mover_list_copies(struct mover *m, mover_step *then);
 
-/* If a joining cell has a top-level name that the group has too, gives up on adding that cell, and
- * returns true. */
+/* Checks whether a joining cell has a top-level name that already exists in the group.  If so,
+ * gives up on adding that cell, and returns true. */
 bool mover_abandon_clashing(struct mover *m);
 
 /* Performs the map change in its three phases (see change.c) on the cells in `change.peers`, all of

@@ -44,9 +44,9 @@ static void on_taken(struct mover *m)
 
 /* Continues after the source cell has answered a request to commit or to cancel the migration.  If
  * the source has handed the directory over, tells the destination to start serving it.  That
- * request quotes the transfer id (`ticket`) that the source accepted, which another mover may have
- * obtained.  If the migration was cancelled, tells the destination to discard what it has
- * received. */
+ * request uses the transfer id (`ticket`) from the source's answer, because another mover may have
+ * committed the migration under a different id.  If the migration was cancelled, tells the
+ * destination to discard what it has received. */
 static void take_or_drop(struct mover *m)
 {
     const struct group_migration *outgoing = &m->report.outgoing;

@@ -238,7 +238,8 @@ void mover_retry(struct mover *m, const char *format, ...)
 
 bool mover_await_twophase(struct mover *m, enum group_verdict verdict, mover_step *again)
 {
-    /* After about 0.6 s of these waits, the caller falls back to mover_retry() and its timeout. */
+    /* Wait while a prepared transaction blocks the request.  After about 0.6 s, return false, so
+     * that the caller uses mover_retry(), which can time out. */
     enum { WAITS_MAX = 64, WAIT_MS = 10 };
     if (verdict != GROUP_RESERVED || ++m->reserved_waits % WAITS_MAX == 0) {
         return false;

@@ -26,7 +26,7 @@
 enum {
     MOVER_TIMEOUT_MS_DEFAULT = 30000,
     MOVER_BIND_MS_DEFAULT = 60000,
-    /* The longest that a client's lease can outlast a cell that has stopped. */
+    /* How long a client's lease can remain valid, at most, after its cell has stopped. */
     MOVER_LOST_MS = 60000,
 };
 
@@ -63,7 +63,8 @@ struct mover_goal {
     struct bytes entry;
     struct bytes group_name; /* MOVER_CREATE: the name of the new group. */
     struct bytes name;       /* The top-level name to show, pin, unpin or migrate. */
-    /* The name of the cell to create the group from, to add, to remove, or to migrate to. */
+    /* The name of the cell that the goal concerns: the new group's first cell, the cell to add or
+     * remove, or a migration's destination. */
     struct bytes cell;
     uint64_t id; /* MOVER_CREATE, MOVER_ADD: the id of `cell`. */
     /* MOVER_CREATE, MOVER_ADD: the endpoints of `cell`, to be published in the map. */
@@ -160,7 +161,7 @@ const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t
 void mover_receive(struct mover *m, uint64_t now_ms, const struct group_report *report);
 
 struct mover_totals {
-    uint64_t moved, skipped; /* Top-level names that were migrated, and that couldn't be. */
+    uint64_t moved, skipped; /* How many top-level names were migrated, and how many couldn't be. */
     uint64_t changes;        /* The number of completed map changes. */
     /* The longest time for which a migration paused a directory's writes, as seen by the mover. */
     uint64_t longest_pause_ms;
@@ -187,11 +188,12 @@ struct mover_cell {
     struct group_report report;
     /* How many of this cell's top-level names the map assigns to another cell. */
     uint64_t misplaced;
-    bool has_name; /* This cell has the top-level name that the goal asks about. */
+    bool has_name; /* This cell stores the top-level name `goal.name`. */
 };
 
-/* The first returns the newest shard map that is in force in any cell.  The second returns the map
- * that an unfinished map change would install.  Each returns NULL if there is no such map. */
+/* mover_map_in_force() returns the newest shard map that any cell is using.  mover_map_sealed()
+ * returns the map that an unfinished map change would install.  Each returns NULL if there is no
+ * such map. */
 const struct group_map *mover_map_in_force(const struct mover *m);
 const struct group_map *mover_map_sealed(const struct mover *m);
 

@@ -107,8 +107,8 @@ static void list_next_cell(struct mover *m)
     if (m->listing.next == m->listing.count) {
         m->listing.then(m);
     } else {
-        /* The cell lists the names that sort after a given one.  So to find the name `only`, pass
-         * it without its last byte, which sorts before it. */
+        /* The cell lists only the names that sort after a given name.  To make the list include
+         * `only`, drop its last byte: the shortened name sorts before it. */
         ask_for_page(m, bytes_of(only.data, only.size == 0 ? 0 : only.size - 1));
     }
 }

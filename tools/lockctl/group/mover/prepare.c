@@ -35,8 +35,8 @@ static void add_peer(struct mover *m, struct peer *peer)
 
 /* Fills `change.peers` with the cells that take part in the map change.  The existing members come
  * first, in map order, so that competing movers collide at the same cell and only one gets past it.
- * Joining cells come later, so all members have stored the map that lists them before they are
- * contacted. */
+ * Joining cells come later, so that a new cell is contacted only after all members have stored the
+ * map that lists it. */
 static void choose_peers(struct mover *m)
 {
     const struct group_map *maps[] = {&m->in_force.map, &m->change.target.map};
@@ -108,10 +108,11 @@ static void count_down(struct mover *m)
     mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
 }
 
-/* Waits, at most once, until the leases that lost cells have granted have expired.  Replacing a
- * member by its restored backup normally needs no wait, because a restored cell grants no locks for
- * that long.  But if the backup predates the group, only the operator vouches that the cell was
- * restored, so the mover waits then too. */
+/* Starts a wait for the leases granted by permanently failed cells to expire, and returns true.
+ * Returns false if no wait is needed, or if the mover has already waited.  Replacing a member by
+ * its restored backup normally needs no wait, because a restored cell grants no locks until those
+ * leases have expired.  But if the backup predates the group, the mover has only the operator's
+ * word that the cell was restored, so it does wait. */
 static bool wait_for_lost_leases(struct mover *m)
 {
     bool lost = m->remembered.cell_lost;
@@ -127,9 +128,9 @@ static bool wait_for_lost_leases(struct mover *m)
     return true;
 }
 
-/* Copies the group's ACLs where needed, and then changes the shard map.  A new cell must have the
- * ACLs before it serves anything.  The map's first cell has the authoritative ACLs, so if that cell
- * is leaving, all cells must get them first. */
+/* Copies the group's ACLs to the cells that need them, and then changes the shard map.  A new cell
+ * must have the ACLs before it serves anything.  The map's first cell has the authoritative ACLs,
+ * so before that cell leaves, its ACLs must be copied to all the others. */
 static void align_acls_and_change(struct mover *m)
 {
     const struct group_map *old = &m->in_force.map, *target = &m->change.target.map;

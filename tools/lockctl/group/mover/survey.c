@@ -118,9 +118,9 @@ static void ask_next(struct mover *m)
                 return;
             }
         }
-        /* Add the cells that the operator wants to add or readmit only now, and loop once more to
-         * ask them.  The members had to be asked first, because the added cells' maps are trusted
-         * only if they match the members'. */
+        /* All members have been asked.  Now include the cells that the operator wants to add or
+         * readmit, and loop once more to ask them.  They come last because their maps are trusted
+         * only if they match the members' maps. */
         if (!learn_cells(m, &m->goal_cell, 1) ||
             !learn_cells(m, m->goal.restored_cells, m->goal.restored_count)) {
             mover_retry(m, "the map keeps changing");
@@ -134,9 +134,9 @@ static void conclude(struct mover *m, enum mover_presence presence)
 {
     const struct group_report *looked = &m->looked;
     m->asked->cell.presence = presence;
-    /* Raise `highest_epoch` only here, where the cell's shard maps have been read too.  The mover's
-     * next map gets the epoch above it.  An epoch taken from a later answer would let that map
-     * supersede one that the mover has never seen. */
+    /* The mover's next shard map gets the epoch `highest_epoch` + 1.  So raise `highest_epoch` only
+     * here, after this cell's maps have been read.  If it were raised from a later answer, the next
+     * map could supersede a map that the mover has never seen. */
     if (presence == MOVER_PRESENT) {
         const uint64_t epoch =
             looked->epoch > looked->sealed_epoch ? looked->epoch : looked->sealed_epoch;

@@ -190,9 +190,9 @@ static bool apply_add(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Declares the cell `name` lost, and removes it from `map`.  Refuses if the cell still answers.
- * Also looks for the cell in the map in force, because an unfinished map change may already have
- * removed it from `map`. */
+/* Declares the cell `name` lost (permanently failed), and removes it from `map`.  Refuses if the
+ * cell still answers.  An unfinished map change may already have removed the cell from `map`, so
+ * the group's current map is searched too. */
 static bool declare_lost(struct mover *m, struct group_map *map, struct bytes name)
 {
     const struct group_map *maps[] = {&m->in_force.map, map};
@@ -333,8 +333,9 @@ static bool is_readmitted_too(const struct mover *m, const struct group_cell *ce
     return is_restored(mover_cell(m, cell->id), MOVER_REPLACED);
 }
 
-/* Puts cells back into `map` that an unfinished map change was removing, and that have since been
- * restored from a backup.  They can then be readmitted together with the other restored cells. */
+/* Adds a cell back to `map` if an unfinished map change was removing it, and it has since been
+ * restored from a backup.  Such cells can then be readmitted together with the other restored
+ * cells. */
 static void keep_restored_leavers(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;
@@ -361,9 +362,9 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     }
     for (struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
         for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
-            /* The name of the cell that the mover contacted first is unknown, unless a map or the
-             * operator's command lists its id.  So match that cell to a member by its endpoints
-             * instead. */
+            /* The mover may not know the name of the cell that it contacted first: it learns the
+             * name only if a map or the operator's command lists the cell's id.  So a cell without
+             * a name is matched to a member by its endpoints. */
             const bool at_same_endpoints = is_restored(mover_cell(m, c->id), MOVER_REPLACED) &&
                                            mover_cell(m, c->id)->report.cell == p->cell.id &&
                                            p->cell.name.size == 0;
@@ -389,9 +390,10 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Handles the current members whose ids are missing from `map`, the new shard map.  If another cell
- * has taken over a member's name, marks the member as lost.  Otherwise the member is leaving the
- * group; if it still has top-level names, it is put back into `map` with weight 0. */
+/* Handles the current members whose ids are missing from `map`, the new shard map.  If `map` has a
+ * different cell under a member's cell name, marks that member as lost.  Otherwise the member is
+ * leaving the group.  If it still stores top-level names, it is put back into `map` with weight
+ * 0. */
 static bool keep_or_lose_members(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;
@@ -415,8 +417,9 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Refuses to readmit restored cells unless a surviving member answers, or the operator has
- * confirmed that there is none.  Only a survivor's map is certain to list all cells. */
+/* Checks that cells that were restored from backups may rejoin the group.  A member that survived
+ * the failure must answer, because only its map is certain to list all cells.  The check also
+ * passes if the operator has confirmed that no member survived. */
 static bool check_survivor(struct mover *m, const struct group_map *map)
 {
     bool readmits = false, has_survivor = m->goal.no_survivor;
@@ -475,7 +478,7 @@ bool mover_make_target(struct mover *m)
            REFUSE(m, "the next map would be malformed");
 }
 
-/* Returns the map's text without its first two lines, the group's name and the epoch. */
+/* Returns the map's text without its first two lines, which hold the group's name and the epoch. */
 static struct bytes cells_and_pins(const struct held_map *held)
 {
     struct bytes rest = bytes_of(held->text, held->size);

@@ -19,8 +19,9 @@
 enum {
     /* The mover skips a directory after this many cancelled attempts to migrate it. */
     THAWS_MAX = 8,
-    /* After this many refusals in a row due to another mover (a concurrent `lockctl group`), this
-     * mover starts over, and ends the other one's migration. */
+    /* Another mover (a concurrent `lockctl group`) can cause a cell to refuse this one's requests.
+     * After this many such refusals in a row, this mover starts over, and ends the other's
+     * migration. */
     BUSY_MAX = 8,
     BUSY_MS = 100, /* The longest random wait after a refusal due to another mover. */
     /* The wait after a pass over the pending directories in which none migrated.  The wait grows by
