@@ -107,7 +107,7 @@ struct wire_member {
           WIRE_FLAG(has_age)) \
     FIELD(NUMBER, slot_chosen, "slot_chosen", REQUIRED, "The log is chosen up to this slot.") \
     FIELD(NUMBER, slot_applied, "slot_applied", REQUIRED, "The log is applied up to this slot.") \
-    FIELD(NUMBER, slot_last, "slot_last", REQUIRED, "The last slot in this replica's log.") \
+    FIELD(NUMBER, slot_last, "slot_last", REQUIRED, "The last slot in the log in memory.") \
     FIELD(NUMBER, slot_tables, "slot_tables", REQUIRED, \
           "The tables on disk contain the effects of all slots up to this one.") \
     FIELD(NUMBER, log_first, "log_first", REQUIRED, \

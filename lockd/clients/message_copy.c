@@ -92,27 +92,32 @@ static inline uint64_t put_words(uint64_t **at, const uint64_t *words, size_t co
     return bits;
 }
 
-static void put_struct(struct channel *to, const void *data, size_t size)
+/* Inline, so that the loops are unrolled for each struct's size. */
+static inline __attribute__((always_inline)) void put_struct(struct channel *to, const void *data,
+                                                             size_t size)
 {
     const uint64_t *words = data;
     const size_t count = size / WORD, masks = (count + MASK_BITS - 1) / MASK_BITS;
     uint64_t *mask = channel_add(to, (masks + count) * WORD);
     uint64_t *at = mask + masks;
     const uint64_t *end = at + count;
+#pragma GCC unroll 2
     for (size_t i = 0; i < masks; i++) {
         const size_t from = i * MASK_BITS;
         const size_t left = count - from < MASK_BITS ? count - from : MASK_BITS;
         const uint64_t *group = &words[from];
         size_t bit = 0;
-        mask[i] = 0;
+        uint64_t bits = 0;
+#pragma GCC unroll 16
         for (; bit + GROUP <= left; bit += GROUP, group += GROUP) {
             if ((group[0] | group[1] | group[2] | group[3]) != 0) {
-                mask[i] |= put_words(&at, group, GROUP) << bit;
+                bits |= put_words(&at, group, GROUP) << bit;
             }
         }
         if (bit < left) {
-            mask[i] |= put_words(&at, group, left - bit) << bit;
+            bits |= put_words(&at, group, left - bit) << bit;
         }
+        mask[i] = bits;
     }
     channel_take_back(to, (size_t)(end - at) * WORD);
 }
@@ -122,13 +127,14 @@ static void take_struct(struct batch *from, void *ret_data, size_t size)
     uint64_t *words = ret_data;
     const size_t count = size / WORD, masks = (count + MASK_BITS - 1) / MASK_BITS;
     const uint64_t *mask = batch_read(from, masks * WORD);
+    const uint64_t *first = mask + masks, *next = first;
     memset(ret_data, 0, size);
     for (size_t i = 0; i < masks; i++) {
         for (uint64_t left = mask[i]; left != 0; left &= left - 1) {
-            const size_t at = i * MASK_BITS + (size_t)__builtin_ctzll(left);
-            words[at] = *(const uint64_t *)batch_read(from, WORD);
+            words[i * MASK_BITS + (size_t)__builtin_ctzll(left)] = *next++;
         }
     }
+    batch_read(from, (size_t)(next - first) * WORD);
 }
 
 /* ----------------------------------------------------------------- requests */

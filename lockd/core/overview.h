@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * overview.h -- what an operator looks at first: long waits, long-held locks, sessions near the
- * end of their lease, recent masters, quotas, and reservations.
+ * end of their lease, recent masters, quotas, and reservations.  The result is a struct
+ * wire_overview, which goes to the client as it is.
  */
 #ifndef LOCKD_CORE_OVERVIEW_H
 #define LOCKD_CORE_OVERVIEW_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * status.c -- completes the results of cell.status and cell.overview, which the core has
- * computed, with what only the shell knows.
+ * computed, with what depends on the configuration, the shell or the client.
  */
 #include "lockd/gateway/internal.h"
 

@@ -153,6 +153,8 @@ struct wire_table {
     /* Called after the rows are parsed, for rules that concern several members.  False: the
      * object is refused. */
     bool (*finish)(struct wire_input *in, const struct wire_value *object, void *record);
+    /* The unrolled printer of a WIRE_HOT_TABLE, which wire_print_members() calls; or NULL. */
+    void (*print_members)(struct wire_output *out, const void *record);
 
     /* For the OpenRPC description: the record's C type and, if the table has the parameters of a
      * method or notification, its purpose. */
@@ -162,8 +164,6 @@ struct wire_table {
     const char *noun; /* Names a nested object in refusals; NULL for a method's own table. */
     /* Takes the place of `finish`, and words its own refusals. */
     bool (*check)(struct wire_parse *p, const struct wire_value *object, void *record);
-    /* In a method's table: a faster wire_print_members(). */
-    void (*print_members)(struct wire_output *out, const void *record);
     /* For a table without rows: returns the table that describes this record. */
     const struct wire_table *(*select)(const void *record);
 };

@@ -75,6 +75,10 @@ void wire_emit_list(struct wire_output *out, const struct wire_field *field, con
 
 void wire_print_members(struct wire_output *out, const struct wire_table *table, const void *record)
 {
+    if (table->print_members != NULL) {
+        table->print_members(out, record);
+        return;
+    }
     const struct wire_field *end = table->fields + table->count;
     for (const struct wire_field *field = table->fields; field < end; field++) {
         if (!wire_is_printed(out, field, record)) {

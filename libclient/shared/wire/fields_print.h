@@ -163,4 +163,14 @@ WIRE_INLINE void wire_print_unrolled(struct wire_output *out, const struct wire_
     }
 }
 
+/* Defines a table for a frequent message, whose printer is unrolled.  The variable arguments
+ * initialise the struct wire_table. */
+#define WIRE_HOT_TABLE(storage, name, ...)                                                     \
+    storage const struct wire_table name;                                                      \
+    static void name##_print(struct wire_output *out, const void *record)                      \
+    {                                                                                          \
+        wire_print_unrolled(out, &name, record);                                               \
+    }                                                                                          \
+    storage const struct wire_table name = {.print_members = name##_print, __VA_ARGS__}
+
 #endif

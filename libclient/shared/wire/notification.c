@@ -7,6 +7,7 @@
  */
 #include "libclient/shared/wire/fields.h"
 
+#include "libclient/shared/wire/fields_print.h"
 #include "libclient/shared/wire/json.h"
 
 #include <assert.h>
@@ -102,7 +103,7 @@ static const struct wire_words changes = {WIRE_WORDS(WIRE_CHANGE_MAP(CHANGE_WORD
                                           .extensible = true};
 
 #define WIRE_RECORD struct wire_event
-static const struct wire_table event_node = {
+WIRE_HOT_TABLE(static, event_node,
     .finish = finish_node,
     WIRE_ROWS(
         WIRE_FIELD(ENUM, kind, "node_kind", REQUIRED, "The node's kind.", .words = &wire_kinds),
@@ -134,21 +135,21 @@ static const struct wire_table event_node = {
                    WIRE_FLAG(has_old)),
         WIRE_FIELD(BOOL, wants_old, "old_content_omitted", OPTIONAL,
                    "The watch requested the old content, but the event doesn't have it.",
-                   .print_when = lacks_old_content)),
-};
+                   .print_when = lacks_old_content)));
 
-static const struct wire_table wire_event_table = WIRE_TABLE(
-    WIRE_FIELD(ENUM, change, "kind", REQUIRED, "What happened.", .words = &changes),
-    WIRE_FIELD(NUMBER, revision, "revision", REQUIRED, "The revision of the change."),
-    WIRE_FIELD(NUMBER, first_revision, "first_revision", LENIENT,
-               "The revision of the first of several coalesced changes.",
-               .print_when = is_coalesced, .when = has_node),
-    WIRE_FIELD(NUMBER, count, "count", OPTIONAL, "The number of coalesced changes.", .unset = 1,
-               WIRE_WITH(count), .when = has_node),
-    WIRE_FIELD(TEXT, name, "name", LENIENT,
-               "The node's name.  A gap has one only after a migration: the top-level name.",
-               .print_when = has_name, .parse_when = is_known),
-    WIRE_INCLUDE(event_node, "node_kind", REQUIRED, "The changed node.", .when = has_node));
+WIRE_HOT_TABLE(static, wire_event_table,
+    WIRE_ROWS(
+        WIRE_FIELD(ENUM, change, "kind", REQUIRED, "What happened.", .words = &changes),
+        WIRE_FIELD(NUMBER, revision, "revision", REQUIRED, "The revision of the change."),
+        WIRE_FIELD(NUMBER, first_revision, "first_revision", LENIENT,
+                   "The revision of the first of several coalesced changes.",
+                   .print_when = is_coalesced, .when = has_node),
+        WIRE_FIELD(NUMBER, count, "count", OPTIONAL, "The number of coalesced changes.",
+                   .unset = 1, WIRE_WITH(count), .when = has_node),
+        WIRE_FIELD(TEXT, name, "name", LENIENT,
+                   "The node's name.  A gap has one only after a migration: the top-level name.",
+                   .print_when = has_name, .parse_when = is_known),
+        WIRE_INCLUDE(event_node, "node_kind", REQUIRED, "The changed node.", .when = has_node)));
 #undef WIRE_RECORD
 
 /* ------------------------------------------------------------- notifications */

@@ -5,6 +5,7 @@
  */
 #include "libclient/shared/wire/records.h"
 
+#include "libclient/shared/wire/fields_print.h"
 #include "libclient/shared/wire/value.h"
 
 /* --------------------------------------------------------------------- nodes */
@@ -15,7 +16,7 @@ static bool is_directory(const void *stat)
 }
 
 #define WIRE_RECORD struct wire_stat
-const struct wire_table wire_stat_table = {
+WIRE_HOT_TABLE(/* extern */, wire_stat_table,
     .pointer_free = true,
     WIRE_ROWS(
         WIRE_FIELD(ENUM, kind, "kind", REQUIRED, "The node's kind.", .words = &wire_kinds),
@@ -27,16 +28,16 @@ const struct wire_table wire_stat_table = {
         WIRE_FIELD(NUMBER, acl_generation, "acl_generation", REQUIRED,
                    "Grows with each change of the node's ACL names."),
         WIRE_FIELD(HEX, checksum, "checksum", REQUIRED, "The checksum of the content."),
-        WIRE_FIELD(NUMBER, revision, "revision", REQUIRED, "The revision of the last change."),
+        WIRE_FIELD(NUMBER, revision, "revision", REQUIRED,
+                   "The revision of the last change of the content or the ACL names."),
         WIRE_FIELD(NUMBER, modified_ms, "modified_ms", REQUIRED,
-                   "The Unix time of the last change, for information only."),
+                   "The Unix time of that change, for information only."),
         WIRE_FIELD(NUMBER, size, "size", REQUIRED, "The size of the content."),
         WIRE_FIELD(NUMBER, children, "children", LENIENT, "The number of a directory's entries.",
                    .print_when = is_directory),
         WIRE_FIELD(NUMBER, lock_token, "lock_token", OPTIONAL,
                    "The fencing token of the current holding, if the node is locked."),
-        WIRE_FIELD(BOOL, ephemeral, "ephemeral", OPTIONAL, "The node is ephemeral.")),
-};
+        WIRE_FIELD(BOOL, ephemeral, "ephemeral", OPTIONAL, "The node is ephemeral.")));
 #undef WIRE_RECORD
 
 static bool is_readable(const void *child)
@@ -52,12 +53,13 @@ static bool has_denied(const void *child, const struct wire_value *object)
 }
 
 #define WIRE_RECORD struct wire_child
-const struct wire_table wire_child_table = WIRE_TABLE(
-    WIRE_FIELD(TEXT, name, "name", REQUIRED, "The last component of the child's name."),
-    WIRE_FIELD(ENUM, stat.kind, "kind", REQUIRED, "The kind of a child that has no stat.",
-               .words = &wire_kinds, WIRE_WITH(denied), .parse_when = has_denied),
-    WIRE_FIELD(BOOL, denied, "denied", OPTIONAL, "The client may not read this child."),
-    WIRE_OBJECT(wire_stat, stat, "stat", REQUIRED, "The child's metadata.", .when = is_readable));
+WIRE_HOT_TABLE(/* extern */, wire_child_table,
+    WIRE_ROWS(WIRE_FIELD(TEXT, name, "name", REQUIRED, "The last component of the child's name."),
+              WIRE_FIELD(ENUM, stat.kind, "kind", REQUIRED, "The kind of a child that has no stat.",
+                         .words = &wire_kinds, WIRE_WITH(denied), .parse_when = has_denied),
+              WIRE_FIELD(BOOL, denied, "denied", OPTIONAL, "The client may not read this child."),
+              WIRE_OBJECT(wire_stat, stat, "stat", REQUIRED, "The child's metadata.",
+                          .when = is_readable)));
 #undef WIRE_RECORD
 
 /* -------------------------------------------------------------- transactions */

@@ -5,6 +5,7 @@
  */
 #include "libclient/shared/wire/records.h"
 
+#include "libclient/shared/wire/fields_print.h"
 #include "libclient/shared/wire/json.h"
 
 #include <assert.h>
@@ -40,16 +41,15 @@ static const struct wire_codec index_codec = {
               "\"minItems\":2,\"maxItems\":2}",
 };
 
-static const struct wire_table position = {
+WIRE_HOT_TABLE(static, position,
     .pointer_free = true,
     WIRE_ROWS(WIRE_FIELD(NUMBER, epoch, "epoch", REQUIRED, "The master's epoch."),
               WIRE_FIELD(NUMBER, revision, "revision", REQUIRED, "The revision of the state."),
               WIRE_ROW(CUSTOM, "index", REQUIRED,
                        "The state's last command: its slot, and its position in that slot.",
-                       .codec = &index_codec)),
-};
+                       .codec = &index_codec)));
 
-static const struct wire_table read_level = {
+WIRE_HOT_TABLE(static, read_level,
     .pointer_free = true,
     WIRE_ROWS(WIRE_FIELD(ENUM, level, "level", LENIENT,
                          "The read level at which the read was answered.", .words = &wire_levels),
@@ -59,8 +59,7 @@ static const struct wire_table read_level = {
               WIRE_FIELD(NUMBER, cache_number, "cached", OPTIONAL,
                          "The session may cache this answer.  The value is the number of the "
                          "last invalidation before the answer.",
-                         WIRE_FLAG(cached))),
-};
+                         WIRE_FLAG(cached))));
 
 #define POSITION(presence)                                                                     \
     WIRE_INCLUDE(position, "index", presence, "The state that the reply is from.",             \
@@ -78,7 +77,7 @@ static const struct wire_table read_level = {
 #define LEASE WIRE_FIELD(NUMBER, lease_ms, "lease_ms", REQUIRED, "The granted lease.")
 #define CACHE_LEASE WIRE_FIELD(NUMBER, cache_ms, "cache_ms", OPTIONAL, "The cache's lease.")
 
-static const struct wire_table only_position = WIRE_TABLE(POSITION_AND_GROUP);
+WIRE_HOT_TABLE(static, only_position, WIRE_ROWS(POSITION_AND_GROUP));
 
 static const struct wire_table unparsed_position = WIRE_TABLE(
     WIRE_INCLUDE(only_position, "index", UNPARSED, "The state that the reply is from."));
@@ -163,19 +162,20 @@ const struct wire_table wire_error_data_table = WIRE_TABLE(
 
 /* --------------------------------------------------------------------- nodes */
 
-static const struct wire_table node_get = WIRE_TABLE(
-    WIRE_FIELD(CONTENT, content, "content", REQUIRED, "The content.", WIRE_FLAG(has_content)),
-    STAT, READ_LEVEL, POSITION_AND_GROUP);
+WIRE_HOT_TABLE(static, node_get,
+    WIRE_ROWS(WIRE_FIELD(CONTENT, content, "content", REQUIRED, "The content.",
+                         WIRE_FLAG(has_content)),
+              STAT, READ_LEVEL, POSITION_AND_GROUP));
 
-static const struct wire_table node_stat = WIRE_TABLE(
-    STAT, READ_LEVEL, POSITION_AND_GROUP,
-    WIRE_FIELD(TEXT, owner, "owner", OPTIONAL, "The principal that created the node."),
-    WIRE_OBJECT(wire_quota, owner_quota, "owner_quota", OPTIONAL, "The owner's quota.",
-                .by_pointer = true),
-    WIRE_FIELD(NUMBER, ttl_ms, "ttl_ms", OPTIONAL,
-               "The time after its last write at which the file expires."),
-    WIRE_OBJECT(wire_quota, quota, "quota", OPTIONAL, "The directory's quota.",
-                .by_pointer = true));
+WIRE_HOT_TABLE(static, node_stat,
+    WIRE_ROWS(STAT, READ_LEVEL, POSITION_AND_GROUP,
+              WIRE_FIELD(TEXT, owner, "owner", OPTIONAL, "The principal that created the node."),
+              WIRE_OBJECT(wire_quota, owner_quota, "owner_quota", OPTIONAL, "The owner's quota.",
+                          .by_pointer = true),
+              WIRE_FIELD(NUMBER, ttl_ms, "ttl_ms", OPTIONAL,
+                         "The time after its last write at which the file expires."),
+              WIRE_OBJECT(wire_quota, quota, "quota", OPTIONAL, "The directory's quota.",
+                          .by_pointer = true)));
 
 static const struct wire_table acl_names = WIRE_TABLE(
     WIRE_FIELD(TEXT, acl[0], "read", REQUIRED, "The ACL for reading."),
@@ -197,13 +197,15 @@ static const struct wire_table node_list = WIRE_TABLE(
                "For the root in a group: a name that has left, and may not have arrived yet."),
     READ_LEVEL, POSITION_AND_GROUP);
 
-static const struct wire_table node_put = WIRE_TABLE(
-    STAT, WIRE_FIELD(BOOL, created, "created", REQUIRED, "This request created the node."),
-    POSITION_AND_GROUP);
+WIRE_HOT_TABLE(static, node_put,
+    WIRE_ROWS(STAT,
+              WIRE_FIELD(BOOL, created, "created", REQUIRED, "This request created the node."),
+              POSITION_AND_GROUP));
 
-static const struct wire_table node_create = WIRE_TABLE(
-    STAT, WIRE_FIELD(TEXT, name, "name", OPTIONAL, "The name that a numbered node received."),
-    POSITION_AND_GROUP);
+WIRE_HOT_TABLE(static, node_create,
+    WIRE_ROWS(STAT,
+              WIRE_FIELD(TEXT, name, "name", OPTIONAL, "The name that a numbered node received."),
+              POSITION_AND_GROUP));
 
 static const struct wire_table node_txn = WIRE_TABLE(
     WIRE_FIELD(BOOL, succeeded, "succeeded", REQUIRED, "All conditions held."),
@@ -225,13 +227,12 @@ static bool finish_keepalive(struct wire_input *in, const struct wire_value *res
            wire_parse_members(in, &directions, result, reply);
 }
 
-static const struct wire_table session_keepalive = {
+WIRE_HOT_TABLE(static, session_keepalive,
     .finish = finish_keepalive,
     WIRE_ROWS(LEASE, CACHE_LEASE, POSITION(REQUIRED),
               WIRE_FIELD(HEX, bind, "bind", OPTIONAL,
                          "In a group: the cell to which the client must bind the session."),
-              GROUP_EPOCH),
-};
+              GROUP_EPOCH));
 
 static const struct wire_table session_list =
     WIRE_TABLE(WIRE_FIELD(INLINE, sessions, "sessions", REQUIRED, "One page of sessions.",
@@ -243,10 +244,11 @@ static const struct wire_table cache_begin =
                           "The number of the last invalidation before this reply."),
                CACHE_LEASE, POSITION_AND_GROUP);
 
-static const struct wire_table lock_acquire = WIRE_TABLE(
-    WIRE_FIELD(NUMBER, token, "token", REQUIRED, "The fencing token."),
-    WIRE_FIELD(TEXT, sequencer, "sequencer", REQUIRED, "NAME:MODE:TOKEN, for lock.check."),
-    POSITION_AND_GROUP);
+WIRE_HOT_TABLE(static, lock_acquire,
+    WIRE_ROWS(WIRE_FIELD(NUMBER, token, "token", REQUIRED, "The fencing token."),
+              WIRE_FIELD(TEXT, sequencer, "sequencer", REQUIRED,
+                         "NAME:MODE:TOKEN, for lock.check."),
+              POSITION_AND_GROUP));
 
 static const struct wire_table lock_check = WIRE_TABLE(
     WIRE_FIELD(BOOL, valid, "valid", REQUIRED, "The lock is still held with this sequencer."),

@@ -69,31 +69,61 @@ void wire_printf(struct wire_buffer *b, const char *format, ...)
     }
 }
 
+enum { DIGITS_MAX = 20 /* Of a uint64_t. */ };
+
+/* The number of decimal digits of `value`. */
+static size_t count_digits(uint64_t value)
+{
+#define POWERS(p) (p), (p) * 10, (p) * 100, (p) * 1000, (p) * 10000
+    static const uint64_t powers_of_ten[DIGITS_MAX] = {
+        POWERS(UINT64_C(1)), POWERS(UINT64_C(100000)), POWERS(UINT64_C(10000000000)),
+        POWERS(UINT64_C(1000000000000000))};
+#undef POWERS
+    /* 1233 / 4096 is about log10(2), so the estimate is exact or one too low. */
+    const size_t estimate = (size_t)(64 - __builtin_clzll(value | 1)) * 1233 / 4096;
+    return estimate + ((value | 1) >= powers_of_ten[estimate]);
+}
+
+/* Kept out of line, so that wire_put_number() needs no stack frame. */
+static __attribute__((noinline)) void grow_and_put_number(struct wire_buffer *b, uint64_t value)
+{
+    if (wire_grow(b, DIGITS_MAX) != NULL) {
+        wire_put_number(b, value);
+    }
+}
+
+/* Prints two digits at a time, because numbers are half of the work of printing a reply. */
 void wire_put_number(struct wire_buffer *b, uint64_t value)
 {
-    enum { DIGITS_MAX = 20 };
-    char *at = wire_reserve(b, DIGITS_MAX);
-    if (at == NULL) {
+#define DECADE(d) d "0" d "1" d "2" d "3" d "4" d "5" d "6" d "7" d "8" d "9"
+    static const char pairs[] = DECADE("0") DECADE("1") DECADE("2") DECADE("3") DECADE("4")
+        DECADE("5") DECADE("6") DECADE("7") DECADE("8") DECADE("9");
+#undef DECADE
+    if (b->failed || b->capacity - b->size < DIGITS_MAX) {
+        grow_and_put_number(b, value);
         return;
     }
-    /* The digits end in the middle, so that they can be copied at a fixed size without a call. */
-    char digits[2 * DIGITS_MAX] = {0};
-    size_t first = DIGITS_MAX;
-    do {
-        digits[--first] = (char)('0' + value % 10);
-        value /= 10;
-    } while (value != 0);
-    memcpy(at, digits + first, DIGITS_MAX);
-    b->size += DIGITS_MAX - first;
+    b->size += count_digits(value);
+    char *at = b->data + b->size;
+    for (; value >= 100; value /= 100) {
+        at -= 2;
+        memcpy(at, &pairs[2 * (value % 100)], 2);
+    }
+    if (value >= 10) {
+        memcpy(at - 2, &pairs[2 * value], 2);
+    } else {
+        at[-1] = (char)('0' + value);
+    }
 }
 
 void wire_put_hex(struct wire_buffer *b, uint64_t value)
 {
-    char text[18];
-    text[0] = '"';
-    hex_encode_u64(value, text + 1);
-    text[17] = '"';
-    wire_append(b, text, sizeof text);
+    char *at = wire_reserve(b, HEX_U64_DIGITS + 2);
+    if (at != NULL) {
+        b->size += HEX_U64_DIGITS + 2;
+        at[0] = at[HEX_U64_DIGITS + 1] = '"';
+        hex_encode_u64(value, at + 1);
+    }
 }
 
 bool wire_hex_decode(struct wire_text text, uint64_t *ret_value)

@@ -5,6 +5,8 @@
 #include "paxos/base/rng.h"
 #include "tests/unit/libclient/shared/wire/support.h"
 
+#include <stdio.h>
+
 static void test_base64_all_lengths(void **state)
 {
     (void)state;
@@ -136,6 +138,27 @@ static void test_numbers(void **state)
     wire_buffer_free(&b);
 }
 
+/* The number of digits is estimated from the number of bits, so both kinds of boundary count. */
+static void test_numbers_around_powers(void **state)
+{
+    (void)state;
+    static const uint64_t bases[] = {2, 10};
+    struct wire_buffer b = {.data = NULL};
+    for (size_t i = 0; i < sizeof bases / sizeof bases[0]; i++) {
+        for (uint64_t power = 1, last = 0; last <= UINT64_MAX / bases[i]; power *= bases[i]) {
+            for (uint64_t number = power - 1; number <= power + 1; number++) {
+                char expected[sizeof "18446744073709551615"];
+                snprintf(expected, sizeof expected, "%llu", (unsigned long long)number);
+                b.size = 0;
+                wire_put_number(&b, number);
+                assert_text(wire_text_of(b.data, b.size), expected);
+            }
+            last = power;
+        }
+    }
+    wire_buffer_free(&b);
+}
+
 static void test_a_printed_string_is_always_utf8(void **state)
 {
     (void)state;
@@ -162,6 +185,7 @@ int main(void)
         cmocka_unit_test(test_what_is_text),
         cmocka_unit_test(test_escapes),
         cmocka_unit_test(test_numbers),
+        cmocka_unit_test(test_numbers_around_powers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
