@@ -17,6 +17,21 @@ const struct wire_words wire_modes = {
     WIRE_WORDS([WIRE_EXCLUSIVE] = "exclusive", [WIRE_SHARED] = "shared")};
 const struct wire_words wire_levels = {WIRE_WORDS(WIRE_LEVEL_MAP(WORD))};
 
+const char *wire_kind_name(enum wire_kind kind)
+{
+    return wire_word_of(&wire_kinds, kind);
+}
+
+const char *wire_mode_name(enum wire_mode mode)
+{
+    return wire_word_of(&wire_modes, mode);
+}
+
+const char *wire_level_name(enum wire_level level)
+{
+    return wire_word_of(&wire_levels, level);
+}
+
 const struct wire_table wire_text_table = {
     .fields = &(const struct wire_field)WIRE_ROW(TEXT, "", REQUIRED, "A string."),
     .count = 1,

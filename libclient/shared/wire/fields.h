@@ -23,6 +23,8 @@
 
 #include "libclient/shared/wire/wire.h"
 
+#include <assert.h>
+
 struct wire_field;
 struct wire_parse;
 struct wire_value;
@@ -67,6 +69,15 @@ struct wire_words {
     uint32_t count;
     bool extensible; /* A newer server may send other strings, which are parsed as 0. */
 };
+
+static inline const char *wire_word_of(const struct wire_words *words, uint64_t value)
+{
+    assert(value < words->count);
+    while (words->words[value] == NULL) {
+        value++;
+    }
+    return words->words[value];
+}
 
 /* A message while it is being printed. */
 struct wire_output {

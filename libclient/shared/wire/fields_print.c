@@ -15,11 +15,7 @@
 
 void wire_emit_word(struct wire_buffer *b, const struct wire_words *words, uint64_t value)
 {
-    assert(value < words->count);
-    while (words->words[value] == NULL) {
-        value++;
-    }
-    wire_put_plain_string(b, wire_word(words->words[value]));
+    wire_put_plain_string(b, wire_word(wire_word_of(words, value)));
 }
 
 void wire_emit_content(struct wire_buffer *b, const struct wire_field *field,

@@ -378,16 +378,6 @@ bool wire_base64_decode(struct wire_text text, char *ret_bytes, size_t *ret_size
 
 /* -------------------------------------------------------------------- names */
 
-const char *wire_kind_name(enum wire_kind kind)
-{
-    return kind == WIRE_DIRECTORY ? "directory" : "file";
-}
-
-const char *wire_mode_name(enum wire_mode mode)
-{
-    return mode == WIRE_SHARED ? "shared" : "exclusive";
-}
-
 #define NAME(id, word) [id] = word,
 
 const char *wire_notice_name(enum wire_notice notice)
@@ -409,13 +399,6 @@ const char *wire_change_name(enum wire_change change)
     static const char *const names[] = {[WIRE_NO_CHANGE] = "", WIRE_CHANGE_MAP(NAME)};
     assert((size_t)change < sizeof names / sizeof names[0]);
     return names[change];
-}
-
-const char *wire_level_name(enum wire_level level)
-{
-    static const char *const names[] = {WIRE_LEVEL_MAP(NAME)};
-    assert((size_t)level < sizeof names / sizeof names[0]);
-    return names[level];
 }
 
 #undef NAME
