@@ -106,10 +106,10 @@ struct paxos_part_wanted {
 #define PAXOS_DOWN_MAP(X)                                                                      \
     X(PAXOS_DOWN_OUTBID, 1, "outbid by a higher ballot")                                       \
     X(PAXOS_DOWN_NO_CONTACT, 2, "no majority answered within the lease")                       \
-    X(PAXOS_DOWN_DISK, 3, "the disk doesn't respond")                                          \
+    X(PAXOS_DOWN_DISK, 3, "the disk is silent")                                                \
     X(PAXOS_DOWN_RELEASED, 4, "handed over")                                                   \
-    X(PAXOS_DOWN_MEMBERS, 5, "the members changed during the election")                        \
-    X(PAXOS_DOWN_ENDED, 6, "this replica no longer takes part")
+    X(PAXOS_DOWN_MEMBERS, 5, "the members changed while it began")                             \
+    X(PAXOS_DOWN_ENDED, 6, "this replica takes part no more")
 
 enum paxos_down {
 #define PAXOS_DOWN_ENUM(name, value, text) name = (value),
@@ -161,21 +161,21 @@ enum paxos_down {
     X(PAXOS_NOTE_PROMOTING, "replica {a} has caught up and gets a vote")                       \
     X(PAXOS_NOTE_TIE_BREAKER, "half of the voters don't answer, so replica {a} gets a vote")   \
     X(PAXOS_NOTE_ASKS_TO_JOIN,                                                                 \
-      "replica {a} asks to join, with identity {b:id}, but is not a member; add it with `lockctl " \
-      "member add`")                                                                           \
+      "replica {a} asks to join, with identity {b:id}, and is no member; `lockctl member "     \
+      "add` makes it one")                                                                     \
     X(PAXOS_NOTE_OLD_BUILD,                                                                    \
       "refused replica {a}: its build is too old; the cell uses level {b}")                    \
     X(PAXOS_NOTE_JOINING,                                                                      \
       "joining: no member of the cell has answered yet; is this replica added with `lockctl "  \
       "member add`?")                                                                          \
-    X(PAXOS_NOTE_JOINED, "this replica has joined the cell {b:id} and is fetching its state")  \
+    X(PAXOS_NOTE_JOINED, "this replica belongs to the cell {b:id} now and fetches its state")  \
     X(PAXOS_NOTE_RECEIVING, "fetching a snapshot of slot {b} from replica {a}")                \
     X(PAXOS_NOTE_RECEIVED, "the snapshot of slot {b} is complete")                             \
     X(PAXOS_NOTE_ROLLED_BACK,                                                                  \
       "refused replica {a}: its store is an old copy; once it had voted in slot {b}")          \
-    X(PAXOS_NOTE_ENDED, "this replica no longer takes part: {a:end}")                          \
-    X(PAXOS_NOTE_SAME, "all replicas that answered have the same state after slot {a}")        \
-    X(PAXOS_NOTE_DIGEST_OWN, "state after slot {a}: here it is {b:id}, ...")                   \
+    X(PAXOS_NOTE_ENDED, "this replica takes part no more: {a:end}")                            \
+    X(PAXOS_NOTE_SAME, "all that have answered have the same state behind slot {a}")           \
+    X(PAXOS_NOTE_DIGEST_OWN, "state behind slot {a}: here it is {b:id}, ...")                  \
     X(PAXOS_NOTE_DIGEST_OTHERS, "... and at a majority {b:id}")                                \
     X(PAXOS_NOTE_DIGEST_NOBODY, "... and no majority has the same")
 

@@ -46,7 +46,7 @@ enum {
     PAXOS_LEVEL_PRINCIPALS = 5,         /* Commands of LEASE_VERSION_PRINCIPALS. */
     PAXOS_LEVEL_TRANSACTIONS = 6,       /* Commands of LEASE_VERSION_TRANSACTIONS. */
     PAXOS_LEVEL_GROUPS = 7,             /* LEASE_CMD_GROUP, LEASE_CMD_BIND. */
-    PAXOS_LEVEL_TWOPHASE = 8,              /* LEASE_CMD_TWOPHASE_START, LEASE_CMD_TWOPHASE_STEP. */
+    PAXOS_LEVEL_TWOPHASE = 8,           /* LEASE_CMD_TWOPHASE_START, LEASE_CMD_TWOPHASE_STEP. */
     PAXOS_LEVEL_ENDING = 9,             /* LEASE_CMD_SESSION_END. */
     PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_ENDING,
 };
@@ -133,7 +133,7 @@ struct paxos_members {
     X(PAXOS_END_REMOVED, 1, "it was removed from the cell")                                    \
     X(PAXOS_END_ROLLED_BACK, 2, "its store is an old copy: it had promised or voted more")     \
     X(PAXOS_END_DAMAGED, 3, "its promise or a vote that counts was damaged")                   \
-    X(PAXOS_END_DIVERGED, 4, "its state differs from the other replicas' state")
+    X(PAXOS_END_DIVERGED, 4, "its state differs from that of the others")
 
 enum paxos_end {
 #define PAXOS_END_ENUM(name, value, text) name = (value),

@@ -122,7 +122,7 @@ static void new_files_are_used_unless_they_are_worse(void **state)
         {&cells, {"ann", "other", NULL}, {"client", "other", NULL}, "client", ""},
         {&cells, {"ann", "other", NULL}, {"server", "other", NULL}, "ann", "needs clientAuth"},
         {&peer, {"ann", "root", NULL}, {"nameless", "root", NULL}, "ann", URI},
-        {&peer, {"ann", "root", NULL}, {"amy ann.key", "root", NULL}, "ann", "key belongs"},
+        {&peer, {"ann", "root", NULL}, {"amy ann.key", "root", NULL}, "ann", "does not match"},
 
         /* The CA of a port's certificate may differ from that of its clients. */
         {&port, {"ann", "other", "other:"}, {"amy", "other", "other:"}, "amy", ""},
