@@ -52,10 +52,10 @@ enum group_step {
 
     /* Stores the next map, and "seals" the cell: it creates no top-level names until GROUP_OPEN. */
     GROUP_SEAL,
-    /* Records where existing top-level names really are, if the next map assigns them elsewhere. */
-    GROUP_ASSIGN,
     /* Records which cell really stores each existing top-level name, if the next map assigns the
      * name to a different cell. */
+    GROUP_ASSIGN,
+    /* Puts the next map in force, and lets the cell create top-level names again. */
     GROUP_OPEN,
 
     /* The remaining steps migrate a top-level directory from a source cell to a destination. */

@@ -62,9 +62,7 @@ struct lease_placement {
     uint64_t cell;    /* The id of the cell that serves the name; 0 with LEASE_PAUSED. */
     /* With LEASE_PAUSE_UNBOUND: the cell in which the client must open a session. */
     uint64_t bind_to;
-    /* With LEASE_MOVED: identifies the migration if the directory is still in transit; otherwise
-     * `ticket.number` is 0.  The client completes the migration by sending this ticket to
-     * `cell`. */
+    /* The epoch (version) of this cell's map; 0 if it has none. */
     uint64_t epoch;
     /* With LEASE_MOVED: the token of a migration that is still in transit, or a `number` of 0 if
      * there is none.  The client completes the migration by sending this token to `cell`. */

@@ -363,7 +363,7 @@ static struct wire_request locks_request(const char *name, uint64_t next)
 {
     struct wire_request r = client_request(OP_LOCK_LIST, name);
     if (name == NULL) {
-        r.after_instance = next;
+        r.page_cursor = next;
     } else {
         r.skip = next < UINT32_MAX ? (uint32_t)next : UINT32_MAX;
     }

@@ -564,7 +564,7 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
         call_free(c);
         return LOCKD_E_NO_MEMORY;
     }
-    if (arguments->after_instance > WIRE_NUMBER_MAX) {
+    if (arguments->page_cursor > WIRE_NUMBER_MAX) {
         lock_list_split_cursor(c);
     }
     call_begin(c, deadline_after(now_ms, timeout_ms));

@@ -25,17 +25,17 @@ struct lock_list {
     struct answer *answer;
     uint64_t epoch;
     uint32_t index, cells_count;
-    uint64_t after_instance;
+    uint64_t page_cursor;
     char cell[GROUP_NAME_MAX + 1];
     bool done; /* The page is complete, and `answer` holds it. */
 };
 
 void lock_list_split_cursor(struct call *c)
 {
-    const uint64_t index = c->request.after_instance >> CELL_SHIFT;
+    const uint64_t index = c->request.page_cursor >> CELL_SHIFT;
     if (index > 0 && index < GROUP_CELLS_MAX) {
         c->lock_list_cell = (uint32_t)index;
-        c->request.after_instance -= index << CELL_SHIFT;
+        c->request.page_cursor -= index << CELL_SHIFT;
         /* The cursor points into a later cell's list, and that cell is asked separately.  This
          * first request then only has to fetch the epoch of the group's map, so it asks for as few
          * locks as possible. */
@@ -55,7 +55,7 @@ static void on_replied(struct fanout *f, uint64_t now_ms, const struct call *c,
     }
     if (!reply->more) {
         l->index++;
-        l->after_instance = page.next_instance = 0;
+        l->page_cursor = page.next_instance = 0;
     }
     page.more = l->index < l->cells_count;
     page.next_instance |= page.more ? (uint64_t)l->index << CELL_SHIFT : 0;
@@ -77,7 +77,7 @@ static void ask_cell(struct lock_list *l, uint64_t now_ms)
     }
     const struct group_cell *cell = &map->cells[l->index];
     struct wire_request request = request_for(OP_LOCK_LIST, /* name= */ NULL);
-    request.after_instance = l->after_instance;
+    request.page_cursor = l->page_cursor;
     copy_terminated(l->cell, sizeof l->cell, cell->name.data, cell->name.size);
     fanout_send(&l->fanout, now_ms, group_engine_of_cell(l->first, cell), &request, l->index,
                 /* routed= */ false);
@@ -119,7 +119,7 @@ bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_repl
                             .answer = c->answer,
                             .epoch = reply->group_epoch,
                             .index = c->lock_list_cell,
-                            .after_instance = c->request.after_instance};
+                            .page_cursor = c->request.page_cursor};
     c->answer = NULL;
     call_end(c, now_ms, LOCKD_OK);
     fanout_run(&l->fanout, now_ms);

@@ -98,8 +98,7 @@ struct cell_session {
     uint64_t next_bind_ms;
     /* After the error `paused`, the session sends no command before this time. */
     uint64_t quiet_until_ms;
-    /* While the request `bind` is pending, the bit of the cell to which it allows this session's
-     * locks to migrate.  Otherwise 0. */
+    /* The pending request that sets `bound_session`, or NULL. */
     struct call *bind;
     /* While `bind` is pending, a mask with one bit: the cell to which that request lets this
      * session's locks migrate.  Otherwise 0. */
@@ -230,9 +229,8 @@ size_t group_sessions_count(const struct engine *entry_engine);
 void group_session_set_dirty(struct lockd_session *s);
 /* Returns the per-cell session whose cache may contain the name, or NULL if there is none. */
 struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name);
-/* Returns the time at which the group session's cached data stops being valid.  That is when the
- * first of these leases ends: the group session's own, or that of a per-cell session whose cache
- * isn't empty. */
+/* Starts closing a group session.  On success the session owns `answer`.  Returns false if out of
+ * memory. */
 uint64_t group_session_cache_until_ms(const struct lockd_session *s);
 
 /* Call when a cell has opened a per-cell session.  The first one completes the opening of the

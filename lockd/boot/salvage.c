@@ -4,12 +4,12 @@
  * what is lost.
  *
  * The state comes from the tables if they match their digest, else from the log if that still
- * begins with slot 1, else from the intact rows, which lease/load/salvage.h makes valid again.
+ * begins with slot 1, else from the intact rows, which lease/loader/salvage.h makes valid again.
  */
 #include "lockd/boot/internal.h"
 
 #include "lease/command.h"
-#include "lease/load/salvage.h"
+#include "lease/loader/salvage.h"
 
 #include <inttypes.h>
 

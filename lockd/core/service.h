@@ -598,7 +598,7 @@ void service_part_read(struct service *s, uint64_t now_ms,
                        const struct paxos_part_wanted *wanted, uint64_t tag,
                        const struct paxos_part *part);
 
-/* Does another member run a build that can't restore a wrapper (lease/load/wrapper.h)?  Backups
+/* Does another member run a build that can't restore a wrapper (lease/loader/wrapper.h)?  Backups
  * that begin meanwhile have the true state, because they are the way back to that build. */
 void service_set_old_builds(struct service *s, bool any);
 

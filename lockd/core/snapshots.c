@@ -12,7 +12,7 @@
  */
 #include "lockd/core/snapshots.h"
 
-#include "lease/load/wrapper.h"
+#include "lease/loader/wrapper.h"
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
 #include "lockd/core/operators.h"

@@ -6,7 +6,7 @@
  */
 #include "lockd/core/wrapped.h"
 
-#include "lease/load/wrapper.h"
+#include "lease/loader/wrapper.h"
 #include "paxos/base/hash.h"
 
 #include "paxos/base/pure.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wrapped.h -- turns the pieces of a snapshot into pieces of a wrapper (lease/load/wrapper.h).
+ * wrapped.h -- turns the pieces of a snapshot into pieces of a wrapper (lease/loader/wrapper.h).
  *
  * Wrapping can make a piece too large for one reply.  So the piece is sent in slices, and is
  * read and wrapped again for each slice.  The replica remembers nothing between two requests:

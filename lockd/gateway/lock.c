@@ -108,7 +108,7 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
     out->token = in->token;
     out->places = (uint32_t)in->places;
     out->cancel = in->cancel;
-    out->page_cursor = in->after_instance;
+    out->page_cursor = in->page_cursor;
     out->skip = in->skip;
     out->cell = in->cell;
     out->partner = in->partner;

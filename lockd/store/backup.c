@@ -4,7 +4,7 @@
  */
 #include "lockd/store/backup.h"
 
-#include "lease/load/wrapper.h"
+#include "lease/loader/wrapper.h"
 
 #include <inttypes.h>
 #include <stdio.h>

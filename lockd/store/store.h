@@ -145,7 +145,7 @@ struct store_backup {
 };
 
 /* Reads a file that `lockctl backup` has written.  Returns its description, and visits all rows
- * of the state in the order of their keys; of a wrapper (lease/load/wrapper.h), the true ones.  If
+ * of the state in the order of their keys; of a wrapper (wrapper.h), the true ones.  If
  * the visitor returns false, this returns STORE_DAMAGED, or STORE_FORMAT_UNKNOWN if the
  * backup's level is above this build's.  `file` "-" is standard input. */
 enum store_rc store_backup_read(const char *file, struct store_backup *ret_backup,

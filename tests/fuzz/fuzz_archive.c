@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "lease/lease.h"
-#include "tools/lockctl/tree/import_list.h"
-#include "tools/lockctl/tree/tar_seal.h"
+#include "tools/lockctl/commands/tree/import_list.h"
+#include "tools/lockctl/commands/tree/tar_seal.h"
 
 enum { SUM_AT = 148, SUM_SIZE = 8 };
 

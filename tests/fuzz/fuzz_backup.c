@@ -11,7 +11,7 @@
 
 #include <sqlite3.h>
 
-#include "lease/load/wrapper.h"
+#include "lease/loader/wrapper.h"
 #include "lockd/store/store.h"
 #include "paxos/base/hash.h"
 #include "tools/lockctl/commands/backup/file.h"

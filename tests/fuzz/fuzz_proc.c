@@ -30,7 +30,7 @@ static int open_next(const char *path)
 
 #define open(path, flags) open_next(path)
 #include "lockd/os/headroom.c"
-#include "tools/lockctl/hold/processes.c"
+#include "tools/lockctl/commands/hold/processes.c"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

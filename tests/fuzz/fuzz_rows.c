@@ -12,7 +12,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/no_sums.h"
 
-#include "lease/load/salvage.h"
+#include "lease/loader/salvage.h"
 #include "lease/twophase/twophase.h"
 
 enum { KEY_SIZE = 17, SLOT = 9, DELAYS_MAX = 64, WIDE_KEY = 0x80 };

@@ -174,9 +174,9 @@ TABLE = (
                        "paxos/base/*"],
      Except({"ev.h", "sqlite3.h", "pthread.h"} | SOCKETS)),
     # The mover is pure, except that it uses the heap.
-    ("tools/lockctl/group/mover/*", ["tools/lockctl/group/mover/*", "lease/api/*", "paxos/base/*"],
+    ("tools/lockctl/mover/*", ["tools/lockctl/mover/*", "lease/api/*", "paxos/base/*"],
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
-    ("tools/lockctl/group/*",
+    ("tools/lockctl/commands/group/*",
      ["tools/lockctl/*", "lease/api/*", "libclient/shared/nearest.h", "libclient/lockd.h",
       "libclient/shared/wire/wire.h", "libclient/shared/tls/credential.h", "paxos/base/*",
       "paxos/types.h"],
@@ -194,7 +194,8 @@ TABLE = (
     ("tools/lockctl/output/json.c", ["tools/lockctl/*", "libclient/shared/wire/text.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h"} | SOCKETS)),
     # For socket pairs.
-    (("tools/lockctl/hold/job*", "tools/lockctl/hold/supervisor*", "tools/lockctl/hold/fuse*"),
+    (("tools/lockctl/commands/hold/job*", "tools/lockctl/commands/hold/supervisor*",
+      "tools/lockctl/commands/hold/fuse*"),
      ["tools/lockctl/*", "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
     ("tools/lockctl/commands/cert/*",  # Makes certificates; reads no socket.
@@ -208,7 +209,7 @@ TABLE = (
       "paxos/base/*", "paxos/types.h", "lockd/store/backup.h", "lockd/store/store.h"],
      Except({"ev.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     # Copies of directories compare contents by the cell's checksums, and check names as it does.
-    ("tools/lockctl/tree/*",
+    ("tools/lockctl/commands/tree/*",
      ["tools/lockctl/*", "libclient/lockd.h", "lease/command.h", "paxos/base/hash.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h"} | SOCKETS)),
     # The lists of grants on long names are named by a hash.

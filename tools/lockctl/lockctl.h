@@ -1,26 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lockctl.h -- what the parts of lockctl share.
+ * lockctl.h -- what all folders of lockctl share.
  *
- * cli/main.c has main(), and commands.c the table of subcommands.  options.c, values.c and
- * names.c parse their command lines, and habits.c has what users of other tools type.  The
- * subcommands are in:
- *
- *     read.c          get, stat
- *     get_repeated.c  get --every
- *     member.c        member, transfer
- *     hold/           lock, elect, open, which hold something while a command runs; check and
- *                     observe
- *     tree/           ls, rm, export, import, which work on whole directories
- *     look/           history, locks
- *     write/          put, create, mkdir, txn
- *     group/          group, which makes one namespace of several cells
- *     setup/          setup, which writes the files of a protected cell
- *     NAME.c          each of the others
- *
- * output.c and json.c print results and errors.  loop.c waits for the client and for signals.
- * cell_calls.c sends the requests of subcommands for operators.  once.c gives some writes a
- * session.
+ *     cli/        main(), the list of subcommands, the option parser, help and completion
+ *     commands/   the subcommands, each in a file or folder of its name, except for these:
+ *       read.c      get, stat
+ *       member.c    member, transfer
+ *       hold/       lock, elect and open, which hold something while a command runs; check, observe
+ *       locks/      locks, history
+ *       tree/       ls, rm, export and import, which work on whole directories
+ *       write/      put, create, mkdir, txn
+ *     client/     sends requests to the cell, and waits for the answers
+ *     output/     prints results and errors, as text or JSON
+ *     mover/      the protocol that migrates directories between the cells of a group
+ *     os/         child processes, new files, the clock
  */
 #ifndef TOOLS_LOCKCTL_LOCKCTL_H
 #define TOOLS_LOCKCTL_LOCKCTL_H

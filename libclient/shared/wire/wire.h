@@ -221,7 +221,7 @@ struct wire_request {
     uint64_t token;
     uint64_t cancel; /* LOCK_CANCEL: `request` of the acquire. */
     /* Where the next page of locks, sessions or quotas begins, as the previous page states it. */
-    uint64_t after_instance;
+    uint64_t page_cursor;
     uint32_t skip; /* LOCK_LIST with a name: claims to skip. */
     const struct wire_watch *watches;
     uint32_t watches_count;

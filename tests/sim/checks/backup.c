@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "lease/load/wrapper.h"
+#include "lease/loader/wrapper.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/clients/operator.h"
 #include "tests/sim/world/run.h"

@@ -273,7 +273,7 @@ static void list_locks(struct user *u)
     op->cursor = u->next_lock;
     op->ended = on_locks_listed;
     begin(op, &(struct wire_request){.method = OP_LOCK_LIST,
-                                     .after_instance = u->next_lock,
+                                     .page_cursor = u->next_lock,
                                      .if_generation = WIRE_ANY,
                                      .if_instance = WIRE_ANY});
 }

@@ -2,7 +2,7 @@
  *
  * salvage.h: whichever rows are lost, the state is valid, and grants no right that it denied.
  */
-#include "lease/load/salvage.h"
+#include "lease/loader/salvage.h"
 #include "lease/state/record.h"
 #include "paxos/base/rng.h"
 #include "tests/unit/lease/group_fixture.h"

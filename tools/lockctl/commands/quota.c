@@ -101,10 +101,10 @@ static enum exit_code read_quotas(struct quota_query *q, quota_visit *visit)
         if (page->quotas_count < WIRE_OVERVIEW_MAX || (is_single(q) && q->found > 0)) {
             return EXIT_DONE;
         }
-        if (page->quotas_next <= request.after_instance) {
+        if (page->quotas_next <= request.page_cursor) {
             return read_unlisted(q, visit);
         }
-        request.after_instance = page->quotas_next;
+        request.page_cursor = page->quotas_next;
     }
 }
 

@@ -96,10 +96,10 @@ static enum exit_code read_pages(struct sessions_query *s, struct wire_request *
         for (uint32_t i = 0; i < reply.sessions->sessions_count; i++) {
             visit(s, &reply.sessions->sessions[i], context);
         }
-        if (reply.sessions->next <= request->after_instance) {
+        if (reply.sessions->next <= request->page_cursor) {
             return EXIT_DONE;
         }
-        request->after_instance = reply.sessions->next;
+        request->page_cursor = reply.sessions->next;
     }
 }
 

@@ -42,10 +42,9 @@ const struct wire_table OP_CELL_STATUS_params = {
     .doc = "Returns this replica's view of the cell.", .record_size = sizeof(WIRE_RECORD)};
 
 WIRE_PARAMS(OP_CELL_OVERVIEW, "Returns the oldest holders and waiters, and other things to watch.",
-    /* check= */ NULL,
-    PARAM_LIMIT("The length of each list; by default 20, at most 100."),
-    WIRE_FIELD(NUMBER, after_instance, "quotas_after", OPTIONAL,
-               "`quotas_next` of the previous page.", .min = 1));
+            /* check= */ NULL, PARAM_LIMIT("The length of each list; by default 20, at most 100."),
+            WIRE_FIELD(NUMBER, page_cursor, "quotas_after", OPTIONAL,
+                       "`quotas_next` of the previous page.", .min = 1));
 
 WIRE_PARAMS(OP_CLIENT_IDENTIFY, "Shows a credential, or asks for the client's principal.",
     /* check= */ NULL,

@@ -149,7 +149,7 @@ static bool check_list(struct wire_parse *p, const struct wire_value *params, vo
     const struct wire_request *r = record;
     (void)params;
     if (r->name.size > 0) {
-        return r->after_instance == 0 ||
+        return r->page_cursor == 0 ||
                wire_refuse(p, "\"after\" goes only without \"name\"; with it, \"skip\" does");
     }
     if (r->name.data != NULL) {
@@ -163,10 +163,10 @@ static bool check_list(struct wire_parse *p, const struct wire_value *params, vo
 }
 
 WIRE_PARAMS(OP_LOCK_LIST, "Lists the holders and waiters of one lock or of all.", check_list,
-    WIRE_FIELD(TEXT, name, "name", OPTIONAL, "List only this lock."),
-    WIRE_FIELD(NUMBER, after_instance, "after", OPTIONAL,
-               "Without name: `next` of the previous page.", .min = 1),
-    WIRE_FIELD(NUMBER, skip, "skip", OPTIONAL, "With name: how many claims to skip.",
-               .take = wire_take_clipped),
-    PARAM_LIMIT("The most claims to list; by default and at most 1,000."),
-    PARAM_IF_INSTANCE);
+            WIRE_FIELD(TEXT, name, "name", OPTIONAL, "List only this lock."),
+            WIRE_FIELD(NUMBER, page_cursor, "after", OPTIONAL,
+                       "Without name: `next` of the previous page.", .min = 1),
+            WIRE_FIELD(NUMBER, skip, "skip", OPTIONAL, "With name: how many claims to skip.",
+                       .take = wire_take_clipped),
+            PARAM_LIMIT("The most claims to list; by default and at most 1,000."),
+            PARAM_IF_INSTANCE);

@@ -56,9 +56,9 @@ static void serve_list(int cell, const struct wire_request *r, struct wire_reply
 static void serve_locks(int cell, const struct wire_request *r, struct wire_reply *reply)
 {
     static struct wire_lock lock;
-    const char *name = story.names[cell][r->after_instance];
+    const char *name = story.names[cell][r->page_cursor];
     if (name != NULL) {
-        lock = (struct wire_lock){.name = text_from(name), .instance = r->after_instance + 1};
+        lock = (struct wire_lock){.name = text_from(name), .instance = r->page_cursor + 1};
         reply->locks = &lock;
         reply->locks_count = 1;
         reply->more = story.names[cell][lock.instance] != NULL;
@@ -273,7 +273,7 @@ static void the_locks_of_all_cells_come_in_pages(void **state)
     for (page.more = true; page.more;) {
         const uint64_t next = page.next;
         assert_int_equal(
-            call((struct wire_request){.method = OP_LOCK_LIST, .after_instance = next}),
+            call((struct wire_request){.method = OP_LOCK_LIST, .page_cursor = next}),
             LOCKD_OK);
         assert_true(!page.more || page.next > next);
     }

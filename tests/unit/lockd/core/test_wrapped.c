@@ -2,7 +2,7 @@
  *
  * test_wrapped.c -- a snapshot becomes a valid state of level 3, and then its own rows again.
  */
-#include "lease/load/wrapper.h"
+#include "lease/loader/wrapper.h"
 #include "lockd/core/wrapped.h"
 #include "paxos/base/hash.h"
 #include "tests/unit/lease/support.h"

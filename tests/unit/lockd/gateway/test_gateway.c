@@ -133,7 +133,7 @@ static void requests_of_a_session(void **state)
                               .handle = 11,
                               .token = 12,
                               .cancel = 13,
-                              .after_instance = 14,
+                              .page_cursor = 14,
                               .skip = 15};
     struct service_request out;
     gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);

@@ -19,7 +19,7 @@
 #include "tools/lockctl/commands/acl/acl_tree.h"
 
 #include "paxos/base/list.h"
-#include "tools/lockctl/tree/walk.h"
+#include "tools/lockctl/commands/tree/walk.h"
 
 #include <inttypes.h>
 #include <stdio.h>

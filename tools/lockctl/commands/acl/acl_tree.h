@@ -5,7 +5,7 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_ACL_ACL_TREE_H
 #define TOOLS_LOCKCTL_COMMANDS_ACL_ACL_TREE_H
 
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 struct acl_tree {
     struct lockctl *ctl;

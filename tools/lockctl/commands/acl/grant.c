@@ -15,7 +15,7 @@
 
 #include "tools/lockctl/commands/acl/grant_nodes.h"
 #include "tools/lockctl/output/json_members.h"
-#include "tools/lockctl/tree/walk.h"
+#include "tools/lockctl/commands/tree/walk.h"
 
 #include <inttypes.h>
 #include <stdio.h>

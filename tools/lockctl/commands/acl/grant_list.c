@@ -6,7 +6,7 @@
 
 #include "paxos/base/hash.h"
 #include "tools/lockctl/client/once.h"
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <assert.h>
 #include <inttypes.h>

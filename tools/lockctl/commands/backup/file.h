@@ -29,7 +29,7 @@ struct backup_facts {
     uint64_t digest;
     uint64_t members_number;
     uint64_t level;   /* Of the cell; 0: not known. */
-    bool wrapped;     /* The rows belong to a wrapper (lease/load/wrapper.h). */
+    bool wrapped;     /* The rows belong to a wrapper (lease/loader/wrapper.h). */
     uint64_t total;   /* Sum of the checksums of all pieces. */
     uint64_t made_ms; /* Unix time. */
     bool maybe_old;   /* No master has confirmed that it has all earlier writes. */

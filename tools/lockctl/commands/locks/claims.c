@@ -4,7 +4,7 @@
  */
 #include "tools/lockctl/commands/locks/claims.h"
 
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -20,7 +20,7 @@
 #include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/commands/locks/claims.h"
 #include "tools/lockctl/commands/locks/stuck.h"
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -13,7 +13,7 @@
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_memory.h"
 #include "tools/lockctl/output/json_members.h"
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -14,7 +14,7 @@
 
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <inttypes.h>
 #include <stdio.h>

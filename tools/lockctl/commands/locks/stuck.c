@@ -8,7 +8,7 @@
  */
 #include "tools/lockctl/commands/locks/stuck.h"
 
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/acl_list.h"
 #include "tools/lockctl/client/once.h"
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
 
 #include "tools/lockctl/output/json_memory.h"
 #include "tools/lockctl/output/json_members.h"
-#include "tools/lockctl/tree/batch.h"
+#include "tools/lockctl/commands/tree/batch.h"
 
 #include <errno.h>
 #include <iconv.h>

@@ -145,7 +145,7 @@ static void assert_request_equal(const struct wire_request *a, const struct wire
     assert_int_equal(a->handle, b->handle);
     assert_int_equal(a->token, b->token);
     assert_int_equal(a->cancel, b->cancel);
-    assert_int_equal(a->after_instance, b->after_instance);
+    assert_int_equal(a->page_cursor, b->page_cursor);
     assert_int_equal(a->skip, b->skip);
     assert_int_equal(a->ephemeral, b->ephemeral);
     assert_int_equal(a->delay_ms, b->delay_ms);

@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * remote.c -- sends requests to the master of one particular cell, and retries them across
+ * fail-overs.  remote.h describes the functions.
+ */
+#include "tools/lockctl/commands/group/remote.h"
+
+#include "paxos/base/min_max.h"
+#include "paxos/types.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/output/json_memory.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    PAUSE_MS = 20,
+    /* After a request has timed out, the next request gets a timeout of at least this long.  That
+     * minimum roughly doubles each time another request times out, up to ANSWER_MS_MAX. */
+    ANSWER_MS = 1500,
+    ANSWER_MS_MAX = 48000,
+    /* How long to retry while a cell's level (its cluster version) is too low for groups.  A new or
+     * restored cell starts at a low level, and raises it right away. */
+    LEVEL_MS = 3000,
+};
+
+struct remote {
+    struct remote *next;
+    struct remotes *all;
+    char *endpoints;
+    uint64_t id; /* The cell's id; 0 until remote_describe() has read it. */
+    struct cell *cell;
+    bool withholds_credential;
+    bool reached; /* The cell's master answered the previous request. */
+    /* The minimum timeout for the next request, raised after timeouts; 0 if there were none. */
+    uint64_t answer_ms;
+    char trouble[CELL_WHY_MAX];
+};
+
+void remotes_begin(struct remotes *all, const struct lockctl *ctl)
+{
+    json_require_memory();
+    *all = (struct remotes){.ctl = ctl};
+}
+
+static void remote_free(struct remote *r)
+{
+    cell_free(r->cell);
+    free(r->endpoints);
+    free(r);
+}
+
+void remotes_end(struct remotes *all)
+{
+    while (all->first != NULL) {
+        struct remote *r = all->first;
+        all->first = r->next;
+        remote_free(r);
+    }
+}
+
+bool remote_use_credential(struct remote *r, bool uses)
+{
+    struct cell *cell = cell_new(r->all->ctl, r->endpoints, uses);
+    if (cell != NULL) {
+        cell_free(r->cell);
+        r->cell = cell;
+        r->withholds_credential = !uses;
+    }
+    return cell != NULL;
+}
+
+bool remote_withholds_credential(const struct remote *r)
+{
+    return r->withholds_credential;
+}
+
+uint64_t remote_credential_id(const struct remote *r)
+{
+    const char *path = r->all->ctl->credential;
+    char text[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX];
+    struct credential_digest digest;
+    return path != NULL && credential_read(path, text, error) &&
+                   credential_parse(text, strlen(text), &digest)
+               ? digest.id
+               : 0;
+}
+
+struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoints)
+{
+    struct remote **end = &all->first, *found = NULL;
+    for (; *end != NULL; end = &(*end)->next) {
+        if (id != 0 && (*end)->id == id) {
+            return *end;
+        }
+        found = group_is_word(endpoints, (*end)->endpoints) ? *end : found;
+    }
+    struct remote *r = found != NULL ? NULL : calloc(1, sizeof *r);
+    if (r == NULL) {
+        return found;
+    }
+    r->all = all;
+    r->endpoints =
+        strndup(endpoints.size == 0 ? "" : (const char *)endpoints.data, endpoints.size);
+    if (r->endpoints == NULL || !remote_use_credential(r, /* uses= */ true)) {
+        remote_free(r);
+        return NULL;
+    }
+    *end = r;
+    return r;
+}
+
+const char *remote_endpoints(const struct remote *r)
+{
+    return r->endpoints;
+}
+
+const char *remote_trouble(const struct remote *r)
+{
+    return r->trouble;
+}
+
+bool remote_is_refused(const struct remote *r)
+{
+    return cell_is_refused(r->cell, CELL_MASTER);
+}
+
+/* ------------------------------------------------------------------- calls */
+
+static bool is_below_groups(const struct wire_request *request, const struct wire_reply *reply)
+{
+    return reply->error == WIRE_NOT_POSSIBLE ||
+           (request->method == OP_CELL_STATUS && reply->error == WIRE_OK &&
+            reply->status->level < PAXOS_LEVEL_GROUPS);
+}
+
+/* Sends the request to the cell's master once.  Returns false, with the reason in `r->trouble`, if
+ * no answer came or the answer is a temporary error that is worth retrying. */
+static bool call_master(struct remote *r, const struct wire_request *request,
+                        uint64_t deadline_ms, struct wire_reply *ret_reply)
+{
+    const uint64_t least_ms = clock_now_ms() + r->answer_ms;
+    deadline_ms = deadline_ms > least_ms ? deadline_ms : least_ms;
+    const enum cell_outcome outcome =
+        cell_call(r->cell, CELL_MASTER, request, deadline_ms, ret_reply);
+    r->reached = outcome == CELL_ANSWERED;
+    if (!r->reached) {
+        const bool slow = outcome == CELL_LOST && clock_now_ms() >= deadline_ms;
+        r->answer_ms = slow ? min_of(2 * r->answer_ms + ANSWER_MS, ANSWER_MS_MAX) : 0;
+        snprintf(r->trouble, sizeof r->trouble, "%s", cell_trouble(r->cell, CELL_MASTER));
+        return false;
+    }
+    const enum wire_error error = ret_reply->error;
+    const bool is_final = error != WIRE_UNKNOWN_OUTCOME && error != WIRE_PAUSED &&
+                         (error != WIRE_OVERLOADED || ret_reply->quota != NULL);
+    /* Earlier timeouts may have raised the minimum timeout.  Lower it by an eighth with each
+     * answer, so that it fades once the cell is fast again. */
+    r->answer_ms -= r->answer_ms / 8;
+    r->trouble[0] = 0;
+    if (!is_final) {
+        snprintf(r->trouble, sizeof r->trouble, "%s: %.*s", r->endpoints,
+                 width(ret_reply->message), ret_reply->message.data);
+    }
+    return is_final;
+}
+
+static bool follow_master(struct remote *r, const struct wire_request *request,
+                          uint64_t wait_ms, struct wire_reply *ret_reply)
+{
+    const uint64_t deadline_ms = clock_now_ms() + wait_ms;
+    while (!call_master(r, request, deadline_ms, ret_reply)) {
+        if (remote_is_refused(r) || clock_until_ms(deadline_ms) <= UINT64_C(2) * PAUSE_MS) {
+            return false;
+        }
+        clock_sleep_ms(PAUSE_MS);
+    }
+    return true;
+}
+
+static bool call_at_level(struct remote *r, const struct wire_request *request,
+                          uint64_t wait_ms, struct wire_reply *ret_reply)
+{
+    const uint64_t raised_ms = clock_now_ms() + min_of(LEVEL_MS, r->all->ctl->timeout_ms);
+    while (follow_master(r, request, wait_ms, ret_reply)) {
+        if (!is_below_groups(request, ret_reply) || clock_now_ms() >= raised_ms) {
+            return true;
+        }
+        clock_sleep_ms(PAUSE_MS);
+    }
+    return false;
+}
+
+/* Returns true if any replica of the cell responds, even if only to refuse this client. */
+static bool any_replica_responds(struct remote *r, uint64_t wait_ms)
+{
+    struct cell_status s;
+    bool any = false;
+    cell_status_take(r->cell, clock_now_ms() + wait_ms, &s);
+    for (size_t i = 0; i < s.count; i++) {
+        any = any || s.views[i].answered || cell_is_refused(r->cell, i);
+    }
+    snprintf(r->trouble, sizeof r->trouble, "%.200s: %.200s", cell_endpoint(r->cell, 0),
+             s.views[0].trouble);
+    cell_status_free(&s);
+    return any;
+}
+
+bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_ms,
+                 struct wire_reply *ret_reply)
+{
+    return (r->reached || any_replica_responds(r, wait_ms)) &&
+           call_at_level(r, request, wait_ms, ret_reply);
+}
+
+enum exit_code remote_ask(struct remote *r, struct wire_request *request,
+                          struct wire_reply *ret_reply)
+{
+    return call_at_level(r, request, r->all->ctl->timeout_ms, ret_reply)
+               ? EXIT_DONE
+               : report_no_master(r->all->ctl, /* name= */ NULL, r->trouble,
+                                  remote_is_refused(r));
+}
+
+static enum exit_code refuse_old(const struct remote *r)
+{
+    print_error(r->all->ctl, /* name= */ NULL,
+                "the cell at %s has replicas that are too old for groups; upgrade them first",
+                r->endpoints);
+    return EXIT_CONFLICT;
+}
+
+enum exit_code remote_refused(const struct remote *r, const struct wire_reply *reply)
+{
+    if (reply->error == WIRE_METHOD_NOT_FOUND || reply->error == WIRE_NOT_POSSIBLE) {
+        return refuse_old(r);
+    }
+    const bool denied = reply->error == WIRE_DENIED;
+    char why[CELL_WHY_MAX];
+    snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
+    /* Find out whether authentication failed or an ACL denied the request.  A denial without the
+     * master's epoch means that the replica couldn't authenticate this client.  This test doesn't
+     * work for administrative requests. */
+    const bool by_port = denied && reply->epoch == 0 && !operation_is(reply->method, OP_IS_ADMIN);
+    const char *advice = by_port ? identity_advice(r->all->ctl) : "";
+    print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,
+                denied && advice[0] == 0
+                    ? "; with ACLs, only an administrator may do this (a principal on the list "
+                      "that the directory acl has for both write and change); see: lockctl whoami, "
+                      "lockctl acl get acl"
+                    : advice);
+    return denied ? EXIT_DENIED : reply->error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
+}
+
+enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
+{
+    struct wire_request request = remote_request(OP_CELL_STATUS);
+    struct wire_reply reply;
+    const enum exit_code code = remote_ask(r, &request, &reply);
+    if (code != EXIT_DONE || reply.error != WIRE_OK) {
+        return code != EXIT_DONE ? code : remote_refused(r, &reply);
+    }
+    const struct wire_status *status = reply.status;
+    if (status->level < PAXOS_LEVEL_GROUPS ||
+        !group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &r->id) ||
+        r->id == 0) {
+        return refuse_old(r);
+    }
+    *ret_facts = (struct remote_facts){
+        .id = r->id, .reservations = status->reservations, .reserved_ms = status->reserved_ms};
+    if (status->reservations > 0) {
+        snprintf(ret_facts->reserved_home, sizeof ret_facts->reserved_home, "%.*s",
+                 width(status->reserved_home), status->reserved_home.data);
+    }
+    snprintf(ret_facts->name, sizeof ret_facts->name, "%.*s", width(status->cell),
+             status->cell.data);
+    for (uint32_t i = 0; i < status->members_count; i++) {
+        const struct wire_text client = status->members[i].client;
+        const size_t used = strlen(ret_facts->endpoints);
+        if (client.size > 0) {
+            snprintf(ret_facts->endpoints + used, sizeof ret_facts->endpoints - used, "%s%.*s",
+                     used > 0 ? "," : "", width(client), client.data);
+        }
+    }
+    return EXIT_DONE;
+}
+
+const char *remote_foreign_endpoint(struct remote *r)
+{
+    struct cell_status s;
+    const char *foreign = NULL;
+    cell_status_take(r->cell, clock_now_ms() + r->all->ctl->timeout_ms, &s);
+    for (size_t i = 0; i < s.count && foreign == NULL; i++) {
+        const struct wire_status *status = s.views[i].status;
+        /* The cell id that the replica reports; 0 if the replica hasn't joined a cell yet. */
+        uint64_t id = 0;
+        if (s.views[i].answered &&
+            group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &id) &&
+            id != 0 && id != r->id) {
+            foreign = cell_endpoint(r->cell, i);
+        }
+    }
+    cell_status_free(&s);
+    return foreign;
+}

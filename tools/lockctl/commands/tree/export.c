@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * export.c -- lockctl export: writes a directory of the cell to a folder or a tar archive.
+ *
+ * Many files are read at a time, and written in the order of ls -r.
+ */
+#include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/commands/tree/archive_target.h"
+#include "paxos/base/list.h"
+#include "tools/lockctl/commands/tree/folder.h"
+#include "tools/lockctl/commands/tree/walk.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* A node on its way to the folder or archive. */
+struct export_item {
+    struct list at;
+    struct tree_call call; /* Only for a file. */
+    struct lockd_stat stat;
+    size_t size; /* The content's size when it was requested. */
+    char *name;  /* The node's full name. */
+    char *path;  /* The path in the folder or archive. */
+};
+
+struct export_run {
+    struct lockctl *ctl;
+    struct calls calls;
+    struct node_batch batch;
+    struct tree_walk walk;
+    const char *target;
+    int folder; /* Below 0: the target is an archive. */
+    struct archive_target *archive;
+    char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be written. */
+    struct list items;
+    size_t waiting;
+    size_t bytes; /* Content in flight from the cell. */
+    uint64_t found, written, unchanged, directories, ephemeral;
+};
+
+/* ---------------------------------------------------------------------- target */
+
+static void fail_target(struct export_run *e, const char *path, const char *why)
+{
+    char *name = batch_join(e->target, path);
+    batch_refuse(&e->batch, name, EXIT_OTHER, "%s", why);
+    e->batch.stopped = true;
+    free(name);
+}
+
+static void fail_folder(struct export_run *e, const char *path)
+{
+    const bool in_the_way = errno == ENOTDIR || errno == ELOOP || errno == EISDIR ||
+                            errno == EEXIST || errno == ENOTEMPTY;
+    if (!in_the_way) {
+        fail_target(e, path, strerror(errno)); /* Such as a full disk. */
+        return;
+    }
+    char *name = batch_join(e->target, path);
+    batch_refuse(&e->batch, name, EXIT_OTHER,
+                 "a file, folder or link of this name, or above it, is in the way; delete it, "
+                 "or export to an empty folder");
+    free(name);
+}
+
+static bool open_target(struct export_run *e)
+{
+    const char *filter;
+    struct stat old;
+    const size_t size = strlen(e->target);
+    const bool is_folder =
+        strcmp(e->target, "-") != 0 && stat(e->target, &old) == 0 && S_ISDIR(old.st_mode);
+    if (!is_folder && size > 4 && strcasecmp(e->target + size - 4, ".zip") == 0) {
+        fail_target(e, "", "zip archives can be imported, but not exported; use .tar.gz");
+        return false;
+    }
+    if (!is_folder && archive_target_is_named(e->target, &filter)) {
+        e->archive = archive_target_begin(e->target, e->why);
+        if (e->archive == NULL) {
+            fail_target(e, "", e->why);
+        }
+        return !e->batch.stopped;
+    }
+    e->folder = folder_open(e->target);
+    if (e->folder < 0) {
+        fail_target(e, "",
+                    errno == EWOULDBLOCK ? "another lockctl export is writing to it"
+                    : errno == ENOTDIR || errno == EEXIST
+                        ? "it is neither a folder nor named like an archive (.tar, .tar.gz)"
+                        : strerror(errno));
+    }
+    return !e->batch.stopped;
+}
+
+static void write_item(struct export_run *e, const struct export_item *p, const void *content,
+                       size_t size)
+{
+    const bool directory = p->stat.kind == LOCKD_DIRECTORY;
+    bool written;
+    if (e->folder < 0) {
+        const struct archived entry = {.name = p->path,
+                                       .directory = directory,
+                                       .size = size,
+                                       .modified_ms = (int64_t)p->stat.modified_ms};
+        written = archive_target_add(e->archive, &entry, content);
+        if (!written) {
+            fail_target(e, "", e->why);
+        }
+    } else {
+        written = directory
+                      ? folder_add_directory(e->folder, p->path)
+                      : folder_write(e->folder, p->path, content, size, p->stat.modified_ms);
+        if (!written) {
+            fail_folder(e, p->path);
+        }
+    }
+    if (written) {
+        *(directory ? &e->directories : &e->written) += 1;
+    }
+}
+
+/* ---------------------------------------------------------------------- pieces */
+
+static void free_item(struct export_item *p)
+{
+    list_remove(&p->at);
+    call_clear(&p->call);
+    free(p->path);
+    free(p->name);
+    free(p);
+}
+
+/* Queues a node for the target.  `path` is the node's path, or the path of the file that has a
+ * directory's content. */
+static void add_item(struct export_run *e, const char *node, const char *path,
+                     const struct lockd_stat *stat, enum lockd_kind kind)
+{
+    struct export_item *p = batch_allocate(sizeof *p);
+    p->stat = *stat;
+    p->stat.kind = kind;
+    p->name = batch_join(e->walk.root, node);
+    p->path = batch_join("", path);
+    list_push_back(&e->items, &p->at);
+    e->waiting++;
+    p->size = (size_t)p->stat.size;
+    e->bytes += p->size;
+    if (kind == LOCKD_FILE) {
+        call_init(&p->call, &e->calls);
+        call_begun(&p->call, lockd_get_async(e->ctl->client, p->name, /* options= */ NULL,
+                                             (int)e->ctl->timeout_ms, call_done, &p->call));
+    }
+}
+
+/* Adds a file, or the content of a directory, unless the folder has it already. */
+static void add_file(struct export_run *e, const char *node, const char *path,
+                     const struct lockd_stat *stat)
+{
+    if (e->folder >= 0 && folder_has(e->folder, path, stat->size, stat->checksum)) {
+        e->unchanged++;
+    } else {
+        add_item(e, node, path, stat, LOCKD_FILE);
+    }
+}
+
+static void add_directory_content(struct export_run *e, const char *node,
+                                  const struct lockd_stat *stat)
+{
+    if (stat->kind == LOCKD_DIRECTORY && stat->size > 0) {
+        char *path = batch_join(node, FOLDER_CONTENT);
+        add_file(e, node, path, stat);
+        free(path);
+    }
+}
+
+/* Waits for the oldest node, and writes it. */
+static void take_item(struct export_run *e)
+{
+    struct export_item *p = LIST_ELEMENT(e->items.next, struct export_item, at);
+    if (p->stat.kind == LOCKD_DIRECTORY) {
+        write_item(e, p, /* content= */ NULL, /* size= */ 0);
+    } else {
+        call_wait(&p->call);
+        const struct lockd_answer *answer = p->call.answer;
+        if (p->call.rc == LOCKD_OK) {
+            p->stat = answer->stat;
+            p->stat.kind = LOCKD_FILE;
+            write_item(e, p, answer->content, answer->content_size);
+        } else if (p->call.rc != LOCKD_E_NO_NODE && p->call.rc != LOCKD_E_WRONG_KIND) {
+            /* Otherwise the file was deleted meanwhile. */
+            batch_failed(&e->batch, p->name, p->call.rc, answer, /* creates= */ false);
+        }
+    }
+    batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
+    e->waiting--;
+    e->bytes -= p->size;
+    free_item(p);
+}
+
+/* Takes a node of the tree. */
+static void add_node(struct export_run *e, const struct walk_item *item)
+{
+    const struct lockd_stat *stat = &item->entry.stat;
+    e->found++;
+    if (item->entry.denied) {
+        /* For a directory, the tree reports it. */
+        if (stat->kind == LOCKD_FILE) {
+            char *full = batch_join(e->walk.root, item->path);
+            batch_failed(&e->batch, full, LOCKD_E_DENIED, /* answer= */ NULL,
+                         /* creates= */ false);
+            free(full);
+        }
+    } else if (stat->ephemeral) {
+        e->ephemeral++;
+    } else if (folder_is_named(item->path, FOLDER_CONTENT)) {
+        batch_refuse(&e->batch, item->path, EXIT_CONFLICT,
+                     "lockctl export uses this name for the contents of directories");
+    } else if (e->folder >= 0 && folder_is_named(item->path, FOLDER_UNFINISHED)) {
+        batch_refuse(
+            &e->batch, item->path, EXIT_CONFLICT,
+            "lockctl export uses this name for unfinished files; export to an archive");
+    } else if (stat->kind == LOCKD_FILE) {
+        add_file(e, item->path, item->path, stat);
+    } else {
+        add_item(e, item->path, item->path, stat, LOCKD_DIRECTORY);
+        add_directory_content(e, item->path, stat);
+    }
+}
+
+/* Exports the content of the root itself.  The walk has only what is below the root. */
+static void export_root(struct export_run *e)
+{
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc = lockd_stat_node(e->ctl->client, e->walk.root, /* options= */ NULL,
+                                             (int)e->ctl->timeout_ms, &answer);
+    if (rc == LOCKD_OK) {
+        add_directory_content(e, "", &answer->stat);
+    } else {
+        batch_failed(&e->batch, e->walk.root, rc, answer, /* creates= */ false);
+    }
+    lockd_answer_free(answer);
+}
+
+static void export_tree(struct export_run *e)
+{
+    export_root(e);
+    for (const struct walk_item *item; (item = walk_next(&e->walk)) != NULL;) {
+        if (item->kind == WALK_NODE) {
+            add_node(e, item);
+        }
+        while ((e->waiting >= CALLS_MAX || e->bytes >= CALLS_BYTES_MAX) && !e->batch.stopped) {
+            take_item(e);
+        }
+    }
+    while (!list_empty(&e->items) && !e->batch.stopped) {
+        take_item(e);
+    }
+}
+
+/* --------------------------------------------------------------------- command */
+
+static void print_counts(const struct export_run *e)
+{
+    /* An archive on standard output must stay intact. */
+    FILE *out = strcmp(e->target, "-") == 0 && e->folder < 0 ? stderr : stdout;
+    if (e->ctl->output == OUTPUT_JSON) {
+        fprintf(out,
+                "{\"written\":%" PRIu64 ",\"unchanged\":%" PRIu64 ",\"directories\":%" PRIu64
+                ",\"ephemeral\":%" PRIu64 ",\"failed\":%" PRIu64 "}\n",
+                e->written, e->unchanged, e->directories, e->ephemeral, e->batch.failures);
+        return;
+    }
+    fprintf(out, "%s: files: %" PRIu64 " written, %" PRIu64 " unchanged; directories: %" PRIu64,
+            e->walk.root, e->written, e->unchanged, e->directories);
+    if (e->ephemeral > 0) {
+        fprintf(out, "; ephemeral, not exported: %" PRIu64, e->ephemeral);
+    }
+    if (e->walk.has_omitted) {
+        fputs("; not exported: the access lists, which lockctl export acl copies", out);
+    }
+    fputc('\n', out);
+}
+
+/* Reads the first names before the target is created. */
+static enum exit_code run(struct export_run *e, const char *name)
+{
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc = lockd_list(e->ctl->client, name, /* after= */ NULL, /* limit= */ 1,
+                                        /* options= */ NULL, (int)e->ctl->timeout_ms, &answer);
+    list_init(&e->items);
+    calls_begin(&e->calls, e->ctl);
+    walk_begin(&e->walk, &e->calls, &e->batch, name, /* options= */ NULL);
+    /* Access lists belong to a cell, and can lock out the users of another one. */
+    e->walk.omitted = name_is_root(name) ? "acl" : NULL;
+    if (rc == LOCKD_E_WRONG_KIND) {
+        batch_refuse(&e->batch, name, EXIT_CONFLICT,
+                     "it is a file, not a directory; write it with: lockctl get NAME >FILE");
+    } else if (rc != LOCKD_OK) {
+        batch_failed(&e->batch, name, rc, answer, /* creates= */ false);
+    } else if (open_target(e)) {
+        export_tree(e);
+        if (!e->batch.stopped && e->folder < 0 && !archive_target_finish(e->archive)) {
+            fail_target(e, "", e->why);
+        }
+    }
+    lockd_answer_free(answer);
+    const enum exit_code code = batch_end(&e->batch, e->written + e->unchanged > 0);
+    if (rc == LOCKD_OK && !e->batch.stopped) {
+        print_counts(e);
+    }
+    calls_end(&e->calls);
+    walk_end(&e->walk);
+    LIST_FOR_EACH(p, &e->items, struct export_item, at) {
+        free_item(p);
+    }
+    return code;
+}
+
+static enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
+{
+    parse_no_options(ctl, argc, argv);
+    if (argc - optind != 2) {
+        return usage_error(ctl, "expected NAME, then a FOLDER or FILE.tar");
+    }
+    struct export_run e = {.ctl = ctl, .target = argv[optind + 1], .folder = -1};
+    if (strcmp(e.target, "-") == 0 && isatty(STDOUT_FILENO)) {
+        return usage_error(ctl, "can't write an archive to a terminal: name a file or a pipe");
+    }
+    char *name = full_name(ctl, argv[optind]);
+    if (name == NULL) {
+        return EXIT_USAGE;
+    }
+    batch_begin(&e.batch, ctl);
+    const enum exit_code code = run(&e, name);
+    archive_target_end(e.archive);
+    if (e.folder >= 0) {
+        close(e.folder);
+    }
+    free(name);
+    return code;
+}
+
+const struct command export_command = {
+    .name = "export",
+    .run = cmd_export,
+    .driver = DRIVER_THREAD,
+    .forms = {{.operands = "NAME {FOLDER | FILE.tar | -}"}},
+    .summary = "Copy a directory of the cell to a local folder or a tar archive.",
+    .text = "Copies the contents of the directory NAME into FOLDER, which is created if it\n"
+            "is missing. Unchanged files aren't written again, so you can repeat an\n"
+            "interrupted export. FILE.tar, .tar.gz, .tar.bz2, .tar.xz or .tar.zst appears\n"
+            "only when it is complete; - writes a tar archive to standard output. Ephemeral\n"
+            "nodes are skipped. A directory's own content becomes the file\n"
+            ".lockctl-directory in it.\n"};

@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * change.c -- performs one change of a group's shard map: stop every cell from creating top-level
+ * names (SEAL), decide which cell keeps each top-level name (ASSIGN), and switch every cell to the
+ * new map (OPEN).
+ *
+ * These requests ("orders") are sent one at a time, and the first refusal ends the change.  So if a
+ * joining cell has switched to a map, the old members have too.  An interrupted change is never
+ * resumed: a new change is started, and supersedes the old one in each cell.
+ */
+#include "tools/lockctl/mover/internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* An upper bound on how far a lost cell's revisions can be ahead of the other cells': months of
+ * writes at full speed.  Revisions have room for a few thousand jumps of this size. */
+#define LOST_LEAD_MAX (UINT64_C(1) << 40)
+
+static void seal_next(struct mover *m);
+static void assign_next(struct mover *m);
+static void open_next(struct mover *m);
+
+static bool stays(const struct mover *m, const struct peer *peer)
+{
+    return group_cell_by_id(&m->change.target.map, peer->cell.id) != NULL;
+}
+
+/* Gives up on a cell that can't join the group, for the reason in `remembered.refusal`.  The mover
+ * starts over, and leaves the cell out of the next map. */
+static void abandon(struct mover *m, const struct peer *peer)
+{
+    if (m->remembered.abandoned == peer->cell.id) {
+        mover_end(m, MOVER_REFUSED, "%s", m->remembered.refusal);
+        return;
+    }
+    m->remembered.abandoned = peer->cell.id;
+    if (peer->cell.id != m->goal_cell.id) {
+        mover_note(m, "%s", m->remembered.refusal);
+    }
+    mover_survey(m);
+}
+
+/* ---------------------------------------------------------- copies of names */
+
+static bool is_in_change(const struct mover *m, uint64_t cell)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i]->cell.id == cell) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if the serialised directory that `peer` stores for this migration may be the only
+ * copy left.  That is so if the migration is committed, and either the other cell has failed
+ * permanently or `peer` was restored from a backup.  A cell counts as failed if it takes no part in
+ * the map change; a cell that is merely leaving the group does take part. */
+static bool is_orphan(const struct mover *m, const struct peer *peer,
+                      const struct group_migration *migration)
+{
+    return migration->phase == GROUP_COMMITTED &&
+           (!is_in_change(m, migration->peer) || peer->cell.report.membership == GROUP_RESTORED);
+}
+
+/* Returns the id of a member that is lost, and so isn't included in this map change, or 0 if there
+ * is none.  The request that starts the change can name only one lost cell, so successive retries
+ * cycle through them. */
+static uint64_t choose_lost_cell(const struct mover *m)
+{
+    uint64_t lost[GROUP_CELLS_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        const uint64_t id = m->in_force.map.cells[i].id;
+        if (!is_in_change(m, id)) {
+            lost[count++] = id;
+        }
+    }
+    return count == 0 ? 0 : lost[m->reserved_waits % count];
+}
+
+static uint8_t orphans_of(const struct mover *m, const struct peer *peer)
+{
+    const struct group_report *report = &peer->cell.report;
+    return (uint8_t)((is_orphan(m, peer, &report->outgoing) ? GROUP_ADOPT_OUTGOING : 0) |
+                     (is_orphan(m, peer, &report->incoming) ? GROUP_ADOPT_INCOMING : 0));
+}
+
+static void add_orphans(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->listing.count; i++) {
+        struct peer *peer = m->listing.peers[i];
+        const struct group_report *report = &peer->cell.report;
+        const struct copy outgoing = {
+            .name = report->outgoing.name, .rank = COPY_OUTGOING, .at = peer};
+        const struct copy incoming = {
+            .name = report->incoming.name, .rank = COPY_INCOMING, .at = peer};
+        if ((is_orphan(m, peer, &report->outgoing) && !copy_list_add(&m->names, outgoing)) ||
+            (is_orphan(m, peer, &report->incoming) && !copy_list_add(&m->names, incoming))) {
+            mover_out_of_memory(m);
+            return;
+        }
+    }
+    copy_list_sort(&m->names);
+    m->change.on_copies(m);
+}
+
+void mover_list_copies(struct mover *m, mover_step *then)
+{
+    m->listing.count = 0;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        /* Skip a cell that was to join but is no longer in the new map: its top-level names don't
+         * belong to the group. */
+        struct peer *peer = m->change.peers[i];
+        if (stays(m, peer) || !mover_is_joining(peer)) {
+            m->listing.peers[m->listing.count++] = peer;
+        }
+    }
+    m->change.on_copies = then;
+    mover_list(m, /* only= */ bytes_of(NULL, 0), add_orphans);
+}
+
+static bool is_first_copy(const struct mover *m, size_t i)
+{
+    return i == 0 || !bytes_equal(m->names.copies[i - 1].name, m->names.copies[i].name);
+}
+
+bool mover_abandon_clashing(struct mover *m)
+{
+    const struct copy *first = NULL;
+    uint64_t count = 0;
+    for (size_t i = 0; i < m->names.count; i++) {
+        const struct copy *copy = &m->names.copies[i];
+        if (copy->rank == COPY_JOINING && !is_first_copy(m, i) &&
+            (first == NULL || first->at == copy->at)) {
+            first = first == NULL ? copy : first;
+            count++;
+        }
+    }
+    if (first == NULL) {
+        return false;
+    }
+    char more[48] = "";
+    if (count > 1) {
+        snprintf(more, sizeof more, " (and %" PRIu64 " more)", count - 1);
+    }
+    snprintf(m->remembered.refusal, sizeof m->remembered.refusal,
+             "the cell %.*s can't join: both it and the group have the top-level name %.*s%s; "
+             "remove it from one of them",
+             SHOWN(first->at->cell.name), SHOWN(first->name), more);
+    abandon(m, first->at);
+    return true;
+}
+
+/* -------------------------------------------------------------------- seal */
+
+void mover_change(struct mover *m)
+{
+    m->change.next = 0;
+    seal_next(m);
+}
+
+static void on_sealed(struct mover *m)
+{
+    const enum group_verdict verdict = m->report.verdict;
+    struct peer *peer = m->asked;
+    if (verdict == GROUP_DONE && m->report.seal != 0 &&
+        m->report.sealed_epoch == m->change.target.map.epoch) {
+        peer->seal = m->report.seal;
+        m->reserved_waits = 0;
+        m->change.next++;
+        seal_next(m);
+    } else if (mover_is_joining(peer) && stays(m, peer) &&
+               (verdict == GROUP_FILE_EXISTS || verdict == GROUP_OTHER_GROUP ||
+                verdict == GROUP_NO_ROOM)) {
+        snprintf(m->remembered.refusal, sizeof m->remembered.refusal,
+                 "the cell %.*s can't join: %s", SHOWN(peer->cell.name),
+                 group_verdict_text(verdict));
+        abandon(m, peer);
+    } else if (!mover_await_twophase(m, verdict, seal_next)) {
+        mover_retry_refused(m);
+    }
+}
+
+/* Keeps a cell in the map although it was to leave the group, because it turns out to still store a
+ * top-level name.  The mover starts over, and removes the cell only once it is empty. */
+static void keep(struct mover *m, const struct peer *peer)
+{
+    if (m->remembered.kept_count < GROUP_CELLS_MAX) {
+        m->remembered.kept[m->remembered.kept_count++] = peer->cell.id;
+    }
+    mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
+}
+
+/* Returns a number that no cell's revisions or instance numbers have exceeded.  Every cell raises
+ * its counters above it when it switches to the new map.
+ *
+ * A lost cell can't be asked for its counters, so they are estimated in two ways.
+ * `goal.revision_floor`, which comes from the wall clock, is usually high enough.  But the group's
+ * counters can overtake the clock, as when many names migrate soon after a restore.  In that case
+ * the lost cell started from the same value as the other cells and its own backup, and is at most
+ * LOST_LEAD_MAX ahead of them. */
+static uint64_t choose_floor(const struct mover *m)
+{
+    bool lost = m->goal.lost;
+    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        lost = lost || peer->lost;
+    }
+    uint64_t floor = m->goal.lost || m->remembered.leases_end_ms != 0 ? m->goal.revision_floor : 0;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const uint64_t highest =
+            m->change.peers[i]->cell.report.highest + (lost ? LOST_LEAD_MAX : 0);
+        floor = highest > floor ? highest : floor;
+    }
+    return floor;
+}
+
+/* Decides which cell keeps each top-level name, and then starts telling the cells.  After a restore
+ * or an interrupted migration, several cells may have a copy of the same directory.  `m->names`
+ * lists each name's preferred copy first, and that copy's cell becomes the `owner` of all of
+ * them. */
+static void on_copies(struct mover *m)
+{
+    if (mover_abandon_clashing(m)) {
+        return;
+    }
+    for (size_t i = 0; i < m->names.count; i++) {
+        struct copy *copy = &m->names.copies[i];
+        const bool first = is_first_copy(m, i);
+        copy->owner = first ? copy->at : copy[-1].owner;
+        copy->default_cell = group_default_cell(&m->change.target.map, copy->name)->id;
+        if (first && !stays(m, copy->at)) {
+            keep(m, copy->at);
+            return;
+        }
+        if (!first && copy->rank == COPY_LIVE) {
+            mover_end(m, MOVER_REFUSED,
+                      "both %.*s and %.*s serve %.*s; remove it from one of them, and repeat the "
+                      "command",
+                      SHOWN(copy->owner->cell.name), SHOWN(copy->at->cell.name), SHOWN(copy->name));
+            return;
+        }
+        /* This cell keeps the directory, but its copy is still in the serialised form of a
+         * migration, so tell the cell to unpack it.  If the cell has several copies of the
+         * directory, it chooses among them itself. */
+        if (copy->owner == copy->at &&
+            (copy->rank == COPY_OUTGOING || copy->rank == COPY_INCOMING)) {
+            copy->at->adopt |=
+                copy->rank == COPY_OUTGOING ? GROUP_ADOPT_OUTGOING : GROUP_ADOPT_INCOMING;
+        }
+    }
+    m->change.floor = choose_floor(m);
+    m->change.next = 0;
+    m->change.next_copy = 0;
+    assign_next(m);
+}
+
+static void seal_next(struct mover *m)
+{
+    if (m->change.next == m->change.count) {
+        mover_list_copies(m, on_copies);
+        return;
+    }
+    struct peer *peer = m->change.peers[m->change.next];
+    const struct group_order seal = {
+        .step = GROUP_SEAL,
+        .seal.map = bytes_of(m->change.target.text, m->change.target.size),
+        .seal.known_epoch = m->in_force.map.epoch,
+        .seal.nonce = m->random | 1, /* The low bit keeps the nonce from being 0. */
+        .seal.orphans = orphans_of(m, peer),
+        .seal.lost_cell = choose_lost_cell(m),
+    };
+    mover_send(m, peer, seal, on_sealed);
+}
+
+/* ------------------------------------------------------------------ assign */
+
+/* Returns true if `peer` must be told which cell keeps the directory `m->names.copies[i]`.  A cell
+ * with a superseded copy must be told, so that it deletes that copy.  The new map may also assign
+ * the directory to a cell other than the one with the surviving copy.  Then both of these cells
+ * must be told, so that they record an exception to the map. */
+static bool needs_assignment(const struct mover *m, size_t i, const struct peer *peer)
+{
+    const struct copy *copy = &m->names.copies[i];
+    if (!is_first_copy(m, i)) {
+        return copy->at == peer && copy->owner != peer;
+    }
+    return copy->default_cell != copy->at->cell.id &&
+           (peer == copy->at || peer->cell.id == copy->default_cell);
+}
+
+static void on_assigned(struct mover *m)
+{
+    (m->report.verdict == GROUP_DONE ? assign_next : mover_retry_refused)(m);
+}
+
+static void assign_next(struct mover *m)
+{
+    /* The longest entry in `assign.entries`: a cell id, a length byte and a name. */
+    enum { ASSIGNMENT_MAX = 8 + 1 + GROUP_TOP_MAX };
+    for (; m->change.next < m->change.count; m->change.next++, m->change.next_copy = 0) {
+        struct peer *peer = m->change.peers[m->change.next];
+        struct writer w = writer_over(m->change.assignments, sizeof m->change.assignments);
+        for (; m->change.next_copy < m->names.count && w.capacity - w.size >= ASSIGNMENT_MAX;
+             m->change.next_copy++) {
+            const struct copy *copy = &m->names.copies[m->change.next_copy];
+            if (needs_assignment(m, m->change.next_copy, peer)) {
+                write_u64(&w, copy->owner->cell.id);
+                write_u8(&w, (uint8_t)copy->name.size);
+                write_raw(&w, copy->name.data, copy->name.size);
+            }
+        }
+        if (w.size > 0) {
+            const struct group_order assign = {.step = GROUP_ASSIGN,
+                                               .assign.seal = peer->seal,
+                                               .assign.restored = peer->is_successor,
+                                               .assign.entries = bytes_of(w.data, w.size)};
+            mover_send(m, peer, assign, on_assigned);
+            return;
+        }
+    }
+    m->change.next = 0;
+    m->change.open_turn = OPEN_STAYING;
+    open_next(m);
+}
+
+/* -------------------------------------------------------------------- open */
+
+/* Handles a cell's answer to the request to switch to the new map (GROUP_OPEN).  Success is judged
+ * by the cell's state rather than by its verdict, because a resent request is refused even if the
+ * first one was executed. */
+static void on_opened(struct mover *m)
+{
+    if (m->report.seal == 0 && m->report.sealed_epoch == m->change.target.map.epoch) {
+        m->change.next++;
+        open_next(m);
+    } else {
+        mover_retry_refused(m);
+    }
+}
+
+static enum open_turn turn_of(const struct mover *m, const struct peer *peer)
+{
+    if (!stays(m, peer)) {
+        return OPEN_LEAVING;
+    }
+    return peer->member ? OPEN_STAYING : OPEN_NEW;
+}
+
+static void open_next(struct mover *m)
+{
+    for (; m->change.open_turn < OPEN_TURNS; m->change.open_turn++, m->change.next = 0) {
+        for (; m->change.next < m->change.count; m->change.next++) {
+            struct peer *peer = m->change.peers[m->change.next];
+            if (turn_of(m, peer) == m->change.open_turn) {
+                const struct group_order open = {.step = GROUP_OPEN,
+                                                 .open.seal = peer->seal,
+                                                 .open.revision_floor = m->change.floor,
+                                                 .open.adopt = peer->adopt};
+                mover_send(m, peer, open, on_opened);
+                return;
+            }
+        }
+    }
+    mover_note(m, "the map of epoch %" PRIu64 " is in force", m->change.target.map.epoch);
+    m->totals.changes++;
+    m->remembered.kept_count = 0;
+    mover_progress(m);
+    mover_survey(m);
+}

@@ -1,0 +1,331 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * decide.c -- compares the state of the group with the mover's goal, and chooses what to do next:
+ * change the shard map, copy ACLs between cells, migrate directories, or finish.
+ */
+#include "tools/lockctl/mover/internal.h"
+
+#include <inttypes.h>
+
+enum {
+    /* The mover gives up after copying the ACLs to one cell this many times in a row.  One copy may
+     * not suffice, because clients can change ACLs meanwhile. */
+    ACL_COPIES_MAX = 3,
+    /* How many times the mover lists the cells' names before it concludes that a name doesn't
+     * exist.  A single listing can miss a name that is migrating at that moment. */
+    MISSES_MAX = 2,
+};
+
+static void show(struct mover *m);
+static void plan_migrations(struct mover *m);
+
+bool mover_is_joining(const struct peer *peer)
+{
+    const enum group_membership membership = peer->cell.report.membership;
+    return !peer->member &&
+           ((membership == GROUP_ALONE && !peer->is_successor) || membership == GROUP_FORMER);
+}
+
+/* Returns true if an interrupted map change has left this cell "sealed" (unable to create top-level
+ * names), and the cell is either joining or an empty member.  A new map change must unseal such a
+ * cell even if no map lists it any more.  In contrast, if no map lists a member that still has
+ * names, that member was removed as permanently failed, and is left alone. */
+bool mover_is_left_sealed(const struct peer *peer)
+{
+    const struct group_report *report = &peer->cell.report;
+    return peer->cell.presence == MOVER_PRESENT && report->seal != 0 &&
+           (mover_is_joining(peer) ||
+            (report->membership == GROUP_MEMBER && report->names_count == 0));
+}
+
+static bool change_is_under_way(struct mover *m)
+{
+    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        if (mover_is_left_sealed(peer) ||
+            (peer->member && peer->cell.presence == MOVER_PRESENT && peer->cell.report.seal != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_about_one_name(const struct mover *m)
+{
+    return m->goal.kind == MOVER_PIN || m->goal.kind == MOVER_UNPIN || m->goal.kind == MOVER_MOVE;
+}
+
+/* Fills `listing.peers` with the map's cells that can take part in migrations: those that answer
+ * and aren't awaiting readmission after a restore. */
+static void choose_live_members(struct mover *m, const struct group_map *map)
+{
+    m->listing.count = 0;
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        struct peer *peer = mover_live_peer(m, map->cells[i].id);
+        if (peer != NULL) {
+            m->listing.peers[m->listing.count++] = peer;
+        }
+    }
+}
+
+static void end_removal(struct mover *m)
+{
+    if (m->remembered.cell_seen || m->remembered.cell_lost || m->totals.changes > 0) {
+        mover_done(m);
+    } else {
+        mover_end(
+            m, MOVER_NOT_FOUND,
+            "the group %.*s has no cell %.*s; 'lockctl group show' lists them.  If its removal "
+            "was interrupted at the very end, repeat the command with its --endpoints",
+            SHOWN(m->in_force.map.name), SHOWN(m->goal.cell));
+    }
+}
+
+/* Continues once the shard map that the goal requires is in force.  Either finishes, or prepares
+ * for migrations: makes the cells' ACLs equal, and lists their top-level names. */
+static void continue_after_change(struct mover *m)
+{
+    const struct group_map *map = &m->in_force.map;
+    if (m->remembered.abandoned != 0 && m->remembered.abandoned == m->goal_cell.id) {
+        mover_end(m, MOVER_REFUSED, "%s", m->remembered.refusal);
+        return;
+    }
+    if (m->goal.kind == MOVER_CREATE) {
+        mover_done(m);
+        return;
+    }
+    if (m->goal.kind == MOVER_REMOVE && group_cell_by_name(map, m->goal.cell) == NULL) {
+        end_removal(m);
+        return;
+    }
+    choose_live_members(m, map);
+    for (uint32_t i = 0; i < m->listing.count; i++) {
+        if (m->listing.peers[i]->cell.report.epoch != map->epoch) {
+            mover_retry(m, "the map keeps changing");
+            return;
+        }
+        if (mover_align_acls(m, m->listing.peers[i])) {
+            return;
+        }
+    }
+    mover_list(m, is_about_one_name(m) ? m->goal.name : bytes_of(NULL, 0), plan_migrations);
+}
+
+void mover_decide(struct mover *m)
+{
+    if (mover_newest_map(m) == NULL && m->goal.kind != MOVER_CREATE) {
+        mover_end(
+            m, MOVER_NOT_FOUND,
+            "the cell at %.*s isn't in a group; to create one from it: lockctl group create NAME",
+            SHOWN(m->goal.entry));
+    } else if (m->goal.kind == MOVER_SHOW) {
+        show(m);
+    } else if (!mover_make_target(m)) {
+        return;
+    } else if (!mover_target_in_force(m) || change_is_under_way(m)) {
+        mover_prepare_change(m);
+    } else {
+        continue_after_change(m);
+    }
+}
+
+void mover_handle_absent(struct mover *m, struct peer *peer)
+{
+    const struct mover_cell *cell = &peer->cell;
+    assert(cell->presence != MOVER_PRESENT && cell->presence != MOVER_UNASKED);
+    if (cell->presence == MOVER_SILENT) {
+        mover_await(m, peer);
+    } else if (cell->presence == MOVER_FOREIGN) {
+        mover_end(m, MOVER_REFUSED, "the cell %.*s belongs to another group, or once did",
+                  SHOWN(cell->name));
+    } else if (cell->report.membership == GROUP_RESTORED) {
+        mover_end(m, MOVER_REFUSED,
+                  "the cell %.*s was restored; readmit it first: lockctl group add %.*s",
+                  SHOWN(cell->name), SHOWN(cell->endpoints));
+    } else {
+        mover_end(m, MOVER_REFUSED,
+                  "a cell other than %.*s answers at %.*s; if %.*s has new endpoints: lockctl "
+                  "group add ENDPOINTS; if it is lost for good: lockctl group remove %.*s --lost",
+                  SHOWN(cell->name), SHOWN(cell->endpoints), SHOWN(cell->name), SHOWN(cell->name));
+    }
+}
+
+/* -------------------------------------------------------------------- ACLs */
+
+/* Returns the cell whose ACLs are authoritative: the first cell in the current map that hasn't been
+ * lost or replaced.  Returns NULL if that cell is down, because no other cell is sure to have the
+ * newest ACLs.  If the current map has no such cell, returns the first cell of the new map. */
+static const struct peer *source_of_acls(struct mover *m)
+{
+    const struct group_map *map = &m->in_force.map;
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        const struct peer *peer = mover_peer(m, map->cells[i].id);
+        if (!peer->lost) {
+            return mover_live_peer(m, peer->cell.id);
+        }
+    }
+    return mover_peer(m, m->change.target.map.cells[0].id);
+}
+
+bool mover_align_acls(struct mover *m, const struct peer *peer)
+{
+    const struct peer *source = source_of_acls(m);
+    if (source == NULL || source->cell.report.acls_digest == peer->cell.report.acls_digest) {
+        return false;
+    }
+    m->remembered.copies = m->remembered.copied_to == peer->cell.id ? m->remembered.copies + 1 : 1;
+    m->remembered.copied_to = peer->cell.id;
+    if (m->remembered.copies > ACL_COPIES_MAX) {
+        mover_end(m, MOVER_REFUSED,
+                  "the ACLs of %.*s still differ from those of %.*s after they were copied; "
+                  "repeat the command while no client is changing them",
+                  SHOWN(peer->cell.name), SHOWN(source->cell.name));
+    } else {
+        mover_note(m, "copying the ACLs of %.*s to %.*s", SHOWN(source->cell.name),
+                   SHOWN(peer->cell.name));
+        mover_copy_acls(m, source, peer);
+    }
+    return true;
+}
+
+/* ------------------------------------------------------ planning migrations */
+
+/* Returns the cell that should store this top-level name, according to the operator's command.  The
+ * name may already be there. */
+static struct peer *destination(struct mover *m, const struct copy *copy)
+{
+    const struct group_map *map = &m->in_force.map;
+    if (m->goal.kind == MOVER_MOVE) {
+        const struct group_cell *cell = group_cell_by_name(map, m->goal.cell);
+        assert(cell != NULL);
+        return mover_peer(m, cell->id);
+    }
+    if (m->goal.kind == MOVER_REMOVE && !bytes_equal(copy->at->cell.name, m->goal.cell)) {
+        return copy->at;
+    }
+    return mover_peer(m, group_default_cell(map, copy->name)->id);
+}
+
+/* If a migration is unfinished and can't end because its other cell is unavailable, returns that
+ * cell.  Otherwise returns NULL. */
+static struct peer *absent_other_cell(struct mover *m, const struct group_migration *migration)
+{
+    struct peer *peer = migration->phase == GROUP_IDLE ? NULL : mover_peer(m, migration->peer);
+    return peer != NULL && peer->cell.presence != MOVER_PRESENT ? peer : NULL;
+}
+
+/* Returns an unavailable cell that prevents this name from migrating, or NULL if there is none. */
+static struct peer *obstacle(struct mover *m, const struct copy *copy)
+{
+    if (copy->to->cell.presence != MOVER_PRESENT) {
+        return copy->to;
+    }
+    struct peer *absent = absent_other_cell(m, &copy->at->cell.report.outgoing);
+    if (absent == NULL) {
+        absent = absent_other_cell(m, &copy->to->cell.report.incoming);
+    }
+    /* If the source's and the destination's ACLs differ, the map's first cell must be available
+     * too, because its ACLs are authoritative. */
+    struct peer *root = mover_peer(m, m->in_force.map.cells[0].id);
+    if (absent == NULL && copy->at->cell.report.acls_digest != copy->to->cell.report.acls_digest &&
+        root->cell.presence != MOVER_PRESENT) {
+        absent = root;
+    }
+    return absent;
+}
+
+static struct peer *first_absent_member(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        struct peer *peer = mover_peer(m, m->in_force.map.cells[i].id);
+        if (peer->cell.presence != MOVER_PRESENT) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
+static void end_without_name(struct mover *m)
+{
+    if (++m->remembered.misses < MISSES_MAX) {
+        mover_survey(m);
+    } else if (m->goal.kind == MOVER_MOVE) {
+        mover_end(m, MOVER_NOT_FOUND, "the group %.*s has no top-level name %.*s",
+                  SHOWN(m->in_force.map.name), SHOWN(m->goal.name));
+    } else {
+        mover_done(m);
+    }
+}
+
+/* Decides whether to wait, retry or finish, given that no name can be migrated now.  `absent` is an
+ * unavailable cell that blocks a migration, or NULL.  `found` is true if the cells reported at
+ * least one top-level name. */
+static void end_migrations(struct mover *m, struct peer *absent, bool found)
+{
+    const uint64_t skipped = m->totals.skipped;
+    if (absent == NULL && !(is_about_one_name(m) && found)) {
+        absent = first_absent_member(m);
+    }
+    if (absent != NULL) {
+        mover_handle_absent(m, absent);
+    } else if (skipped > 0) {
+        mover_end(m, MOVER_INCOMPLETE,
+                  "%" PRIu64 " %s could not move, and %s served where %s; repeat the command "
+                  "once the cause is fixed",
+                  skipped, skipped == 1 ? "name" : "names", skipped == 1 ? "is" : "are",
+                  skipped == 1 ? "it is" : "they are");
+    } else if (m->goal.kind == MOVER_REMOVE) {
+        mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(m->goal.cell));
+    } else if (is_about_one_name(m) && !found) {
+        end_without_name(m);
+    } else {
+        mover_done(m);
+    }
+}
+
+static void plan_migrations(struct mover *m)
+{
+    struct copy_list *names = &m->names;
+    const bool found = names->count > 0;
+    struct peer *absent = NULL;
+    size_t count = 0;
+    copy_list_sort(&m->remembered.skipped);
+    for (size_t i = 0; i < names->count; i++) {
+        struct copy copy = names->copies[i];
+        copy.to = destination(m, &copy);
+        if (copy.to == copy.at || copy_list_has(&m->remembered.skipped, copy.name)) {
+            continue;
+        }
+        struct peer *missing = obstacle(m, &copy);
+        if (missing != NULL) {
+            absent = missing;
+        } else {
+            names->copies[count++] = copy;
+        }
+    }
+    names->count = count;
+    if (count > 0) {
+        mover_migrate_all(m);
+    } else {
+        end_migrations(m, absent, found);
+    }
+}
+
+/* --------------------------------------------------------------- MOVER_SHOW */
+
+static void count_misplaced(struct mover *m)
+{
+    const struct group_map *map = mover_map_in_force(m);
+    for (size_t i = 0; i < m->names.count; i++) {
+        const struct copy *copy = &m->names.copies[i];
+        struct mover_cell *cell = &copy->at->cell;
+        cell->misplaced += map != NULL && group_default_cell(map, copy->name)->id != cell->id;
+        cell->has_name = cell->has_name || bytes_equal(copy->name, m->goal.name);
+    }
+    mover_done(m);
+}
+
+static void show(struct mover *m)
+{
+    choose_live_members(m, &m->in_force.map);
+    mover_list(m, m->goal.name, count_misplaced);
+}

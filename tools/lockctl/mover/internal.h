@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- the state and the functions shared by the files of the mover, the state machine
+ * that changes a group's shard map and migrates directories by sending "orders" to cells.
+ *
+ * After goal.c has validated its goal, the mover works in rounds.  Each round reads the state of
+ * all cells again, and then acts:
+ *
+ *     survey.c       reads the reports and maps of all cells
+ *     settle.c       completes or cancels the migrations that it finds in progress
+ *     decide.c       compares the group with the goal (target.c), and chooses between
+ *       change.c       a map change, after the checks in prepare.c, and
+ *       window.c       a batch of migrations, each done by migrate.c
+ *
+ * The code is in continuation-passing style.  Each "step" function ends either by calling the next
+ * step, or with exactly one call, such as mover_send() or mover_retry(), that sets an action for
+ * the caller and the step to run after it.
+ */
+#ifndef TOOLS_LOCKCTL_MOVER_INTERNAL_H
+#define TOOLS_LOCKCTL_MOVER_INTERNAL_H
+
+#include "tools/lockctl/mover/mover.h"
+
+enum {
+    /* The most cells that the mover can track at once: those that the operator named, those of the
+     * current, the next and one older shard map, and the cell that is contacted first. */
+    MOVER_PEERS_MAX = 4 * GROUP_CELLS_MAX + 1,
+    MOVER_TEXT_MAX = 1024,
+};
+
+#define MOVER_PRINTF(at) __attribute__((format(printf, at, (at) + 1)))
+
+typedef void mover_step(struct mover *m);
+
+struct name_buffer {
+    uint8_t data[GROUP_TOP_MAX];
+};
+
+/* What the mover knows about one cell in the current round (one pass of reading all cells and then
+ * acting).  The byte strings in `cell` point into the buffers at the end of this struct. */
+struct peer {
+    struct mover_cell cell;
+    /* The mover can't continue without this cell, so queries to it are resent until it answers. */
+    bool needed;
+    /* The cell is gone permanently: the operator says so, or a restored cell replaces it. */
+    bool lost;
+    /* The group's current shard map lists this cell, though the cell itself may not have switched
+     * to that map yet. */
+    bool member;
+    /* In the new map, this cell replaces a member that has the same name but a different id. */
+    bool is_successor;
+    /* The number that the cell issued when this mover began a map change there; 0 until then.  The
+     * later requests of that change must quote it. */
+    uint64_t seal;
+    /* Bits of enum group_adopt: the unfinished migrations whose directories the cell is to unpack
+     * when it switches to the new map. */
+    uint8_t adopt;
+    uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
+    struct name_buffer outgoing, incoming;
+};
+
+struct held_map {
+    struct group_map map; /* The parsed form of `text`.  Its epoch is 0 if no map is held. */
+    size_t size;
+    uint8_t text[GROUP_MAP_MAX];
+};
+
+/* Where a copy of a top-level directory was found: in a running member, in a cell restored from a
+ * backup, in the data of an outgoing or incoming migration, or in a cell that is joining.  If a
+ * directory has several copies, the one that comes first in this enum survives. */
+enum copy_rank { COPY_LIVE, COPY_RESTORED, COPY_OUTGOING, COPY_INCOMING, COPY_JOINING };
+
+struct copy {
+    struct bytes name; /* The top-level name.  Its bytes belong to the `pages` of the copy_list. */
+    enum copy_rank rank;
+    struct peer *at;    /* The cell in which this copy of the directory was found. */
+    struct peer *to;    /* For a migration: the destination cell. */
+    struct peer *owner; /* During a map change: the cell that keeps the directory. */
+    /* During a map change: the id of the cell to which the new map assigns the name. */
+    uint64_t default_cell;
+};
+
+struct copy_list {
+    struct copy *copies;
+    size_t count, capacity;
+    struct name_page *pages;
+};
+
+/* One directory in the current batch of migrations.  Its migration has been announced to the source
+ * cell, or is about to be. */
+struct window_slot {
+    const struct copy *copy;
+    bool announced;
+    unsigned thaws;
+    /* When the mover began to wait for a lock holder to open a session at the destination cell; 0
+     * if it hasn't had to wait. */
+    uint64_t unbound_ms;
+};
+
+/* The order in which cells switch to the new shard map.  A cell that switches raises its revision
+ * above those of all other cells.  The members that stay switch first, because their revisions must
+ * exceed those of a departing cell before it leaves. */
+enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
+
+enum migration_result {
+    MIGRATION_DONE,
+    MIGRATION_THAWED,
+    MIGRATION_REFUSED, /* A cell refused; `migration.verdict` has the reason. */
+};
+
+struct mover {
+    struct mover_goal goal;
+    /* The cell that MOVER_CREATE or MOVER_ADD is about.  For other goals its id is 0. */
+    struct group_cell goal_cell;
+    struct mover_totals totals;
+    /* The caller's time plus 1, so that 0 can mean "never" in the timestamps below. */
+    uint64_t now_ms;
+    uint64_t random;
+
+    /* What the caller must do next, and the state of the request in flight; managed by mover.c. */
+    struct mover_action action, note;
+    bool has_action;
+    mover_step *then, *on_answer;
+    struct group_order order; /* The request that was last sent to a cell. */
+    struct peer *asked;       /* The cell to which `order` was sent. */
+    bool awaited;             /* The caller has yet to pass the answer to mover_receive(). */
+    bool until_answered;      /* If no answer comes, `order` is sent again. */
+    bool answered;
+    uint64_t sent_ms;
+    unsigned repeats;
+    /* The cell's answer to `order`; valid only if `answered` is true. */
+    struct group_report report;
+    uint8_t data[GROUP_PIECE_MAX];
+    char *notes; /* The queued progress messages, one NUL-terminated string after another. */
+    size_t notes_size, notes_capacity, notes_read;
+    char text[MOVER_TEXT_MAX];
+    enum mover_outcome outcome;
+    /* When the current series of retries began; 0 if there was no retry since the last progress. */
+    uint64_t blocked_ms;
+    unsigned retries;
+    uint64_t noted_ms;
+
+    /* What the mover has read from the cells since it last started over. */
+    struct peer peers[MOVER_PEERS_MAX];
+    uint32_t peers_count;
+    struct held_map in_force, sealed;
+    uint64_t highest_epoch;
+    struct copy_list names;
+
+    /* The state (the answer to GROUP_LOOK) of the cell whose shard maps are being read.  Use only
+     * its numeric members, because the memory behind its byte strings has been reused. */
+    struct group_report looked;
+    struct group_map parsed; /* Scratch space for a map that is being examined or built. */
+
+    struct {
+        struct peer *peer;
+        uint32_t next;
+        struct group_migration migration;
+    } settle;
+
+    struct {
+        struct peer *peers[MOVER_PEERS_MAX];
+        uint32_t count, next;
+        struct bytes only; /* The one name to look for; empty to list all names. */
+        struct name_buffer after;
+        mover_step *then;
+    } listing;
+
+    /* The facts that the mover keeps when it starts over and reads all cells again. */
+    struct {
+        bool cell_lost; /* A map listed a cell that the operator has declared lost. */
+        /* Some shard map has listed the cell to be removed, which proves that it existed. */
+        bool cell_seen;
+        /* The time by which all leases granted by lost cells will have expired; 0 until the mover
+         * starts to wait for them. */
+        uint64_t leases_end_ms;
+        unsigned misses; /* How many searches have failed to find `goal.name`. */
+        unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
+        uint64_t copied_to;
+        /* A cell that was restored from a backup grants no locks at first.  This is when the mover
+         * began to wait for that period to end; 0 if it isn't waiting. */
+        uint64_t closed_ms;
+        /* The id of a cell that turned out to be unable to join, or 0.  `refusal` has the
+         * reason. */
+        uint64_t abandoned;
+        char refusal[MOVER_TEXT_MAX];
+        uint32_t kept_count;
+        /* The ids of cells that were to leave the group but still have names. */
+        uint64_t kept[GROUP_CELLS_MAX];
+        /* The top-level names that couldn't be migrated.  Only `name` is set in each element. */
+        struct copy_list skipped;
+    } remembered;
+
+    /* How many times in a row a cell has refused a request because of a cross-cell transaction. */
+    unsigned reserved_waits;
+
+    struct {
+        struct held_map target;
+        /* The cells that take part in the map change, in the sequence in which they are
+         * contacted. */
+        struct peer *peers[MOVER_PEERS_MAX];
+        uint32_t count, next;
+        size_t next_copy;
+        enum open_turn open_turn;
+        uint64_t floor;
+        mover_step *on_copies;
+        uint8_t assignments[GROUP_PIECE_MAX];
+    } change;
+
+    struct {
+        size_t next_copy, done;
+        /* The source and destination of the current batch; NULL if no batch is in progress. */
+        struct peer *from, *to;
+        struct window_slot slots[GROUP_ANNOUNCED_MAX];
+        uint32_t count, next;
+        /* Each pass over the batch first announces the migrations to the source cell, and then asks
+         * which directories are ready to migrate.  True during that second stage. */
+        bool probing;
+        /* In this pass over the batch, at least one directory was migrated or skipped. */
+        bool advanced;
+        unsigned idle_turns, busy;
+        uint64_t announced_ms;
+    } window;
+
+    struct {
+        struct peer *from, *to;
+        struct bytes name;
+        uint64_t number, frozen_ms, took_ms;
+        struct group_ticket ticket;
+        uint32_t piece, pieces;
+        enum migration_result result;
+        enum group_verdict verdict;
+        mover_step *then;
+    } migration;
+};
+
+/* ----------------------------------------------------------------- mover.c */
+
+/* Sends the request `order` to a cell, resends it until the cell answers, and then runs `then`.  If
+ * a cell with a different id answers, the mover starts over instead.  The byte strings in `order`
+ * must stay valid until the answer. */
+void mover_send(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
+
+/* Sends `order` to a cell once, and then runs `then` whether or not an answer came.  `then` must
+ * check `m->answered`, and that `m->report.cell` is the expected cell. */
+void mover_send_once(struct mover *m, struct peer *to, struct group_order order, mover_step *then);
+
+void mover_wait(struct mover *m, uint64_t wait_ms, mover_step *then);
+void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer *to);
+
+/* Starts over, reading all cells again, after a random backoff.  If the mover has made no progress
+ * for `goal.timeout_ms`, it fails instead, with the formatted text as the reason. */
+MOVER_PRINTF(2) void mover_retry(struct mover *m, const char *format, ...);
+
+/* Calls mover_retry() after a cell has refused the last request, and passes on the cell's
+ * reason. */
+void mover_retry_refused(struct mover *m);
+
+/* Handles the verdict GROUP_RESERVED (a cross-cell transaction is in the way): runs `again` after a
+ * short wait, during which the cell admits no new conflicting transaction.  Returns false, and does
+ * nothing, for any other verdict or after too many such waits in a row. */
+bool mover_await_twophase(struct mover *m, enum group_verdict verdict, mover_step *again);
+
+/* Records progress, which resets the timeout and backoff of mover_retry(). */
+void mover_progress(struct mover *m);
+
+MOVER_PRINTF(3)
+void mover_end(struct mover *m, enum mover_outcome outcome, const char *format, ...);
+void mover_done(struct mover *m);
+void mover_out_of_memory(struct mover *m);
+
+/* Ends the mover with MOVER_REFUSED and a formatted message, and evaluates to false. */
+#define REFUSE(m, ...) (mover_end(m, MOVER_REFUSED, __VA_ARGS__), false)
+
+MOVER_PRINTF(2) void mover_note(struct mover *m, const char *format, ...);
+
+/* Returns true if no progress message was queued in the last `interval_ms`. */
+bool mover_note_due(const struct mover *m, uint64_t interval_ms);
+
+/* ---------------------------------------------------------------- survey.c */
+
+void mover_survey(struct mover *m);
+
+/* Waits for `peer`, a cell that didn't answer when the cells' state was read.  Resumes that
+ * reading, and this time retries until `peer` answers or the mover times out. */
+void mover_await(struct mover *m, struct peer *peer);
+
+/* Adds `cell` to `m->peers`, and resumes reading the cells' state so as to include it. */
+void mover_survey_also(struct mover *m, const struct group_cell *cell);
+
+/* Returns the element of `m->peers` for the cell with this id, or NULL if there is none. */
+struct peer *mover_peer(struct mover *m, uint64_t id);
+
+/* Like mover_peer(), but returns NULL unless the cell has answered and isn't awaiting readmission
+ * after a restore from backup. */
+struct peer *mover_live_peer(struct mover *m, uint64_t id);
+
+/* Returns the next map if a map change is unfinished, else the map in force, or NULL if no cell has
+ * a map. */
+const struct group_map *mover_newest_map(const struct mover *m);
+
+/* ----------------------------------------------------------------- names.c */
+
+/* Reads the top-level names of the cells in `listing.peers` into `m->names`, and then runs `then`.
+ * If `only` isn't empty, looks for just that name.  The mover starts over if a cell refuses, or
+ * reports that this mover's map change is no longer in progress there. */
+void mover_list(struct mover *m, struct bytes only, mover_step *then);
+
+/* Appends an element to the list, and duplicates the bytes of its name.  Returns false if out of
+ * memory. */
+bool copy_list_add(struct copy_list *list, struct copy copy);
+
+/* Sorts the list by name, and elements with the same name by enum copy_rank, the preferred
+ * first. */
+void copy_list_sort(struct copy_list *list);
+
+/* Returns true if the list, which must be sorted, contains `name`. */
+bool copy_list_has(const struct copy_list *list, struct bytes name);
+void copy_list_clear(struct copy_list *list);
+
+/* ---------------------------------------------------------- the other files */
+
+/* The mover's first step: validates `m->goal`, and starts reading the cells' state. */
+void mover_check_goal(struct mover *m);
+void mover_settle(struct mover *m);
+void mover_decide(struct mover *m);
+
+/* Computes the next shard map on the way to the goal, gives it the next unused epoch, and stores it
+ * in `change.target`.  Sets `lost` on the cells that this map abandons as permanently failed.
+ * Returns false if the mover has ended instead, or must first read another cell's state.  The
+ * caller must then return at once. */
+bool mover_make_target(struct mover *m);
+bool mover_target_in_force(const struct mover *m);
+
+/* Returns true if the cell is entering the group from outside, so that any top-level names in it
+ * are its own and not yet the group's. */
+bool mover_is_joining(const struct peer *peer);
+bool mover_is_left_sealed(const struct peer *peer);
+
+/* Starts changing the shard map to `change.target`, once the preconditions in prepare.c hold. */
+void mover_prepare_change(struct mover *m);
+
+/* Makes sure that the cell gets the group's ACLs.  Returns false if it already has them.  Otherwise
+ * asks for them to be copied to the cell, after which the mover starts over.  If they still differ
+ * after too many attempts, the mover fails instead.  In both cases returns true, and the caller
+ * must return at once. */
+bool mover_align_acls(struct mover *m, const struct peer *peer);
+
+/* Handles a cell that the mover needs but can't use.  If the cell just hasn't answered, the mover
+ * waits for it.  Otherwise the mover stops, with advice for the operator. */
+void mover_handle_absent(struct mover *m, struct peer *peer);
+
+/* Lists the top-level directories of all cells in the map change.  Fills `m->names` with one
+ * element for each copy of a directory, sorts it, and runs `then`.  A directory that is serialised
+ * for a migration counts as a copy too, if the migration is committed but can't finish because a
+ * cell was lost or restored from a backup. */
+void mover_list_copies(struct mover *m, mover_step *then);
+
+/* Checks whether a joining cell has a top-level name that already exists in the group.  If so,
+ * gives up on adding that cell, and returns true. */
+bool mover_abandon_clashing(struct mover *m);
+
+/* Performs the map change in its three phases (see change.c) on the cells in `change.peers`, all of
+ * which must have answered since the mover last started over. */
+void mover_change(struct mover *m);
+
+/* Migrates each directory in `m->names` from its cell `at` to its cell `to`, then starts over by
+ * reading all cells again. */
+void mover_migrate_all(struct mover *m);
+
+/* Makes one attempt to migrate a directory, whose migration must already be announced to the source
+ * cell.  Then runs `then`, which finds the outcome in `m->migration.result`. */
+void mover_migrate(struct mover *m, const struct copy *copy, mover_step *then);
+
+#endif

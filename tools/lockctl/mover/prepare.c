@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * prepare.c -- establishes the preconditions of a change of a group's shard map: all cells answer,
+ * the leases of lost cells have expired, no names clash, and the ACLs are equal.
+ *
+ * The change begins by stopping all cells from creating top-level names ("sealing" them).  So the
+ * mover must not begin a change that it can't finish.
+ */
+#include "tools/lockctl/mover/internal.h"
+
+#include <inttypes.h>
+
+enum {
+    /* The most map changes that one mover makes.  A goal needs only a few, so more indicate that
+     * another mover with a conflicting goal keeps undoing them. */
+    CHANGES_MAX = 16,
+    /* A cell restored from a backup grants no locks for a minute.  The mover polls it at this
+     * interval, and gives up after CLOSED_MS_MAX. */
+    CLOSED_POLL_MS = 500,
+    CLOSED_MS_MAX = 5 * 60 * 1000,
+    WAIT_NOTE_MS = 10000,
+};
+
+static void add_peer(struct mover *m, struct peer *peer)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i] == peer) {
+            return;
+        }
+    }
+    if (!peer->lost) {
+        m->change.peers[m->change.count++] = peer;
+    }
+}
+
+/* Fills `change.peers` with the cells that take part in the map change.  The existing members come
+ * first, in map order, so that competing movers collide at the same cell and only one gets past it.
+ * Joining cells come later, so that a new cell is contacted only after all members have stored the
+ * map that lists it. */
+static void choose_peers(struct mover *m)
+{
+    const struct group_map *maps[] = {&m->in_force.map, &m->change.target.map};
+    m->change.count = 0;
+    for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++) {
+        for (uint32_t j = 0; j < maps[i]->cells_count; j++) {
+            add_peer(m, mover_peer(m, maps[i]->cells[j].id));
+        }
+    }
+    for (struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        if (mover_is_left_sealed(peer)) {
+            add_peer(m, peer);
+        }
+    }
+}
+
+/* The next three checks return true if they have made the mover wait or fail; the calling step must
+ * then return. */
+
+static bool handle_absent_cell(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i]->cell.presence != MOVER_PRESENT) {
+            mover_handle_absent(m, m->change.peers[i]);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool wait_for_closed_locks(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const struct mover_cell *cell = &m->change.peers[i]->cell;
+        if (!cell->report.locks_closed) {
+            continue;
+        }
+        const bool first = m->remembered.closed_ms == 0;
+        m->remembered.closed_ms = first ? m->now_ms : m->remembered.closed_ms;
+        const uint64_t waited_ms = m->now_ms - m->remembered.closed_ms;
+        if (waited_ms >= CLOSED_MS_MAX) {
+            mover_end(m, MOVER_REFUSED,
+                      "the locks of %.*s are still closed; see 'lockctl status' for that cell",
+                      SHOWN(cell->name));
+            return true;
+        }
+        if (first || mover_note_due(m, WAIT_NOTE_MS)) {
+            mover_note(m,
+                       "waiting for the locks of %.*s, which stay closed for a minute after a "
+                       "restore (%" PRIu64 " s so far)",
+                       SHOWN(cell->name), waited_ms / 1000);
+        }
+        mover_wait(m, CLOSED_POLL_MS, mover_survey);
+        return true;
+    }
+    m->remembered.closed_ms = 0;
+    return false;
+}
+
+static void count_down(struct mover *m)
+{
+    if (m->now_ms >= m->remembered.leases_end_ms) {
+        mover_survey(m);
+        return;
+    }
+    const uint64_t left_ms = m->remembered.leases_end_ms - m->now_ms;
+    mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell",
+               (left_ms + 999) / 1000);
+    mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
+}
+
+/* Starts a wait for the leases granted by permanently failed cells to expire, and returns true.
+ * Returns false if no wait is needed, or if the mover has already waited.  Replacing a member by
+ * its restored backup normally needs no wait, because a restored cell grants no locks until those
+ * leases have expired.  But if the backup predates the group, the mover has only the operator's
+ * word that the cell was restored, so it does wait. */
+static bool wait_for_lost_leases(struct mover *m)
+{
+    bool lost = m->remembered.cell_lost;
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const struct peer *peer = m->change.peers[i];
+        lost = lost || (peer->is_successor && peer->cell.report.membership == GROUP_ALONE);
+    }
+    if (!lost || m->remembered.leases_end_ms != 0) {
+        return false;
+    }
+    m->remembered.leases_end_ms = m->now_ms + m->goal.lost_ms;
+    count_down(m);
+    return true;
+}
+
+/* Copies the group's ACLs to the cells that need them, and then changes the shard map.  A new cell
+ * must have the ACLs before it serves anything.  The map's first cell has the authoritative ACLs,
+ * so before that cell leaves, its ACLs must be copied to all the others. */
+static void align_acls_and_change(struct mover *m)
+{
+    const struct group_map *old = &m->in_force.map, *target = &m->change.target.map;
+    const bool root_leaves = old->cells_count > 0 && old->cells[0].id != target->cells[0].id;
+    for (uint32_t i = 0; i < target->cells_count; i++) {
+        const uint64_t id = target->cells[i].id;
+        if ((root_leaves || group_cell_by_id(old, id) == NULL) &&
+            mover_align_acls(m, mover_peer(m, id))) {
+            return;
+        }
+    }
+    mover_change(m);
+}
+
+static void on_copies(struct mover *m)
+{
+    if (!mover_abandon_clashing(m)) {
+        align_acls_and_change(m);
+    }
+}
+
+static bool joining_cell_has_names(struct mover *m)
+{
+    const struct group_map *target = &m->change.target.map;
+    for (uint32_t i = 0; i < target->cells_count; i++) {
+        const struct peer *peer = mover_peer(m, target->cells[i].id);
+        if (mover_is_joining(peer) && peer->cell.report.names_count > 0) {
+            return target->cells_count > 1;
+        }
+    }
+    return false;
+}
+
+void mover_prepare_change(struct mover *m)
+{
+    if (m->totals.changes >= CHANGES_MAX) {
+        mover_end(m, MOVER_CONTENDED,
+                  "another 'lockctl group' keeps changing the map back; wait for it to finish, "
+                  "then repeat the command");
+        return;
+    }
+    choose_peers(m);
+    if (handle_absent_cell(m) || wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
+        return;
+    }
+    if (joining_cell_has_names(m)) {
+        mover_list_copies(m, on_copies);
+    } else {
+        align_acls_and_change(m);
+    }
+}

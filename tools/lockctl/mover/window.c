@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * window.c -- migrates many directories in batches, one pair of source and destination cells at a
+ * time.
+ *
+ * Before a directory can migrate, its lock holders must open sessions at the destination, which
+ * will inherit their locks.  They learn of the announced migration only with their next KeepAlive,
+ * which may take seconds.  So the mover announces a sliding window of directories at once.  Each
+ * pass ("turn") refills the window, and migrates the directories whose holders are ready.  A
+ * directory that must wait keeps its slot in the window without delaying the others.
+ */
+#include "tools/lockctl/mover/internal.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    /* The mover skips a directory after this many cancelled attempts to migrate it. */
+    THAWS_MAX = 8,
+    /* Another mover (a concurrent `lockctl group`) can cause a cell to refuse this one's requests.
+     * After this many such refusals in a row, this mover starts over, and ends the other's
+     * migration. */
+    BUSY_MAX = 8,
+    BUSY_MS = 100, /* The longest random wait after a refusal due to another mover. */
+    /* The wait after a pass over the pending directories in which none migrated.  The wait grows by
+     * this much with each such pass, up to POLL_MS_MAX. */
+    POLL_MS = 20,
+    POLL_MS_MAX = 250,
+    RENEW_MS = GROUP_ANNOUNCE_MS / 3,
+    PROGRESS_NOTE_MS = 2000,
+    HOLDER_NOTE_MS = 5000,
+};
+
+static void begin_turn(struct mover *m);
+static void announce_next(struct mover *m);
+static void probe_next(struct mover *m);
+
+static int compare_routes(const void *first, const void *second)
+{
+    const struct copy *a = first, *b = second;
+    if (a->at != b->at) {
+        return a->at < b->at ? -1 : 1;
+    }
+    if (a->to != b->to) {
+        return a->to < b->to ? -1 : 1;
+    }
+    return bytes_compare(a->name, b->name);
+}
+
+void mover_migrate_all(struct mover *m)
+{
+    const struct copy *first = m->names.copies;
+    qsort(m->names.copies, m->names.count, sizeof *first, compare_routes);
+    memset(&m->window, 0, sizeof m->window);
+    if (m->names.count == 1) {
+        mover_note(m, "moving %.*s from %.*s to %.*s", SHOWN(first->name),
+                   SHOWN(first->at->cell.name), SHOWN(first->to->cell.name));
+    } else {
+        mover_note(m, "moving %zu names", m->names.count);
+    }
+    begin_turn(m);
+}
+
+/* ---------------------------------------------- one directory of the window */
+
+static struct window_slot *current(struct mover *m)
+{
+    return &m->window.slots[m->window.next];
+}
+
+/* Takes the current directory out of the window (the batch of pending migrations), and reports
+ * progress.  Its slot is refilled in the next pass. */
+static void free_slot(struct mover *m)
+{
+    current(m)->copy = NULL;
+    m->window.advanced = true;
+    m->window.busy = 0;
+    m->window.done++;
+    if (m->names.count > 1 && mover_note_due(m, PROGRESS_NOTE_MS)) {
+        mover_note(m, "%zu of %zu names done", m->window.done, m->names.count);
+    }
+}
+
+/* Continues with the next directory in the batch. */
+static void next_slot(struct mover *m)
+{
+    m->window.next++;
+    (m->window.probing ? probe_next : announce_next)(m);
+}
+
+static void withdraw(struct mover *m)
+{
+    const struct group_order order = {.step = GROUP_WITHDRAW, .name = current(m)->copy->name};
+    const bool announced = current(m)->announced;
+    free_slot(m);
+    if (announced) {
+        mover_send(m, m->window.from, order, next_slot);
+    } else {
+        next_slot(m);
+    }
+}
+
+MOVER_PRINTF(2) static void skip(struct mover *m, const char *format, ...)
+{
+    const struct copy *copy = current(m)->copy;
+    char reason[MOVER_TEXT_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(reason, sizeof reason, format, arguments);
+    va_end(arguments);
+    mover_note(m, "%.*s stays in %.*s: %s", SHOWN(copy->name), SHOWN(copy->at->cell.name), reason);
+    if (!copy_list_add(&m->remembered.skipped, (struct copy){.name = copy->name})) {
+        mover_out_of_memory(m);
+        return;
+    }
+    m->totals.skipped++;
+    mover_progress(m);
+    withdraw(m);
+}
+
+/* Handles a directory with a lock holder that has no session at the destination cell yet.  Leaves
+ * the directory for a later pass, or skips it once `goal.bind_ms` has passed.  `label` identifies
+ * the holder's session, and is empty if the cell didn't report it. */
+static void await_holder(struct mover *m, struct bytes label)
+{
+    struct window_slot *slot = current(m);
+    const struct bytes to = m->window.to->cell.name;
+    const char *space = label.size > 0 ? " " : "";
+    slot->unbound_ms = slot->unbound_ms != 0 ? slot->unbound_ms : m->now_ms;
+    const uint64_t waited_ms = m->now_ms - slot->unbound_ms;
+    if (waited_ms >= m->goal.bind_ms) {
+        skip(m,
+             "its holder%s%.*s hasn't opened a session at %.*s within %.3g s; that client can't "
+             "reach the cell, or its library is too old to support groups",
+             space, SHOWN(label), SHOWN(to), m->goal.bind_ms / 1000.0);
+        return;
+    }
+    if (waited_ms >= HOLDER_NOTE_MS / 2 && mover_note_due(m, HOLDER_NOTE_MS)) {
+        mover_note(m, "waiting up to %" PRIu64 " s for the holder%s%.*s of %.*s to reach %.*s",
+                   (m->goal.bind_ms - waited_ms + 999) / 1000, space, SHOWN(label),
+                   SHOWN(slot->copy->name), SHOWN(to));
+    }
+    next_slot(m);
+}
+
+static void on_attempt_ended(struct mover *m);
+
+static void migrate_again(struct mover *m)
+{
+    mover_migrate(m, current(m)->copy, on_attempt_ended);
+}
+
+static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes label)
+{
+    const struct group_report *from = &m->window.from->cell.report;
+    if (verdict == GROUP_UNBOUND) {
+        await_holder(m, label);
+    } else if (verdict == GROUP_MISSING) {
+        /* The directory was deleted, or another mover has already migrated it. */
+        mover_progress(m);
+        withdraw(m);
+    } else if (verdict == GROUP_TOO_LARGE) {
+        skip(m,
+             "it has more than %d nodes or %d MiB, which is too large to move; split it, or pin "
+             "it to its cell",
+             GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20);
+    } else if (verdict == GROUP_NO_ROOM || verdict == GROUP_OTHER_PRINCIPAL ||
+               verdict == GROUP_MALFORMED) {
+        skip(m, "%.*s refuses it: %s", SHOWN(m->window.to->cell.name), group_verdict_text(verdict));
+    } else if ((verdict == GROUP_BUSY || verdict == GROUP_OUTDATED) && from->seal == 0 &&
+               from->epoch == m->in_force.map.epoch && m->window.busy++ < BUSY_MAX) {
+        /* Another mover is migrating a directory (GROUP_BUSY), or has cancelled the migrations that
+         * this mover announced (GROUP_OUTDATED).  In the second case they must be announced
+         * again. */
+        for (uint32_t i = 0; i < m->window.count; i++) {
+            m->window.slots[i].announced = m->window.slots[i].announced && verdict == GROUP_BUSY;
+        }
+        mover_wait(m, 1 + m->random % BUSY_MS, begin_turn);
+    } else if (!mover_await_twophase(m, verdict, migrate_again)) {
+        mover_retry(m, "%.*s can't move from %.*s to %.*s: %s", SHOWN(current(m)->copy->name),
+                    SHOWN(m->window.from->cell.name), SHOWN(m->window.to->cell.name),
+                    group_verdict_text(verdict));
+    }
+}
+
+static void on_attempt_ended(struct mover *m)
+{
+    if (m->migration.result == MIGRATION_DONE) {
+        m->totals.moved++;
+        m->reserved_waits = 0;
+        mover_progress(m);
+        free_slot(m);
+        next_slot(m);
+    } else if (m->migration.result == MIGRATION_REFUSED) {
+        on_refusal(m, m->migration.verdict, /* label= */ bytes_of(NULL, 0));
+    } else if (++current(m)->thaws < THAWS_MAX) {
+        next_slot(m);
+    } else if (m->migration.took_ms >= m->goal.freeze_ms) {
+        skip(m, "its move takes longer than the %" PRIu32 " ms of --max-pause", m->goal.freeze_ms);
+    } else {
+        skip(m, "it changed during each of %d attempts to move it", THAWS_MAX);
+    }
+}
+
+/* ------------------------------------------------- one pass over the window */
+
+static void end_turn(struct mover *m)
+{
+    if (m->window.advanced) {
+        m->window.idle_turns = 0;
+        begin_turn(m);
+        return;
+    }
+    const uint64_t wait_ms = (uint64_t)POLL_MS * ++m->window.idle_turns;
+    mover_wait(m, wait_ms < POLL_MS_MAX ? wait_ms : POLL_MS_MAX, begin_turn);
+}
+
+static void on_probed(struct mover *m)
+{
+    if (m->report.epoch != m->in_force.map.epoch) {
+        mover_retry(m, "the map keeps changing");
+    } else if (m->report.verdict == GROUP_DONE) {
+        mover_migrate(m, current(m)->copy, on_attempt_ended);
+    } else {
+        on_refusal(m, m->report.verdict, m->report.unbound_label);
+    }
+}
+
+static void probe_next(struct mover *m)
+{
+    while (m->window.next < m->window.count && current(m)->copy == NULL) {
+        m->window.next++;
+    }
+    if (m->window.next == m->window.count) {
+        end_turn(m);
+        return;
+    }
+    const struct group_order probe = {
+        .step = GROUP_PROBE, .name = current(m)->copy->name, .peer = m->window.to->cell.id};
+    mover_send(m, m->window.from, probe, on_probed);
+}
+
+static void on_announced(struct mover *m)
+{
+    if (m->report.verdict != GROUP_DONE) {
+        on_refusal(m, m->report.verdict, /* label= */ bytes_of(NULL, 0));
+        return;
+    }
+    current(m)->announced = true;
+    m->window.announced_ms = m->now_ms;
+    next_slot(m);
+}
+
+static void announce_next(struct mover *m)
+{
+    /* Announce the pending migrations again periodically, because the source cell cancels them all
+     * if it gets no request about them for GROUP_ANNOUNCE_MS. */
+    const bool renew = m->now_ms - m->window.announced_ms >= RENEW_MS;
+    while (m->window.next < m->window.count && current(m)->announced && !renew) {
+        m->window.next++;
+    }
+    if (m->window.next == m->window.count) {
+        m->window.next = 0;
+        m->window.probing = true;
+        probe_next(m);
+        return;
+    }
+    const struct group_order announce = {
+        .step = GROUP_ANNOUNCE, .name = current(m)->copy->name, .peer = m->window.to->cell.id};
+    mover_send(m, m->window.from, announce, on_announced);
+}
+
+static void begin_turn(struct mover *m)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->window.count; i++) {
+        if (m->window.slots[i].copy != NULL) {
+            m->window.slots[count++] = m->window.slots[i];
+        }
+    }
+    for (; count < GROUP_ANNOUNCED_MAX && m->window.next_copy < m->names.count;
+         m->window.next_copy++) {
+        const struct copy *copy = &m->names.copies[m->window.next_copy];
+        if (count > 0 && (copy->at != m->window.from || copy->to != m->window.to)) {
+            break;
+        }
+        m->window.from = copy->at;
+        m->window.to = copy->to;
+        m->window.slots[count++] = (struct window_slot){.copy = copy};
+    }
+    m->window.count = count;
+    m->window.next = 0;
+    m->window.advanced = m->window.probing = false;
+    if (count > 0) {
+        announce_next(m);
+    } else if (m->goal.kind == MOVER_MOVE && m->totals.moved > 0) {
+        mover_done(m);
+    } else {
+        mover_survey(m);
+    }
+}
