@@ -212,9 +212,8 @@ void twophase_call_committed(struct call *c, uint64_t now_ms, const struct wire_
 struct lockd_session *group_session_open(struct engine *entry_engine, uint64_t deadline_ms,
                                          const struct lockd_session_options *options,
                                          uint32_t lease_ms, struct answer *answer);
-/* Brings a group session up to date.  Opens and closes its per-cell sessions as needed, and tells
- * cells which sessions inherit migrating locks.  Then derives the group session's state and lease
- * from the per-cell sessions. */
+/* Starts closing a group session.  On success the session owns `answer`.  Returns false if out of
+ * memory. */
 bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct answer *answer);
 /* Opens and closes per-cell sessions as needed, and tells the cells which sessions inherit the
  * locks in a migration.  Then derives the group session's state and lease from those of its
@@ -229,8 +228,9 @@ size_t group_sessions_count(const struct engine *entry_engine);
 void group_session_set_dirty(struct lockd_session *s);
 /* Returns the per-cell session whose cache may contain the name, or NULL if there is none. */
 struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name);
-/* Starts closing a group session.  On success the session owns `answer`.  Returns false if out of
- * memory. */
+/* Returns the time at which the group session's cached data stops being valid.  That is when the
+ * first of these leases ends: the group session's own, or that of a per-cell session whose cache
+ * isn't empty. */
 uint64_t group_session_cache_until_ms(const struct lockd_session *s);
 
 /* Call when a cell has opened a per-cell session.  The first one completes the opening of the

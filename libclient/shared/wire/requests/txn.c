@@ -135,7 +135,18 @@ static bool take_operation(struct wire_parse *p, const struct wire_table *table,
     return refuse_op(p, op);
 }
 
-/* An operation has no session and no level, so its method's table prints none. */
+/* The record of an operation may have a session, because the client wraps some plain writes in
+ * a transaction.  Only the transaction itself prints its session. */
+static void print_operation(struct wire_output *out, const struct wire_table *table,
+                            const struct wire_request *operation)
+{
+    for (const struct wire_field *f = table->fields; f < table->fields + table->count; f++) {
+        if (!f->not_in_operation && wire_is_printed(out, f, operation)) {
+            (f->print != NULL ? f->print : wire_print_member)(out, f, operation);
+        }
+    }
+}
+
 static void print_operations(struct wire_output *out, const struct wire_field *field,
                              const void *record)
 {
@@ -149,7 +160,7 @@ static void print_operations(struct wire_output *out, const struct wire_field *f
         wire_put_comma(b);
         WIRE_PUT(b, "{\"op\":");
         wire_put_string(b, wire_word(wire_op_name(operation->method)));
-        wire_print_members(out, field->table->select(operation), operation);
+        print_operation(out, field->table->select(operation), operation);
         WIRE_PUT(b, "}");
     }
     WIRE_PUT(b, "]");
