@@ -17,8 +17,8 @@
 #ifndef LEASE_GROUP_GROUP_H
 #define LEASE_GROUP_GROUP_H
 
-#include "lease/lease.h"
 #include "lease/api/group_order.h"
+#include "lease/lease.h"
 
 /* Returns true if this cell has a group's shard map, or is in the middle of joining a group.
  * Otherwise the only useful functions below are lease_group_query() and lease_group_report(). */

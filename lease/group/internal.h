@@ -23,8 +23,8 @@
 #define LEASE_GROUP_INTERNAL_H
 
 #include "lease/group/group.h"
-#include "lease/state/lock.h"
 #include "lease/machine/machine.h"
+#include "lease/state/lock.h"
 
 enum {
     /* The source cell's revision keeps growing while it migrates a directory.  So the destination

@@ -9,8 +9,8 @@
 #ifndef LEASE_LOADER_SALVAGE_INTERNAL_H
 #define LEASE_LOADER_SALVAGE_INTERNAL_H
 
-#include "lease/state/node.h"
 #include "lease/loader/salvage.h"
+#include "lease/state/node.h"
 
 enum { SALVAGE_NAME_MAX = 32 }; /* A word and a number. */
 

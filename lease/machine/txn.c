@@ -13,11 +13,11 @@
  * All changes of a transaction have the same revision. Rights are those from before the
  * transaction.
  */
-#include "lease/state/lock.h"
+#include "lease/machine/txn.h"
 #include "lease/machine/machine.h"
+#include "lease/state/lock.h"
 #include "lease/state/outcome.h"
 #include "lease/state/quota.h"
-#include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
 /* ----------------------------------------------------------------- guards */

@@ -9,10 +9,10 @@
  * These messages must quote the reservation's number, and no number is used twice.  A late or
  * repeated message therefore finds no reservation, and does nothing.
  */
+#include "lease/machine/txn.h"
 #include "lease/state/history.h"
 #include "lease/state/outcome.h"
 #include "lease/twophase/internal.h"
-#include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
 /* Returns whether this cell's vote accepted the branch of the transaction that is to commit (`then`

@@ -10,9 +10,9 @@
  * can't change until the decision.  It is an upper bound: it adds up the `then` and `else`
  * branches, and subtracts nothing for deletions.
  */
+#include "lease/machine/txn.h"
 #include "lease/state/quota.h"
 #include "lease/twophase/internal.h"
-#include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
 /* Returns the nearest existing ancestor of the node at `path`. */

@@ -7,8 +7,8 @@
  * Both are ordered by path, so the names below a directory are neighbours.  A search for a
  * conflict costs one descent for each component of the path.
  */
-#include "lease/state/lock.h"
 #include "lease/machine/plan.h"
+#include "lease/state/lock.h"
 #include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 

@@ -9,9 +9,9 @@
  * answer the client as soon as it has decided.  The instance numbers of new nodes and the time of
  * the change must therefore be fixed here, too.
  */
+#include "lease/machine/txn.h"
 #include "lease/state/outcome.h"
 #include "lease/twophase/internal.h"
-#include "lease/machine/txn.h"
 #include "paxos/base/pure.h"
 
 /* ------------------------------------------------------------------ results */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lease/twophase/share.h"
 
-#include "lease/state/outcome.h"
 #include "lease/machine/txn.h"
+#include "lease/state/outcome.h"
 #include "paxos/base/pure.h"
 
 static_assert(GROUP_CELLS_MAX <= 32, "a set of voters has 32 bits");

@@ -11,8 +11,8 @@
 #ifndef LIBCLIENT_DRIVER_CHANNEL_H
 #define LIBCLIENT_DRIVER_CHANNEL_H
 
-#include "libclient/shared/clock/steady.h"
 #include "libclient/driver/connection.h"
+#include "libclient/shared/clock/steady.h"
 
 /* What all channels of a client have in common. */
 struct channel_shared {

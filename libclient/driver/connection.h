@@ -13,8 +13,8 @@
 #ifndef LIBCLIENT_DRIVER_CONNECTION_H
 #define LIBCLIENT_DRIVER_CONNECTION_H
 
-#include "libclient/shared/address/resolve.h"
 #include "libclient/engine/engine.h"
+#include "libclient/shared/address/resolve.h"
 #include "libclient/shared/tls/credential.h"
 #include "libclient/shared/tls/tls.h"
 

@@ -7,9 +7,9 @@
  * its own rights to update the other cells' copies.  Each cell gets a separate copier
  * (acl_copier.c), so that a cell that is down doesn't delay a revocation in the others.
  */
+#include "libclient/engine/internal.h"
 #include "libclient/group/acl_copier.h"
 #include "libclient/group/all_cells.h"
-#include "libclient/engine/internal.h"
 
 #include <stdlib.h>
 

@@ -42,8 +42,8 @@
 #ifndef LIBCLIENT_GROUP_GROUP_H
 #define LIBCLIENT_GROUP_GROUP_H
 
-#include "libclient/engine/call.h"
 #include "lease/api/group_map.h"
+#include "libclient/engine/call.h"
 
 /* ------------------------------------------------------------ the group's map */
 

@@ -6,9 +6,9 @@
  * own cursor in the low bits, so it only increases.  A lock whose directory migrates between
  * two pages may appear in both pages, or in neither.
  */
-#include "libclient/group/fanout.h"
-#include "libclient/group/all_cells.h"
 #include "libclient/engine/internal.h"
+#include "libclient/group/all_cells.h"
+#include "libclient/group/fanout.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -13,9 +13,9 @@
  * ROUNDS_MAX rounds.  A directory is then missed only if it makes a complete migration during
  * every round.
  */
-#include "libclient/group/fanout.h"
-#include "libclient/group/all_cells.h"
 #include "libclient/engine/internal.h"
+#include "libclient/group/all_cells.h"
+#include "libclient/group/fanout.h"
 
 #include <stdlib.h>
 

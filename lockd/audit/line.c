@@ -4,8 +4,8 @@
  */
 #include "lockd/audit/line.h"
 
-#include "libclient/shared/wire/text.h"
 #include "lease/api/group_order.h"
+#include "libclient/shared/wire/text.h"
 
 #include <assert.h>
 #include <stdio.h>

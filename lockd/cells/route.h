@@ -12,8 +12,8 @@
 
 #include <ev.h>
 
-#include "libclient/shared/tls/tls.h"
 #include "lease/api/group_map.h"
+#include "libclient/shared/tls/tls.h"
 
 enum {
     /* A message that the other cell hasn't acknowledged within this time is dropped. */

@@ -7,8 +7,8 @@
 #ifndef LOCKD_CLIENTS_IDENTITIES_H
 #define LOCKD_CLIENTS_IDENTITIES_H
 
-#include "lockd/os/certificates.h"
 #include "lockd/core/service.h"
+#include "lockd/os/certificates.h"
 #include "paxos/base/hash_table.h"
 
 struct identity {

@@ -14,10 +14,10 @@
 #ifndef LOCKD_CLIENTS_INTERNAL_H
 #define LOCKD_CLIENTS_INTERNAL_H
 
-#include "lockd/os/wakeup.h"
-#include "lockd/os/channel.h"
 #include "lockd/clients/clients.h"
 #include "lockd/clients/message_copy.h"
+#include "lockd/os/channel.h"
+#include "lockd/os/wakeup.h"
 
 #include <assert.h>
 #include <pthread.h>

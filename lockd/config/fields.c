@@ -5,8 +5,8 @@
  * It defines how each field is read, where it is stored, and in words which values are allowed.
  * Error messages use the same words.
  */
-#include "lockd/config/internal.h"
 #include "libclient/shared/nearest.h"
+#include "lockd/config/internal.h"
 
 #include <stdio.h>
 #include <string.h>

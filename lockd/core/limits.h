@@ -19,8 +19,8 @@
 #ifndef LOCKD_CORE_LIMITS_H
 #define LOCKD_CORE_LIMITS_H
 
-#include "paxos/base/bytes.h"
 #include "lease/api/operation.h"
+#include "paxos/base/bytes.h"
 
 enum {
     LIMITS_RULES_MAX = 256,

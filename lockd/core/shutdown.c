@@ -11,8 +11,8 @@
 #include "lockd/core/core.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/sessions.h"
-#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/tables.h"
+#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -4,9 +4,9 @@
  */
 #include "lockd/http/server.h"
 
-#include "lockd/os/listener.h"
 #include "lockd/http/host.h"
 #include "lockd/http/page/page.h"
+#include "lockd/os/listener.h"
 
 #include <assert.h>
 #include <microhttpd.h>

@@ -9,10 +9,10 @@
  */
 #include "lockd/loop/internal.h"
 
-#include "lockd/os/clock.h"
 #include "lockd/http/page/page.h"
 #include "lockd/metrics/metrics.h"
 #include "lockd/metrics/text.h"
+#include "lockd/os/clock.h"
 
 #include <string.h>
 

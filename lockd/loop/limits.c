@@ -8,9 +8,9 @@
  */
 #include "lockd/loop/internal.h"
 
+#include "lockd/core/limits.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
-#include "lockd/core/limits.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
  */
 #include "lockd/loop/internal.h"
 
-#include "lockd/os/clock.h"
 #include "lockd/http/page/page.h"
+#include "lockd/os/clock.h"
 
 #include <stdio.h>
 #include <string.h>

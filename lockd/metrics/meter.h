@@ -11,9 +11,9 @@
 
 #include <stdbool.h>
 
+#include "lease/api/operation.h"
 #include "libclient/shared/wire/wire.h"
 #include "paxos/base/histogram.h"
-#include "lease/api/operation.h"
 #include "paxos/types.h"
 
 enum {

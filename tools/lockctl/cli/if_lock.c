@@ -6,8 +6,8 @@
  * that could hold a lock, but may run under `lockctl lock`, which sets LOCKD_SEQUENCERS and
  * LOCKD_SEQUENCER.  So a name stands for the sequencer that is found there.
  */
-#include "tools/lockctl/output/text.h"
 #include "tools/lockctl/cli/options.h"
+#include "tools/lockctl/output/text.h"
 
 #include <stdlib.h>
 

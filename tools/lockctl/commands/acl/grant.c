@@ -14,8 +14,8 @@
 #include "tools/lockctl/commands/acl/grant.h"
 
 #include "tools/lockctl/commands/acl/grant_nodes.h"
-#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/commands/tree/walk.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,8 +10,8 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_GROUP_INTERNAL_H
 #define TOOLS_LOCKCTL_COMMANDS_GROUP_INTERNAL_H
 
-#include "tools/lockctl/mover/mover.h"
 #include "tools/lockctl/commands/group/remote.h"
+#include "tools/lockctl/mover/mover.h"
 
 /* Runs the mover (the state machine for map changes and migrations) until it reaches `goal` or
  * fails, and prints its progress messages and its result. */

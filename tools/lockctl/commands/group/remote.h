@@ -9,8 +9,8 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_GROUP_REMOTE_H
 #define TOOLS_LOCKCTL_COMMANDS_GROUP_REMOTE_H
 
-#include "libclient/shared/tls/credential.h"
 #include "lease/api/group_map.h"
+#include "libclient/shared/tls/credential.h"
 #include "tools/lockctl/client/cell_status.h"
 
 /* The connection to one cell. */

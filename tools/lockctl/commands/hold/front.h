@@ -18,8 +18,8 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_HOLD_FRONT_H
 #define TOOLS_LOCKCTL_COMMANDS_HOLD_FRONT_H
 
-#include "tools/lockctl/os/child.h"
 #include "tools/lockctl/client/loop.h"
+#include "tools/lockctl/os/child.h"
 
 #include <stdbool.h>
 #include <sys/types.h>

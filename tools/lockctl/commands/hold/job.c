@@ -5,9 +5,9 @@
 #include "tools/lockctl/commands/hold/job.h"
 
 #include "libclient/lockd.h"
-#include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/commands/hold/supervisor.h"
 #include "tools/lockctl/commands/hold/processes.h"
+#include "tools/lockctl/commands/hold/supervisor.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -3,8 +3,8 @@
  * messages.c -- what lockctl prints about a lock that it holds: its token, and processes of the
  * job that have yet to end.
  */
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/commands/hold/hold.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <stdio.h>
 #include <stdlib.h>

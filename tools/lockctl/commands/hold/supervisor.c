@@ -8,10 +8,10 @@
 #include "tools/lockctl/commands/hold/supervisor.h"
 
 #include "paxos/base/min_max.h"
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/commands/hold/fuse.h"
 #include "tools/lockctl/commands/hold/processes.h"
 #include "tools/lockctl/commands/hold/terminal.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,9 +6,9 @@
  * A wait ends only with its --timeout.  If its session expires first, it continues in a new
  * session, at the end of the queue.
  */
-#include "tools/lockctl/os/clock.h"
 #include "paxos/base/min_max.h"
 #include "tools/lockctl/commands/hold/hold.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -15,12 +15,12 @@
  */
 #include "tools/lockctl/commands/locks/deadlock.h"
 
-#include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/output/json_memory.h"
-#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/commands/locks/claims.h"
 #include "tools/lockctl/commands/locks/stuck.h"
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/output/json_members.h"
+#include "tools/lockctl/output/json_memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

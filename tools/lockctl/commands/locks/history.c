@@ -10,10 +10,10 @@
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/commands/locks/claims.h"
 #include "tools/lockctl/commands/locks/past.h"
-#include "tools/lockctl/os/clock.h"
-#include "tools/lockctl/output/json_memory.h"
-#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/output/json_members.h"
+#include "tools/lockctl/output/json_memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -13,8 +13,8 @@
 #include "tools/lockctl/commands/locks/past.h"
 
 #include "tools/lockctl/client/admin_request.h"
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>

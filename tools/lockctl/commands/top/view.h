@@ -5,8 +5,8 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_TOP_VIEW_H
 #define TOOLS_LOCKCTL_COMMANDS_TOP_VIEW_H
 
-#include "tools/lockctl/commands/top/frame.h"
 #include "tools/lockctl/commands/top/data.h"
+#include "tools/lockctl/commands/top/frame.h"
 
 /* Draws a sample into a frame that has begun.  `late_ms` is how long the next sample is
  * overdue.  If there isn't enough room for all rows, the lists share it. */

@@ -6,9 +6,9 @@
  */
 #include "tools/lockctl/commands/tree/archive_target.h"
 
-#include "tools/lockctl/os/new_file.h"
 #include "tools/lockctl/commands/tree/batch.h"
 #include "tools/lockctl/commands/tree/tar_seal.h"
+#include "tools/lockctl/os/new_file.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -4,9 +4,9 @@
  *
  * Many files are read at a time, and written in the order of ls -r.
  */
+#include "paxos/base/list.h"
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/commands/tree/archive_target.h"
-#include "paxos/base/list.h"
 #include "tools/lockctl/commands/tree/folder.h"
 #include "tools/lockctl/commands/tree/walk.h"
 

@@ -7,9 +7,9 @@
  */
 #include "tools/lockctl/commands/write/txn_file.h"
 
-#include "tools/lockctl/output/json_memory.h"
-#include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/output/json_members.h"
+#include "tools/lockctl/output/json_memory.h"
 
 #include <errno.h>
 #include <iconv.h>

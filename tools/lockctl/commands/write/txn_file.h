@@ -5,8 +5,8 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_WRITE_TXN_FILE_H
 #define TOOLS_LOCKCTL_COMMANDS_WRITE_TXN_FILE_H
 
-#include "tools/lockctl/output/text.h"
 #include "tools/lockctl/lockctl.h"
+#include "tools/lockctl/output/text.h"
 
 struct txn_file {
     struct lockd_txn txn;      /* Points into the other members. */
