@@ -674,7 +674,7 @@ static void check_schedule(const struct schedule *schedule, bool of_files)
     for (uint32_t i = 0; i < schedule->heap.count; i++) {
         const struct deadline *deadline =
             HEAP_ELEMENT(schedule->heap.links[i], const struct deadline, by_due);
-        assert(deadline->by_due.place == i + 1);
+        assert(deadline->by_due.position == i + 1);
         assert((deadline->id.kind == OF_FILE) == of_files);
         assert(deadline->keepalives == 0);
         assert(!deadline->proposed);

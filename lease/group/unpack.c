@@ -124,7 +124,7 @@ static bool has_quota(const struct packed_node *n)
 
 /* ------------------------------------------------------------------- check */
 
-struct check {
+struct unpack_check {
     const struct lease_state *l;
     struct reader r;
     struct migration_header header;
@@ -143,7 +143,7 @@ struct check {
 /* Checks that the node comes next in a depth-first walk of the directory, and makes it the end of
  * `c->path`.  The node must be the first child of the previous node, or a later sibling of that
  * node or of one of its ancestors. */
-static bool check_position(struct check *c, const struct packed_node *n)
+static bool check_position(struct unpack_check *c, const struct packed_node *n)
 {
     const uint32_t at = n->depth;
     if (at > c->depth || at >= LEASE_DEPTH_MAX || (at == 0) != (c->nodes == 0) ||
@@ -182,7 +182,7 @@ static bool node_valid(const struct migration_header *header, const struct packe
 /* Validates a decoded holder of a lock or of an open handle.  Also notes whether the session that
  * inherits it in this cell has a different principal.  With such a mismatch, the client could
  * neither release the lock nor renew the lease. */
-static bool check_holder(struct check *c, const struct packed_holder *holder)
+static bool check_holder(struct unpack_check *c, const struct packed_holder *holder)
 {
     const struct session *session = session_find(c->l, holder->partner);
     c->other_principal =
@@ -201,7 +201,7 @@ static bool claim_follows(const struct packed_claim *before, const struct packed
            (claim->places > 0 ? claim->token > before->token : claim->token == before->token);
 }
 
-static bool check_claims(struct check *c, const struct packed_node *n)
+static bool check_claims(struct unpack_check *c, const struct packed_node *n)
 {
     const uint32_t count = read_u32(&c->r);
     struct packed_claim before = {0};
@@ -223,7 +223,7 @@ static bool check_claims(struct check *c, const struct packed_node *n)
     return true;
 }
 
-static bool check_node(struct check *c)
+static bool check_node(struct unpack_check *c)
 {
     const struct packed_node n = read_node(&c->r);
     if (c->r.failed || !node_valid(&c->header, &n) || !check_position(c, &n) ||
@@ -245,7 +245,7 @@ static bool check_node(struct check *c)
 /* Checks that this cell can accept the directory: it has the same ACLs and principals as the
  * source, and enough room.  Per-principal quotas are ignored, because they must not prevent an
  * operator from emptying a cell that is to be removed. */
-static enum group_verdict check_fit(const struct check *c)
+static enum group_verdict check_fit(const struct unpack_check *c)
 {
     const struct lease_state *l = c->l;
     const struct lease_counts *has = &l->counts;
@@ -268,7 +268,7 @@ enum group_verdict migration_check(const struct lease_state *l, const struct mig
 {
     struct lease_state *allocating = (struct lease_state *)l;
     const struct bytes payload = join_pieces(allocating, migration);
-    struct check c = {.l = l, .r = reader_over(payload)};
+    struct unpack_check c = {.l = l, .r = reader_over(payload)};
     bool valid = migration_read_header(&c.r, &c.header) && c.header.number == migration->number &&
                  check_node(&c) && bytes_equal(c.path[0].name, top_text(&migration->name));
     while (valid && !read_done(&c.r)) {

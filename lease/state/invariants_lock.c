@@ -99,8 +99,8 @@ void check_lock(const struct lease_state *l, const struct node *node, struct sum
     sums->waiting += lock->waiting_count;
     sums->held_locks += lock->held_count > 0;
     sums->awaited_locks += lock->waiting_count > 0;
-    assert((lock->by_holding.place != 0) == (lock->held_count > 0));
-    assert((lock->by_waiting.place != 0) == (lock->waiting_count > 0));
+    assert((lock->by_holding.position != 0) == (lock->held_count > 0));
+    assert((lock->by_waiting.position != 0) == (lock->waiting_count > 0));
 }
 
 /* L12  The session of a holder or waiter exists, and has the claim exactly once. */

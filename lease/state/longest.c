@@ -155,7 +155,7 @@ static void check_order(const struct lock_order *order, heap_order *before)
 {
     assert(order->heap.count <= order->capacity);
     for (size_t i = 0; i < order->heap.count; i++) {
-        assert(order->heap.links[i]->place == i + 1);
+        assert(order->heap.links[i]->position == i + 1);
         assert(i == 0 || before(order->heap.links[(i + 1) / 2 - 1], order->heap.links[i]));
     }
 }

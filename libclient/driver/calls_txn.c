@@ -13,7 +13,7 @@
 /* ---------------------------------------------------------------- operations */
 
 /* The members of struct lockd_op, besides `type` and `name`. */
-enum member {
+enum txn_member {
     KIND = 1,
     CONTENT = 2,
     GENERATION = 4,
@@ -27,7 +27,7 @@ enum member {
 
 static const struct {
     enum operation method;
-    unsigned members; /* The bits of `enum member` that the type may have. */
+    unsigned members; /* The bits of `enum txn_member` that the type may have. */
 } types[] = {
     [LOCKD_PUT] = {OP_NODE_PUT, KIND | CONTENT | GENERATION | INSTANCE | LOCK | TTL},
     [LOCKD_CREATE] = {OP_NODE_CREATE, KIND | CONTENT | LOCK | TTL | SEQUENTIAL},

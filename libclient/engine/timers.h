@@ -43,7 +43,7 @@ struct timer *timers_first(const struct timers *t); /* NULL: none. */
 
 static inline bool timer_set(const struct timer *timer)
 {
-    return timer->by_time.place != 0;
+    return timer->by_time.position != 0;
 }
 
 #endif

@@ -28,7 +28,7 @@ enum {
 };
 
 /* Both structs are small, because with hundreds of busy clients each use is a cache miss. */
-struct client {
+struct audited_client {
     struct hash_link link; /* In audit.clients. */
     uint64_t number;
     struct list requests;
@@ -41,7 +41,7 @@ struct client {
 struct request {
     struct hash_link link; /* In audit.requests. */
     struct list of_client;
-    struct client *client;
+    struct audited_client *client;
     uint64_t tag;
     /* As in struct audit_entry. */
     uint64_t session, token, if_generation, if_instance;
@@ -88,13 +88,13 @@ struct request_key {
 static uint64_t hash_client(const void *context, const struct hash_link *link)
 {
     (void)context;
-    const struct client *c = HASH_ELEMENT(link, struct client, link);
+    const struct audited_client *c = HASH_ELEMENT(link, struct audited_client, link);
     return hash64(&c->number, sizeof c->number);
 }
 
 static bool is_client(const struct hash_link *link, const void *number)
 {
-    return HASH_ELEMENT(link, struct client, link)->number == *(const uint64_t *)number;
+    return HASH_ELEMENT(link, struct audited_client, link)->number == *(const uint64_t *)number;
 }
 
 static uint64_t hash_request(const void *context, const struct hash_link *link)
@@ -122,11 +122,11 @@ static bool add_to(struct hash_table *t, struct hash_link *link, hash_function *
     return has_room;
 }
 
-static struct client *find_client(const struct audit *a, uint64_t number)
+static struct audited_client *find_client(const struct audit *a, uint64_t number)
 {
     struct hash_link *link =
         hash_table_find(&a->clients, hash64(&number, sizeof number), is_client, &number);
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct client, link);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct audited_client, link);
 }
 
 static struct request *find_request(const struct audit *a, uint64_t client, uint64_t tag)
@@ -185,7 +185,8 @@ static struct audit_entry entry_of(const struct request *r)
     };
 }
 
-static void write_line(struct audit *a, const struct client *from, struct audit_entry *entry)
+static void write_line(struct audit *a, const struct audited_client *from,
+                       struct audit_entry *entry)
 {
     if (a->time[0] == '\0') {
         clock_format(clock_wall_ms(), a->time);
@@ -272,7 +273,7 @@ static bool is_element_logged(const struct audit *a, const struct element *eleme
 }
 
 /* Writes a line for each element of the transaction, or one for all if no element gets one. */
-static void write_txn(struct audit *a, const struct client *from, const struct request *r,
+static void write_txn(struct audit *a, const struct audited_client *from, const struct request *r,
                       const struct audit_entry *whole, const struct wire_reply *reply)
 {
     const char *at = whole->details.data + whole->details.size;
@@ -326,7 +327,7 @@ void audit_flush(struct audit *a)
 
 void audit_connected(struct audit *a, uint64_t client, const struct address *from)
 {
-    struct client *c = a == NULL ? NULL : calloc(1, sizeof *c);
+    struct audited_client *c = a == NULL ? NULL : calloc(1, sizeof *c);
     if (c == NULL) {
         return;
     }
@@ -344,7 +345,7 @@ void audit_connected(struct audit *a, uint64_t client, const struct address *fro
 
 void audit_disconnected(struct audit *a, uint64_t client)
 {
-    struct client *c = a == NULL ? NULL : find_client(a, client);
+    struct audited_client *c = a == NULL ? NULL : find_client(a, client);
     if (c == NULL) {
         return;
     }
@@ -377,7 +378,7 @@ static char *append(char *at, const char *data, size_t size)
 
 /* Remembers the request until its reply.  `watch` NULL: it sets none.  Without memory, the
  * reply counts as dropped. */
-static void remember(struct audit *a, struct client *c, uint64_t tag, const char *principal,
+static void remember(struct audit *a, struct audited_client *c, uint64_t tag, const char *principal,
                      const struct wire_request *request, const struct wire_watch *watch)
 {
     const bool has_mode =
@@ -421,7 +422,7 @@ static void remember(struct audit *a, struct client *c, uint64_t tag, const char
 void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *principal,
                    const struct wire_request *request)
 {
-    struct client *c = a == NULL ? NULL : find_client(a, client);
+    struct audited_client *c = a == NULL ? NULL : find_client(a, client);
     if (c == NULL) {
         return;
     }
@@ -446,7 +447,7 @@ void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *p
 }
 
 /* A snapshot is copied in many pieces.  True: this is the client's first one. */
-static bool begins_backup(struct client *c, const struct wire_reply *reply)
+static bool begins_backup(struct audited_client *c, const struct wire_reply *reply)
 {
     const uint64_t before = c->backup;
     c->backup = reply->piece->slot;
@@ -478,7 +479,7 @@ static void add_result(struct audit_entry *entry, const struct wire_reply *reply
 void audit_reply(struct audit *a, uint64_t client, uint64_t tag, const struct wire_reply *reply)
 {
     struct request *r = a == NULL ? NULL : find_request(a, client, tag);
-    struct client *c = a == NULL ? NULL : r == NULL ? find_client(a, client) : r->client;
+    struct audited_client *c = a == NULL ? NULL : r == NULL ? find_client(a, client) : r->client;
     if (c == NULL) {
         return;
     }
@@ -504,7 +505,7 @@ void audit_reply(struct audit *a, uint64_t client, uint64_t tag, const struct wi
 void audit_refused(struct audit *a, uint64_t client, const char *principal,
                    enum operation method, enum wire_error error)
 {
-    struct client *c = a == NULL ? NULL : find_client(a, client);
+    struct audited_client *c = a == NULL ? NULL : find_client(a, client);
     if (c != NULL && is_logged(a, method, error)) {
         write_line(a, c,
                    &(struct audit_entry){.principal = principal,
@@ -517,7 +518,7 @@ void audit_refused(struct audit *a, uint64_t client, const char *principal,
 
 void audit_write(struct audit *a, uint64_t client, struct audit_entry *entry)
 {
-    const struct client *c = a == NULL ? NULL : find_client(a, client);
+    const struct audited_client *c = a == NULL ? NULL : find_client(a, client);
     if (c != NULL && (operation_is(entry->op, OP_IS_COMMAND) || a->config->audit.reads)) {
         write_line(a, c, entry);
     }
@@ -567,7 +568,7 @@ void audit_all_disconnected(struct audit *a)
     }
     struct hash_walk walk = {.table = &a->clients};
     for (struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
-        audit_disconnected(a, HASH_ELEMENT(link, struct client, link)->number);
+        audit_disconnected(a, HASH_ELEMENT(link, struct audited_client, link)->number);
     }
     audit_flush(a);
 }

@@ -163,19 +163,19 @@ size_t audit_file_write(struct audit_file *f, const char *lines, size_t size,
                         char ret_reason[AUDIT_REASON_MAX])
 {
     struct stat stat;
-    size_t part = room_for(f, lines, size);
-    if (part == 0 && fstat(f->fd, &stat) == 0) {
+    size_t fitting = room_for(f, lines, size);
+    if (fitting == 0 && fstat(f->fd, &stat) == 0) {
         f->size = (uint64_t)stat.st_size; /* Smaller, if another program has emptied the file. */
-        part = room_for(f, lines, size);
+        fitting = room_for(f, lines, size);
     }
-    while (part == 0) {
+    while (fitting == 0) {
         assert(f->size > 0 && "an empty file has room for a line");
         if (!begin_new(f, ret_reason)) {
             return 0;
         }
-        part = room_for(f, lines, size);
+        fitting = room_for(f, lines, size);
     }
-    const ssize_t written = write(f->fd, lines, part);
+    const ssize_t written = write(f->fd, lines, fitting);
     if (written <= 0) {
         fail(ret_reason, "");
         return 0;

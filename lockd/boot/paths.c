@@ -16,13 +16,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-struct search {
+struct path_search {
     unsigned uses;
     bool (*matches)(const struct path *path);
     struct path *path;
 };
 
-static bool try_path(const struct search *s, enum path_use use, const char *field,
+static bool try_path(const struct path_search *s, enum path_use use, const char *field,
                      const char *text, const char *suffix)
 {
     *s->path = (struct path){.use = use, .field = field};
@@ -30,7 +30,7 @@ static bool try_path(const struct search *s, enum path_use use, const char *fiel
     return (s->uses & use) != 0 && *text != '\0' && s->matches(s->path);
 }
 
-static bool try_tls(const struct search *s, const struct config_tls *tls)
+static bool try_tls(const struct path_search *s, const struct config_tls *tls)
 {
     return tls->on && (try_path(s, PATH_READ, "cert", tls->cert, "") ||
                        try_path(s, PATH_READ, "key", tls->key, "") ||
@@ -44,7 +44,7 @@ bool paths_find(const struct config *config, unsigned uses,
     /* Those that are opened if they exist.  All others are replaced. */
     static const char *const store_files[] = {"/store.db", "/store.db-wal",  "/store.lock",
                                               "/ballast",  "/peers-use-tls", "/last-backup"};
-    const struct search s = {.uses = uses, .matches = matches, .path = ret_path};
+    const struct path_search s = {.uses = uses, .matches = matches, .path = ret_path};
     bool found = false;
     for (uint32_t i = 0; i < config->listeners_count; i++) {
         found = found || try_tls(&s, &config->listeners[i].tls);

@@ -21,7 +21,8 @@ void levels_forget(struct service *s);
 /* See service_paused(). */
 void levels_paused(struct service *s);
 
-/* Has there been a pause at or after this time?  Then the clock can't measure how long ago it is. */
+/* Has there been a pause at or after this time?  Then the clock can't measure how long ago it
+ * is. */
 bool levels_paused_since(const struct service *s, uint64_t since_ms);
 bool levels_have_lease(const struct service *s, uint64_t now_ms);
 void levels_keep_principals(struct service *s); /* See access_principal(). */

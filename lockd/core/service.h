@@ -713,7 +713,7 @@ void service_status(const struct service *s, uint64_t now_ms,
 /* What the principal may see, with at most `limit` elements in each list; 0: the default.  Call
  * it between service_advance() and the next turn.  Borrowed until the next event or call. */
 const struct wire_overview *service_overview(struct service *s, uint64_t wall_ms,
-                                                struct bytes principal, uint32_t limit);
+                                             struct bytes principal, uint32_t limit);
 const struct lease_state *service_state(const struct service *s);
 const struct paxos *service_paxos(const struct service *s);
 const char *service_outcome_text(enum service_outcome outcome);

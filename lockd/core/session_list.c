@@ -18,7 +18,7 @@
 /* A page ends when its paths are this long together, so that its reply fits into a line. */
 enum { PATHS_BYTES = 64 * 1024 };
 
-struct page {
+struct session_page {
     struct service *s;
     const struct pending_read *read;
     const struct bytes *lock; /* NULL: any session, also one without claims. */
@@ -33,7 +33,7 @@ struct page {
 
 static void add_claim(void *context, struct bytes path, const struct lease_claim *claim)
 {
-    struct page *page = context;
+    struct session_page *page = context;
     page->work++;
     if (page->read->sees_all || access_lock(page->s, page->read->principal, path)) {
         page->paths_bytes += path.size;
@@ -45,14 +45,14 @@ static void add_claim(void *context, struct bytes path, const struct lease_claim
     }
 }
 
-static bool is_wanted(const struct page *page, struct bytes principal)
+static bool is_wanted(const struct session_page *page, struct bytes principal)
 {
     return (page->read->sees_all ||
             bytes_equal(principal, access_name(page->s, page->read->principal))) &&
            (page->principal.size == 0 || bytes_equal(principal, page->principal));
 }
 
-static void add_session(struct page *page, uint64_t id, uint32_t claims_max)
+static void add_session(struct session_page *page, uint64_t id, uint32_t claims_max)
 {
     struct service *s = page->s;
     struct lease_session session;
@@ -85,7 +85,7 @@ static void add_session(struct page *page, uint64_t id, uint32_t claims_max)
 }
 
 /* Returns the id after which the next page begins; 0: no session is left. */
-static uint64_t add_sessions(struct page *page, uint64_t after, uint32_t limit)
+static uint64_t add_sessions(struct session_page *page, uint64_t after, uint32_t limit)
 {
     for (uint64_t id; (id = lease_session_next(page->s->state, after)) != 0; after = id) {
         if (page->count == limit || page->work >= SESSION_LIST_WORK ||
@@ -110,11 +110,11 @@ enum lease_rc session_list_answer(struct service *s, const struct pending_read *
     const uint32_t limit = target_session != 0                          ? 1
                            : read->limit < SERVICE_SESSIONS_PAGE ? read->limit
                                                                  : SERVICE_SESSIONS_PAGE;
-    struct page page = {.s = s,
-                        .read = read,
-                        .lock = read->named ? &path : NULL,
-                        .principal = principal,
-                        .sessions = keep_bytes(s, limit * sizeof *page.sessions)};
+    struct session_page page = {.s = s,
+                                .read = read,
+                                .lock = read->named ? &path : NULL,
+                                .principal = principal,
+                                .sessions = keep_bytes(s, limit * sizeof *page.sessions)};
     struct wire_sessions *list = keep_bytes(s, sizeof *list);
     *list = (struct wire_sessions){.sessions = page.sessions};
     if (target_session != 0) {

@@ -44,16 +44,16 @@ void gateway_free(struct gateway *g);
 void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t client,
                      uint64_t tag, const char *principal, struct service_request *ret_request);
 
-/* Translates the service's reply to a client whose port has this principal, all but the id.  The result
- * borrows from `in` and, until the next reply, from `g`. */
+/* Translates the service's reply to a client whose port has this principal, all but the id.  The
+ * result borrows from `in` and, until the next reply, from `g`. */
 void gateway_reply(struct gateway *g, const struct service_reply *in, const char *principal,
                    struct wire_reply *ret_reply);
 
 /* Leaves of a status that was translated only what a client needs to find the master. */
 void gateway_hide_status(struct wire_reply *reply);
 
-/* Translates an event for a client whose port has this principal.  The result borrows from `in` and,
- * until the next event, from `g`.  The part `event` of a change depends only on in->change,
+/* Translates an event for a client whose port has this principal.  The result borrows from `in`
+ * and, until the next event, from `g`.  The part `event` of a change depends only on in->change,
  * count, first_revision, content and old. */
 void gateway_event(struct gateway *g, const struct service_event *in, const char *principal,
                    struct wire_notification *ret_notification);

@@ -29,20 +29,19 @@ static const struct {
                              " of content in all; get fewer files in it", NULL},
     [SERVICE_LIMIT_ENTRY_READS] = {"the transactions of one log entry read at most ", true,
                                    " together; not executed, try again", NULL},
-    [SERVICE_LIMIT_SHARE] = {"one cell's share of a transaction between cells has at most ",
-                             true, " of names and contents; split the transaction", NULL},
+    [SERVICE_LIMIT_SHARE] = {"one cell's share of a transaction between cells has at most ", true,
+                             " of names and contents; split the transaction", NULL},
     [SERVICE_LIMIT_NODES] = {"a cell has at most ", false,
                              " nodes; not executed, delete some first", NULL},
     [SERVICE_LIMIT_CONTENT] = {"a cell has at most ", true,
                                " of content; not executed, delete some files first", NULL},
     [SERVICE_LIMIT_TWOPHASE_SPACE] = {"a cell of the transaction is full: each has at most ", false,
-                                  " nodes and ",
-                                  " of content; not executed, delete some files first"},
+                                      " nodes and ",
+                                      " of content; not executed, delete some files first"},
     [SERVICE_LIMIT_SESSIONS] = {"a cell has at most ", false,
                                 " sessions; not executed, close some or share one", NULL},
     [SERVICE_LIMIT_OPENS] = {"a cell has at most ", false,
-                             " openings of ephemeral nodes; not executed, close some first",
-                             NULL},
+                             " openings of ephemeral nodes; not executed, close some first", NULL},
     [SERVICE_LIMIT_CLAIMS] = {"a cell has at most ", false,
                               " holders, waiters and lock-delays; not executed, release some "
                               "locks first",
@@ -61,21 +60,19 @@ static const struct {
                                " of results of transactions unacknowledged; not executed, "
                                "acknowledge some with \"ack\"",
                                NULL},
-    [SERVICE_LIMIT_WATCHES] =
-        {"a replica has at most ", false,
-         " watches; not executed, remove some, or watch a subtree instead "
-         "of its nodes",
-         NULL},
+    [SERVICE_LIMIT_WATCHES] = {"a replica has at most ", false,
+                               " watches; not executed, remove some, or watch a subtree instead "
+                               "of its nodes",
+                               NULL},
     [SERVICE_LIMIT_WATCH_QUEUE] = {"at most ", true,
                                    " of watches wait to be set; not executed, try again", NULL},
-    [SERVICE_LIMIT_METHOD_QUEUE] =
-        {"a replica works on at most ", false,
-         " requests of this method at a time; not executed, try again", NULL},
-    [SERVICE_LIMIT_READ_QUEUE] =
-        {"at most ", false,
-         " reads wait at a replica (reads_max), fewer with long names; "
-         "not executed, try again",
-         NULL},
+    [SERVICE_LIMIT_METHOD_QUEUE] = {"a replica works on at most ", false,
+                                    " requests of this method at a time; not executed, try again",
+                                    NULL},
+    [SERVICE_LIMIT_READ_QUEUE] = {"at most ", false,
+                                  " reads wait at a replica (reads_max), fewer with long names; "
+                                  "not executed, try again",
+                                  NULL},
     [SERVICE_LIMIT_COMMAND_QUEUE] = {"the master queues at most ", false,
                                      " commands (queue_commands_max) and ",
                                      " (queue_max_bytes); not executed, try again later"},

@@ -120,17 +120,17 @@ struct wire_text gateway_numbered(const struct gateway *g, struct bytes path, ui
 static struct lease_txn_reader operations_of(const struct lease_command *txn, bool succeeded,
                                              uint32_t *ret_count)
 {
-    struct lease_txn_reader parts = lease_txn_reader_of(txn);
-    for (uint32_t i = 0; i < parts.conditions; i++) {
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
+    for (uint32_t i = 0; i < body.conditions; i++) {
         struct lease_condition condition;
-        lease_next_condition(&parts, &condition);
+        lease_next_condition(&body, &condition);
     }
-    for (uint32_t i = 0; i < (succeeded ? 0 : parts.then); i++) {
+    for (uint32_t i = 0; i < (succeeded ? 0 : body.then); i++) {
         struct lease_command operation;
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
     }
-    *ret_count = succeeded ? parts.then : parts.otherwise;
-    return parts;
+    *ret_count = succeeded ? body.then : body.otherwise;
+    return body;
 }
 
 /* A client may repeat a request number with another transaction.  It gets the results of the
@@ -189,9 +189,9 @@ void gateway_put_more(struct gateway *g, const struct lease_more *more, struct w
 
 /* ------------------------------------------------------------------ reasons */
 
-static const char *part_name(enum lease_section part)
+static const char *section_name(enum lease_section section)
 {
-    return part == LEASE_SECTION_IF ? "if" : part == LEASE_SECTION_THEN ? "then" : "else";
+    return section == LEASE_SECTION_IF ? "if" : section == LEASE_SECTION_THEN ? "then" : "else";
 }
 
 /* Names the limits, and how much of them is used.  The write may exceed either. */
@@ -231,38 +231,38 @@ static void explain_places(struct gateway *g, uint32_t places, struct wire_reply
     }
 }
 
-/* The node, or the lock, that the refused part of a transaction names.  `data` NULL: this is
+/* The node, or the lock, that the refused element of a transaction names.  `data` NULL: this is
  * another transaction, under the request number of the refused one. */
 static struct bytes refused_path(const struct service_reply *in,
                                  const struct lease_txn_result *result)
 {
     const struct lease_command txn = {.type = LEASE_CMD_TXN, .txn_body = in->txn_body};
-    struct lease_txn_reader parts = lease_txn_reader_of(&txn);
+    struct lease_txn_reader body = lease_txn_reader_of(&txn);
     struct lease_condition condition = {.test = LEASE_IF_EXISTS};
     struct lease_command operation = {.type = LEASE_CMD_GET};
     const bool is_condition = result->refused == LEASE_SECTION_IF;
-    const uint32_t before = result->refused == LEASE_SECTION_ELSE ? parts.then : 0;
-    const uint32_t count = is_condition                         ? parts.conditions
-                           : result->refused == LEASE_SECTION_THEN ? parts.then
-                                                                : parts.otherwise;
+    const uint32_t before = result->refused == LEASE_SECTION_ELSE ? body.then : 0;
+    const uint32_t count = is_condition                         ? body.conditions
+                           : result->refused == LEASE_SECTION_THEN ? body.then
+                                                                : body.otherwise;
     if (result->index >= count) {
         return bytes_of(NULL, 0);
     }
-    for (uint32_t i = 0; i < (is_condition ? result->index + 1 : parts.conditions); i++) {
-        lease_next_condition(&parts, &condition);
+    for (uint32_t i = 0; i < (is_condition ? result->index + 1 : body.conditions); i++) {
+        lease_next_condition(&body, &condition);
     }
     if (is_condition) {
         return condition.test == LEASE_IF_HELD ? condition.guard.path : condition.path;
     }
     for (uint32_t i = 0; i <= before + result->index; i++) {
-        lease_next_operation(&parts, &operation);
+        lease_next_operation(&body, &operation);
     }
     return in->rc == LEASE_NOT_HELD ? operation.guard.path : operation.path;
 }
 
-/* Names the refused part of the transaction before the reason. */
-static void explain_part(struct gateway *g, const struct service_reply *in,
-                         const struct lease_txn_result *result, struct wire_reply *out)
+/* Names the refused element of the transaction before the reason. */
+static void explain_element(struct gateway *g, const struct service_reply *in,
+                            const struct lease_txn_result *result, struct wire_reply *out)
 {
     char why[GATEWAY_MESSAGE_MAX];
     const struct wire_text reason =
@@ -274,11 +274,11 @@ static void explain_part(struct gateway *g, const struct service_reply *in,
                                       : gateway_name(g, path, g->names[1]);
     assert(reason.size < sizeof why);
     memcpy(why, reason.data, reason.size);
-    out->refused_part = gateway_text(part_name(result->refused));
+    out->refused_part = gateway_text(section_name(result->refused));
     out->refused_place = result->index;
     const int size =
         snprintf(g->message, sizeof g->message, "%s[%lu]%s%.*s: %.*s",
-                 part_name(result->refused), (unsigned long)result->index,
+                 section_name(result->refused), (unsigned long)result->index,
                  name.size > 0 ? ", " : "", (int)name.size, name.data, (int)reason.size, why);
     assert(size > 0 && (size_t)size < sizeof g->message);
     out->message = (struct wire_text){.data = g->message, .size = (size_t)size};
@@ -298,6 +298,6 @@ void gateway_put_reason(struct gateway *g, const struct service_reply *in,
     }
     const struct lease_txn_result result = lease_txn_result(in->results);
     if (in->results.size > 0 && result.refused != LEASE_SECTION_NONE) {
-        explain_part(g, in, &result, out);
+        explain_element(g, in, &result, out);
     }
 }

@@ -27,14 +27,14 @@ static bool is_in_contact(const struct service_status *status)
 
 /* ------------------------------------------------------------------- probes */
 
-struct check {
+struct probe_check {
     const char *name;
     bool passed;
     const char *trouble;
 };
 
 /* The status code tells the outcome.  The text is for people. */
-static void answer_checks(const struct check *checks, size_t count, bool verbose,
+static void answer_checks(const struct probe_check *checks, size_t count, bool verbose,
                           struct http_answer *answer)
 {
     bool passed = true;
@@ -58,7 +58,7 @@ static void answer_checks(const struct check *checks, size_t count, bool verbose
 /* That this runs at all is the answer. */
 static void answer_alive(bool verbose, struct http_answer *answer)
 {
-    const struct check checks[] = {{"loop", /* passed= */ true, ""}};
+    const struct probe_check checks[] = {{"loop", /* passed= */ true, ""}};
     answer_checks(checks, 1, verbose, answer);
 }
 
@@ -66,7 +66,7 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
 {
     struct service_status status;
     service_status(l->service, clock_boottime_ms(), &status);
-    const struct check checks[] = {
+    const struct probe_check checks[] = {
         {"state", !status.paxos.stateless, "this replica is fetching the cell's state"},
         {"master", is_in_contact(&status),
          "this replica has no contact with a master, so it can't serve; `lockctl health` says "

@@ -69,7 +69,7 @@ struct loop {
     struct listener *peer_listener;
     struct loop_files *files;
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
-    struct list *warnings;                  /* Of tls.c. */
+    struct warning_list *warnings;          /* Of tls.c. */
     struct loop_limits *limits;             /* NULL: no principal has limits. */
 
     ev_prepare prepare;

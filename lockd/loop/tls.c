@@ -23,12 +23,12 @@ enum { UPDATE_S = 1 };
 
 /* ----------------------------------------------------------------- warnings */
 
-struct list {
+struct warning_list {
     char text[LOOP_WARNINGS_MAX][LOOP_WARNING_MAX];
     uint32_t count;
 };
 
-__attribute__((format(printf, 2, 3))) static void add(struct list *list, const char *format,
+__attribute__((format(printf, 2, 3))) static void add(struct warning_list *list, const char *format,
                                                       ...)
 {
     va_list arguments;
@@ -40,7 +40,7 @@ __attribute__((format(printf, 2, 3))) static void add(struct list *list, const c
 }
 
 /* `address` NULL: the certificates are for connections to other cells. */
-static void add_certificates(struct list *list, const struct tls_source *certificates,
+static void add_certificates(struct warning_list *list, const struct tls_source *certificates,
                              const char *address, const char *whom)
 {
     const uint64_t wall_ms = clock_wall_ms();
@@ -58,7 +58,7 @@ static void add_certificates(struct list *list, const struct tls_source *certifi
 }
 
 /* `field` is the one that protects the port. */
-static void add_port(struct list *list, const struct listener *listener,
+static void add_port(struct warning_list *list, const struct listener *listener,
                      const struct tls_source *certificates, const char *whom, const char *field)
 {
     char address[ADDRESS_MAX];
@@ -71,7 +71,7 @@ static void add_port(struct list *list, const struct listener *listener,
     add_certificates(list, certificates, address, whom);
 }
 
-static void add_peers(struct list *list, const struct loop *l)
+static void add_peers(struct warning_list *list, const struct loop *l)
 {
     char address[ADDRESS_MAX], missing[CERTIFICATES_PROBLEM_MAX];
     add_port(list, l->peer_listener, l->files->peers, "replicas", "peer_tls");
@@ -84,7 +84,7 @@ static void add_peers(struct list *list, const struct loop *l)
     }
 }
 
-static void add_audit(struct list *list, const struct loop *l)
+static void add_audit(struct warning_list *list, const struct loop *l)
 {
     char problem[AUDIT_PROBLEM_MAX];
     if (audit_problem(l->audit, problem)) {
@@ -92,7 +92,7 @@ static void add_audit(struct list *list, const struct loop *l)
     }
 }
 
-static bool is_listed(const struct list *list, const char *text)
+static bool is_listed(const struct warning_list *list, const char *text)
 {
     for (uint32_t i = 0; i < list->count; i++) {
         if (strcmp(list->text[i], text) == 0) {
@@ -104,7 +104,7 @@ static bool is_listed(const struct list *list, const char *text)
 
 static void update_warnings(struct loop *l)
 {
-    struct list *list = calloc(1, sizeof *list);
+    struct warning_list *list = calloc(1, sizeof *list);
     if (list == NULL) {
         return;
     }
@@ -350,7 +350,7 @@ void loop_close_files(struct loop_files *files)
 
 static void print_warnings(const struct config *config, const struct loop_files *files)
 {
-    struct list list = {.count = 0};
+    struct warning_list list = {.count = 0};
     for (uint32_t i = 0; i < config->listeners_count; i++) {
         add_certificates(&list, files->ports[i], config->listeners[i].listen, "clients");
     }

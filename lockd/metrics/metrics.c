@@ -364,9 +364,9 @@ void metrics_print(const struct metrics_sources *sources, bool openmetrics,
                    struct wire_buffer *out)
 {
     struct scrape s = {.text = {.out = out, .openmetrics = openmetrics},
-                     .from = sources,
-                     .status = sources->status,
-                     .is_master = sources->status->paxos.serving};
+                       .from = sources,
+                       .status = sources->status,
+                       .is_master = sources->status->paxos.serving};
     put_cell(&s);
     put_clients(&s);
     put_locks(&s);

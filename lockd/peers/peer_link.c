@@ -374,12 +374,12 @@ static ssize_t send_with_tls(struct peer *p)
     const void *output = tls_stream_output(p->tls, &size);
     if (size == 0) {
         const size_t left = p->out_size - p->out_sent;
-        const size_t part = left < SEAL_MAX ? left : (size_t)SEAL_MAX;
-        if (!tls_stream_send(p->tls, p->out + p->out_sent, part)) {
+        const size_t chunk = left < SEAL_MAX ? left : (size_t)SEAL_MAX;
+        if (!tls_stream_send(p->tls, p->out + p->out_sent, chunk)) {
             errno = EPROTO;
             return -1;
         }
-        p->out_sent += part;
+        p->out_sent += chunk;
         output = tls_stream_output(p->tls, &size);
     }
     const ssize_t sent = send(p->fd, output, size, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -387,7 +387,7 @@ static ssize_t send_with_tls(struct peer *p)
     return sent;
 }
 
-static ssize_t send_part(struct peer *p)
+static ssize_t send_chunk(struct peer *p)
 {
     if (p->tls != NULL) {
         return send_with_tls(p);
@@ -402,7 +402,7 @@ static void send_output(struct peer *p)
 {
     ssize_t sent = 0;
     do {
-        sent = send_part(p);
+        sent = send_chunk(p);
     } while (sent > 0 && p->tls != NULL && unsent(p) > 0);
     if (sent < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR) {
         on_broken(p, strerror(errno));

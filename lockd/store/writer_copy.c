@@ -10,7 +10,7 @@
 /* -------------------------------------------------------------------- blocks */
 
 /* A block of memory that is filled piece by piece.  Each piece is aligned for any type. */
-struct block {
+struct copy_block {
     uint8_t *at; /* The next piece goes here. */
     uint8_t *end;
 };
@@ -21,17 +21,17 @@ static size_t aligned(size_t size)
 }
 
 /* False: out of memory. */
-static bool block_new(struct block *ret_block, size_t size)
+static bool block_new(struct copy_block *ret_block, size_t size)
 {
     uint8_t *data = malloc(size);
     if (data == NULL) {
         return false;
     }
-    *ret_block = (struct block){.at = data, .end = data + size};
+    *ret_block = (struct copy_block){.at = data, .end = data + size};
     return true;
 }
 
-static void *block_add(struct block *block, const void *data, size_t size)
+static void *block_add(struct copy_block *block, const void *data, size_t size)
 {
     assert((size_t)(block->end - block->at) >= aligned(size));
     void *copy = block->at;
@@ -42,7 +42,7 @@ static void *block_add(struct block *block, const void *data, size_t size)
     return copy;
 }
 
-static struct bytes block_add_bytes(struct block *block, struct bytes bytes)
+static struct bytes block_add_bytes(struct copy_block *block, struct bytes bytes)
 {
     /* A row with a NULL value is deleted, one with an empty value isn't. */
     return bytes.data == NULL ? bytes
@@ -63,7 +63,7 @@ struct job *job_new_log(const struct store_batch *batch)
     size += batch->part == NULL
                 ? 0
                 : aligned(sizeof(*batch->part)) + aligned(batch->part->data.size);
-    struct block block;
+    struct copy_block block;
     if (!block_new(&block, size)) {
         return NULL;
     }
@@ -138,7 +138,7 @@ struct writer_read *read_new_log(struct store *store, const struct paxos_wanted 
 {
     static_assert((size_t)PAXOS_VALUE_MAX <= PAXOS_MESSAGE_BYTES, "the first entry always fits");
     const size_t entries_size = aligned(PAXOS_MESSAGE_ENTRIES * sizeof(struct paxos_entry));
-    struct block block;
+    struct copy_block block;
     if (!block_new(&block,
                    aligned(sizeof(struct writer_read)) + entries_size + PAXOS_MESSAGE_BYTES)) {
         *ret_error = "out of memory";
@@ -161,7 +161,7 @@ struct writer_read *read_new_log(struct store *store, const struct paxos_wanted 
 struct writer_read *read_new_part(const struct paxos_part_wanted *wanted, uint64_t tag,
                                   const struct paxos_part *part)
 {
-    struct block block;
+    struct copy_block block;
     if (!block_new(&block, aligned(sizeof(struct writer_read)) + aligned(part->data.size))) {
         return NULL;
     }

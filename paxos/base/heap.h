@@ -13,7 +13,7 @@
 #include <stddef.h>
 
 struct heap_link {
-    size_t place; /* Index in the array, from 1; 0: not in the heap. */
+    size_t position; /* Index in the array, from 1; 0: not in the heap. */
 };
 
 struct heap {
@@ -28,59 +28,59 @@ typedef bool heap_order(const struct heap_link *a, const struct heap_link *b);
 #define HEAP_ELEMENT(link, type, member)                                                       \
     ((type *)(void *)((char *)(link)-offsetof(type, member)))
 
-static inline void heap_put(struct heap *h, size_t place, struct heap_link *link)
+static inline void heap_put(struct heap *h, size_t position, struct heap_link *link)
 {
-    h->links[place - 1] = link;
-    link->place = place;
+    h->links[position - 1] = link;
+    link->position = position;
 }
 
 static inline void heap_rise(struct heap *h, struct heap_link *link, heap_order *before)
 {
-    size_t place = link->place;
-    while (place > 1 && before(link, h->links[place / 2 - 1])) {
-        heap_put(h, place, h->links[place / 2 - 1]);
-        place /= 2;
+    size_t position = link->position;
+    while (position > 1 && before(link, h->links[position / 2 - 1])) {
+        heap_put(h, position, h->links[position / 2 - 1]);
+        position /= 2;
     }
-    heap_put(h, place, link);
+    heap_put(h, position, link);
 }
 
 static inline void heap_sink(struct heap *h, struct heap_link *link, heap_order *before)
 {
-    size_t place = link->place;
-    while (place * 2 <= h->count) {
-        size_t child = place * 2;
+    size_t position = link->position;
+    while (position * 2 <= h->count) {
+        size_t child = position * 2;
         if (child < h->count && before(h->links[child], h->links[child - 1])) {
             child++;
         }
         if (!before(h->links[child - 1], link)) {
             break;
         }
-        heap_put(h, place, h->links[child - 1]);
-        place = child;
+        heap_put(h, position, h->links[child - 1]);
+        position = child;
     }
-    heap_put(h, place, link);
+    heap_put(h, position, link);
 }
 
 static inline void heap_insert(struct heap *h, struct heap_link *link, heap_order *before)
 {
-    assert(link->place == 0);
-    link->place = ++h->count;
+    assert(link->position == 0);
+    link->position = ++h->count;
     heap_rise(h, link, before);
 }
 
 /* Does nothing if the element is not in the heap. */
 static inline void heap_remove(struct heap *h, struct heap_link *link, heap_order *before)
 {
-    if (link->place == 0) {
+    if (link->position == 0) {
         return;
     }
     struct heap_link *last = h->links[--h->count];
     if (last != link) {
-        heap_put(h, link->place, last);
+        heap_put(h, link->position, last);
         heap_rise(h, last, before);
         heap_sink(h, last, before);
     }
-    link->place = 0;
+    link->position = 0;
 }
 
 /* NULL: the heap is empty. */

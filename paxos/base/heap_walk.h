@@ -80,9 +80,9 @@ static inline const struct heap_link *heap_walk_next(struct heap_walk *w)
     w->steps_left--;
     const struct heap_link *link = w->next[0];
     heap_walk_drop(w);
-    for (size_t place = link->place * 2; place <= link->place * 2 + 1; place++) {
-        if (place <= w->heap->count) {
-            heap_walk_add(w, w->heap->links[place - 1]);
+    for (size_t position = link->position * 2; position <= link->position * 2 + 1; position++) {
+        if (position <= w->heap->count) {
+            heap_walk_add(w, w->heap->links[position - 1]);
         }
     }
     return link;

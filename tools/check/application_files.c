@@ -23,7 +23,7 @@
 /* A value that some call found or expected, and until when calls can observe it.  A time of 0
  * means that no such call exists; ORDER_NEVER means that one of them has no known end. */
 struct value {
-    uint32_t name; /* Its place in the group. */
+    uint32_t name; /* Its index in the group. */
     uint32_t value;
     uint64_t found_until;  /* The end of the last call that found this value. */
     uint64_t missed_until; /* The end of the last call that expected this value, but whose
@@ -32,11 +32,11 @@ struct value {
 
 struct touch {
     enum application_touch touch;
-    uint32_t name;  /* Its place in the group. */
+    uint32_t name;  /* Its index in the group. */
     uint32_t value; /* First the application's, then its number. */
 };
 
-struct call {
+struct checked_call {
     const struct application_op *op;
     uint32_t group;
     struct touch *touches;
@@ -45,8 +45,8 @@ struct call {
 
 /* The calls on one name, or on names that transactions join.  Values are numbered from 0, so
  * that those of different names differ. */
-struct group {
-    struct call *calls;
+struct name_set {
+    struct checked_call *calls;
     uint32_t count;
     struct value *values; /* By number. */
     uint32_t values_count;
@@ -56,7 +56,7 @@ struct group {
     uint32_t *row; /* The value of each name, while a step is made. */
 };
 
-static bool is_unknown(const struct call *call)
+static bool is_unknown(const struct checked_call *call)
 {
     return call->op->outcome == APPLICATION_UNKNOWN;
 }
@@ -106,7 +106,7 @@ parts_of(const struct application_op *op, struct application_part room[2], uint3
 }
 
 /* The value that the call expects of a name; NULL: it has no such condition. */
-static const struct touch *expectation(const struct call *call, uint32_t name)
+static const struct touch *expectation(const struct checked_call *call, uint32_t name)
 {
     for (uint32_t i = 0; i < call->touches_count; i++) {
         const struct touch *touch = &call->touches[i];
@@ -129,7 +129,7 @@ static int by_name_and_value(const void *left, const void *right)
     return (a->value > b->value) - (a->value < b->value);
 }
 
-static uint32_t number_of(const struct group *group, uint32_t name, uint32_t value)
+static uint32_t number_of(const struct name_set *group, uint32_t name, uint32_t value)
 {
     struct value key = {.name = name, .value = value};
     const struct value *found =
@@ -142,7 +142,7 @@ static uint32_t number_of(const struct group *group, uint32_t name, uint32_t val
     return (uint32_t)(found - group->values);
 }
 
-static void merge_values(struct group *group)
+static void merge_values(struct name_set *group)
 {
     qsort(group->values, group->values_count, sizeof *group->values, by_name_and_value);
     uint32_t kept = 0;
@@ -159,14 +159,14 @@ static void merge_values(struct group *group)
     group->values_count = kept;
 }
 
-static void list_values(struct group *group)
+static void list_values(struct name_set *group)
 {
     for (uint32_t name = 0; name < group->names_count; name++) {
         group->values[group->values_count++] =
             (struct value){.name = name, .value = UNOBSERVED};
     }
     for (uint32_t i = 0; i < group->count; i++) {
-        const struct call *call = &group->calls[i];
+        const struct checked_call *call = &group->calls[i];
         for (uint32_t k = 0; k < call->touches_count; k++) {
             const struct touch *touch = &call->touches[k];
             if (touch->touch == APPLICATION_LEAVES) {
@@ -189,7 +189,7 @@ static void list_values(struct group *group)
 
 /* Until when another call can show whether this one took effect.  It can find a value that this
  * call left, or fail to find one that this call replaced.  0: no call can. */
-static uint64_t matters_until(const struct group *group, const struct call *call)
+static uint64_t matters_until(const struct name_set *group, const struct checked_call *call)
 {
     uint64_t until = 0;
     for (uint32_t i = 0; i < call->touches_count; i++) {
@@ -207,11 +207,11 @@ static uint64_t matters_until(const struct group *group, const struct call *call
 
 /* Numbers the calls' values.  Omits calls of unknown outcome if no other call can show whether
  * they took effect. */
-static void drop_unobserved(struct group *group)
+static void drop_unobserved(struct name_set *group)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < group->count; i++) {
-        struct call *call = &group->calls[i];
+        struct checked_call *call = &group->calls[i];
         for (uint32_t k = 0; k < call->touches_count; k++) {
             struct touch *touch = &call->touches[k];
             touch->value = number_of(group, touch->name, touch->value);
@@ -226,7 +226,8 @@ static void drop_unobserved(struct group *group)
 /* ------------------------------------------------------------------- search */
 
 /* Whether the row has all values of this kind that the call touches. */
-static bool matches(const struct call *call, enum application_touch kind, const uint32_t *row)
+static bool matches(const struct checked_call *call, enum application_touch kind,
+                    const uint32_t *row)
 {
     for (uint32_t i = 0; i < call->touches_count; i++) {
         const struct touch *touch = &call->touches[i];
@@ -241,8 +242,8 @@ static bool matches(const struct call *call, enum application_touch kind, const 
 static bool step(const void *context, uint32_t index, const struct order_state *state,
                  struct order_state *ret_state)
 {
-    const struct group *group = context;
-    const struct call *call = &group->calls[index];
+    const struct name_set *group = context;
+    const struct checked_call *call = &group->calls[index];
     uint32_t *row = group->row;
     value_rows_get(group->rows, state->a, row);
     *ret_state = *state;
@@ -266,7 +267,7 @@ static bool step(const void *context, uint32_t index, const struct order_state *
 
 /* Calls that leave the same value are interchangeable if they expect the same one. Transactions
  * are not compared. */
-static uint64_t alike(const struct call *call)
+static uint64_t alike(const struct checked_call *call)
 {
     const struct touch *last = &call->touches[call->touches_count - 1];
     if (call->op->call == APPLICATION_TXN) {
@@ -276,7 +277,7 @@ static uint64_t alike(const struct call *call)
     return expected << 32 | ((uint64_t)last->value + 1);
 }
 
-static struct order_op describe(const struct group *group, const struct call *call)
+static struct order_op describe(const struct name_set *group, const struct checked_call *call)
 {
     bool observes = true;
     for (uint32_t i = 0; i < call->touches_count; i++) {
@@ -293,7 +294,7 @@ static struct order_op describe(const struct group *group, const struct call *ca
     };
 }
 
-static enum order_verdict search(struct group *group, uint64_t steps_max, uint32_t *ret_stuck)
+static enum order_verdict search(struct name_set *group, uint64_t steps_max, uint32_t *ret_stuck)
 {
     struct order_op *ops = alloc_zeroed(group->count, sizeof *ops);
     for (uint32_t i = 0; i < group->count; i++) {
@@ -312,8 +313,8 @@ static enum order_verdict search(struct group *group, uint64_t steps_max, uint32
 }
 
 /* Returns the verdict on these calls.  Changes their touches. */
-static enum order_verdict check_group(struct call *calls, uint32_t count, uint32_t names_count,
-                                      uint64_t steps_max,
+static enum order_verdict check_group(struct checked_call *calls, uint32_t count,
+                                      uint32_t names_count, uint64_t steps_max,
                                       const struct application_op **ret_stuck)
 {
     size_t touches = 0;
@@ -322,7 +323,7 @@ static enum order_verdict check_group(struct call *calls, uint32_t count, uint32
     }
     struct value_rows rows;
     value_rows_open(&rows, names_count);
-    struct group group = {
+    struct name_set group = {
         .calls = calls,
         .count = count,
         .values = alloc_zeroed(touches + names_count, sizeof *group.values),
@@ -349,7 +350,7 @@ static enum order_verdict check_group(struct call *calls, uint32_t count, uint32
 struct names {
     const char **names;
     uint32_t *parent; /* By name: another one of its group; a root is its own. */
-    uint32_t *place;  /* By name: its place in the group. */
+    uint32_t *index;  /* By name: its index in the group. */
     uint32_t *sizes;  /* By root: how many names are in the group. */
     uint32_t count;
 };
@@ -376,7 +377,7 @@ static uint32_t root_of(const struct names *names, uint32_t name)
     return name;
 }
 
-static void list_names(struct names *names, const struct call *calls, uint32_t count,
+static void list_names(struct names *names, const struct checked_call *calls, uint32_t count,
                        size_t touches)
 {
     *names = (struct names){.names = alloc_zeroed(touches, sizeof(const char *))};
@@ -397,7 +398,7 @@ static void list_names(struct names *names, const struct call *calls, uint32_t c
     }
     names->count = kept;
     names->parent = alloc_zeroed(kept, sizeof *names->parent);
-    names->place = alloc_zeroed(kept, sizeof *names->place);
+    names->index = alloc_zeroed(kept, sizeof *names->index);
     names->sizes = alloc_zeroed(kept, sizeof *names->sizes);
     for (uint32_t i = 0; i < kept; i++) {
         names->parent[i] = i;
@@ -405,11 +406,11 @@ static void list_names(struct names *names, const struct call *calls, uint32_t c
 }
 
 /* Notes what each call touches, and joins the names of each transaction. */
-static void list_touches(struct names *names, struct call *calls, uint32_t count,
+static void list_touches(struct names *names, struct checked_call *calls, uint32_t count,
                          struct touch *touches)
 {
     for (uint32_t i = 0; i < count; i++) {
-        struct call *call = &calls[i];
+        struct checked_call *call = &calls[i];
         struct application_part room[2];
         const struct application_part *parts = parts_of(call->op, room, &call->touches_count);
         call->touches = touches;
@@ -422,20 +423,20 @@ static void list_touches(struct names *names, struct call *calls, uint32_t count
         }
     }
     for (uint32_t name = 0; name < names->count; name++) {
-        names->place[name] = names->sizes[root_of(names, name)]++;
+        names->index[name] = names->sizes[root_of(names, name)]++;
     }
     for (uint32_t i = 0; i < count; i++) {
         calls[i].group = root_of(names, calls[i].touches[0].name);
         for (uint32_t k = 0; k < calls[i].touches_count; k++) {
-            calls[i].touches[k].name = names->place[calls[i].touches[k].name];
+            calls[i].touches[k].name = names->index[calls[i].touches[k].name];
         }
     }
 }
 
 static int by_group_and_start(const void *left, const void *right)
 {
-    const struct call *a = left;
-    const struct call *b = right;
+    const struct checked_call *a = left;
+    const struct checked_call *b = right;
     if (a->group != b->group) {
         return a->group < b->group ? -1 : 1;
     }
@@ -450,7 +451,7 @@ void application_check_files(const struct application_op *ops, uint32_t count,
                              void (*report)(void *context, const struct application_op *stuck),
                              void *context, uint32_t *ret_undecided_names)
 {
-    struct call *calls = alloc_zeroed(count, sizeof *calls);
+    struct checked_call *calls = alloc_zeroed(count, sizeof *calls);
     uint32_t calls_count = 0;
     size_t touches_count = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -484,7 +485,7 @@ void application_check_files(const struct application_op *ops, uint32_t count,
         *ret_undecided_names += verdict == ORDER_UNDECIDED ? names.sizes[group] : 0;
     }
     free(names.sizes);
-    free(names.place);
+    free(names.index);
     free(names.parent);
     free(names.names);
     free(touches);

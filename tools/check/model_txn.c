@@ -70,11 +70,11 @@ static bool is_met(const struct model *m, const struct lease_condition *c, uint6
 /* ------------------------------------------------------------------- results */
 
 void model_results_begin(struct writer *w, bool succeeded, enum lease_section refused,
-                         uint32_t place, uint32_t count)
+                         uint32_t index, uint32_t count)
 {
     write_u8(w, succeeded);
     write_u8(w, (uint8_t)refused);
-    write_u8(w, (uint8_t)place);
+    write_u8(w, (uint8_t)index);
     write_u8(w, (uint8_t)count);
 }
 
@@ -99,32 +99,33 @@ void model_result_encode(struct writer *w, const struct lease_op_result *result)
 
 /* --------------------------------------------------------------- transactions */
 
-/* The parts of a transaction, and which of them is looked at. */
-struct parts {
+/* The decoded conditions and operations of a transaction. */
+struct txn_body {
     struct lease_condition conditions[LEASE_TXN_MAX];
     struct lease_command operations[LEASE_TXN_MAX]; /* `then`, followed by `otherwise`. */
     uint32_t conditions_count, then, otherwise;
 };
 
-static void read_parts(const struct lease_command *txn, struct parts *ret_parts)
+static void read_body(const struct lease_command *txn, struct txn_body *ret_body)
 {
-    struct lease_txn_reader parts = lease_txn_reader_of(txn);
-    *ret_parts = (struct parts){
-        .conditions_count = parts.conditions, .then = parts.then, .otherwise = parts.otherwise};
-    for (uint32_t i = 0; i < parts.conditions; i++) {
-        lease_next_condition(&parts, &ret_parts->conditions[i]);
+    struct lease_txn_reader body = lease_txn_reader_of(txn);
+    *ret_body = (struct txn_body){
+        .conditions_count = body.conditions, .then = body.then, .otherwise = body.otherwise};
+    for (uint32_t i = 0; i < body.conditions; i++) {
+        lease_next_condition(&body, &ret_body->conditions[i]);
     }
-    for (uint32_t i = 0; i < parts.then + parts.otherwise; i++) {
-        lease_next_operation(&parts, &ret_parts->operations[i]);
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
+        lease_next_operation(&body, &ret_body->operations[i]);
     }
 }
 
 static enum lease_rc refuse(struct model *m, enum lease_rc rc, bool succeeded,
-                            enum lease_section part, uint32_t place, struct model_outcome *outcome)
+                            enum lease_section section, uint32_t index,
+                            struct model_outcome *outcome)
 {
     uint8_t room[4];
     struct writer w = writer_over(room, sizeof room);
-    model_results_begin(&w, succeeded, part, place, /* count= */ 0);
+    model_results_begin(&w, succeeded, section, index, /* count= */ 0);
     outcome->results = history_copy(&m->kept, bytes_of(room, w.size));
     return rc;
 }
@@ -247,10 +248,10 @@ static void remove_unused_directories(struct model_step *step,
     }
 }
 
-/* Executes all operations or none.  `ret_place`: the one that was refused. */
+/* Executes all operations or none.  `ret_index`: the one that was refused. */
 static enum lease_rc execute_all(const struct model_step *txn,
                                  const struct lease_command *operations, uint32_t count,
-                                 struct writer *results, uint32_t *ret_place)
+                                 struct writer *results, uint32_t *ret_index)
 {
     struct model *m = txn->m;
     const struct saved saved = save(m, txn->session);
@@ -272,7 +273,7 @@ static enum lease_rc execute_all(const struct model_step *txn,
         if (rc == LEASE_OK) {
             model_result_encode(results, &result);
         }
-        *ret_place = i;
+        *ret_index = i;
     }
     if (rc == LEASE_OK) {
         step.in_txn = false;
@@ -293,13 +294,13 @@ static bool is_at_or_below(struct bytes path, struct bytes top)
 /* Where an earlier operation of the list deletes a node, it may be created again, with the ACLs
  * of its directory.  So what follows needs the right there, too. */
 static bool may_operate(const struct model *m, const struct lease_command *operations,
-                        uint32_t place)
+                        uint32_t index)
 {
-    bool may = model_may_command(m, &operations[place]);
-    for (uint32_t i = 0; i < place && may; i++) {
+    bool may = model_may_command(m, &operations[index]);
+    for (uint32_t i = 0; i < index && may; i++) {
         if (operations[i].type == LEASE_CMD_DELETE &&
-            is_at_or_below(operations[place].path, operations[i].path)) {
-            struct lease_command again = operations[place];
+            is_at_or_below(operations[index].path, operations[i].path)) {
+            struct lease_command again = operations[index];
             again.path = model_parent_path(operations[i].path);
             again.sequential = false;
             may = model_may_command(m, &again);
@@ -309,21 +310,21 @@ static bool may_operate(const struct model *m, const struct lease_command *opera
 }
 
 /* All rights are checked first, also those for the operations that won't be executed. */
-static enum lease_rc check_rights(const struct model_step *step, const struct parts *parts,
+static enum lease_rc check_rights(const struct model_step *step, const struct txn_body *body,
                                   struct model_outcome *outcome)
 {
     struct model *m = step->m;
-    for (uint32_t i = 0; i < parts->conditions_count; i++) {
-        if (!may_test(m, &parts->conditions[i], step->command->principal)) {
+    for (uint32_t i = 0; i < body->conditions_count; i++) {
+        if (!may_test(m, &body->conditions[i], step->command->principal)) {
             return refuse(m, LEASE_DENIED, /* succeeded= */ false, LEASE_SECTION_IF, i, outcome);
         }
     }
-    for (uint32_t i = 0; i < parts->then + parts->otherwise; i++) {
-        const bool then = i < parts->then;
-        const uint32_t place = then ? i : i - parts->then;
-        if (!may_operate(m, &parts->operations[then ? 0 : parts->then], place)) {
+    for (uint32_t i = 0; i < body->then + body->otherwise; i++) {
+        const bool then = i < body->then;
+        const uint32_t index = then ? i : i - body->then;
+        if (!may_operate(m, &body->operations[then ? 0 : body->then], index)) {
             return refuse(m, LEASE_DENIED, /* succeeded= */ false,
-                          then ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, place, outcome);
+                          then ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, index, outcome);
         }
     }
     return LEASE_OK;
@@ -332,27 +333,27 @@ static enum lease_rc check_rights(const struct model_step *step, const struct pa
 enum lease_rc model_txn(struct model_step *step, struct model_outcome *outcome)
 {
     enum { RESULTS_MAX = 4 + LEASE_TXN_MAX * MODEL_RESULT_MAX + LEASE_TXN_READS_MAX };
-    static struct parts parts; /* Too large for the stack. */
+    static struct txn_body body; /* Too large for the stack. */
     struct model *m = step->m;
-    read_parts(step->command, &parts);
-    enum lease_rc rc = check_rights(step, &parts, outcome);
+    read_body(step->command, &body);
+    enum lease_rc rc = check_rights(step, &body, outcome);
     if (rc != LEASE_OK) {
         return rc;
     }
     bool succeeded = true;
-    for (uint32_t i = 0; i < parts.conditions_count; i++) {
-        succeeded &= is_met(m, &parts.conditions[i], step->session);
+    for (uint32_t i = 0; i < body.conditions_count; i++) {
+        succeeded &= is_met(m, &body.conditions[i], step->session);
     }
-    const uint32_t count = succeeded ? parts.then : parts.otherwise;
+    const uint32_t count = succeeded ? body.then : body.otherwise;
     struct writer w = writer_over(alloc_zeroed(RESULTS_MAX, 1), RESULTS_MAX);
-    uint32_t place = 0;
-    model_results_begin(&w, succeeded, LEASE_SECTION_NONE, /* place= */ 0, count);
-    rc = execute_all(step, &parts.operations[succeeded ? 0 : parts.then], count, &w, &place);
+    uint32_t index = 0;
+    model_results_begin(&w, succeeded, LEASE_SECTION_NONE, /* index= */ 0, count);
+    rc = execute_all(step, &body.operations[succeeded ? 0 : body.then], count, &w, &index);
     if (rc == LEASE_OK) {
         assert(!w.failed);
         outcome->results = history_copy(&m->kept, bytes_of(w.data, w.size));
     } else {
-        refuse(m, rc, succeeded, succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, place,
+        refuse(m, rc, succeeded, succeeded ? LEASE_SECTION_THEN : LEASE_SECTION_ELSE, index,
                outcome);
     }
     free(w.data);

@@ -46,10 +46,9 @@ static bool find_coordinating_name(const struct service *s, const struct service
     const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
     const bool has_first = txn->then_count + txn->otherwise_count > 0;
     struct bytes path;
-    if (!name_path(s,
-                   txn->coordinating_name.size > 0 || !has_first ? txn->coordinating_name
-                                                                 : first->name,
-                   /* prefix= */ true, &path)) {
+    if (!name_path(
+            s, txn->coordinating_name.size > 0 || !has_first ? txn->coordinating_name : first->name,
+            /* prefix= */ true, &path)) {
         return false;
     }
     *ret_top = group_top(path);

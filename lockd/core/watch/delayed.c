@@ -35,15 +35,15 @@ enum {
 };
 
 /* A copy of something that the reply has borrowed. */
-struct piece {
-    struct piece *next;
+struct delayed_piece {
+    struct delayed_piece *next;
     size_t size;
     uint64_t data[]; /* Aligned for any struct. */
 };
 
 struct delayed_reply {
     struct delayed_reply *next;
-    struct piece *pieces;
+    struct delayed_piece *pieces;
     size_t bytes;      /* With the pieces. */
     uint64_t revision; /* It follows the events up to this one. */
     uint64_t since_ms;
@@ -64,7 +64,7 @@ static void *copy(const struct copying *to, const void *from, size_t size)
     if (from == NULL) {
         return NULL;
     }
-    struct piece *piece = table_new(to->s, 1, sizeof *piece + size);
+    struct delayed_piece *piece = table_new(to->s, 1, sizeof *piece + size);
     piece->next = to->delayed->pieces;
     piece->size = size;
     to->delayed->pieces = piece;
@@ -154,7 +154,7 @@ static void copy_borrowed(const struct copying *to, struct service_reply *reply)
 static void delayed_free(struct service *s, struct delayed_reply *delayed)
 {
     while (delayed->pieces != NULL) {
-        struct piece *piece = delayed->pieces;
+        struct delayed_piece *piece = delayed->pieces;
         delayed->pieces = piece->next;
         table_free(s, piece, 1, sizeof *piece + piece->size);
     }

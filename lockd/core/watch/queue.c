@@ -22,7 +22,7 @@ enum {
     SWEPT_WATCHES_MAX = 4096, /* A watcher with more doesn't board, which visits them all. */
 };
 
-struct member {
+struct queue_member {
     struct watcher *watcher;
     int32_t granted; /* Its credit at the start. */
     int32_t matched; /* How much of that it has used for changes that concern it. */
@@ -96,7 +96,7 @@ static bool do_chores(struct service *s, struct watcher *c)
 /* ------------------------------------------------------------------ changes */
 
 /* Reports the change to the watcher, from `next_watch` on.  False: it isn't finished. */
-static bool report(struct service *s, struct member *member, struct change *change)
+static bool report(struct service *s, struct queue_member *member, struct change *change)
 {
     struct watcher *c = member->watcher;
     if (!credit_left(s->watches, c, change->event.revision) ||
@@ -133,7 +133,7 @@ static bool report(struct service *s, struct member *member, struct change *chan
 }
 
 /* Has the watcher used its credit mostly to read changes that don't concern it? */
-static bool should_board(const struct member *member)
+static bool should_board(const struct queue_member *member)
 {
     const struct watcher *c = member->watcher;
     return c->credit <= 0 && member->matched < member->granted / 4 && c->next_watch == NULL &&
@@ -141,7 +141,8 @@ static bool should_board(const struct member *member)
 }
 
 /* Ends the service of a member, which has all events up to `cursor`. */
-static void dismiss(struct service *s, const struct member *member, const struct cursor *cursor)
+static void dismiss(struct service *s, const struct queue_member *member,
+                    const struct cursor *cursor)
 {
     struct watches *all = s->watches;
     struct watcher *c = member->watcher;
@@ -167,7 +168,7 @@ static void dismiss(struct service *s, const struct member *member, const struct
     }
 }
 
-static void serve_cohort(struct service *s, struct member *members, uint32_t count)
+static void serve_cohort(struct service *s, struct queue_member *members, uint32_t count)
 {
     struct cursor cursor = members[0].watcher->cursor;
     struct change change;
@@ -207,7 +208,7 @@ static bool serve_first(struct service *s, struct list *list)
 {
     struct watches *all = s->watches;
     const int32_t credit = fair_credit(all);
-    struct member members[COHORT_MAX];
+    struct queue_member members[COHORT_MAX];
     uint32_t count = 0;
     for (struct list *at = list->next; at != list && count < COHORT_MAX; at = at->next) {
         struct watcher *c = LIST_ELEMENT(at, struct watcher, in_state);
@@ -223,7 +224,7 @@ static bool serve_first(struct service *s, struct list *list)
             watcher_queue(s, c, /* newcomer= */ false);
             return true;
         }
-        members[count++] = (struct member){.watcher = c, .granted = c->credit};
+        members[count++] = (struct queue_member){.watcher = c, .granted = c->credit};
     }
     if (count > 0) {
         serve_cohort(s, members, count);

@@ -243,11 +243,11 @@ void relays_send(struct world *w, struct replica *r, const struct service_relay 
     }
     struct envelope *l = sim_allocate(sizeof *l + relay->message.size);
     *l = (struct envelope){.from = c,
-                         .to = cell_at(c->group, named->endpoints, /* ret_replica= */ NULL),
-                         .sender = r->index,
-                         .run_id = r->run_id,
-                         .cell = relay->cell,
-                         .size = relay->message.size};
+                           .to = cell_at(c->group, named->endpoints, /* ret_replica= */ NULL),
+                           .sender = r->index,
+                           .run_id = r->run_id,
+                           .cell = relay->cell,
+                           .size = relay->message.size};
     memcpy(l->message, relay->message.data, l->size);
     sometimes_if(message.step == TWOPHASE_ASK, twophase_asked_for);
     faults_aim_at_twophase(c, l->to, message.step, /* is_applied= */ false);

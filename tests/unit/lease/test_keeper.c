@@ -302,8 +302,8 @@ static void test_delays(void **state)
     assert_int_equal(heap.used, 0);
 }
 
-/* The next master counts lock-delays in full, up to a limit, and for each session the longest lease that it
- * may have been granted. */
+/* The next master counts lock-delays in full, up to a limit, and for each session the longest lease
+ * that it may have been granted. */
 static void test_begin_in_full(void **state)
 {
     (void)state;

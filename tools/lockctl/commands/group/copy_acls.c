@@ -34,16 +34,16 @@ struct acl_node {
 
 /* One cell's root directory and all nodes of its acl/.  They are sorted by name, so the root
  * directory comes first, and each directory precedes its children. */
-struct acl_tree {
+struct acl_snapshot {
     struct acl_node *nodes;
     size_t count, capacity;
 };
 
-struct copier {
+struct acl_sync {
     const struct lockctl *ctl;
     struct remote *from, *to;
     bool joining;
-    struct acl_tree wanted, found;
+    struct acl_snapshot wanted, found;
 };
 
 static enum exit_code out_of_memory(const struct lockctl *ctl)
@@ -94,7 +94,7 @@ static void free_node(struct acl_node *node)
     }
 }
 
-static void free_tree(struct acl_tree *tree)
+static void free_tree(struct acl_snapshot *tree)
 {
     for (size_t i = 0; i < tree->count; i++) {
         free_node(&tree->nodes[i]);
@@ -104,7 +104,7 @@ static void free_tree(struct acl_tree *tree)
 
 /* Appends a node named `directory`/`child` to the tree, or `directory` itself if `child` is empty.
  * Returns false if out of memory. */
-static bool add_node(struct acl_tree *tree, const char *directory, struct wire_text child)
+static bool add_node(struct acl_snapshot *tree, const char *directory, struct wire_text child)
 {
     if (tree->count == tree->capacity) {
         const size_t capacity = 2 * tree->capacity + 16;
@@ -178,7 +178,7 @@ static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
 }
 
 static enum exit_code add_children(const struct lockctl *ctl, struct remote *r,
-                                   struct acl_tree *tree, const char *directory)
+                                   struct acl_snapshot *tree, const char *directory)
 {
     struct wire_request request = request_for(OP_NODE_LIST, directory);
     for (;;) {
@@ -205,7 +205,7 @@ static int compare_nodes(const void *a, const void *b)
 }
 
 static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
-                                struct acl_tree *tree)
+                                struct acl_snapshot *tree)
 {
     if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
         return out_of_memory(ctl);
@@ -238,7 +238,8 @@ static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
 
 /* Returns the node in `tree` that has the same name and kind as `node`, or NULL if there is
  * none. */
-static const struct acl_node *counterpart(const struct acl_tree *tree, const struct acl_node *node)
+static const struct acl_node *counterpart(const struct acl_snapshot *tree,
+                                          const struct acl_node *node)
 {
     const struct acl_node *other =
         bsearch(node, tree->nodes, tree->count, sizeof *node, compare_nodes);
@@ -278,7 +279,7 @@ static bool is_initial_list(const struct acl_node *node)
  * delete one of the cell's own access lists, because these protect its existing data.  If the cell
  * has no data, the lists that were created at its first start protect nothing, and may be
  * replaced. */
-static enum exit_code check_joiner(const struct copier *c)
+static enum exit_code check_joiner(const struct acl_sync *c)
 {
     struct wire_request request = request_for(OP_NODE_STAT, ROOT);
     struct wire_reply reply;
@@ -305,7 +306,7 @@ static enum exit_code check_joiner(const struct copier *c)
     return EXIT_DONE;
 }
 
-static bool names_a_list(const struct acl_tree *tree)
+static bool names_a_list(const struct acl_snapshot *tree)
 {
     for (size_t i = 0; i < tree->count; i++) {
         for (size_t right = 0; right < WIRE_RIGHTS; right++) {
@@ -333,7 +334,7 @@ static enum exit_code ask_principal(struct remote *r, char ret_principal[PRINCIP
 /* Checks that the operator has the same principal in the joining cell as in the source cell.  The
  * copied ACLs are known to admit only that principal and root, so under another principal the
  * operator could be locked out. */
-static enum exit_code check_principal(const struct copier *c)
+static enum exit_code check_principal(const struct acl_sync *c)
 {
     char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
     if (!c->joining || !names_a_list(&c->wanted) || remote_withholds_credential(c->to)) {
@@ -356,9 +357,9 @@ static enum exit_code check_principal(const struct copier *c)
 /* Returns true if `node`, which exists only in the destination cell, must be deleted before the
  * source's nodes can be written.  That is so if the source has a node of the same name but another
  * kind, or if one of the node's ancestors is a file in the source. */
-static bool is_in_the_way(const struct copier *c, const struct acl_node *node)
+static bool is_in_the_way(const struct acl_sync *c, const struct acl_node *node)
 {
-    const struct acl_tree *wanted = &c->wanted;
+    const struct acl_snapshot *wanted = &c->wanted;
     for (size_t i = 0; i < wanted->count; i++) {
         const size_t size = strlen(wanted->nodes[i].name);
         if (strncmp(node->name, wanted->nodes[i].name, size) == 0 &&
@@ -372,7 +373,7 @@ static bool is_in_the_way(const struct copier *c, const struct acl_node *node)
 
 /* Deletes the destination's nodes that the source doesn't have.  With `in_the_way`, deletes only
  * those that would block the copy; without it, only the others. */
-static enum exit_code delete_nodes(struct copier *c, bool in_the_way)
+static enum exit_code delete_nodes(struct acl_sync *c, bool in_the_way)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = c->found.count; i-- > 0 && code == EXIT_DONE;) {
@@ -388,7 +389,7 @@ static enum exit_code delete_nodes(struct copier *c, bool in_the_way)
 
 /* Returns true if `node` is the administrators' list of the destination cell, that is, the list
  * that grants write access to acl/ there. */
-static bool lists_administrators(const struct copier *c, const struct acl_node *node)
+static bool lists_administrators(const struct acl_sync *c, const struct acl_node *node)
 {
     return c->found.count > 1 && strncmp(node->name, ACLS "/", sizeof ACLS) == 0 &&
            strcmp(node->name + sizeof ACLS, c->found.nodes[1].lists[RIGHT_WRITE]) == 0;
@@ -398,7 +399,7 @@ static bool lists_administrators(const struct copier *c, const struct acl_node *
  * true, writes only the list of administrators; otherwise writes all other nodes.  The list of
  * administrators must be written last, because the operator's access may depend on another list
  * that it includes. */
-static enum exit_code write_contents(struct copier *c, bool administrators)
+static enum exit_code write_contents(struct acl_sync *c, bool administrators)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = 0; i < c->wanted.count && code == EXIT_DONE; i++) {
@@ -433,7 +434,7 @@ static struct wire_request set_lists(const struct acl_node *node)
  * copy.  First sets the ACLs of both the credential's file and acl/, in one transaction.  The file
  * needs ACLs before the cell accepts the credential.  And once any node has ACLs, acl/ needs them
  * too, or the cell refuses `lockctl group` requests. */
-static enum exit_code resume_credential(struct copier *c)
+static enum exit_code resume_credential(struct acl_sync *c)
 {
     if (!remote_withholds_credential(c->to)) {
         return EXIT_DONE;
@@ -466,7 +467,7 @@ static enum exit_code resume_credential(struct copier *c)
  * with the root directory.  Once any node has an ACL, the cell accepts `lockctl group` requests
  * only from administrators, and the ACLs of acl/ define who those are.  In any other order, an
  * interrupted copy could lock the operator out. */
-static enum exit_code write_lists(struct copier *c)
+static enum exit_code write_lists(struct acl_sync *c)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = 1; i <= c->wanted.count && code == EXIT_DONE; i++) {
@@ -484,7 +485,7 @@ static enum exit_code write_lists(struct copier *c)
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
                          bool joining)
 {
-    struct copier c = {.ctl = ctl, .from = from, .to = to, .joining = joining};
+    struct acl_sync c = {.ctl = ctl, .from = from, .to = to, .joining = joining};
     enum exit_code code = read_tree(ctl, from, &c.wanted);
     code = code != EXIT_DONE ? code : read_tree(ctl, to, &c.found);
     code = code != EXIT_DONE || !joining ? code : check_joiner(&c);

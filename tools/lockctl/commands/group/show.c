@@ -374,16 +374,16 @@ void show_group(struct remotes *all, const struct mover *m)
 
 /* --------------------------------------------------------- showing one name */
 
-struct location {
+struct name_report {
     /* The name of the cell that has the top-level name; empty if no serving cell has it. */
     struct bytes cell;
     struct bytes moving_to;
     bool certain; /* The result is reliable: the name was found, or all cells could be searched. */
 };
 
-static struct location locate(const struct group_view *v, struct bytes name)
+static struct name_report locate(const struct group_view *v, struct bytes name)
 {
-    struct location w = {.certain = true};
+    struct name_report w = {.certain = true};
     for (const struct row *row = v->rows; row < v->rows + v->map->cells_count; row++) {
         const struct group_migration *migration = &row->cell->report.outgoing;
         w.cell = row->cell->has_name ? row->entry->name : w.cell;
@@ -401,7 +401,7 @@ void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes na
 {
     struct group_view v;
     make_view(m, &v);
-    const struct location w = locate(&v, name);
+    const struct name_report w = locate(&v, name);
     const struct bytes default_cell = group_default_cell(v.map, name)->name;
     const bool pinned = group_find_pin(v.map, name) != NULL;
     if (ctl->output == OUTPUT_JSON) {

@@ -219,20 +219,21 @@ const struct command txn_command = {
     .options = txn_options,
     .forms = {{.operands = "[FILE | -]"}},
     .summary = "Write several nodes atomically, optionally under conditions.",
-    .text = "FILE, or standard input, contains a JSON object with up to three lists:\n\n"
-            "  if     conditions: {\"name\": NAME} with one of \"exists\": true or false,\n"
-            "         \"generation\": N, \"instance\": I, \"content\": TEXT, \"locked\": true or\n"
-            "         false; or just {\"held\": SEQUENCER}\n"
-            "  then   operations if all conditions hold: {\"op\": OP, \"name\": NAME}, where OP\n"
-            "         is put, create, delete, set_acl or get; as needed with \"content\",\n"
-            "         \"kind\", \"sequential\", \"ttl_ms\", \"if_generation\", \"if_held\", \"read\",\n"
-            "         \"write\" and \"change\"\n"
-            "  else   operations if a condition doesn't hold\n\n"
-            "The lists may have 128 elements in total. \"content_file\": F reads a content\n"
-            "from the file F, relative to the folder of FILE. For example:\n\n"
-            "  {\"if\":   [{\"name\": \"stock\", \"content\": \"1\"}],\n"
-            "   \"then\": [{\"op\": \"put\", \"name\": \"stock\", \"content\": \"0\"},\n"
-            "            {\"op\": \"create\", \"name\": \"sold\"}]}\n",
+    .text =
+        "FILE, or standard input, contains a JSON object with up to three lists:\n\n"
+        "  if     conditions: {\"name\": NAME} with one of \"exists\": true or false,\n"
+        "         \"generation\": N, \"instance\": I, \"content\": TEXT, \"locked\": true or\n"
+        "         false; or just {\"held\": SEQUENCER}\n"
+        "  then   operations if all conditions hold: {\"op\": OP, \"name\": NAME}, where OP\n"
+        "         is put, create, delete, set_acl or get; as needed with \"content\",\n"
+        "         \"kind\", \"sequential\", \"ttl_ms\", \"if_generation\", \"if_held\", \"read\",\n"
+        "         \"write\" and \"change\"\n"
+        "  else   operations if a condition doesn't hold\n\n"
+        "The lists may have 128 elements in total. \"content_file\": F reads a content\n"
+        "from the file F, relative to the folder of FILE. For example:\n\n"
+        "  {\"if\":   [{\"name\": \"stock\", \"content\": \"1\"}],\n"
+        "   \"then\": [{\"op\": \"put\", \"name\": \"stock\", \"content\": \"0\"},\n"
+        "            {\"op\": \"create\", \"name\": \"sold\"}]}\n",
     .notes = "Exit status: 0 the conditions held; 80 they didn't, and \"else\" was executed; 73\n"
              "no answer came in time, so the outcome is unknown. With any other status\n"
              "nothing was executed: 65 conflict, 66 no such node, 77 denied, 79 lock lost.\n"};
