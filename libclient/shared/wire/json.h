@@ -46,8 +46,8 @@ bool wire_json_id(const struct wire_json *json);
         return id;                                                                             \
     }
 
-/* Is `text` the key of a session, "ID-SECRET", with an id other than 0?  `ret_secret` is borrowed from
- * `text`. */
+/* Is `text` the key of a session, "ID-SECRET", with an id other than 0?  `ret_secret` is borrowed
+ * from `text`. */
 bool wire_session_of(struct wire_text text, uint64_t *ret_session,
                         struct wire_text *ret_secret);
 
