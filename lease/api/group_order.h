@@ -3,11 +3,11 @@
  * group_order.h -- the messages with which a group's shard map is changed, and directories are
  * migrated between its cells.
  *
- * The "mover" is the program that drives both (`lockctl group`).  It sends an "order", a command,
- * to one cell, and the cell answers with a "report" of its state.  Orders may be lost, delayed or
- * duplicated, and several movers may run at once.  This is safe because a cell begins each map
- * change or migration by issuing a number through its own log, and executes the later orders only
- * if they quote that number.  docs/groups-protocol.md explains the protocol.
+ * The "mover" is the program that drives both (`lockctl group`).  It sends a request, called an
+ * "order", to one cell, and the cell answers with a "report" of its state.  Orders may be lost,
+ * delayed or duplicated, and several movers may run at once.  This is safe because a cell begins
+ * each map change or migration by issuing a number through its own log, and executes the later
+ * orders only if they quote that number.  docs/groups-protocol.md explains the protocol.
  */
 #ifndef LEASE_API_GROUP_ORDER_H
 #define LEASE_API_GROUP_ORDER_H
@@ -41,7 +41,8 @@ enum group_step {
     GROUP_LOOK = 1,
     /* Returns the text of the cell's shard map. */
     GROUP_MAPS,
-    /* Returns a page of the sharded top-level names that exist in the cell. */
+    /* Returns a page of the cell's top-level names, except those that every cell has (acl/ and the
+     * map file). */
     GROUP_NAMES,
     /* Asks whether the directory `name` is ready to start migrating now. */
     GROUP_PROBE,
@@ -52,16 +53,17 @@ enum group_step {
 
     /* Stores the next map, and "seals" the cell: it creates no top-level names until GROUP_OPEN. */
     GROUP_SEAL,
-    /* Records which cell really stores each existing top-level name, if the next map assigns the
-     * name to a different cell. */
+    /* Records where existing top-level names are actually stored.  This is needed for each name
+     * that the next map would assign to a different cell. */
     GROUP_ASSIGN,
     /* Puts the next map in force, and lets the cell create top-level names again. */
     GROUP_OPEN,
 
     /* The remaining steps migrate a top-level directory from a source cell to a destination. */
 
-    /* To the source: ask the clients that hold locks in the directory `name` to open sessions at
-     * the destination `peer`, and to register those as the sessions that will inherit the locks. */
+    /* To the source: announce that the directory `name` will migrate to the cell `peer`.  The
+     * source then asks each client that holds locks in the directory to open a session at `peer`,
+     * and to register that session to inherit the locks. */
     GROUP_ANNOUNCE,
     /* To the source: cancel the announced migration of `name`, or all if `name` is empty. */
     GROUP_WITHDRAW,
@@ -76,8 +78,8 @@ enum group_step {
     /* To the destination: all pieces of the transfer `ticket` have been sent, so validate them.  A
      * cell that accepts this order can no longer refuse the directory. */
     GROUP_FULL,
-    /* To the source: hand the frozen directory over to `peer`, which has issued `ticket`.  This
-     * is the commit point of the migration. */
+    /* To the source: hand the directory over to the destination `peer`, which has issued `ticket`.
+     * GROUP_FREEZE must have paused the directory's writes.  This order commits the migration. */
     GROUP_GIVE,
     /* To the destination: unpack the directory, and start serving it.  Any client may send this
      * order, because the source reveals `ticket` only after it has handed the directory over. */
@@ -153,8 +155,9 @@ struct group_order {
              * they reported during this map change.  The receiving cell raises its own counters
              * above this number. */
             uint64_t revision_floor;
-            /* Bits of enum group_adopt.  They select the interrupted migrations whose directory
-             * this cell recreates from its stored copy, because the other cell is lost. */
+            /* Bits of enum group_adopt.  If the other cell of a migration has failed permanently,
+             * this cell may have the only copy of the directory.  The bits say which directories to
+             * recreate from such copies: the outgoing one, the incoming one, or both. */
             uint8_t adopt;
         } open;
         struct {
@@ -211,8 +214,8 @@ enum group_membership {
     GROUP_MEMBER,
     /* The cell was removed from the group, and only redirects clients to the members. */
     GROUP_FORMER,
-    /* The cell was restored from a member's backup, which gave it a new id.  It serves no sharded
-     * name until a map lists that id. */
+    /* The cell was restored from a member's backup, and so has a new id.  It serves none of the
+     * group's sharded data until the shard map lists the new id. */
     GROUP_RESTORED,
 };
 
@@ -246,7 +249,7 @@ struct group_report {
     enum group_membership membership;
     bool locks_closed;
     uint64_t cell;
-    uint64_t epoch; /* The epoch (version) of the cell's map in force; 0 if it has none. */
+    uint64_t epoch; /* The version of the cell's current map; 0 if it has none. */
     /* The epoch of the new map in the last map change that this cell began (GROUP_SEAL), even if
      * that change is over; 0 if there was none. */
     uint64_t sealed_epoch;
@@ -256,13 +259,15 @@ struct group_report {
     /* A hash of the cell's ACLs: the files in acl/, and the names of the lists that protect the
      * root directory.  Set only in answer to the query GROUP_LOOK. */
     uint64_t acls_digest;
-    uint64_t names_count; /* How many sharded top-level names exist in the cell. */
-    /* The cell to which directories are announced to migrate, and the number of those
-     * directories. */
+    /* The number of top-level names in the cell, not counting acl/ and the map's file. */
+    uint64_t names_count;
+    /* The migrations that have been announced in advance: the id of their destination cell, and how
+     * many directories are to migrate. */
     uint64_t announced_to;
     uint32_t announced_count;
     struct group_migration outgoing, incoming;
-    /* The result of a query; the query's step selects the member.  Empty in answer to a command. */
+    /* The result of a query.  The kind of query determines which member is valid.  The result is
+     * empty if the order wasn't a query. */
     union {
         struct bytes data; /* The result of any query, for code that only copies or encodes it. */
         struct bytes map;  /* GROUP_MAPS: the map's text; empty if the cell has no such map. */

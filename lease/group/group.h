@@ -31,9 +31,9 @@ const struct group_map *lease_group_map(const struct lease_state *l);
 /* The reasons for which a request gets LEASE_PAUSED. */
 enum lease_pause {
     LEASE_PAUSE_NONE = 0,
-    /* Writes to the directory are paused for a migration.  Also used when the request would
-     * overtake an earlier one of its session: one that got LEASE_PAUSED or LEASE_MOVED, and that
-     * the client has neither resent nor acknowledged. */
+    /* Writes to the directory are paused for a migration.  This reason also keeps a session's
+     * requests in order.  After one request gets LEASE_PAUSED or LEASE_MOVED, later ones are paused
+     * until the client resends or acknowledges that request. */
     LEASE_PAUSE_MOVING,
     /* The directory is about to migrate.  The client must first open a session in the destination
      * cell, and register it as the one that inherits its locks (LEASE_CMD_BIND). */
@@ -64,8 +64,9 @@ struct lease_placement {
     uint64_t bind_to;
     /* The epoch (version) of this cell's map; 0 if it has none. */
     uint64_t epoch;
-    /* With LEASE_MOVED: the token of a migration that is still in transit, or a `number` of 0 if
-     * there is none.  The client completes the migration by sending this token to `cell`. */
+    /* With LEASE_MOVED: the ticket that identifies the directory's migration, if that may be
+     * unfinished.  Otherwise `ticket.number` is 0.  The client completes the migration by sending
+     * the ticket to `cell`. */
     struct group_ticket ticket;
     /* With LEASE_PAUSE_RESERVED: the number of the reservation (the locks of a prepared cross-cell
      * transaction) that blocks the request. */
@@ -77,10 +78,10 @@ struct lease_placement {
  * directory may be read until it is handed over. */
 struct lease_placement lease_group_placement(const struct lease_state *l, struct bytes path);
 
-/* Explains why lease_apply() has refused this command.  Returns the cell to ask after LEASE_MOVED,
- * or the reason for the pause after LEASE_PAUSED. The returned `cell` may be this cell, because a
- * resent request gets its stored LEASE_MOVED again even if the name has since migrated back. `cell`
- * is 0 if the command names no node. */
+/* Explains why lease_apply() has refused this command.  After LEASE_PAUSED, returns the reason for
+ * the pause.  After LEASE_MOVED, returns the cell to ask, or a `cell` of 0 if the command names no
+ * node.  The cell to ask may be this one: a resent request gets the same LEASE_MOVED as the
+ * original, even if the name has since migrated back. */
 struct lease_placement lease_group_refusal(const struct lease_state *l,
                                            const struct lease_command *command);
 

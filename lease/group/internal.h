@@ -38,8 +38,8 @@ enum {
     GROUP_DEFERRED_MAX = SESSION_RANGES_MAX,
 };
 
-/* Upper bound for revisions, instances and generations received from another cell.  It leaves this
- * cell's counters 2^40 steps before they reach their limit. */
+/* The highest revision, instance number or generation that this cell accepts from another cell.
+ * The cell's counters can then still grow by 2^40 before they reach their limit. */
 #define GROUP_NUMBER_MAX (LEASE_NUMBER_MAX - (UINT64_C(1) << 40))
 
 struct top_name {
@@ -77,8 +77,8 @@ struct group {
     uint64_t relocations; /* The number of migrations and map changes so far. */
     /* The revision of the last migration or map change. */
     uint64_t relocated;
-    /* The destination cell of the directories that are announced for migration; 0 if there are
-     * none. */
+    /* The id of the cell to which the directories in `announcements` are about to migrate; 0 if
+     * there are none. */
     uint64_t announced_to;
     uint32_t freeze_ms;
     struct migration outgoing, incoming;
@@ -206,9 +206,9 @@ bool group_is_leaving(const struct lease_state *l);
 void group_path_changed(struct lease_state *l, struct bytes path);
 void binding_on_session_ended(struct lease_state *l, const struct session *session);
 
-/* Call when an operator ends a session.  Unlinks the session from the one in another cell that
- * would inherit its locks, so that the locks can't survive through a migration.  A migration of
- * their directory then waits until the session has expired. */
+/* Call when an operator ends a session.  The session may have named a session in another cell to
+ * inherit its locks.  This function removes that link, so that a migration can't keep the locks
+ * alive.  A migration of their directory then waits until the session has expired. */
 void binding_on_session_ending(struct lease_state *l, const struct session *session);
 
 /* Takes the cell out of service in its group until a shard map lists it again.  Call early when a
@@ -286,9 +286,10 @@ enum group_verdict migration_probe(const struct lease_state *l, struct bytes nam
                                    struct bytes *ret_label);
 void announcements_withdraw_all(struct lease_state *l);
 
-/* Records that the top-level `name` has arrived or left or, if `name` is empty, that the map has
- * changed.  Raises the cell's revision above `revision`, appends a LEASE_RELOCATED event to the
- * history, and ensures that new nodes get instance numbers above `instances`. */
+/* Records that the top-level `name` has migrated to or from this cell.  An empty `name` records a
+ * change of the shard map instead.  Raises the cell's revision above `revision`, appends a
+ * LEASE_RELOCATED event to the history, and ensures that new nodes get instance numbers above
+ * `instances`. */
 void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
                      uint64_t revision, uint64_t instances);
 

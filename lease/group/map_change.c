@@ -204,8 +204,8 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
 
 /* -------------------------------------------------------------------- open */
 
-/* Removes the placement overrides (exceptions to the shard map), except those that the map change
- * with the number `seal` wrote.  If `seal` is 0, removes them all. */
+/* Removes the placement overrides, which are exceptions to the shard map.  Keeps only those that
+ * were written by map change number `seal`.  If `seal` is 0, keeps none. */
 static void keep_overrides_of(struct lease_state *l, uint64_t seal)
 {
     struct name_record *override = name_record_of(tree_first(&l->group->overrides));
@@ -236,9 +236,9 @@ static void write_map(struct lease_state *l, const struct lease_at *at, struct b
     assert(valid);
 }
 
-/* Returns the revision that is stored in the header of a migration's serialised directory.  Returns
- * 0 if this cell won't unpack ("adopt") the directory, because `wanted` is false or the migration
- * isn't committed. */
+/* Returns the revision in the header of a migration's serialised directory, if this cell will
+ * unpack ("adopt") that directory.  It will if `wanted` is true and the migration is committed.
+ * Otherwise returns 0. */
 static uint64_t adopted_revision(const struct lease_state *l, const struct migration *migration,
                                  bool wanted)
 {
@@ -311,8 +311,8 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
     if (is_in_map || has_served) {
         put_in_force(l, at, order, is_in_map);
     } else {
-        /* The cell was joining the group, but the final map omits it.  Remove all its exceptions to
-         * the map. */
+        /* The cell was joining the group, but the final map omits it.  Delete all of the cell's
+         * records that override the map's placement of a name. */
         keep_overrides_of(l, 0);
     }
     unseal(l);

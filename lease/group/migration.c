@@ -177,9 +177,9 @@ enum group_verdict order_ack(struct lease_state *l, const struct lease_at *at,
     if (migration->phase == GROUP_PENDING || g->membership != GROUP_MEMBER) {
         return GROUP_OUTDATED;
     }
-    /* Other cells may still redirect clients to this cell for the migrated name.  So keep the
-     * record (`override`) that sends them on to the destination, unless the shard map points there
-     * anyway. */
+    /* `override` is the record that redirects clients to the migrated name's new cell.  It must
+     * normally stay, because other cells may still send clients here for that name.  Remove it only
+     * if the shard map points to the new cell anyway, and no map change is in progress. */
     struct name_record *override = override_find(g, top_text(&migration->name));
     if (g->seal == 0 && override != NULL &&
         override->cell == group_default_cell(&g->map, name_record_text(override))->id) {
@@ -285,9 +285,9 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
         return GROUP_NO_MEMBER;
     }
     if (migration->phase == GROUP_IDLE || migration->ticket.number != order->ticket.number) {
-        /* This request is sent only after the source has handed the directory over, and from then
-         * on the migration can't be cancelled.  So if `ticket` matches no migration here, an
-         * earlier request has already completed it. */
+        /* GROUP_TAKE is sent only after the source cell has handed the directory over, and from
+         * then on the migration can't be cancelled.  So if `ticket` matches no migration here, an
+         * earlier GROUP_TAKE has already completed the migration. */
         return GROUP_DONE;
     }
     if (migration->phase != GROUP_COMMITTED || !is_incoming(g, order->ticket)) {

@@ -14,7 +14,8 @@
 #include "paxos/base/pure.h"
 
 /* The sizes in bytes of the header and the entries of a serialised directory, excluding
- * variable-length names and content.  The terms follow the format in internal.h. */
+ * variable-length names and content.  Each sum adds up the fields that internal.h lists for the
+ * format. */
 enum {
     HEADER_SIZE = 1 + 4 * 8,
     NODE_SIZE = 4 + 6 * 8 + LEASE_RIGHTS + 1 + 4 + 2 * 8 + 1 + 2 * 8 + 2 * 4,

@@ -80,7 +80,8 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
 
 /* ---------------------------------------------------- admission of commands */
 
-/* A summary of the paths that a command uses, from which its cell is determined. */
+/* A summary of the paths that a command uses.  It determines which cell must execute the
+ * command. */
 struct path_summary {
     bool named;
     /* The paths may belong to different cells: their top-level names differ, or one is a top-level
@@ -142,10 +143,10 @@ static struct path_summary summarise_paths(const struct lease_command *c)
     return summary;
 }
 
-/* Checks whether `request`, an earlier request of the session, still blocks the later ones.
- * Returns LEASE_PAUSED if the client has yet to resend it.  Returns LEASE_MOVED if it was
- * redirected, so that the client will resend it under a new number.  Returns LEASE_OK if it blocks
- * nothing. */
+/* Checks whether the session's later requests must wait for its earlier request `request`, to stay
+ * in order.  Returns LEASE_OK if they needn't.  Returns LEASE_PAUSED if the client has yet to
+ * resend `request`.  Returns LEASE_MOVED if `request` was redirected to another cell; the client
+ * will then resend it under a new number. */
 static enum lease_rc deferral_of(const struct lease_state *l, const struct session *session,
                                  uint64_t request)
 {
@@ -330,10 +331,10 @@ uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
         return 0;
     }
     const struct session *session = session_find(l, id);
-    /* If the client already has a session at the destination cell, it should keep that session as
-     * long as any directory is announced as about to migrate.  This applies even if the client
-     * holds nothing in those directories.  One session can then serve a whole series of
-     * migrations. */
+    /* A client needs a session at the destination cell if it holds something in a directory that is
+     * about to migrate.  If it has already registered such a session, it keeps that session while
+     * any migration is announced, even if it holds nothing in those directories.  One session can
+     * then serve a whole series of migrations. */
     const bool wanted = session != NULL && (binding_partner(l, id, g->announced_to) != 0 ||
                                             holds_something_in(g, session, is_announced));
     return wanted ? g->announced_to : 0;
@@ -347,8 +348,8 @@ static void set_binding(struct lease_state *l, const struct session *session, ui
         return;
     }
     /* Cancel the outgoing migration if its directory is already serialised and this session holds a
-     * lock or ephemeral node there.  The serialised copy still names the previous `partner` as the
-     * session that inherits them. */
+     * lock or ephemeral node there.  The serialised copy is outdated: it would pass them to the
+     * session that was named before this change. */
     if (l->group->outgoing.phase == GROUP_PENDING &&
         holds_something_in(l->group, session, group_is_frozen)) {
         migration_end(l, &l->group->outgoing);

@@ -17,8 +17,8 @@ void group_create(struct lease_state *l)
 
 uint64_t group_next_number(struct lease_state *l)
 {
-    /* No record_changed() is needed here: machine_group() calls it after each successful
-     * command. */
+    /* This changes the group's record, but needn't call record_changed(): machine_group() does that
+     * after each successful command. */
     return next_number(&l->group->last_number);
 }
 

@@ -302,8 +302,9 @@ static void unpack_claim(struct unpacking *u, struct node *node)
     const struct packed_claim packed = read_claim(&u->r);
     struct session *session = partner_of(u, &packed.holder);
     if (session != NULL && claim_find(session, node->record.key.id, packed.holder.handle) != NULL) {
-        /* Two sessions at the source named the same session here to inherit their locks, and used
-         * the same handle.  Treat the second one as a failed holder. */
+        /* Two sessions in the source cell held this lock with the same handle, and both named the
+         * same session in this cell to inherit it.  Treat the second holder as if its session had
+         * failed. */
         session = NULL;
     }
     if (session == NULL && packed.delay_ms == 0) {

@@ -20,8 +20,8 @@
 /* An entry in the index of reserved paths.  A prepared cross-cell transaction reserves each path
  * that it uses, so that no other command changes the node before the decision. */
 struct reserved_name {
-    /* Links the name into the tree l->twophase.written if linearizable reads of the name must
-     * wait, and otherwise into l->twophase.read. */
+    /* Links this entry into one of two trees: l->twophase.written if linearizable reads of the path
+     * must wait for the transaction, and otherwise l->twophase.read. */
     struct tree_link by_path;
     /* Points into the encoded transaction, in the struct reservation that owns this entry. */
     struct bytes path;
@@ -29,7 +29,8 @@ struct reserved_name {
     bool written;
 };
 
-/* Bits of vote_terms.accepted, one for each branch (`else`, `then`) of a transaction. */
+/* Bits of vote_terms.accepted.  A bit is set if the cell has promised that it can execute that
+ * branch (`else` or `then`) of the transaction. */
 enum { ACCEPTS_ELSE = 1, ACCEPTS_THEN = 2 };
 
 /* What a cell promised when it voted on a transaction, and must honour at commit. */
@@ -52,7 +53,8 @@ struct reservation {
      * allocation, after the array `names`. */
     struct lease_reservation view;
     struct vote_terms terms;
-    uint64_t checksum; /* The checksum of view.share, verified when the row is loaded. */
+    /* The checksum of view.share, verified when this record is loaded from storage. */
+    uint64_t checksum;
     /* Set if the transaction depends on a lock, and a holder has lost that lock since this cell
      * voted.  The transaction is then ordered before that loss.  So from then on, reads of all
      * paths that the transaction uses in this cell must wait for the decision.  That includes the
@@ -106,15 +108,16 @@ bool reserved_lock(const struct lease_state *l, const struct node *node);
  * the node must not be deleted. */
 bool reserved_node(const struct lease_state *l, const struct node *node);
 
-/* Call when the node's lock loses a holder.  Even a prepared transaction can't prevent that, for
- * example when a session expires.  Sets `holder_lost` in each prepared transaction that reads the
- * node, so that reads of its paths wait for its decision. */
+/* Call when the node's lock loses a holder.  That can happen even while a prepared transaction
+ * depends on the lock, for example when the holder's session expires.  Sets `holder_lost` in each
+ * prepared transaction that reads the node.  Reads of that transaction's paths must then wait until
+ * it commits or aborts. */
 void reserved_lock_lost(struct lease_state *l, const struct node *node);
 
-/* Returns true if no prepared transaction uses a top-level name that doesn't exist.  Such a
- * transaction might create the name, which is forbidden while the shard map changes.  Before
- * checking, aborts those of them that are coordinated by `lost`, a cell that an operator has
- * declared permanently failed. */
+/* Prepares for a change of the shard map, during which no transaction may create a top-level name.
+ * A prepared transaction might do so if it uses a top-level name that doesn't exist yet.  Aborts
+ * such transactions if their coordinator is `lost`, a cell that an operator has declared
+ * permanently failed.  Returns true if no such transaction remains. */
 bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at,
                                 uint64_t lost);
 
@@ -127,9 +130,9 @@ bool twophase_coordinates_any(const struct lease_state *l);
 struct reservation *reservation_of_request(const struct lease_state *l, uint64_t session,
                                            uint64_t request);
 
-/* Prepared transactions count against quotas and limits with the space that they may need.  This
- * function adds that space to the usage (`sign` 1) or subtracts it (`sign` -1), for all prepared
- * transactions.  Subtract it before creating a quota, and add it again afterwards. */
+/* A prepared transaction is charged against quotas and limits for the space that it may need.  This
+ * function adds the charges of all prepared transactions (`sign` 1), or subtracts them (`sign` -1).
+ * Subtract them before creating a quota, and add them again afterwards. */
 void growth_count_all(struct lease_state *l, int sign);
 
 /* Aborts all prepared transactions.  Call when a backup is restored as a new cell, during the

@@ -7,9 +7,9 @@
  *                     | PREPARE           ^ VOTE y        | COMMIT y      ^ DONE
  *     participant     '-----> reserves ---'               '---> applies --'
  *
- * A cell *reserves* the paths that it has checked, until the decision.  y is the number of the
- * participant's *reservation*, its record of the prepared transaction.  Messages may be lost, late
- * or repeated.  A participant logs PREPARE as LEASE_CMD_RESERVE, and COMMIT or ABORT as
+ * A cell *reserves* the paths that it has checked, until the decision.  The label y is the number
+ * of the participant's *reservation*, its record of the prepared transaction.  Messages may be
+ * lost, late or repeated.  A participant logs PREPARE as LEASE_CMD_RESERVE, and COMMIT or ABORT as
  * LEASE_CMD_TWOPHASE_STEP.  DECIDE and FORGET are never sent: the coordinator only logs them, also
  * as LEASE_CMD_TWOPHASE_STEP.  docs/transactions-protocol.md explains the protocol.
  */
@@ -44,7 +44,8 @@ struct twophase_id {
  * its retry succeeds.  Priorities come from wall clocks, so clock errors affect fairness, but never
  * safety. */
 struct twophase_rank {
-    /* When the request was first refused, or one of the TWOPHASE_RANK_* values.  Lower wins. */
+    /* The wall-clock time at which the request was first refused, or one of the TWOPHASE_RANK_*
+     * values.  A lower value means a higher priority, except for TWOPHASE_RANK_NONE. */
     uint64_t since_ms;
     uint64_t key; /* A hash that identifies the request across its retries. */
 };
@@ -104,7 +105,7 @@ struct twophase_message {
     enum twophase_step step;
     uint64_t from, to; /* The ids of the sending and the receiving cell. */
     struct twophase_id id;
-    /* The number under which a cell stored the prepared transaction when it voted. */
+    /* The number of the record in which the voting cell has stored the prepared transaction. */
     uint64_t reservation;
     union {
         /* COMMIT, DECIDE: all conditions of the transaction hold, so the `then` branch is

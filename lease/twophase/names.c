@@ -3,9 +3,9 @@
  * names.c -- indexes the names that prepared cross-cell transactions have reserved, and finds
  * the commands that conflict with them.
  *
- * One tree has the names that are reserved for writing, another those reserved for reading.
- * Both are ordered by path, so the names below a directory are neighbours.  A search for a
- * conflict costs one descent for each component of the path.
+ * One tree has the names that are reserved for writing, another those reserved for reading.  Both
+ * are ordered by path, so the names below a directory are neighbours.  A search for a conflict
+ * costs one tree lookup for each component of the path.
  */
 #include "lease/machine/plan.h"
 #include "lease/state/lock.h"
@@ -254,9 +254,9 @@ uint64_t lease_reserved_against(const struct lease_state *l,
         names[0].use = TWOPHASE_WRITES;
     }
     uint8_t buffer[NUMBERED_PATH_MAX];
-    /* Outside a transaction, creating a sequential node conflicts only on the numbered name that
-     * the node will get, provided that no node has that name yet.  So producers can append to a
-     * queue directory while transactions remove other items from it. */
+    /* This command creates a sequential node outside a transaction.  Check only the numbered name
+     * that the node will get for conflicts, unless a node already has that name.  This lets
+     * producers append to a queue directory while transactions remove other items from it. */
     if (command->sequential) {
         const struct bytes path =
             numbered_path(command->path, l->counters.instances + 1, buffer);

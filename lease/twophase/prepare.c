@@ -62,14 +62,14 @@ static size_t results_size(const struct lease_state *l, struct txn_list list)
 struct plan_summary {
     uint64_t last_instance; /* The highest instance number that either branch uses. */
     uint8_t accepted;
-    /* At least one branch creates a sequential node whose number might be different at commit; see
-     * the same field in struct plan. */
+    /* At least one branch creates a sequential node (one whose name ends in a generated number)
+     * that might get a different number at commit.  The same field in struct plan explains why. */
     bool skipped_transient_name;
 };
 
 /* Checks this cell's operations in one branch (`then` or `else`) of a transaction, without
- * executing them.  Returns the branch's predicted outcome, writes the predicted results to `w`, and
- * updates `found`. */
+ * executing them.  Returns the branch's predicted outcome, and writes the predicted results to `w`.
+ * If the branch can succeed, adds it to the summary `found`. */
 static struct twophase_branch plan_branch(struct lease_state *l, const struct lease_at *at,
                                           struct txn_list list, const struct session *session,
                                           struct writer w, struct plan_summary *found)
@@ -168,10 +168,10 @@ static struct plan_summary vote_on(struct lease_state *l, const struct lease_at 
 }
 
 /* Records a transaction as prepared after this cell has voted, and sets `ret_result->reservation`
- * to the record's number.  Returns false, and records nothing, if a sequential node might get a
- * different number at commit than the vote predicts.  That happens if its numbering skipped an
- * existing node that could vanish before the commit.  The counter for new nodes advances even then,
- * so the client's next attempt starts past that node. */
+ * to the record's number.  Returns false, and records nothing, if the number in a new sequential
+ * node's name might differ between the vote and the commit.  That can happen if the vote skipped a
+ * number because a node had that name, and that node could be deleted before the commit.  The
+ * counter advances even then, so the client's next attempt starts past that number. */
 static bool reserve(struct lease_state *l, const struct lease_at *at,
                     struct lease_reservation view, struct plan_summary found,
                     struct lease_result *ret_result)

@@ -329,9 +329,10 @@ bool twophase_record_load(struct lease_state *l, struct record_key key, struct r
 
 /* --------------------------------------------------------------- invariants */
 
-/* Checks invariant L26 of the state machine: only a cell that is a member of a group has prepared
- * transactions.  The cell serves every path that they have reserved, and none of those paths is
- * frozen for a migration.  If no transaction is prepared, no space is set aside. */
+/* Checks the invariants of prepared transactions (L26 in lease/state/invariants.c).  Only a member
+ * of a group has such transactions.  The cell serves every path that they have reserved, and no
+ * migration has paused writes to those paths.  If no transaction is prepared, no space is set
+ * aside. */
 bool twophase_consistent(const struct lease_state *l)
 {
     const struct twophase_index *twophase = &l->twophase;

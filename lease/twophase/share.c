@@ -143,7 +143,8 @@ void twophase_outline_encode(const struct lease_command *txn, struct writer *w)
 /* The reason why a transaction fails.  If several of its conditions or operations fail, this is the
  * one with the lowest index found so far. */
 struct refusal {
-    enum lease_rc rc; /* The refusal's result code; LEASE_OK if nothing has refused yet. */
+    /* The result code of the failed condition or operation; LEASE_OK if none has failed so far. */
+    enum lease_rc rc;
     uint32_t index;
 };
 
@@ -248,8 +249,8 @@ static struct refusal merge(const struct twophase_layout *layout,
 }
 
 /* Returns the first operation that fails in the branch to be executed (`then` if `succeeded`,
- * otherwise `else`).  If an operation requires a lock that isn't held and also fails for another
- * reason, the lock is reported, as in a single-cell transaction. */
+ * otherwise `else`).  An operation may fail both because a lock that it requires isn't held and for
+ * another reason.  The error is then LEASE_NOT_HELD, as in a single-cell transaction. */
 static struct refusal check_list(const struct twophase_layout *layout,
                                  const struct twophase_vote *votes, bool succeeded,
                                  const bool unmet[LEASE_TXN_MAX])

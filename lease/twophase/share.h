@@ -22,7 +22,8 @@ struct twophase_layout {
     /* For each operation with a guard (a lock that must be held), the cell that serves that lock.
      * For all other elements, the same cell as in `voter`. */
     uint8_t guard_voter[LEASE_TXN_MAX];
-    /* Bitmaps of the cells that write in each branch: [0] for `else`, [1] for `then`. */
+    /* For each branch of the transaction, a bitmap of the cells in which it writes: [0] for `else`,
+     * [1] for `then`. */
     uint32_t writers[2];
 };
 

@@ -11,8 +11,8 @@
  *
  *     a write of a related name           gets LEASE_PAUSED, so the client retries
  *     a command on the name's lock        gets LEASE_PAUSED, and no waiter is granted the lock
- *     a logged read of a related name     gets LEASE_PAUSED if the share may write the name
- *     the node and its directories        remain, even if they are abandoned or have expired
+ *     a read (via log) of a related name  gets LEASE_PAUSED if the share may write the name
+ *     the node and its directories        remain, even if they are due for deletion
  *     another reservation of the name     gets LEASE_PAUSED while a grant or deletion is deferred
  *
  * The session of a lock's holder may still end.  From then on, reads wait as if the share wrote
@@ -31,14 +31,15 @@
 enum {
     /* The most cross-cell transactions that may be prepared in one cell at once. */
     TWOPHASE_RESERVATIONS_MAX = 4096,
-    /* The limit for the total encoded size of those transactions' conditions and operations. */
+    /* The limit for the total encoded size of the conditions and operations of all transactions
+     * that are prepared in one cell. */
     TWOPHASE_RESERVED_BYTES_MAX = 64 * 1024 * 1024,
     TWOPHASE_DECISIONS_MAX = 65536,
 };
 
-/* A read-only view of a *reservation*: the record that this cell has prepared a cross-cell
- * transaction, and has reserved its paths until the decision.  The byte strings are borrowed until
- * the next change of the state. */
+/* A read-only view of a *reservation*, which is this cell's record of a prepared cross-cell
+ * transaction.  The transaction's paths stay reserved until it commits or aborts.  The byte strings
+ * are valid only until the state next changes. */
 struct lease_reservation {
     uint64_t number;
     struct twophase_id id;

@@ -5,14 +5,14 @@
  *
  *     read the copies --> read the originals --> equal: done
  *           ^                   | different
- *           +---- one transaction, if the copies are as they were read
+ *           +---- update the copies in one transaction, unless they have changed
  *
  * The copies are read first, so an older state never replaces a newer one that another client
  * has copied.  The originals are read again after each write, so the last writer leaves the
  * newest state.  A cell checks the rights for a transaction before its first operation, so a
  * client can copy a change that revokes its own rights.
  *
- * If the client lacks the right to read a node, it repeats its own command on the copy, once.  Then
+ * If the client lacks the right to read a node, it reruns its own command once, on the copy.  Then
  * it tests whether the original is still in the state that the command left.
  */
 #include "libclient/group/acl_copier.h"
@@ -22,8 +22,8 @@
 #include <stdlib.h>
 
 enum {
-    /* The limit of read-compare-write passes, reached only if other clients keep changing the
-     * same nodes. */
+    /* The maximum number of passes, each of which reads, compares and writes the nodes.  It is
+     * reached only if other clients keep changing the same nodes. */
     PASSES_MAX = 32,
     /* Copying ACL nodes to a cell fails once the cell has refused this many writes.  Until then, a
      * refused write is retried, because it may need a directory or an ACL that another client is
@@ -37,7 +37,8 @@ enum {
 
 /* The state of a node, as read from one cell. */
 struct node_state {
-    /* The client may stat the node.  If false, `exists`, `stat` and `ttl_ms` are 0. */
+    /* Whether the client has permission to stat the node.  If not, `exists`, `stat` and `ttl_ms`
+     * are 0. */
     bool readable;
     bool exists;
     struct wire_stat stat;
@@ -79,8 +80,8 @@ struct transaction {
 
 /* ----------------------------------------------- reading originals and copies */
 
-/* Asks the cell of `e` for the stat and the ACL names of every node in the task.  If that cell has
- * the originals, asks for their contents too. */
+/* Asks the cell of `e` for the metadata and the ACL names of every node to be copied.  If that cell
+ * is the source of the copy, also asks for the nodes' contents. */
 static void read_all(struct copier *k, uint64_t now_ms, struct engine *e)
 {
     static const enum operation methods[] = {OP_NODE_STAT, OP_NODE_GET_ACL, OP_NODE_GET};
@@ -280,17 +281,17 @@ static void fill(struct copier *k, struct transaction *t)
     }
 }
 
-/* Returns whether the original nodes, as they were read, can be copied to the target cell.  Returns
- * false if a node changed between its stat and the read of its content.  If a node is ephemeral,
- * returns false and also fails the whole copy operation. */
+/* Returns whether the data that was read from the original nodes can be copied to the target cell.
+ * Returns false if a node changed after its stat and before its content was read.  If a node is
+ * ephemeral, returns false and also fails the whole copy operation. */
 static bool check_originals(struct copier *k)
 {
     bool usable = true;
     for (uint32_t i = 0; i < k->task->count; i++) {
         const struct node *n = &k->nodes[i];
         if (n->original.stat.ephemeral) {
-            /* A copy of an ephemeral node, and the rights that it grants, would outlive the
-             * original. */
+            /* Refuse to copy an ephemeral node.  The copy would outlive the original, and so would
+             * the rights that it grants. */
             fanout_fail(&k->fanout, LOCKD_E_INVALID, i, "ephemeral nodes can't be copied");
         }
         usable &= !n->original.exists || n->original.stat.generation == 0 || n->content != NULL;
@@ -349,11 +350,11 @@ static void take_written(struct copier *k, const struct wire_reply *reply)
 
 /* ----------------------------- testing originals that the client may not read */
 
-/* Tests whether the original nodes have changed since this client wrote them.  Only the nodes that
- * the client may not read are tested.  Each test is a transaction with two writes, and both require
- * the node to have the generation that the client's own write produced.  If the node has changed,
- * the first write fails.  Otherwise the first write changes the generation, so the second fails.
- * Either way, the transaction has no effect. */
+/* Tests whether the ACL nodes that are being copied have changed in the source cell since this
+ * client wrote them.  Tests only the nodes that the client has no right to read.  Each test is a
+ * transaction with two writes, and both require the node to have the generation that the client's
+ * own write produced.  If the node has changed, the first write fails.  Otherwise the first write
+ * changes the generation, so the second fails.  Either way, the transaction has no effect. */
 static void test_originals(struct copier *k, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < k->task->count; i++) {
@@ -376,11 +377,11 @@ static void test_originals(struct copier *k, uint64_t now_ms)
     }
 }
 
-/* Handles the reply to a transaction that test_originals() sent to find out whether a node has
- * changed since this client wrote it.  If the transaction's first write was refused, the node has
- * changed.  The copy then fails, because it may be outdated.  The error "denied" counts as success:
- * a client that has lost the right to write can't have overwritten a newer copy in the target cell
- * either, unless that copy gave the right back. */
+/* Handles the reply to a transaction from test_originals(), which tests whether an original node
+ * has changed since this client wrote it.  If the transaction's first write was refused, the node
+ * has changed.  The copy in the target cell may then be outdated, so the copying fails.  The error
+ * "denied" counts as success.  It means that the client has lost the right to write, so it can't
+ * have overwritten a newer copy either, unless that newer copy restored its right. */
 static void take_test(struct copier *k, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_DENIED && reply->refused_place == 0) {

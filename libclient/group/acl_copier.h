@@ -8,8 +8,9 @@
 
 #include "libclient/group/fanout.h"
 
-/* Describes how a command has changed a node of which other cells have copies.  If the client may
- * not read the node, it can't copy the node's state, so it repeats this change on the copies. */
+/* Describes how a command has changed a node that other cells keep copies of.  The client normally
+ * reads the node and writes its state to the copies.  If the client lacks the right to read the
+ * node, it applies this change to the copies instead. */
 struct copied_change {
     char *name;
     enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } effect;

@@ -19,7 +19,7 @@
  * room for the cell's name and for advice on repairing the copies. */
 enum { WHY_MAX = 112 };
 
-/* The state of copying one command's changes to all other cells. */
+/* The state of an operation that copies one command's ACL changes to all other cells. */
 struct copies {
     struct fanout fanout; /* Waits for the group's map before copying starts. */
     struct copier_task task;
@@ -60,8 +60,8 @@ static bool changes_copied_node(const struct wire_request *r, const struct wire_
     const struct wire_request *operations = executed(r, reply, &count);
     for (uint32_t i = 0; i < count; i++) {
         if (is_write(operations[i].method)) {
-            /* The first write decides: a cell refuses any transaction that mixes sharded nodes with
-             * nodes of which every cell has a copy. */
+            /* It is enough to check the first write.  A transaction can't mix sharded nodes with
+             * nodes that are copied to every cell, because the cell would refuse it. */
             return !group_is_sharded(group_top_of(operations[i].name));
         }
     }

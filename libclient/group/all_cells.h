@@ -22,9 +22,10 @@ bool lock_list_take_over(struct call *c, uint64_t now_ms, const struct wire_repl
  * index of a cell and that cell's own cursor. */
 void lock_list_split_cursor(struct call *c);
 
-/* If the call has changed a node of which every cell has a copy (the ACLs or the root directory),
- * ends the call and updates the other cells' copies.  Returns false for any other call.  The caller
- * must already have stored the reply in the call's `answer`. */
+/* Every cell has a copy of the ACLs and of the root directory.  If the call has changed one of
+ * these nodes, this function ends the call, starts updating the other cells' copies, and returns
+ * true.  Otherwise it returns false.  The caller must already have stored the reply in the call's
+ * `answer`. */
 bool acl_copies_take_over(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 
 #endif

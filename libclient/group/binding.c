@@ -22,10 +22,10 @@
 
 enum {
     /* Before a migration, the source cell may refuse a call with `paused`, and ask the client to
-     * name a session that will inherit its locks (session.bind).  The client treats that demand as
-     * valid for at least this long, so that the call has time to be retried.  KeepAlive replies
-     * don't repeat the demand before the retry, and the client must not take that as a
-     * cancellation.  This is also the delay before a failed session.bind is repeated. */
+     * name a session that will inherit its locks (session.bind).  Until the call is retried,
+     * KeepAlive replies may omit that demand, which would normally cancel it.  So the client treats
+     * the demand as valid for at least this long.  This is also the delay before a failed
+     * session.bind is repeated. */
     REQUEST_LASTS_MS = 250,
 };
 
@@ -173,9 +173,10 @@ static const struct lockd_session *choose_destination(struct lockd_session *cs)
 }
 
 /* Returns whether every session that could inherit the locks of `cs` has a long enough lease.
- * Those sessions are `destination` and any to which further migrations could pass the locks.  Each
- * lease must last as long as the one that was reported to the program, because the program may rely
- * on its locks until then.  Starts renewing the leases that are too short. */
+ * Those sessions are `destination` and any session that further migrations could pass the locks to.
+ * The client has told the program when its lease ends, and the program may rely on its locks until
+ * then.  So none of these leases may end earlier.  Starts renewing the leases that are too
+ * short. */
 static bool covers_reported_lease(const struct lockd_session *cs,
                                   const struct lockd_session *destination)
 {
@@ -194,8 +195,9 @@ static bool covers_reported_lease(const struct lockd_session *cs,
         covers = false;
         if (cell_session_is_healthy(other)) {
             struct call *keepalive = other->keepalive;
-            /* Stop extending the lease that is reported to the program, so that this session's
-             * lease can catch up.  Otherwise it never would if its cell grants shorter leases. */
+            /* Stop extending the lease that the program sees, so that the lease of `other` can
+             * catch up with it.  If the cell of `other` grants shorter leases, it would otherwise
+             * never catch up. */
             state->lease_capped = true;
             if (keepalive->state == CALL_IDLE && keepalive->sent_ms < state->reported_at_ms) {
                 call_enqueue(keepalive, /* front= */ false);
@@ -219,9 +221,10 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
         if (destination == NULL && cs->cell_session.requested_cell != 0 &&
             cs->cell_session.dependents > 0 &&
             s->group_session.reported_until_ms > now_ms + s->requested_lease_ms / 2) {
-            /* The session at the migration's destination is still being opened.  Its lease must end
-             * no earlier than the lease that the program was told of.  Stop extending the latter,
-             * so that the new session's first lease can be long enough. */
+            /* The session at the migration's destination cell is still being opened.  It can
+             * inherit the locks only if its lease lasts at least as long as the lease that the
+             * client has reported to the program.  So stop extending the reported lease, to let the
+             * new session's first lease catch up. */
             s->group_session.lease_capped = true;
         }
         const bool differs =

@@ -6,10 +6,10 @@
  * A per-cell session belongs to one engine and has its own lease, queue and cache.  It is opened
  * when a call needs it, or when it is to inherit locks in a migration (binding.c).
  *
- * A per-cell session is *essential* while a lock or an ephemeral handle depends on it.  The
- * group session has the shortest lease among its essential per-cell sessions, and expires with
- * any of them.  Its other per-cell sessions are then left to expire instead of being closed,
- * because the program may rely on its locks until the end of the lease that it last read.
+ * A per-cell session is *essential* while a lock or an ephemeral handle depends on it.  The group
+ * session has the shortest lease among its essential per-cell sessions, and expires with any of
+ * them.  Its other per-cell sessions are then left to expire instead of being closed, because the
+ * program may rely on its locks until the end of the last lease that it was told about.
  *
  * A per-cell session that isn't essential may end without the program noticing.  The calls that
  * it hasn't executed are retried in a new one.
@@ -64,9 +64,9 @@ bool cell_session_is_healthy(const struct lockd_session *cs)
     return cs->state == LOCKD_SAFE && cs->engine->link.state == LINK_READY;
 }
 
-/* Returns whether the program's session must expire if this per-cell session does.  That is always
- * so until the client has the group's map, because it then knows only one cell, just as outside a
- * group. */
+/* Returns whether the application's session must expire if this per-cell session expires.  That is
+ * so if a lock or ephemeral handle depends on `cs`.  It is also so until the client has read the
+ * group's map, because until then it knows only one cell, like a client outside a group. */
 bool cell_session_is_essential(const struct lockd_session *cs)
 {
     return cs->cell_session.dependents > 0 || group_map_of(cs->engine) == NULL;
@@ -116,8 +116,8 @@ void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum loc
     struct lockd_session *s = cs->cell_session.parent;
     FOR_EACH_CELL_SESSION(other, s)
     {
-        /* A cell may have asked the client to open the refused session, so that locks can migrate
-         * to it.  Forget all such requests, or the next update would try to open the session again
+        /* Another cell may have asked the client to open `cs`, so that locks can migrate to it.
+         * But `cs` was refused.  Forget all such requests, or the client would try to open it again
          * at once. */
         other->cell_session.requested_cell = 0;
     }
@@ -164,9 +164,9 @@ static bool may_have_orphans(const struct lockd_session *cs, const struct list *
     return false;
 }
 
-/* Returns whether one of the calls is a cross-cell transaction that deletes a node and may still be
- * committed.  Such a transaction also acts on behalf of the client's sessions at other cells, and
- * those sessions can't cancel it. */
+/* Returns whether any of the calls is a cross-cell transaction that deletes a node and may still
+ * commit.  Such a transaction is sent to one cell, but it also acts for the client's sessions at
+ * other cells.  Those sessions can't cancel it. */
 static bool may_delete_elsewhere(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
@@ -211,10 +211,10 @@ static bool may_strand_release(const struct lockd_session *cs)
     return is_freeing && cs->state == LOCKD_EXPIRED && binding_exists(cs);
 }
 
-/* Rescues the calls that can safely be retried in a new per-cell session after theirs has ended.
- * These are reads, unsent commands, lock releases and handle closes.  A release or close is
- * harmless if executed twice, and is still needed if its lock or handle has migrated to another
- * cell. */
+/* Call when a per-cell session has ended.  Moves its calls to a new per-cell session if they can
+ * safely be retried.  That is true of reads, unsent commands, lock releases and handle closes.  A
+ * release or close is harmless if executed twice, and is still needed if its lock or handle has
+ * migrated to another cell. */
 static void rescue(struct list *calls, uint64_t now_ms)
 {
     for (struct list *at = calls->next, *next; at != calls; at = next) {
@@ -225,9 +225,9 @@ static void rescue(struct list *calls, uint64_t now_ms)
         if (route_name(c).size == 0 || (!may_repeat && call_maybe_received(c))) {
             continue;
         }
-        /* The new per-cell session wouldn't know of the earlier attempt, and could wrongly
-         * report "not executed".  So the program is told now that the outcome is unknown, and
-         * the call continues in the background. */
+        /* The call will be retried in a new session at the cell.  That session knows nothing of the
+         * earlier attempt, and could wrongly report "not executed".  So tell the program now that
+         * the outcome is unknown, and continue the call in the background. */
         if (c->kind->timed_out != NULL && call_abandoned_rc(c, LOCKD_OK) == LOCKD_E_UNKNOWN) {
             c->kind->timed_out(c, now_ms);
         }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fanout.c -- runs an operation that takes several requests to several cells, step by step;
- * fanout.h has the contract.
+ * fanout.c -- runs an operation that sends requests to several cells, step by step; fanout.h has
+ * the contract.
  */
 #include "libclient/group/fanout.h"
 
@@ -101,9 +101,10 @@ void fanout_send(struct fanout *f, uint64_t now_ms, struct engine *e,
 
 /* ------------------------------------------------ waiting for the group's map */
 
-/* If the client doesn't have the required map of the group yet, this function sends a stat request
- * just to pass the time, and ignores the result.  The request for the map comes from map.c, usually
- * earlier and over the same connection, so the map normally arrives before the stat is answered. */
+/* Returns whether the client's map of the group is at least as new as `epoch`.  If it isn't, sends
+ * a stat request just to pass the time, and ignores the result.  map.c requests the map itself,
+ * usually earlier and over the same connection, so the map normally arrives before the stat is
+ * answered. */
 bool fanout_has_map(struct fanout *f, uint64_t now_ms, struct engine *e, uint64_t epoch)
 {
     const struct wire_request stat = request_for(OP_NODE_STAT, "/ls/local/" GROUP_FILE);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fanout.h -- a fan-out: an operation that takes several requests to several cells of a group.
+ * fanout.h -- a fan-out: an operation that sends requests to several cells of a group.
  *
  * A fan-out runs in steps.  A step sends any number of requests, and the next step begins when
  * all of them have ended.  The requests have the fan-out's deadline, and end when the engine

@@ -74,8 +74,8 @@ void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *
         (request_needs_twophase(request) || request_guard_needs_twophase(request))) {
         e->in_group.expects_twophase = true;
         if (e->in_group.group_epoch != 0) {
-            /* A lack of memory is ignored here, because the call that follows will fail for the
-             * same reason. */
+            /* begin() fails only if memory runs out.  Ignore that here, because starting the
+             * request will then fail for the same reason. */
             (void)begin(e, now_ms);
         }
     }

@@ -94,8 +94,9 @@ bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
  * is how many times in a row cells have answered it with `moved` or `paused`. */
 uint64_t group_pause_ms(struct engine *e, uint32_t refusals);
 
-/* Routes the calls and watches that are waiting at this engine again.  Runs for all engines
- * after a new map has been read, and periodically for an engine whose cell is unreachable. */
+/* Chooses a cell again for each call and watch that is waiting at this engine.  This function runs
+ * for all engines after a new map has been read.  It also runs periodically for an engine whose
+ * cell is unreachable. */
 void group_reroute(struct engine *e, uint64_t now_ms);
 
 /* In a group, call_begin() sends a call that names a node to the engine for that name, and the

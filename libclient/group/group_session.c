@@ -41,9 +41,9 @@ static void on_local_call_deadline(struct call *c, uint64_t now_ms)
         const struct call *own = c == s->opening ? cs->opening : cs->closing;
         const char *why = cs->engine->trouble;
         rc = own != NULL ? call_abandoned_rc(own, rc) : rc;
-        /* Normally the last cell's error text is reported.  But if the program's endpoint is the
-         * local socket of a follower, the errors at other cells only result from the error at that
-         * first cell.  In that case, keep the first error text. */
+        /* Normally the last cell's error text is reported.  But the program may have connected to
+         * the local socket of a follower.  The errors at other cells are then only consequences of
+         * the first cell's error, so keep the first error text. */
         const bool keeps = c->answer != NULL && c->answer->detail[0] != 0 &&
                            endpoints_is_local(&s->engine->endpoints);
         if (c->answer != NULL && why[0] != 0 && !keeps) {
@@ -185,9 +185,10 @@ static void hand_over(struct lockd_session *s, struct lockd_session *cs)
     call_queue_wake(cs->engine, &cs->queue);
 }
 
-/* Creates a call of the group session that takes over from `from`, a per-cell session's open or
- * close call.  The new call gets the deadline and the `answer` through which the program receives
- * the result.  Does nothing if `from` is NULL. Returns false if out of memory. */
+/* Moves the program's pending open or close from a per-cell session to the group session `s`.
+ * Creates a call in `*ret_own`, and transfers to it the deadline of the call `from` and the
+ * `answer` in which the program receives the result.  Does nothing if `from` is NULL.  Returns
+ * false if out of memory. */
 static bool take_answer(struct lockd_session *s, const struct call_kind *kind,
                         struct call *from, struct call **ret_own)
 {

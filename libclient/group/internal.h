@@ -42,11 +42,13 @@ struct id_copy {
  * yet; see unapplied.c. */
 struct unapplied {
     struct hash_table records;
-    /* The records of writes that still need a read to confirm that their cell has applied them.
-     * Oldest first.  A record isn't in this list while its read is pending. */
+    /* The records of writes that aren't yet known to be applied, oldest first.  The client confirms
+     * each write with a read from its cell.  While that read is pending, the record isn't in this
+     * list. */
     struct list idle;
-    /* A cross-cell write couldn't be recorded.  From now on all sequential reads go to the master,
-     * because a follower might not have applied that write. */
+    /* The client failed to add a cross-cell write to `records`.  From now on, all reads at the
+     * consistency level `sequential` go to the master, because a follower might not have applied
+     * that write. */
     bool is_incomplete;
 };
 
@@ -70,7 +72,7 @@ struct group {
     uint32_t fruitless_reads; /* Consecutive reads of the map that returned no newer one. */
     uint32_t round_robin;     /* Rotates the choice of a cell where any cell will do. */
     uint64_t poll_ms;         /* When to check next for unreachable cells, or TIMER_NEVER. */
-    struct timer timer;       /* Calls group_tick(); is among `entry_engine`'s timers. */
+    struct timer timer;       /* Runs group_tick().  `entry_engine` manages this timer. */
 
     struct hint hints[GROUP_HINTS];
     /* The engine of an unreachable cell, while its calls are being routed again; NULL at all other
@@ -165,7 +167,8 @@ struct wire_text route_name(const struct call *c);
 /* Returns the cell to ask about a name: the cell that a redirect has named for it, or else the
  * name's default cell in the group's map.  The client must have that map. */
 const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name);
-/* Records that the cell with this id stores the top-level name of `name`. */
+/* Caches a redirect: remembers that the cell with this id stores the top-level directory or file in
+ * the path `name`. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell);
 /* Call whenever the routing of a name may have changed.  The followers of the name's new cell may
  * have outdated data for it.  So the client then sends each cell's sequential reads to its master,
@@ -198,18 +201,18 @@ bool request_guard_needs_twophase(const struct wire_request *r);
  * transaction with one operation.  Does nothing if a cell may already have received the write.
  * Must be called before name_fifo_attach(). */
 void twophase_call_wrap(struct call *c);
-/* Resends a refused write as a cross-cell transaction, if the write requires a lock under another
- * top-level name.  Such a write is sent on its own only before the client discovers the group.
- * Returns true if the reply is consumed. */
+/* Resends a refused write as a cross-cell transaction, if the write requires a lock in a different
+ * top-level directory.  This is needed only if the write was sent before the client discovered the
+ * group, because later ones start as transactions.  Returns true if it has consumed the reply. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 /* Chooses the coordinator of a cross-cell transaction: the participating cell with the lowest id.
  * Returns a path from the transaction that this cell stores.  The request identifies its
  * coordinator by that path, in the field `home`. */
 struct wire_text twophase_call_coordinating_name(const struct call *c);
 /* Picks another coordinator after a cell has refused to coordinate a transaction.  Used when the
- * client has no map of the group.  The cell that stores the request's `home` path is the
- * coordinator, so this sets `home` to the transaction's next top-level name.  Returns false if none
- * is left. */
+ * client has no map of the group.  The coordinator is whichever cell stores the path in the
+ * request's `home` field.  So this function sets `home` to the transaction's next top-level name.
+ * Returns false if no name is left. */
 bool twophase_call_try_next_coordinator(struct call *c);
 /* Adds the client's sessions in the other cells to the request for a cross-cell transaction.  Does
  * so only if those cells need the sessions, for example to check that the client holds a lock.  The
@@ -230,11 +233,12 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
  * own committed cross-cell writes.  If so, also starts linearizable reads whose replies will
  * confirm that those writes are applied. */
 bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
-/* Returns whether the command must wait because it could overtake a cross-cell write of its own
- * session.  If so, the function has paused the call. */
+/* Returns whether the command must wait for an earlier cross-cell transaction of its session.  The
+ * transaction has committed, but the cell may not have applied it yet, so the command could
+ * overtake it.  If the result is true, this function has already paused the call. */
 bool unapplied_delays(struct call *c, uint64_t now_ms);
-/* Call when a group session is being freed.  Clears the pointers to the session in each struct
- * unapplied_record, which tracks committed writes that a cell may not have applied yet. */
+/* Call when a group session is being freed.  Clears all pointers to it from the records of
+ * committed writes that a cell may not have applied yet (struct unapplied_record). */
 void unapplied_disown(struct group *g, const struct lockd_session *session);
 void unapplied_free(struct group *g);
 
@@ -253,19 +257,22 @@ bool name_fifo_has_later(const struct call *c);
 /* Resumes the session's oldest unfinished command to this top-level name, if route_block() has
  * paused it. */
 void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top_hash);
-/* Returns the engine whose cell has just executed an earlier command of the call's session to the
- * same top-level name, and so is known to store that name.  NULL if there is none. */
+/* Returns the engine (connection) of the cell that is known to store the call's top-level
+ * directory, or NULL if there is none.  The cell is known if it has just executed another command
+ * of the same session in that directory. */
 struct engine *name_fifo_engine(const struct call *c);
 /* Returns whether the session's earlier commands to the same top-level names allow this call to
  * be sent now.  If so, the caller must send it. */
 bool name_fifo_admits(struct call *c);
-/* Processes the reply to a command.  If the reply proves that the call's cell stores the top-level
- * name, later commands to that name may be pipelined.  Otherwise any earlier proof is discarded. */
+/* Updates the call's FIFOs from the reply to its command.  If the reply proves that the cell stores
+ * the call's top-level name, later commands to that name may be pipelined to that cell.  After any
+ * other reply they may not, until a new reply proves it again. */
 void name_fifo_answered(struct call *c, const struct wire_reply *reply);
-/* Call when a cell has refused `c` with `paused`.  The cell then refuses the session's later
- * requests too, until `c` is retried or its request number is abandoned.  Abandons the numbers of
- * `c` and of the session's other commands to the same top-level names, so they are retried under
- * new numbers.  Does nothing if that could reorder these commands. */
+/* Call when a cell has refused `c` with the error `paused`.  The cell then refuses the session's
+ * later requests too, until the client retries `c` or gives up its request number.  This function
+ * gives up the numbers of `c` and of the session's other commands to the same top-level names, so
+ * that their retries get new numbers.  It keeps the numbers if renumbering could reorder these
+ * commands, or if `c` may already have been executed. */
 void name_fifo_renumber(struct call *c, uint64_t now_ms);
 
 /* ----------------------------------------------------------- group_session.c */
@@ -282,12 +289,12 @@ void cell_session_attach(struct lockd_session *s, struct lockd_session *cs);
 /* Returns the per-cell session of the group session `s` at this engine, or NULL if there is
  * none. */
 struct lockd_session *cell_session_at(const struct lockd_session *s, const struct engine *e);
-/* Returns the per-cell session of `s` at this engine, and starts opening one if there is none.
- * NULL if out of memory, or if the existing one is being closed. */
+/* Returns the per-cell session of the group session `s` at this engine, and starts opening one if
+ * there is none.  Returns NULL if out of memory, or if the existing session is being closed. */
 struct lockd_session *cell_session_ensure(struct lockd_session *s, struct engine *e);
-/* Makes the id of `cs` the session id that the program sees.  Call this function when `cs` holds or
- * requests a lock or ephemeral handle.  Does nothing if the program already sees the id of a
- * session that holds one. */
+/* Makes the id of the per-cell session `cs` the session id that the program sees.  Call this
+ * function when `cs` holds or requests a lock or ephemeral handle.  Does nothing if the program
+ * already sees the id of another per-cell session that holds a lock or ephemeral handle. */
 void cell_session_expose_id(struct lockd_session *cs);
 /* Returns whether the per-cell session's lease is being renewed in time and its engine is
  * connected to the master. */
@@ -307,16 +314,16 @@ void binding_requested(struct call *c, uint64_t now_ms, uint64_t cell);
  * revoke that choice.  Returns true while a cell is asking for such a choice or one is in effect;
  * the caller must then call again periodically. */
 bool bindings_update(struct lockd_session *s, uint64_t now_ms);
-/* Call when the per-cell session `cs` has ended.  If a migration would have passed another
- * session's locks to `cs`, sets that session's `dangling` flag, because those locks could now be
- * lost. */
+/* Call this when the per-cell session `cs` has ended.  Finds the client's sessions at other cells
+ * whose locks `cs` was to inherit in a migration.  Sets their `dangling` flag, because a migration
+ * could now lose those locks. */
 void bindings_on_session_end(struct lockd_session *cs);
 /* Returns a bit mask of the cells that this session's locks could reach through one or more
  * migrations, including the session's own cell.  A lock can migrate only to a cell that its session
  * has named in a session.bind request. */
 uint64_t binding_reachable_cells(const struct lockd_session *cs);
-/* Returns whether one or more migrations could pass this session's locks to a session that has
- * ended, so that the locks would be lost. */
+/* Returns whether migrations could lose the locks of `cs` by passing them to a session that has
+ * ended, either directly or through other cells. */
 bool binding_dangles(const struct lockd_session *cs);
 /* Returns whether the per-cell session has named a session at another cell to inherit its locks in
  * a migration.  A session.bind request that is still unanswered counts too. */
@@ -324,15 +331,16 @@ bool binding_exists(const struct lockd_session *cs);
 
 /* ---------------------------------------------------------------- location.c */
 
-/* Call just before sending `c`.  If `c` requests a lock or ephemeral handle, starts tracking which
- * cells may come to have it.  Returns false if `c` must wait, because a migration could transfer
- * the lock or handle to a session that has ended. */
+/* Call just before sending `c`.  If `c` requests a lock or an ephemeral handle, starts tracking the
+ * cells to which that lock or handle could migrate.  Returns false if `c` must wait, because a
+ * migration could transfer the lock or handle to a session that has ended. */
 bool location_on_request(struct call *c);
-/* Stops tracking the lock or handle that a call requested, when the cell hasn't executed the
- * call and never will. */
+/* Call when it is certain that the cell hasn't executed an acquire or open request, and never will.
+ * Stops tracking which cells may have the requested lock or handle. */
 void location_on_refused(struct call *c);
-/* For a session that has just become a group session: records that all locks and ephemeral
- * handles that it holds or has requested are in the entry cell. */
+/* Call when an ordinary session has just been converted to one that spans the group's cells.
+ * Records that all its locks and ephemeral handles, held or requested, are in the cell that the
+ * program connected to. */
 void locations_init(struct lockd_session *s);
 /* Marks this per-cell session's locks and ephemeral handles as possibly present in every cell
  * to which they can migrate. */
@@ -340,7 +348,7 @@ void locations_widen(struct lockd_session *cs);
 /* Starts a read for each lock or handle of the session that may be in several cells, to find
  * out which cell has it. */
 void locations_look_up(struct lockd_session *s, uint64_t now_ms);
-/* Cancels the reads that locations_look_up() has started. */
+/* Cancels the session's pending reads that find out which cell has a lock or handle. */
 void locations_stop_lookups(struct lockd_session *s);
 
 #endif

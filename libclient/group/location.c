@@ -12,8 +12,8 @@
  * Only a read, the *lookup*, shrinks the mask: the cell that stores the name also has the lock, and
  * only bindings from that cell onward can move it away.  That conclusion is valid if no binding
  * began or ended during the read, and no session in the mask may have expired.  If one may have
- * expired, the reply must list the lock's holder explicitly.  A lock thus survives when the cell
- * that it has migrated away from is shut down.
+ * expired, the reply must list the lock's holder explicitly.  Lookups let a lock survive when a
+ * cell that it has migrated away from is shut down.
  */
 #include "libclient/group/internal.h"
 
@@ -29,9 +29,11 @@ static bool is_ambiguous(const struct location *loc)
     return (loc->cells & (loc->cells - 1)) != 0;
 }
 
-/* Counts one lock or handle in `ambiguous_locations` and `dependents`: `delta` is 1 to add it, or
- * -1 to remove it.  A pending request that can be in only one cell isn't counted in `dependents`.
- * If the session at that cell ends, such a request just ends with an unknown outcome. */
+/* Updates the session's counters for one lock or handle: `delta` is 1 to add it, or -1 to remove
+ * it.  `ambiguous_locations` counts those that may be in several cells.  `dependents` counts, for
+ * each cell, those that need the session at that cell.  It omits a request that isn't granted yet
+ * and can be in only one cell.  If the session there ends, that request just ends with an unknown
+ * outcome. */
 static void add_to_counters(struct lockd_session *s, const struct location *loc, size_t delta)
 {
     s->group_session.ambiguous_locations += is_ambiguous(loc) ? delta : 0;
@@ -271,8 +273,8 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
     const bool is_possible = cs != NULL && (loc->cells & cell_bit(c->engine)) != 0;
     if (!loc->granted) {
         /* The acquire or open request is still unanswered.  Shrink the mask of possible cells only
-         * if the node is still in the cell that got the request.  If the node has migrated, only
-         * the request's reply shows whether a grant has migrated with it. */
+         * if the node is still in the cell that got the request.  Otherwise the request may have
+         * been granted just before the node migrated, and only its reply can show that. */
         if (is_possible && item.call->engine == c->engine && all_leases_valid(&item, now_ms)) {
             set_location(item.session, loc, loc->cells & binding_reachable_cells(cs),
                          /* granted= */ false);
@@ -283,8 +285,8 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
                      /* granted= */ true);
         cell_session_expose_id(cs);
     } else if (all_leases_valid(&item, now_ms)) {
-        /* The node is now in a cell to which the lock or handle can't have migrated.  So the node
-         * that was locked or opened must have been deleted. */
+        /* The lock or handle can't have migrated to the cell that now serves this name.  So the
+         * node that was locked or opened must have been deleted. */
         set_location(item.session, loc, /* cells= */ 0, /* granted= */ false);
     } else {
         return !is_possible || item.lock == NULL || !has_more_holders(reply);
@@ -325,11 +327,10 @@ static void on_lookup_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
 static const struct call_kind location_lookup = {
     .succeeded = on_lookup_succeeded, .failed = on_looked_up, .ended = on_lookup_ended};
 
-/* Chooses the cell to ask first about a lock or handle that may have migrated, and returns its
- * engine.  The cell must be one that may have the item, and the client's session there must be
- * healthy.  Returns NULL if there is no such cell.  Also returns NULL if the item can still migrate
- * and the sessions in all its possible cells are healthy, because the answer could be outdated at
- * once. */
+/* Chooses which cell to ask first whether it has a lock or handle (`item`) that may have migrated.
+ * Returns the engine of a cell that may have the item and in which the client's session is healthy,
+ * or NULL if there is none.  Also returns NULL if the item can still migrate and the sessions are
+ * healthy in all cells that may have it, because the answer could become outdated immediately. */
 static struct engine *engine_to_ask(const struct lock_or_handle *item)
 {
     struct engine *e = NULL;

@@ -36,9 +36,9 @@ void lock_list_split_cursor(struct call *c)
     if (index > 0 && index < GROUP_CELLS_MAX) {
         c->lock_list_cell = (uint32_t)index;
         c->request.page_cursor -= index << CELL_SHIFT;
-        /* The cursor points into a later cell's list, and that cell is asked separately.  This
-         * first request then only has to fetch the epoch of the group's map, so it asks for as few
-         * locks as possible. */
+        /* The cursor points past the first cell's locks, so a separate request to another cell will
+         * fetch the page.  This request is then needed only to learn the version of the group's
+         * map, so it asks for as few locks as possible. */
         c->request.limit = 1;
     }
 }

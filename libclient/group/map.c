@@ -9,7 +9,7 @@
  * the highest epoch.
  *
  * The client reads the map immediately when a cell reports a higher epoch.  While a cell is
- * unreachable, pauses a call for long, or redirects to an unknown cell, the client asks the
+ * unreachable, keeps answering `paused`, or redirects to an unknown cell, the client polls the
  * cells in rotation, with exponential backoff.
  */
 #include "libclient/group/internal.h"

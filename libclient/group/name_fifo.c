@@ -38,11 +38,11 @@ struct name_fifo {
      * are queued in `calls` at present. */
     size_t references;
     struct list calls; /* The queued commands (struct name_fifo_entry), oldest first. */
-    /* The engine whose cell executed the last answered command, and so stores the name; NULL if
-     * unknown. */
+    /* The engine for the cell that is known to store the name, because it executed the most
+     * recently answered command.  NULL if that cell is unknown. */
     struct engine *confirmed;
-    /* The number of the connection on which `confirmed` got that answer.  After a reconnect,
-     * `confirmed` is ignored. */
+    /* Identifies the connection on which the engine `confirmed` received the answer to the last
+     * command.  After a reconnect, `confirmed` is ignored. */
     uint64_t confirmed_link;
 };
 
@@ -107,8 +107,9 @@ static bool add_entry(struct call *c, struct wire_text name)
     return true;
 }
 
-/* Gives a cross-cell transaction one FIFO entry for each of its top-level names.  Returns false
- * if out of memory. */
+/* Attaches a cross-cell transaction to the FIFO of each top-level name that it uses, but doesn't
+ * queue it yet.  Each FIFO keeps the session's commands to one name in order.  Returns false if out
+ * of memory. */
 static bool add_entries(struct call *c)
 {
     struct wire_text name;
@@ -237,9 +238,9 @@ struct engine *name_fifo_engine(const struct call *c)
 }
 
 /* Returns whether `c` may be sent without waiting for the reply to `before`, the previous command
- * to the same top-level name.  Returns false if `before` is a retransmission.  The cell may have
- * stored the error `moved` for an earlier attempt, and would repeat that error even if the name has
- * since migrated back.  It would then execute `c` ahead of `before`. */
+ * to the same top-level name.  One condition is that `before` isn't a retransmission.  If it is,
+ * the cell may have stored the error `moved` for an earlier attempt.  The cell would repeat that
+ * error even if the name has since migrated back, and would then execute `c` ahead of `before`. */
 static bool may_follow(const struct call *c, const struct call *before)
 {
     return !c->waits && name_fifo_engine(c) == c->engine && name_fifo_is_single(before) &&
@@ -267,8 +268,9 @@ bool name_fifo_admits(struct call *c)
         return false;
     }
     /* If the previous command was routed to another cell and back, it now has a higher request
-     * number than this one.  The cell could then refuse it with `paused` and still execute this
-     * one, out of order.  So give this command a new number too. */
+     * number than this one.  The cell could then refuse the previous command with `paused` and
+     * still execute this one, out of order.  So call_acknowledge() retires this command's number,
+     * and the command gets a new one. */
     if (before != NULL && !c->maybe_executed && c->request.request < before->request.request) {
         call_acknowledge(c);
     }

@@ -12,8 +12,8 @@
 #include "libclient/group/internal.h"
 
 enum {
-    /* The number of consecutive redirects that are followed without a backoff.  More suggest
-     * that the cells point at each other. */
+    /* The client follows this many consecutive redirects without a backoff.  A longer chain
+     * suggests that the cells are redirecting to each other. */
     HOPS_AT_ONCE = 2,
     PAUSE_MS_FIRST = 4, /* The first backoff, which doubles with each refusal. */
     /* The backoff stops doubling at this value, so that it adds at most this much to the time for
@@ -24,8 +24,8 @@ enum {
     SHORT_PAUSES = 40,
     /* The backoff once a call has been refused more than SHORT_PAUSES times. */
     PAUSE_MS_LONG = 500,
-    /* A call's last retry is sent only if two round trips plus this margin remain before its
-     * deadline. */
+    /* A refused call is normally retried only if there is time for the reply before its deadline.
+     * This margin is added to the estimate of that time. */
     REPLY_MARGIN_MS = 10,
     ROUND_TRIP_MS_MAX = 250,
     /* The timeout of group.take, the request that completes a migration at its destination, in
@@ -115,9 +115,10 @@ static bool ends_here(struct call *c, uint64_t now_ms)
 }
 
 /* Counts a refusal and returns the backoff before the retry, with jitter to keep competing clients
- * apart.  A cross-cell transaction uses only the delay that the master suggests, since the master
- * increases that delay itself.  After a client has lost several conflicts, the master also briefly
- * keeps the contested names free for it, and a longer backoff would miss that window. */
+ * apart.  A cross-cell transaction waits only as long as the master suggests, for two reasons.  The
+ * master already increases that delay with each refusal.  Also, once a request has been refused
+ * several times, the master briefly holds back competing requests, and a longer backoff would miss
+ * that window. */
 static uint64_t pause_after(struct call *c, const struct wire_reply *reply)
 {
     const uint64_t half_ms = reply->retry_ms / 2;
@@ -144,9 +145,9 @@ static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
            REPLY_MARGIN_MS;
 }
 
-/* Schedules the retry of a refused call.  If the retry's reply couldn't arrive before the deadline,
- * the call just waits for its deadline.  It then times out with the cell's reason for the refusal,
- * whereas an unanswered retry would leave its outcome unknown.  A call is always retried if it must
+/* Schedules the retry of a refused call.  Skips the retry if its reply couldn't arrive before the
+ * call's deadline, because an unanswered retry would leave the outcome unknown.  The call then
+ * times out with the cell's reason for the refusal.  The retry is never skipped if the call must
  * reach the cell eventually, or may already have been executed. */
 static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
@@ -181,8 +182,8 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     call_acknowledge(c);
     location_on_refused(c);
     if (now_ms - c->sent_ms >= PAUSE_MS_LONG) {
-        /* The cell held the call for a long time, for example while it waited for a lock.  So a new
-         * migration caused this redirect, and the backoff starts over. */
+        /* The cell took a long time to answer, for example because the call was waiting for a lock.
+         * So this redirect comes from a new migration, and the backoff starts over. */
         c->refusals = c->hops = 0;
     }
     if (!group_follow(c->engine, now_ms, route_name(c), reply)) {
@@ -209,10 +210,10 @@ void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *rep
     }
 }
 
-/* Stops the session from sending commands for one round trip after the error `paused`.  To keep the
- * commands in order, the cell also refuses those that were sent before this error arrived.  Each of
- * these refusals makes it refuse further commands, so a session that never stopped sending would be
- * refused forever. */
+/* Stops the session from sending commands for one round trip, but at most PAUSE_MS_SHORT, after the
+ * error `paused`.  Once a cell has refused a command, it also refuses the later ones that are
+ * already on their way, to keep them in order.  Each of those refusals has the same effect, so a
+ * session that never stopped sending would be refused forever. */
 static void keep_quiet(const struct call *c, uint64_t now_ms)
 {
     if (c->session == NULL || !operation_is(c->request.method, OP_IS_COMMAND) ||

@@ -33,7 +33,7 @@ enum {
 enum {
     /* The tag of a stat request for a directory that is migrating between two cells. */
     TAG_GIVEN = GROUP_CELLS_MAX,
-    TAG_NO_CELL, /* A failure that no cell has caused. */
+    TAG_NO_CELL, /* The tag for reporting a local failure, such as a lack of memory. */
 };
 
 #define ROOT "/ls/local"
@@ -45,22 +45,24 @@ struct root_list {
      * answered the program's call. */
     struct engine *first;
     struct answer *answer;
-    /* The list request that is sent to each cell.  Its cursor points into `after`. */
+    /* The request that asks each cell for a page of its root directory.  The request's cursor
+     * points into `after`. */
     struct wire_request request;
     /* The merged reply, with the log position and read level of the first cell's reply. */
     struct wire_reply result;
     uint32_t limit;
     uint32_t rounds;
     uint64_t epoch;     /* The highest map epoch in any reply. */
-    uint64_t map_epoch; /* The epoch of the map that lists this round's cells. */
+    /* The epoch of the group's map when the client last sent the request to all cells. */
+    uint64_t map_epoch;
     /* True while the current round of requests to all cells has found no sign of a migration or a
      * new map since the previous round. */
     bool stable;
     /* Each cell's count of migrations, from its latest reply. */
     uint64_t moves[GROUP_CELLS_MAX];
     char cells[GROUP_CELLS_MAX][GROUP_NAME_MAX + 1];
-    /* The name at which the merged page ends, because some cell's entries after it may be missing;
-     * "" if the page reaches the directory's end. */
+    /* The name at which the merged page ends.  Beyond this name, some cell's entries may be
+     * missing.  "" if the page reaches the end of the directory. */
     char last[GROUP_TOP_MAX + 1];
     /* The merged entries, sorted by name, with room for `limit` + 1.  Each entry owns its
      * name. */
@@ -146,8 +148,9 @@ static void add_entry(struct root_list *l, struct wire_child entry)
 
 /* ---------------------------------------------- processing the cells' replies */
 
-/* Sends a stat for a directory that is in transit between two cells, and so in neither cell's
- * list.  The stat also completes the migration if it was interrupted. */
+/* Sends a stat request for `given`, a migrating directory that its source cell has handed over but
+ * its destination doesn't serve yet.  Neither cell lists such a directory.  The request also
+ * completes the migration if it was interrupted. */
 static void ask_for_given(struct root_list *l, uint64_t now_ms, struct wire_text given)
 {
     char top[GROUP_TOP_MAX + 1];
@@ -290,9 +293,9 @@ static struct root_list *root_list_new(const struct wire_request *r)
     l->request = request_for(OP_NODE_LIST, ROOT);
     l->request.level = r->level;
     l->request.max_age_ms = r->max_age_ms;
-    /* Ask each cell for extra entries, because the merge may omit the map file and the cell's copy
-     * of acl/. If those filled a cell's whole page, the program would get no name at which to start
-     * the next page. */
+    /* Ask each cell for extra entries, because two may be dropped when the cells' listings are
+     * merged: the shard map's file and the cell's copy of acl/.  If a cell's page contained only
+     * these two, the program would get no name at which to start the next page. */
     l->request.limit = limit + LEFT_OUT_MAX < ENTRIES_MAX ? limit + LEFT_OUT_MAX : ENTRIES_MAX;
     if (r->after.size > 0) {
         copy_terminated(l->after, r->after.size + 1, r->after.data, r->after.size);

@@ -28,8 +28,8 @@ struct bytes group_top_of(struct wire_text name)
     return group_top(route_path_of(name));
 }
 
-/* Returns the path that determines to which cell a transaction is sent.  A cell that doesn't store
- * this path answers `moved`. */
+/* Returns the path by which a transaction is routed: `home` if it is set, and otherwise normally
+ * the path of the first operation.  A cell that doesn't store this path answers `moved`. */
 static struct wire_text name_in_txn(const struct wire_request *r)
 {
     if (r->home.size > 0) {
@@ -80,8 +80,8 @@ static bool applies(const struct hint *hint, const struct group_map *map, struct
            (map == NULL || map->epoch == hint->epoch || group_is_sharded(top));
 }
 
-/* The caller passes the engine of `cell` as `to`.  If the group's map doesn't list that cell yet,
- * any engine will do. */
+/* `to` must be the client's engine (its connection and queues) for `cell`.  If the group's map
+ * doesn't list that cell yet, any engine will do. */
 void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
 {
     const struct bytes top = group_top_of(name);
@@ -215,10 +215,10 @@ void route_block(struct call *c)
     c->blocked = true;
 }
 
-/* The winner of an election publishes its value with a write.  If `c` is such a write, makes it
+/* If the call `c` is the write by which an election's winner publishes its value, makes the write
  * conditional on holding the election's lock.  Outside a group this is unnecessary, because the
- * write fails once the lock's session has ended.  In a group, the write might be sent in a
- * different per-cell session from the one that held the lock. */
+ * write fails once the lock's session has ended.  In a group, the client has a session at each
+ * cell, and might send the write in a different session from the one that held the lock. */
 static void guard_leader_write(struct call *c)
 {
     struct wire_request *r = &c->request;
@@ -266,8 +266,8 @@ bool group_admits(struct call *c, uint64_t now_ms)
     return true;
 }
 
-/* Returns whether a waiting call must be routed again: route_block() has paused it, or its name now
- * belongs to a different cell. */
+/* Returns whether the client must choose a cell for a waiting call again.  It must if route_block()
+ * has paused the call, or if the call's name now belongs to a different cell. */
 static bool needs_route(struct call *c)
 {
     if (c->blocked) {

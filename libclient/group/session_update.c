@@ -11,8 +11,8 @@
 #include "libclient/group/internal.h"
 
 enum {
-    /* A session that spans a group consists of ordinary sessions in single cells.  It is updated at
-     * this interval while it waits for one of those, or for a connection. */
+    /* A group session consists of ordinary sessions in single cells.  While it waits for one of
+     * those sessions or for a connection, the client updates it at this interval. */
     POLL_MS = 100,
     LOOKUP_MS = 100, /* Interval between attempts to find the cell that has a lock or handle. */
     /* If none of a group session's cells responds, the client tries to keep it alive by opening a
@@ -180,8 +180,9 @@ static struct engine *choose_fallback_engine(const struct lockd_session *s)
     return NULL;
 }
 
-/* Returns whether this per-cell session may inherit locks from another one through migrations, or
- * is needed because a migration's source cell has asked for a session at this cell. */
+/* Returns whether a migration may need this per-cell session.  That is so if it may inherit locks
+ * from the client's session at another cell, or if another cell has asked the client to have a
+ * session here. */
 static bool is_destination(const struct lockd_session *cs)
 {
     const struct group_cell *cell = cell_of_engine(cs->engine);
@@ -195,8 +196,8 @@ static bool is_destination(const struct lockd_session *cs)
     return false;
 }
 
-/* Ends each per-cell session that nothing needs, if it is still trying to open or its cell has left
- * the group. */
+/* Ends the unused per-cell sessions that are still trying to open, or whose cell has left the
+ * group. */
 static void drop_unused_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
     for (struct lockd_session *cs = cell_session_after(s, NULL), *next; cs != NULL; cs = next) {
@@ -205,8 +206,9 @@ static void drop_unused_cell_sessions(struct lockd_session *s, uint64_t now_ms)
             cell_session_is_essential(cs) || has_calls(cs) || is_destination(cs)) {
             continue;
         }
-        /* Close the session properly if possible.  If it were left to expire, a new master of
-         * its cell would wait for the session's cache lease. */
+        /* Close the session properly if possible.  If it were left to expire, then after a
+         * fail-over the cell's new master would hold up writes until the session's cached data had
+         * expired. */
         if (!cell_session_is_healthy(cs) ||
             !session_begin_close(cs, now_ms, now_ms + cs->engine->config.connect_ms,
                                  /* answer= */ NULL)) {
@@ -226,8 +228,9 @@ static bool has_opening_cell_session(const struct lockd_session *s)
     return false;
 }
 
-/* Makes the opening of a group session time out at once if every cell has failed for a reason that
- * retrying can't fix, such as an untrusted certificate.  Call it when no cell is left to try. */
+/* Stops trying to open a group session if every cell has failed for a reason that retrying can't
+ * fix, such as an untrusted certificate.  It does so by making the open call time out at once.
+ * Call this function when no cell is left to try. */
 static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
 {
     bool refused = s->opening != NULL && s->opening->deadline_ms != TIMER_NEVER;
@@ -247,8 +250,8 @@ static void give_up_if_refused(struct lockd_session *s, uint64_t now_ms)
  * opens a session at another cell to stay alive.  Otherwise drops unused sessions. */
 static uint64_t maintain_cell_sessions(struct lockd_session *s, uint64_t now_ms)
 {
-    /* Calls are queued at the group session itself only if no per-cell session could be created
-     * for them. */
+    /* Retry the calls for which no session could be created at their cell.  Only such calls wait in
+     * the queue of `s` itself. */
     while (!list_empty(&s->queue.unsent)) {
         call_retry(LIST_ELEMENT(s->queue.unsent.next, struct call, at), now_ms);
     }

@@ -6,8 +6,8 @@
  * The client sends the transaction to one of these cells, the coordinator, whose master runs the
  * two-phase commit.  The request's `home` identifies the coordinator by one of the transaction's
  * names, and the call is routed by that name.  Any of the cells would be correct.  All clients
- * choose the one with the lowest id, so that competing transactions meet in one log before they
- * hold up any names in other cells.
+ * choose the one with the lowest id, so that competing transactions conflict at that cell before
+ * they hold up any names in other cells.
  *
  * A single write whose guard (a lock that must be held for the write to take effect) is under a
  * different top-level name is also sent as such a transaction.
@@ -23,8 +23,8 @@ static bool have_same_top(struct wire_text a, struct wire_text b)
     return bytes_equal(group_top_of(a), group_top_of(b));
 }
 
-/* Returns whether `name` is the transaction's first name under its top-level name.  `end` is
- * the position of the iterator just after it has yielded `name`. */
+/* Returns true if no earlier path in the transaction has the same first component as `name`.  `end`
+ * is the position of the iterator just after it has yielded `name`. */
 static bool is_first_of_top(const struct wire_request *txn, struct wire_text name, uint32_t end)
 {
     struct wire_text other;
@@ -313,9 +313,10 @@ void twophase_call_wrap(struct call *c)
     c->kind = &wrapped_write;
 }
 
-/* Resends a write as a transaction, under a new request number, after a cell has refused it for
- * requiring a lock under another top-level name.  Does nothing if a later command to the same
- * top-level name is queued, because that command would overtake the write. */
+/* Resends a refused write as a transaction, with a new request number.  This applies if the write
+ * requires a lock in a different top-level directory, and the cell refused it for that reason.
+ * Does nothing if a later command for the write's top-level directory is queued, because that
+ * command would overtake the write. */
 bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     if (reply->error != WIRE_BAD_NAME || c->kind != &call_plain || c->maybe_executed ||

@@ -11,8 +11,8 @@
 /* The state that an engine (a client's connection to one cell, with its queues) has when the client
  * talks to a group of cells. */
 struct group_engine {
-    /* The engine's number; 0 for the engine that the program created.  In a bit mask of cells, the
-     * bit with this number stands for the engine's cell. */
+    /* The index of this engine (the client's connection to one cell); 0 for the engine that the
+     * program created.  It is also the cell's bit position in bit masks of cells. */
     uint32_t index;
     uint64_t cell_id;     /* The id that the engine's cell has reported; 0 until it has. */
     uint64_t group_epoch; /* The epoch of the group map that the engine's cell has. */
@@ -25,8 +25,8 @@ struct group_engine {
     /* The number of the last request sent before `must_confirm` was set.  Only the answer to a
      * later request clears that flag. */
     uint64_t confirm_after;
-    /* The program has requested a cross-cell transaction.  A client that may use only the endpoints
-     * it was given (`only_given`) creates its struct group only once this is set. */
+    /* Set once the program has requested a cross-cell transaction.  Until then, a client that is
+     * restricted to its configured endpoints (`only_given`) doesn't create its struct group. */
     bool expects_twophase;
     /* The pending request that completes a migration to this cell (group.take), or NULL. */
     struct call *take;
@@ -43,18 +43,21 @@ struct group_session {
      * locks can migrate.  If this happens while the client is asking which cell has a lock, the
      * reply is ignored. */
     uint64_t binding_changes;
-    /* The number of locks and ephemeral handles that may be in more than one cell. */
-    size_t ambiguous_locations;
-    /* The number of pending reads that find out which cell has a lock or handle that may have
+    /* The number of locks and ephemeral handles whose cell is uncertain, because they may have
      * migrated. */
+    size_t ambiguous_locations;
+    /* The number of pending lookups.  A lookup is a read that finds out which cell has a lock or
+     * handle after a possible migration. */
     size_t lookups;
-    /* The earliest time to start more of the reads that `lookups` counts. */
+    /* The earliest time to start more lookups: reads that find out which cell has a lock or handle
+     * that may have migrated. */
     uint64_t next_lookup_ms;
     /* The earliest time at which another fallback session may be opened: a per-cell session
      * whose only purpose is to keep the group session alive. */
     uint64_t next_fallback_ms;
-    /* The result of closing the group session: the first error in closing a per-cell session that a
-     * lock or handle depends on. */
+    /* The result to report when the group session has closed: the first error from closing a
+     * per-cell session.  An error counts only if a lock or handle depends on that session, or if
+     * the client has no map of the group. */
     enum lockd_rc close_rc;
 
     /* The highest lease expiry time (`valid_until_ms`) that the program may have seen.  The program
@@ -85,28 +88,32 @@ struct cell_session {
      * cell that will inherit the locks.  This is the id of that destination cell, or 0 if the cell
      * isn't asking. */
     uint64_t requested_cell;
-    /* When the cell last asked the client to name a session that inherits its locks (session.bind).
-     * Replies to KeepAlives don't update this time. */
+    /* When the cell last asked the client to name a session that will inherit this session's locks
+     * (session.bind).  The cell also asks in its replies to KeepAlives, but those don't update this
+     * time. */
     uint64_t requested_ms;
     /* The id of the session that inherits this session's locks if they migrate; 0 if there is
      * none. */
     uint64_t bound_session;
     uint64_t bound_cell; /* The id of the cell of `bound_session`. */
-    uint64_t bound_mask; /* The cell of `bound_session`, as a mask with one bit. */
+    uint64_t bound_mask; /* A bit mask of cells in which only the bit for `bound_cell` is set. */
     /* The earliest time for repeating a failed session.bind, the request that names the session
      * that inherits migrating locks. */
     uint64_t next_bind_ms;
     /* After the error `paused`, the session sends no command before this time. */
     uint64_t quiet_until_ms;
-    /* The pending request that sets `bound_session`, or NULL. */
+    /* The pending session.bind request, or NULL.  It tells the cell which session inherits this
+     * session's locks if they migrate. */
     struct call *bind;
-    /* While `bind` is pending, a mask with one bit: the cell to which that request lets this
-     * session's locks migrate.  Otherwise 0. */
+    /* The cell that the pending session.bind request (`bind`) names, as a mask with one bit.  This
+     * session's locks may migrate to that cell.  0 if no request is pending, or if it names no
+     * cell. */
     uint64_t pending_mask;
-    /* The program's copy of this session's id; NULL if the program has never seen the id.  The list
-     * `ids` of the parent group session owns the copy. */
+    /* A copy of this session's id, made when the id is first reported to the application; NULL
+     * before that.  The copy belongs to the list `ids` of the parent session. */
     const char *id_copy;
-    /* The session that would inherit this session's locks in a migration may have ended. */
+    /* This session has named a session in another cell to inherit its locks in a migration, but
+     * that other session may have ended. */
     bool dangling;
     /* At some point, this session has designated a session in another cell to inherit its locks.
      * The locks may therefore have migrated. */
@@ -114,8 +121,8 @@ struct cell_session {
 };
 
 /* Tracks which cells may currently store a lock or an open handle of an ephemeral node.  A
- * migration can move either to another cell without telling the client.  Tracking starts when the
- * acquire or open request is sent. */
+ * migration can move the lock or handle to another cell without telling the client.  Tracking
+ * starts when the acquire or open request is sent. */
 struct location {
     uint64_t cells; /* Mask of the cells that may have the lock or handle. */
     /* A cell has granted the acquire or open request. */
@@ -126,16 +133,17 @@ struct location {
 
 /* ------------------------------------------------------------------- group.c */
 
-/* Creates the client's struct group if `request` may need a cross-cell transaction.  If the cell
- * isn't yet known to be in a group, only notes the need.  Call before each request of a client that
- * may use only the endpoints it was given (`only_given`); such a client needs the struct for
- * nothing else. */
+/* Call this before each request if the client may use only the endpoints that it was given
+ * (`only_given`).  Such a client needs a struct group only for cross-cell transactions.  If
+ * `request` may need such a transaction, this function creates the struct.  If the cell isn't yet
+ * known to be in a group, it only records that the struct is needed. */
 void group_expect(struct engine *e, uint64_t now_ms, const struct wire_request *request);
 /* Prepares a new call for routing.  If a write requires a lock that may be in another cell, wraps
  * the write in a transaction.  If the call belongs to a session, attaches it to the FIFOs that keep
  * the session's commands to each top-level name in order.  Returns false if out of memory. */
 bool group_prepare(struct call *c);
-/* Ends all group sessions and closes all engines of the group. */
+/* Ends all of the program's sessions, and closes the client's connections to all cells of the
+ * group. */
 void group_close(struct engine *entry_engine, uint64_t now_ms);
 /* Frees all group sessions.  Call it before group_free(). */
 void group_destroy_sessions(struct engine *entry_engine);
@@ -144,8 +152,8 @@ void group_free(struct engine *entry_engine);
 /* Does the work that earlier events have deferred.  Updates the group sessions that are marked
  * dirty, starts reading the group's map if that is due, and updates every engine's connection. */
 void group_update(struct engine *e, uint64_t now_ms);
-/* Returns the error text of a cell that the client needs and can't reach; NULL if there is no
- * such cell. */
+/* If the client needs a cell that it can't reach, returns the text of the connection error.
+ * Otherwise returns NULL. */
 const char *group_trouble(const struct engine *entry_engine);
 /* Processes the group-related fields of a reply to cell.status.  Returns the reason if the
  * client must disconnect from this replica, otherwise NULL. */
@@ -173,17 +181,17 @@ void group_tick(struct engine *entry_engine, uint64_t now_ms);
 
 /* ------------------------------------------------------------------- route.c */
 
-/* Like call_enqueue(), but first moves the call to the engine and per-cell session of the cell
- * that stores its name. */
+/* Queues the call for the cell that stores its name.  Like call_enqueue(), but first assigns the
+ * call to the client's connection and session at that cell. */
 void group_enqueue(struct call *c, bool front);
-/* Returns whether the call at the head of its queue may be sent now.  If not, the function has
- * paused the call or queued it elsewhere. */
+/* Returns whether this call, which is first in its send queue, may be sent now.  If not, this
+ * function has already paused the call or moved it to another queue. */
 bool group_admits(struct call *c, uint64_t now_ms);
 
 /* ---------------------------------------------------------------- name_fifo.c */
 
-/* Removes the call for good from the FIFOs that order a session's commands by top-level name, and
- * frees the FIFOs that no other call uses. */
+/* Permanently removes the call from its FIFOs, and frees those that no other call uses.  A session
+ * has one FIFO for each top-level name, to keep its commands to that name in order. */
 void name_fifo_detach(struct call *c);
 /* Appends the call to the FIFO of each top-level name that it touches, so that it runs after
  * the session's earlier commands to those names. */
@@ -241,9 +249,8 @@ void cell_session_on_opened(struct lockd_session *cs, uint64_t now_ms,
  * for that session. */
 void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum lockd_rc rc,
                              const struct wire_reply *reply);
-/* Call this function when closing a per-cell session has finished with the result `rc`.  If the
- * group session depends on `cs` and has no close error yet, `rc` becomes the result of closing the
- * group session. */
+/* Call when a per-cell session has finished closing, with the result `rc`.  The program's session
+ * (the group session) gets the same result, if it depends on `cs` and has no close error yet. */
 void cell_session_on_closed(struct lockd_session *cs, enum lockd_rc rc);
 /* Call when a per-cell session has ended, before its calls are ended.  Expires the group session if
  * it can't safely continue, as when a lock depended on `cs`.  Otherwise saves the calls that a new
@@ -256,8 +263,8 @@ void cell_session_on_end(struct lockd_session *cs, uint64_t now_ms);
 void location_on_granted(struct call *c);
 /* Stops tracking a lock or handle that the session no longer holds or requests. */
 void location_clear(struct lockd_session *s, struct location *location);
-/* If exactly one cell can have the lock or handle, routes further requests for its name to that
- * cell. */
+/* Records a routing hint, so that further requests for `name` go to the cell that has the lock or
+ * handle.  Does nothing unless `location` has narrowed that down to one cell. */
 void location_hint_route(struct lockd_session *s, const struct location *location,
                          const char *name);
 

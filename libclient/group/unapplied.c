@@ -29,9 +29,9 @@
 enum {
     BUCKETS = 1024,
     /* The client keeps a record of committed cross-cell writes until a read confirms that their
-     * cell has applied them.  Normally it sends that read only when a call needs it.  Above this
-     * many records, it also sends the read for the oldest record, so that the record can be
-     * freed. */
+     * cell has applied them.  Normally it sends that read only when a call depends on the writes.
+     * If there are more than this many records, it also confirms the oldest one, so that it can
+     * free that record. */
     IDLE_MAX = 1024,
     /* The most records of unapplied writes that the client keeps.  It reaches this limit only if
      * the reads that would confirm the writes keep failing. */
@@ -48,8 +48,9 @@ struct unapplied_record {
     struct list at; /* Link in the list `idle`, while `barrier` is NULL. */
     struct group *group;
     uint64_t top_hash;
-    /* The group session whose later commands must wait until the writes are applied.  NULL if the
-     * transaction only read the names, had no session, or its session has been freed. */
+    /* The session that made the writes.  Its later commands must wait until the writes are applied.
+     * NULL if the transaction only read the names, if it had no session, or if the session has been
+     * freed. */
     struct lockd_session *session;
     /* The pending read that waits until the cell has applied the writes, or NULL. */
     struct call *barrier;
@@ -195,8 +196,9 @@ static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
 
 /* --------------------------------- recording writes, and delaying later calls */
 
-/* Returns the name that an operation writes.  For a node with a sequence number the request has
- * only a prefix of the name, so the parent directory is returned instead. */
+/* Returns the name of the node that an operation writes.  If the cell appends a sequence number to
+ * the name, the request has only a prefix of it.  In that case, returns the name of the parent
+ * directory. */
 static struct wire_text written_name(const struct wire_request *operation)
 {
     struct wire_text name = operation->name;
@@ -211,10 +213,11 @@ static struct wire_text written_name(const struct wire_request *operation)
     return name;
 }
 
-/* Records that a committed cross-cell transaction has touched `name`, because the name's cell may
- * not have applied the transaction yet.  Does nothing if `name` is under the top-level name that
- * selected the coordinator: that cell has already applied its operations. `session` is the group
- * session whose later commands must wait, or NULL if none must. */
+/* Records that a committed cross-cell transaction has touched `name`, and that the name's cell may
+ * not have applied the transaction yet.  Does nothing if `name` is under the top-level name by
+ * which the transaction was routed.  That name's cell was the coordinator, and has already applied
+ * its operations.  `session` is the group session whose later commands must wait until the
+ * transaction is applied, or NULL if no commands must wait. */
 static void note(const struct call *c, uint64_t now_ms, struct lockd_session *session,
                  struct wire_text name)
 {

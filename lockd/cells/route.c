@@ -48,7 +48,7 @@ struct route {
     /* The time since which queued messages have been waiting without any acknowledgement from the
      * other cell. */
     uint64_t waits_since_ms;
-    /* With ROUTE_LOCKED_OUT: the earliest time for the next attempt to connect. */
+    /* In the state ROUTE_LOCKED_OUT: the earliest time for the next attempt to connect. */
     uint64_t retry_ms;
     enum route_state state;
     bool failed; /* A message has failed since the last route_check(). */

@@ -47,8 +47,8 @@ void routes_send(struct routes *all, const struct group_cell *to, struct bytes m
 /* Writes the queued messages to the sockets, for each cell whose master has been found. */
 void routes_flush(struct routes *all);
 
-/* Iterates over the cells to which messages are failing.  Returns the explanation for the one with
- * index `at`, counted from 0, or NULL if there are no more. `all` may be NULL. */
+/* Returns a text that explains why messages to another cell are failing.  `at` selects one of the
+ * failing cells, counted from 0.  Returns NULL if there are no more.  `all` may be NULL. */
 const char *routes_warning(const struct routes *all, uint32_t at);
 
 /* Call for each message that arrives from another cell.  If this replica can't send its answer to

@@ -12,13 +12,15 @@
 
 /* How long a client should wait before it retries a paused request, by reason for the pause. */
 enum {
-    /* A migration takes only a few log entries, and so does preparing a session for it. */
+    /* A migration takes only a few log entries.  So does registering the session that will inherit
+     * a client's locks at the destination cell. */
     RETRY_MOVING_MS = 10,
     RETRY_SEALED_MS = 100, /* A map change takes several round trips to every cell. */
     /* The request conflicts with an undecided cross-cell transaction, which may be waiting for
      * another cell to elect a master. */
     RETRY_UNDECIDED_MS = 100,
-    /* A cell restored from a backup serves nothing until an operator readmits it. */
+    /* The cell was restored from a backup, and serves nothing until an operator readmits it to the
+     * group. */
     RETRY_RESTORED_MS = 1000,
 };
 
@@ -167,9 +169,9 @@ enum lease_rc group_direct(struct service *s, struct bytes path, struct service_
     return placement.rc;
 }
 
-/* Clients may not cache the root directory (the empty path), because a migration changes its
- * metadata without waiting for cache invalidation.  Nor may they cache a path that a prepared
- * cross-cell transaction may change. */
+/* Returns whether clients may cache this path.  They may not cache the root directory (the empty
+ * path), because a migration changes its metadata without waiting for cache invalidation.  Nor may
+ * they cache a path that a prepared cross-cell transaction may change. */
 bool group_may_cache(const struct service *s, struct bytes path)
 {
     return path.size > 0 && lease_group_placement(s->state, path).cacheable &&

@@ -49,9 +49,10 @@ void group_direct_command(struct service *s, const struct lease_command *command
  * the client to open a session there, which will inherit its locks. */
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply);
 
-/* Adds what a client needs to merge the cells' listings of the root directory to `reply`: this
- * cell's count of migrations, and any name in transit.  Returns LEASE_PAUSED instead if the cell
- * was restored from a backup, because its listing may be stale. */
+/* Fills in the fields of `reply` that a client needs in order to merge all cells' listings of the
+ * root directory.  These are this cell's migration counter, and any top-level name that has left
+ * this cell but may not have reached its destination.  Returns LEASE_PAUSED instead if the cell was
+ * restored from a backup, because its listing may be stale. */
 enum lease_rc group_direct_root_list(struct service *s, struct service_reply *reply);
 
 void group_init(struct service *s);

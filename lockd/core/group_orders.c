@@ -35,8 +35,8 @@ struct orders {
     /* The number of the migration that has paused ("frozen") writes to its directory; 0 if none
      * has. */
     uint64_t frozen;
-    /* When to cancel the migration `frozen`; UINT64_MAX if there is none, or its cancellation is
-     * already proposed. */
+    /* When to cancel the migration whose number is in `frozen`.  UINT64_MAX if there is no such
+     * migration, or if its cancellation has already been proposed. */
     uint64_t thaw_at_ms;
     /* When to withdraw the migration announcements; UINT64_MAX if there are none. */
     uint64_t withdraw_at_ms;
@@ -112,8 +112,9 @@ void orders_request(struct service *s, const struct service_request *request)
     }
 }
 
-/* A cell that is short of space refuses only the requests that make it receive a directory or join
- * a group.  It must still be able to change its map and to migrate directories away. */
+/* Returns true if this request from `lockctl group` makes the cell receive a directory or join a
+ * group.  A cell that is short of space refuses only these requests, because it must still be able
+ * to change its map and to migrate directories away. */
 bool order_grows(const struct service *s, struct bytes order)
 {
     const enum group_step step = step_of(order);
@@ -201,15 +202,17 @@ void orders_begin(struct service *s)
 
 void orders_applied(struct service *s, const struct lease_command *command)
 {
-    /* Any command that changes a migrating directory cancels the migration.  So update the
-     * migration's timeout after every command. */
+    /* Writes to a directory are paused while it migrates, and a timeout limits that pause.  Update
+     * the timeout after every command, because any command that does change the directory cancels
+     * the migration. */
     update_thaw_timeout(s, GROUP_FREEZE_MS_MAX);
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
     const enum group_step step = step_of(command->order);
-    /* Announced migrations are cancelled if `lockctl group` falls silent, so each of its commands
-     * restarts that timeout.  GROUP_TAKE doesn't, because any client may send it. */
+    /* The master cancels migrations that are announced but not yet started if `lockctl group` sends
+     * no command for a while.  So each command restarts that timeout.  GROUP_TAKE is the exception,
+     * because any client may send it. */
     if (step != GROUP_TAKE) {
         postpone_withdrawal(s);
     }

@@ -84,9 +84,9 @@ static bool is_aborting(const struct coordinated_txn *txn)
 
 /* ------------------------------------------------- messages to participants */
 
-/* Sends ABORT to each participant that has prepared the transaction, except those in the bitmap
- * `participants`, which are to commit. `is_final` tells the receivers that the client won't
- * retry. */
+/* Sends ABORT to each participant that has prepared the transaction.  Skips those in the bitmap
+ * `participants`, because they will commit it.  `is_final` tells the receivers that the client
+ * won't retry. */
 static void release_voters(struct service *s, struct coordinated_txn *txn,
                            uint32_t participants, bool is_final)
 {
@@ -131,8 +131,8 @@ static void join_votes(struct service *s, struct coordinated_txn *txn,
     size_t size = 0;
     for (uint32_t i = 0; i < txn->count; i++) {
         const bool decoded = twophase_vote_decode(owned_bytes(txn->voters[i].vote), &votes[i]);
-        /* count_vote() checked each participant's vote on arrival, and this cell's log produced
-         * the coordinator's own. */
+        /* Decoding can't fail.  count_vote() checked each participant's vote when it arrived, and
+         * this cell produced the coordinator's vote itself. */
         assert(decoded);
         (void)decoded;
         size += txn->voters[i].vote.size;
@@ -263,8 +263,9 @@ bool twophase_started(struct service *s, const struct pending *requester,
 
 /* -------------------------------------------------------------------- votes */
 
-/* Handles a participant's first message about a transaction.  Stores its vote, or aborts the
- * transaction if the participant can't prepare it now or the vote was lost. */
+/* Handles a message from a participant whose vote hasn't been counted yet.  Stores the vote.
+ * Aborts the transaction instead if the participant can't prepare it now, or if the message shows
+ * that the vote was lost. */
 static void count_vote(struct service *s, struct coordinated_txn *txn, struct voter *voter,
                        const struct twophase_message *m)
 {

@@ -2,7 +2,7 @@
  *
  * decisions.c -- the coordinator repeats COMMIT until every participant has acknowledged it.
  *
- * Only then may the coordinator delete its stored commit decision.  A transaction without a stored
+ * The coordinator must keep its stored commit decision until then.  A transaction without a stored
  * decision is presumed aborted, so a participant that asked for the decision after the deletion
  * would be told to abort.
  */

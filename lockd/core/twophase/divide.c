@@ -67,8 +67,8 @@ struct division {
     uint32_t voter;
 };
 
-/* Returns the index in the division's `cells` of the cell that probably serves a top-level name.
- * Appends the cell to that array if it is new. */
+/* Looks up the cell that probably serves the top-level name `top`, and returns its index in the
+ * array `cells` of `context`, a struct division.  Appends the cell to that array if it is new. */
 static uint32_t voter_of(void *context, struct bytes top)
 {
     struct division *d = context;
@@ -249,8 +249,8 @@ bool twophase_request(struct service *s, const struct service_request *request,
         reply_to(s, request, SERVICE_BAD_NAME)->refused_path =
             keep_copy(s, request->txn->coordinating_name);
     } else if (!group_serves(s, command.path)) {
-        /* Another cell must coordinate the transaction.  Applying the command redirects the client
-         * there. */
+        /* Another cell must coordinate the transaction.  Queue the command anyway: when it is
+         * applied, the client is redirected to that cell. */
         commands_queue(s, request, &command);
     } else if (shortage != SERVICE_DONE) {
         reply_to(s, request, shortage);

@@ -26,7 +26,7 @@ enum {
     TWOPHASE_VOTE_MS = 2000,
     /* A read that has waited this long for a transaction's decision gets LEASE_PAUSED. */
     TWOPHASE_READ_MS = 1000,
-    /* The most stored commit decisions that one log command (FORGET) deletes. */
+    /* The maximum number of stored commit decisions that one FORGET command deletes. */
     TWOPHASE_FORGET_MAX = 512,
     /* Entries in the cache of redirects for migrated names; see struct name_hint. */
     TWOPHASE_HINTS = 1024,
@@ -142,8 +142,8 @@ struct twophase {
     uint64_t numbers; /* The number of the last transaction that was started here. */
     struct hash_table by_id;
     struct list all;
-    /* The numbers of the stored commit decisions that all participants have applied, and that the
-     * next FORGET command will delete. */
+    /* The record numbers of the commit decisions that the next FORGET command will delete.  All
+     * participants have applied these decisions. */
     uint64_t forgotten[TWOPHASE_FORGET_MAX];
     uint32_t forgotten_count;
 
@@ -161,7 +161,8 @@ struct twophase {
     size_t relays_capacity;
 
     struct refusal_counter refusal_counters[TWOPHASE_REFUSAL_COUNTERS];
-    /* When the last of `refusal_counters` expires.  After that time no lookup is needed. */
+    /* The time at which the last of the `refusal_counters` expires.  From then on, the master
+     * needn't search them for a request's counter. */
     uint64_t refusal_counters_until_ms;
     struct priority_request priority;
 
@@ -200,9 +201,10 @@ bool twophase_queue_step(struct service *s, const struct twophase_message *messa
 enum service_outcome twophase_shortage(const struct service *s,
                                        const struct lease_command *share);
 
-/* Returns the reason to give a client whose request gets LEASE_PAUSED (retry later).  Normally that
- * is `placement->pause`.  It is LEASE_PAUSE_UNDECIDED if the request conflicts with a transaction
- * that has stayed prepared for a whole timer tick. */
+/* Returns the reason to report to a client whose request is refused with LEASE_PAUSED (retry
+ * later).  Normally the reason is `placement->pause`.  It is LEASE_PAUSE_UNDECIDED if the request
+ * conflicts with a transaction that has been waiting for its decision for at least
+ * TWOPHASE_TICK_MS. */
 enum lease_pause twophase_pause_of(const struct service *s,
                                    const struct lease_placement *placement);
 
@@ -295,7 +297,7 @@ void cells_explain(struct service *s, uint64_t cell, struct service_reply *reply
 /* Returns the id of the cell that probably serves a top-level name. */
 uint64_t cells_locate(struct service *s, struct bytes top);
 
-/* Call for a vote with LEASE_MOVED, which reports that a different cell serves one of the
+/* Handles a participant's LEASE_MOVED vote, which says that a different cell serves one of the
  * transaction's names.  Caches that redirect for the client's next attempt. */
 void cells_follow(struct service *s, const struct twophase_vote *vote);
 
@@ -309,7 +311,8 @@ uint64_t precedence_key(const struct service *s, uint64_t client,
  * TWOPHASE_RANK_NONE until it has been refused several times in a row. */
 struct twophase_rank precedence_rank(const struct service *s, uint64_t key);
 
-/* Returns the rank for a request that begins to wait now.  Earlier times rank higher. */
+/* Returns the rank (the priority in conflicts) for a request that begins to wait now.  A request
+ * that began to wait earlier has priority over it. */
 struct twophase_rank precedence_rank_from_now(const struct service *s, uint64_t key);
 
 /* Both functions return whether a request may use its paths now.  To prevent starvation, one

@@ -90,10 +90,10 @@ bool parked_take(struct service *s, const struct pending_read *read, const uint8
     return true;
 }
 
-/* Handles a read that a prepared transaction still blocks.  Refuses the read if it has waited too
- * long.  Otherwise, after a short wait, asks that new transactions on the same path yield to the
- * read.  That is skipped if the blocking transaction has long been undecided, because it wouldn't
- * help. */
+/* Handles a read that is still blocked by a prepared transaction.  Refuses the read if it has
+ * waited too long.  Otherwise, after a short wait, requests priority for the read over new
+ * transactions on the same path.  Priority wouldn't help if the blocking transaction's decision is
+ * overdue, so it isn't requested then. */
 static void keep_waiting(struct service *s, struct parked_read *p, uint64_t reservation)
 {
     const uint64_t waited_ms = s->now_ms - p->since_ms;

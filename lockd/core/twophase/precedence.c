@@ -23,8 +23,8 @@ enum {
     COUNTER_EXPIRY_MS = 1000,
     /* A lookup of a request's refusal counter probes at most this many slots of the table. */
     COUNTER_PROBES = 8,
-    /* After each attempt of the highest-priority request, the master refuses conflicting
-     * transactions for this long. */
+    /* Each time the request with the highest priority is tried, the master refuses conflicting
+     * transactions for this long, so that the request's next retry can succeed. */
     PRIORITY_MS = 100,
     /* The client's backoff after its first conflict.  The backoff doubles with each refusal, and
      * returns to this value after RANK_AFTER_REFUSALS refusals. */

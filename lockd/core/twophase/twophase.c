@@ -120,10 +120,10 @@ enum lease_pause twophase_pause_of(const struct service *s,
                : placement->pause;
 }
 
-/* Call when a command that administers the group has been applied.  A prepared transaction can make
- * two of them fail: GROUP_FREEZE, which starts a migration, and GROUP_SEAL, which starts a change
- * of the shard map.  Gives the failed command priority over new cross-cell transactions, because a
- * steady stream of those could otherwise block it forever. */
+/* Call when a command that administers the group has been applied.  If a prepared transaction made
+ * the command fail, gives the command priority over new cross-cell transactions.  A steady stream
+ * of those could otherwise block it forever.  Only two commands can fail in this way: GROUP_FREEZE,
+ * which starts a migration, and GROUP_SEAL, which starts a change of the shard map. */
 static void group_order_applied(struct service *s, struct bytes encoded,
                                 enum group_verdict verdict)
 {
@@ -336,8 +336,9 @@ void twophase_forget(struct service *s)
 }
 
 /* Returns whether this replica may be about to become master while cross-cell transactions are
- * unfinished.  A new master begins to serve when its first log entry is applied, and that entry has
- * no commands.  So the test is whether the last entry that Paxos has just chosen has none. */
+ * unfinished.  A new master begins to serve when its first log entry is applied, and that entry
+ * contains no commands.  So this function checks whether the newest entry that Paxos has just
+ * chosen is such an entry. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready)
 {
     const struct lease_twophase_counts counts = lease_twophase_counts(s->state);

@@ -16,8 +16,9 @@
 
 struct pending_read;
 
-/* Handles a client's transaction if it has several top-level names, and so may involve several
- * cells.  Returns false for any other transaction, which the caller then queues as usual. */
+/* Handles a client's transaction and returns true, if the transaction uses several top-level names
+ * and so may involve several cells.  Otherwise returns false, and the caller queues the transaction
+ * as usual. */
 bool twophase_request(struct service *s, const struct service_request *request,
                       const struct lease_command *txn);
 
@@ -26,9 +27,9 @@ bool twophase_request(struct service *s, const struct service_request *request,
  * transaction arrives. */
 bool twophase_may_delay(const struct service *s, const struct lease_command *command);
 
-/* Call when a linearizable read arrives.  If a prepared transaction blocks the read, the
- * transaction's COMMIT or ABORT may be among the commands that twophase_may_delay() has held back.
- * So this function then proposes those commands at once. */
+/* Call when a linearizable read arrives.  If a prepared transaction blocks the read, this function
+ * proposes all delayed commands at once (see twophase_may_delay()), because the transaction's
+ * COMMIT or ABORT may be among them. */
 void twophase_read_arrived(struct service *s, struct bytes path);
 
 /* Call when a LEASE_CMD_TWOPHASE_START that this replica proposed is applied.  Returns true if
@@ -37,9 +38,9 @@ void twophase_read_arrived(struct service *s, struct bytes path);
 bool twophase_started(struct service *s, const struct pending *requester,
                       const struct lease_command *command, const struct lease_result *result);
 
-/* Call for each reply to a command if this cell belongs to a group, after group_direct_command().
- * If a cross-cell transaction caused the command to be refused, counts the refusal and sets the
- * client's backoff in the reply. */
+/* Counts a refusal and sets the client's backoff in `reply`, if the command was refused because of
+ * a cross-cell transaction.  In a cell that belongs to a group, call this on every reply to a
+ * command, after group_direct_command(). */
 void twophase_answered(struct service *s, const struct lease_command *command,
                        struct service_reply *reply);
 
@@ -53,9 +54,9 @@ void twophase_applied(struct service *s, const struct lease_at *at,
  * answered after the decision; the caller must not answer it. */
 bool parked_take(struct service *s, const struct pending_read *read, const uint8_t *names);
 
-/* Answers the reads that parked_take() has held back and that no prepared transaction blocks any
- * more.  Returns false if the output of this turn of the event loop had no room for all their
- * replies. */
+/* Answers the reads that parked_take() has held back, if they are no longer blocked by a prepared
+ * transaction.  Returns false if some replies didn't fit into the output for this turn of the event
+ * loop. */
 bool parked_answer(struct service *s);
 
 void parked_keep_principals(struct service *s);
@@ -65,9 +66,9 @@ void parked_keep_principals(struct service *s);
 void twophase_tick(struct service *s);
 uint64_t twophase_wake_ms(const struct service *s);
 
-/* Returns whether this replica has unfinished cross-cell transactions, and may become the master in
- * the coming service_advance().  If so, the event loop must run the service again at once, so that
- * the new master resumes those transactions. */
+/* Returns whether this replica has unfinished cross-cell transactions and may become the master in
+ * the next call of service_advance().  If so, the event loop must run the service again at once, so
+ * that the new master resumes those transactions. */
 bool twophase_may_begin(const struct service *s, const struct paxos_ready *ready);
 
 /* Returns the messages to send to other cells in this turn of the event loop.  They are valid until

@@ -4,17 +4,20 @@
  * names (SEAL), decide which cell keeps each top-level name (ASSIGN), and switch every cell to the
  * new map (OPEN).
  *
- * These requests ("orders") are sent one at a time, and the first refusal ends the change.  So if a
- * joining cell has switched to a map, the old members have too.  An interrupted change is never
- * resumed: a new change is started, and supersedes the old one in each cell.
+ * These requests ("orders") are sent one at a time, and the first refusal ends the change.  Old
+ * members switch first, so if a joining cell has switched to a map, the old members have too.  An
+ * interrupted change is never resumed: a new change is started, and supersedes the old one in each
+ * cell.
  */
 #include "tools/lockctl/mover/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* An upper bound on how far a lost cell's revisions can be ahead of the other cells': months of
- * writes at full speed.  Revisions have room for a few thousand jumps of this size. */
+/* An upper bound on how far the revision counter of a permanently failed ("lost") cell can be ahead
+ * of the other cells' counters.  It equals months of writes at full speed.  When a cell is lost,
+ * the other cells skip ahead by this much.  The range of revisions allows a few thousand such
+ * jumps. */
 #define LOST_LEAD_MAX (UINT64_C(1) << 40)
 
 static void seal_next(struct mover *m);
@@ -64,9 +67,9 @@ static bool is_orphan(const struct mover *m, const struct peer *peer,
            (!is_in_change(m, migration->peer) || peer->cell.report.membership == GROUP_RESTORED);
 }
 
-/* Returns the id of a member that is lost, and so isn't included in this map change, or 0 if there
- * is none.  The request that starts the change can name only one lost cell, so successive retries
- * cycle through them. */
+/* Returns the id of a member cell that has failed permanently ("lost") and so takes no part in this
+ * map change, or 0 if there is none.  The request that starts the change can name only one lost
+ * cell, so each retry names the next one. */
 static uint64_t choose_lost_cell(const struct mover *m)
 {
     uint64_t lost[GROUP_CELLS_MAX];
@@ -110,8 +113,8 @@ void mover_list_copies(struct mover *m, mover_step *then)
 {
     m->listing.count = 0;
     for (uint32_t i = 0; i < m->change.count; i++) {
-        /* Skip a cell that was to join but is no longer in the new map: its top-level names don't
-         * belong to the group. */
+        /* Skip a cell that started to join the group but has since been dropped from the new map.
+         * Its top-level names don't belong to the group. */
         struct peer *peer = m->change.peers[i];
         if (stays(m, peer) || !mover_is_joining(peer)) {
             m->listing.peers[m->listing.count++] = peer;
@@ -183,8 +186,8 @@ static void on_sealed(struct mover *m)
     }
 }
 
-/* Keeps a cell in the map although it was to leave the group, because it turns out to still store a
- * top-level name.  The mover starts over, and removes the cell only once it is empty. */
+/* Postpones the removal of a cell from the group, because the cell still stores a top-level name.
+ * The mover starts over, and keeps the cell in the map until it is empty. */
 static void keep(struct mover *m, const struct peer *peer)
 {
     if (m->remembered.kept_count < GROUP_CELLS_MAX) {
@@ -276,10 +279,10 @@ static void seal_next(struct mover *m)
 
 /* ------------------------------------------------------------------ assign */
 
-/* Returns true if `peer` must be told which cell keeps the directory `m->names.copies[i]`.  A cell
- * with a superseded copy must be told, so that it deletes that copy.  The new map may also assign
- * the directory to a cell other than the one with the surviving copy.  Then both of these cells
- * must be told, so that they record an exception to the map. */
+/* Returns true if `peer` must be told which cell keeps the directory `m->names.copies[i]`.  There
+ * are two cases.  If `peer` has a superseded copy, it must delete that copy.  If the surviving copy
+ * isn't in the cell that the new map prescribes, both of those cells must record an exception to
+ * the map. */
 static bool needs_assignment(const struct mover *m, size_t i, const struct peer *peer)
 {
     const struct copy *copy = &m->names.copies[i];

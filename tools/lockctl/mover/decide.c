@@ -27,9 +27,10 @@ bool mover_is_joining(const struct peer *peer)
 }
 
 /* Returns true if an interrupted map change has left this cell "sealed" (unable to create top-level
- * names), and the cell is either joining or an empty member.  A new map change must unseal such a
- * cell even if no map lists it any more.  In contrast, if no map lists a member that still has
- * names, that member was removed as permanently failed, and is left alone. */
+ * names), and the cell is either joining the group or a member without top-level names.  A new map
+ * change must unseal such a cell, even if no map lists it any more.  A member that still has names
+ * doesn't count: if no map lists it, it was removed as permanently failed, and the mover leaves it
+ * alone. */
 bool mover_is_left_sealed(const struct peer *peer)
 {
     const struct group_report *report = &peer->cell.report;
@@ -205,8 +206,8 @@ static struct peer *destination(struct mover *m, const struct copy *copy)
     return mover_peer(m, group_default_cell(map, copy->name)->id);
 }
 
-/* If a migration is unfinished and can't end because its other cell is unavailable, returns that
- * cell.  Otherwise returns NULL. */
+/* Returns the cell at the other end of an unfinished migration if that cell is unavailable, so that
+ * the migration can't finish.  Otherwise returns NULL. */
 static struct peer *absent_other_cell(struct mover *m, const struct group_migration *migration)
 {
     struct peer *peer = migration->phase == GROUP_IDLE ? NULL : mover_peer(m, migration->peer);

@@ -49,11 +49,12 @@ struct peer {
     bool member;
     /* In the new map, this cell replaces a member that has the same name but a different id. */
     bool is_successor;
-    /* The number that the cell issued when this mover began a map change there; 0 until then.  The
-     * later requests of that change must quote it. */
+    /* The number that the cell gave to this mover's map change, or 0 if the change hasn't begun
+     * there.  Each later request of the change must include this number. */
     uint64_t seal;
-    /* Bits of enum group_adopt: the unfinished migrations whose directories the cell is to unpack
-     * when it switches to the new map. */
+    /* Bits of enum group_adopt.  They select the migrations that can't finish, and whose directory
+     * this cell keeps.  When the cell switches to the new map, it recreates each such directory
+     * from the serialised copy that it stores. */
     uint8_t adopt;
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
     struct name_buffer outgoing, incoming;
@@ -71,7 +72,9 @@ struct held_map {
 enum copy_rank { COPY_LIVE, COPY_RESTORED, COPY_OUTGOING, COPY_INCOMING, COPY_JOINING };
 
 struct copy {
-    struct bytes name; /* The top-level name.  Its bytes belong to the `pages` of the copy_list. */
+    /* The top-level name.  Its bytes are stored in the `pages` of the enclosing struct
+     * copy_list. */
+    struct bytes name;
     enum copy_rank rank;
     struct peer *at;    /* The cell in which this copy of the directory was found. */
     struct peer *to;    /* For a migration: the destination cell. */
@@ -97,9 +100,10 @@ struct window_slot {
     uint64_t unbound_ms;
 };
 
-/* The order in which cells switch to the new shard map.  A cell that switches raises its revision
- * above those of all other cells.  The members that stay switch first, because their revisions must
- * exceed those of a departing cell before it leaves. */
+/* The order in which cells switch to the new shard map (GROUP_OPEN).  When a cell switches, it
+ * raises its revision above the revisions that all cells have reported.  The cells that stay in the
+ * group go first, because their revisions must exceed those of a departing cell before it
+ * leaves. */
 enum open_turn { OPEN_STAYING, OPEN_LEAVING, OPEN_NEW, OPEN_TURNS };
 
 enum migration_result {
@@ -113,11 +117,13 @@ struct mover {
     /* The cell that MOVER_CREATE or MOVER_ADD is about.  For other goals its id is 0. */
     struct group_cell goal_cell;
     struct mover_totals totals;
-    /* The caller's time plus 1, so that 0 can mean "never" in the timestamps below. */
+    /* The current time that the caller passed in, plus 1.  The offset lets 0 mean "never" in the
+     * timestamps below. */
     uint64_t now_ms;
     uint64_t random;
 
-    /* What the caller must do next, and the state of the request in flight; managed by mover.c. */
+    /* The caller's next action, and the state of the request in flight.  mover.c manages these
+     * members. */
     struct mover_action action, note;
     bool has_action;
     mover_step *then, *on_answer;
@@ -147,8 +153,8 @@ struct mover {
     uint64_t highest_epoch;
     struct copy_list names;
 
-    /* The state (the answer to GROUP_LOOK) of the cell whose shard maps are being read.  Use only
-     * its numeric members, because the memory behind its byte strings has been reused. */
+    /* The answer to GROUP_LOOK (a status query) from the cell whose shard maps are being read.  Use
+     * only its numeric members: its byte strings point to memory that has been reused. */
     struct group_report looked;
     struct group_map parsed; /* Scratch space for a map that is being examined or built. */
 
@@ -169,7 +175,8 @@ struct mover {
     /* The facts that the mover keeps when it starts over and reads all cells again. */
     struct {
         bool cell_lost; /* A map listed a cell that the operator has declared lost. */
-        /* Some shard map has listed the cell to be removed, which proves that it existed. */
+        /* The cell that the operator wants to remove has appeared in a shard map, so it did
+         * exist. */
         bool cell_seen;
         /* The time by which all leases granted by lost cells will have expired; 0 until the mover
          * starts to wait for them. */
@@ -213,8 +220,9 @@ struct mover {
         struct peer *from, *to;
         struct window_slot slots[GROUP_ANNOUNCED_MAX];
         uint32_t count, next;
-        /* Each pass over the batch first announces the migrations to the source cell, and then asks
-         * which directories are ready to migrate.  True during that second stage. */
+        /* The mover migrates directories in batches.  In each pass over a batch, it first announces
+         * the migrations to the source cell, and then asks which directories are ready.  This flag
+         * is true while it asks. */
         bool probing;
         /* In this pass over the batch, at least one directory was migrated or skipped. */
         bool advanced;
@@ -281,8 +289,8 @@ bool mover_note_due(const struct mover *m, uint64_t interval_ms);
 
 void mover_survey(struct mover *m);
 
-/* Waits for `peer`, a cell that didn't answer when the cells' state was read.  Resumes that
- * reading, and this time retries until `peer` answers or the mover times out. */
+/* Waits for `peer`, a cell that didn't answer the query for its state.  Sends the query again, and
+ * this time retries until `peer` answers or the timeout expires. */
 void mover_await(struct mover *m, struct peer *peer);
 
 /* Adds `cell` to `m->peers`, and resumes reading the cells' state so as to include it. */
@@ -291,8 +299,8 @@ void mover_survey_also(struct mover *m, const struct group_cell *cell);
 /* Returns the element of `m->peers` for the cell with this id, or NULL if there is none. */
 struct peer *mover_peer(struct mover *m, uint64_t id);
 
-/* Like mover_peer(), but returns NULL unless the cell has answered and isn't awaiting readmission
- * after a restore from backup. */
+/* Like mover_peer(), but also returns NULL if the cell hasn't answered, or if it was restored from
+ * a backup and hasn't been readmitted to the group yet. */
 struct peer *mover_live_peer(struct mover *m, uint64_t id);
 
 /* Returns the next map if a map change is unfinished, else the map in force, or NULL if no cell has
@@ -332,8 +340,8 @@ void mover_decide(struct mover *m);
 bool mover_make_target(struct mover *m);
 bool mover_target_in_force(const struct mover *m);
 
-/* Returns true if the cell is entering the group from outside, so that any top-level names in it
- * are its own and not yet the group's. */
+/* Returns true if the cell is joining the group from outside.  Any top-level names in such a cell
+ * don't belong to the group yet. */
 bool mover_is_joining(const struct peer *peer);
 bool mover_is_left_sealed(const struct peer *peer);
 
@@ -341,9 +349,8 @@ bool mover_is_left_sealed(const struct peer *peer);
 void mover_prepare_change(struct mover *m);
 
 /* Makes sure that the cell gets the group's ACLs.  Returns false if it already has them.  Otherwise
- * asks for them to be copied to the cell, after which the mover starts over.  If they still differ
- * after too many attempts, the mover fails instead.  In both cases returns true, and the caller
- * must return at once. */
+ * returns true, and the caller must return at once.  In that case the mover has the ACLs copied to
+ * the cell and then starts over, or it fails if they have been copied too many times already. */
 bool mover_align_acls(struct mover *m, const struct peer *peer);
 
 /* Handles a cell that the mover needs but can't use.  If the cell just hasn't answered, the mover
@@ -351,9 +358,9 @@ bool mover_align_acls(struct mover *m, const struct peer *peer);
 void mover_handle_absent(struct mover *m, struct peer *peer);
 
 /* Lists the top-level directories of all cells in the map change.  Fills `m->names` with one
- * element for each copy of a directory, sorts it, and runs `then`.  A directory that is serialised
- * for a migration counts as a copy too, if the migration is committed but can't finish because a
- * cell was lost or restored from a backup. */
+ * element for each copy of a directory, sorts it, and runs `then`.  The list includes the
+ * serialised copies left by migrations that are committed but can't finish, because a cell was lost
+ * or restored from a backup. */
 void mover_list_copies(struct mover *m, mover_step *then);
 
 /* Checks whether a joining cell has a top-level name that already exists in the group.  If so,

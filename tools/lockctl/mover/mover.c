@@ -213,7 +213,9 @@ void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer
     m->action.joining = mover_is_joining(to);
 }
 
-/* The backoff is random, so that two competing movers don't keep blocking each other. */
+/* Waits for a backoff, and then starts over by reading the cells' state.  Fails with the given
+ * message instead if the retries have lasted for `goal.timeout_ms`.  The backoff is random, so that
+ * two competing runs of `lockctl group` don't keep blocking each other. */
 void mover_retry(struct mover *m, const char *format, ...)
 {
     if (m->blocked_ms == 0) {

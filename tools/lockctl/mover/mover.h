@@ -52,7 +52,7 @@ enum mover_goal_kind {
     MOVER_PIN,   /* Pin the top-level `name` to `cell` in the map, and migrate it there. */
     MOVER_UNPIN, /* Unpin the top-level `name`, and migrate it to the cell that it hashes to. */
     MOVER_MOVE,  /* Migrate the top-level `name` to `cell` without changing the map. */
-    MOVER_REBALANCE, /* Migrate every top-level name to the cell that the map assigns it. */
+    MOVER_REBALANCE, /* Migrate every top-level name to the cell given by the map. */
 };
 
 /* The task of a mover.  The byte strings and arrays must stay valid until mover_destroy().  A
@@ -155,9 +155,9 @@ struct mover *mover_create(const struct mover_goal *goal);
  * call returns MOVER_END. */
 const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t random);
 
-/* Gives the mover the cell's answer to the last MOVER_SEND; the mover copies it.  Pass NULL if no
- * answer came in time.  It is harmless if the cell still executes that request later, but the
- * caller must discard its late answer. */
+/* Passes the mover the cell's answer to the last MOVER_SEND action.  The mover copies `report`.
+ * Pass NULL if no answer came in time.  The cell may then still execute the request, which is
+ * harmless, but the caller must discard the late answer. */
 void mover_receive(struct mover *m, uint64_t now_ms, const struct group_report *report);
 
 struct mover_totals {

@@ -108,11 +108,12 @@ static void count_down(struct mover *m)
     mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
 }
 
-/* Starts a wait for the leases granted by permanently failed cells to expire, and returns true.
- * Returns false if no wait is needed, or if the mover has already waited.  Replacing a member by
- * its restored backup normally needs no wait, because a restored cell grants no locks until those
- * leases have expired.  But if the backup predates the group, the mover has only the operator's
- * word that the cell was restored, so it does wait. */
+/* Starts waiting until the leases of permanently failed cells have expired, and returns true.
+ * Returns false if no wait is needed, or if the wait is already over.  A cell that was restored
+ * from a backup grants no locks until the old cell's leases have expired, so replacing a member
+ * with such a cell normally needs no wait.  The exception is a backup from before the cell joined
+ * the group.  Then only the operator's word shows that the cell was restored, so this function does
+ * wait. */
 static bool wait_for_lost_leases(struct mover *m)
 {
     bool lost = m->remembered.cell_lost;

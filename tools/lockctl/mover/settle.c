@@ -20,8 +20,9 @@ void mover_settle(struct mover *m)
     next_outgoing(m);
 }
 
-/* Advances `settle.peer` to the next live cell, and returns the state that this cell last reported.
- * After the last cell, returns NULL and rewinds for the next pass. */
+/* Advances `settle.peer` to the next cell that has answered, and returns that cell's latest report.
+ * Skips cells that were restored from a backup and not yet readmitted.  After the last cell,
+ * returns NULL, and the next call starts again at the first. */
 static const struct group_report *next_report(struct mover *m)
 {
     while (m->settle.next < m->peers_count) {

@@ -43,9 +43,9 @@ static bool learn_cell(struct mover *m, const struct group_cell *cell)
     return true;
 }
 
-/* Returns the most recent description (name and endpoints) of `cell`: from the operator's command,
- * else from the next map of an unfinished change, else from the map in force, else `cell`
- * itself. */
+/* Returns the most recent name and endpoints of `cell`.  Looks first in the operator's command,
+ * then in the new map of an unfinished map change, and then in the current map.  Returns `cell`
+ * itself if none of them has the cell. */
 static const struct group_cell *describe(const struct mover *m, const struct group_cell *cell)
 {
     if (cell->id == m->goal_cell.id) {
@@ -134,9 +134,9 @@ static void conclude(struct mover *m, enum mover_presence presence)
 {
     const struct group_report *looked = &m->looked;
     m->asked->cell.presence = presence;
-    /* The mover's next shard map gets the epoch `highest_epoch` + 1.  So raise `highest_epoch` only
-     * here, after this cell's maps have been read.  If it were raised from a later answer, the next
-     * map could supersede a map that the mover has never seen. */
+    /* Raise `highest_epoch` only here, after this cell's shard maps have been read.  The next map
+     * that this program proposes gets the version `highest_epoch` + 1.  If a later answer could
+     * raise the value too, that map could replace one that this program has never read. */
     if (presence == MOVER_PRESENT) {
         const uint64_t epoch =
             looked->epoch > looked->sealed_epoch ? looked->epoch : looked->sealed_epoch;

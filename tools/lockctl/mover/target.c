@@ -171,8 +171,9 @@ static bool apply_add(struct mover *m, struct group_map *map)
     const enum group_membership membership = peer->cell.report.membership;
     const bool restored =
         membership == GROUP_RESTORED || (membership == GROUP_ALONE && m->goal.restored);
-    /* If the original cell failed while a map change was removing it, the newest map lacks its
-     * entry.  Put the entry back, so that the restored cell can take it over. */
+    /* A restored cell takes over the map entry of the cell that it replaces.  That entry is missing
+     * from the newest map if the old cell failed while it was being removed from the group.  In
+     * that case, put the entry back. */
     const struct group_cell *leaver = group_cell_by_name(&m->in_force.map, m->goal_cell.name);
     if (cell == NULL && restored && leaver != NULL && leaver->id != m->goal_cell.id &&
         map->cells_count < GROUP_CELLS_MAX) {
@@ -306,8 +307,9 @@ static bool is_restored(const struct mover_cell *cell, enum mover_presence prese
     return cell->presence == presence && cell->report.membership == GROUP_RESTORED;
 }
 
-/* Looks for a cell restored from a backup that answers at a member's endpoints, and that the mover
- * hasn't read yet.  If there is one, starts reading its state, and returns false. */
+/* Checks whether a cell restored from a backup now answers at the endpoints of a member of `map`.
+ * If the mover hasn't read the state of such a cell yet, starts reading it and returns false.
+ * Otherwise returns true. */
 static bool find_restored(struct mover *m, const struct group_map *map)
 {
     for (const struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
@@ -333,9 +335,9 @@ static bool is_readmitted_too(const struct mover *m, const struct group_cell *ce
     return is_restored(mover_cell(m, cell->id), MOVER_REPLACED);
 }
 
-/* Adds a cell back to `map` if an unfinished map change was removing it, and it has since been
- * restored from a backup.  Such cells can then be readmitted together with the other restored
- * cells. */
+/* Puts a cell back into `map` if an unfinished map change was removing the cell, and the cell has
+ * since been restored from a backup.  The cell can then be readmitted together with the other
+ * restored cells. */
 static void keep_restored_leavers(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;
@@ -347,8 +349,9 @@ static void keep_restored_leavers(struct mover *m, struct group_map *map)
     }
 }
 
-/* Removes all lost cells from `map`, and readmits all restored ones.  A map change needs every
- * listed cell to answer, so all failures must be handled in a single change. */
+/* Updates `map` for all failed cells: removes those that the operator has declared lost, and
+ * readmits those that were restored from a backup.  A map change needs an answer from every cell in
+ * the new map, so a single change must handle all failures. */
 static bool apply_failures(struct mover *m, struct group_map *map)
 {
     for (uint32_t i = 0; i < m->goal.lost_count; i++) {
@@ -390,10 +393,10 @@ static bool apply_failures(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Handles the current members whose ids are missing from `map`, the new shard map.  If `map` has a
- * different cell under a member's cell name, marks that member as lost.  Otherwise the member is
- * leaving the group.  If it still stores top-level names, it is put back into `map` with weight
- * 0. */
+/* Handles each current member whose id is missing from `map`, the new shard map.  If a different
+ * cell has taken the member's name in `map`, the member is marked as lost (permanently failed).
+ * Otherwise the member is leaving the group.  A leaving member that still stores top-level names is
+ * put back into `map` with weight 0. */
 static bool keep_or_lose_members(struct mover *m, struct group_map *map)
 {
     const struct group_map *old = &m->in_force.map;
@@ -417,9 +420,9 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
     return true;
 }
 
-/* Checks that cells that were restored from backups may rejoin the group.  A member that survived
- * the failure must answer, because only its map is certain to list all cells.  The check also
- * passes if the operator has confirmed that no member survived. */
+/* Checks that restored cells may rejoin the group.  Their maps come from backups and may lack newer
+ * cells, so at least one member that wasn't restored must answer.  The check also passes if the
+ * operator has confirmed that no such member exists. */
 static bool check_survivor(struct mover *m, const struct group_map *map)
 {
     bool readmits = false, has_survivor = m->goal.no_survivor;

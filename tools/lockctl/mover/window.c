@@ -19,8 +19,8 @@
 enum {
     /* The mover skips a directory after this many cancelled attempts to migrate it. */
     THAWS_MAX = 8,
-    /* Another mover (a concurrent `lockctl group`) can cause a cell to refuse this one's requests.
-     * After this many such refusals in a row, this mover starts over, and ends the other's
+    /* A cell may refuse this mover's requests because another `lockctl group` is running.  After
+     * this many such refusals in a row, this mover starts over, and ends the other mover's
      * migration. */
     BUSY_MAX = 8,
     BUSY_MS = 100, /* The longest random wait after a refusal due to another mover. */
@@ -120,9 +120,10 @@ MOVER_PRINTF(2) static void skip(struct mover *m, const char *format, ...)
     withdraw(m);
 }
 
-/* Handles a directory with a lock holder that has no session at the destination cell yet.  Leaves
- * the directory for a later pass, or skips it once `goal.bind_ms` has passed.  `label` identifies
- * the holder's session, and is empty if the cell didn't report it. */
+/* Handles a directory that can't migrate yet, because a client holds a lock in it but has no
+ * session at the destination cell.  Leaves the directory for a later pass, or skips it once
+ * `goal.bind_ms` has passed.  `label` identifies the client's session, and is empty if the cell
+ * didn't report it. */
 static void await_holder(struct mover *m, struct bytes label)
 {
     struct window_slot *slot = current(m);

@@ -3,10 +3,10 @@
  * copy_acls.c -- copies the access control lists (the directory acl/, and the names of the lists
  * that protect the root directory) from one cell of a group to another.
  *
- * A node refers to its lists by name, and each list is a file in acl/.  The copy writes all files
+ * A node refers to its lists by name, and each list is a file in acl/.  This code writes all files
  * before it sets any node's ACL names, so no node refers to a missing list, and the operator's
  * credential is present before the cell requires it.  Obsolete lists are deleted last.  Every
- * request is safe to repeat, so the next copy finishes an interrupted one.
+ * request is safe to repeat, so running it again finishes an interrupted copy.
  */
 #include "tools/lockctl/commands/group/internal.h"
 
@@ -287,7 +287,7 @@ static enum exit_code check_joiner(const struct acl_sync *c)
     if (code != EXIT_DONE) {
         return code;
     }
-    /* The root directory has a child other than acl/. */
+    /* The cell has data if its root directory contains anything besides acl/. */
     const bool has_data = reply.stat.children > 1;
     for (size_t i = c->found.count; i-- > 0;) {
         const struct acl_node *node = &c->found.nodes[i], *wanted = counterpart(&c->wanted, node);
@@ -331,9 +331,9 @@ static enum exit_code ask_principal(struct remote *r, char ret_principal[PRINCIP
     return EXIT_DONE;
 }
 
-/* Checks that the operator has the same principal in the joining cell as in the source cell.  The
- * copied ACLs are known to admit only that principal and root, so under another principal the
- * operator could be locked out. */
+/* Checks that the operator is authenticated as the same principal in the joining cell as in the
+ * source cell, or as root.  Under any other principal, the copied ACLs could lock the operator
+ * out. */
 static enum exit_code check_principal(const struct acl_sync *c)
 {
     char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
@@ -430,10 +430,10 @@ static struct wire_request set_lists(const struct acl_node *node)
     return request;
 }
 
-/* Starts presenting the operator's credential to a joining cell, which didn't know it before the
- * copy.  First sets the ACLs of both the credential's file and acl/, in one transaction.  The file
- * needs ACLs before the cell accepts the credential.  And once any node has ACLs, acl/ needs them
- * too, or the cell refuses `lockctl group` requests. */
+/* Starts using the operator's credential at a joining cell, now that the credential's file has been
+ * copied there.  The cell accepts the credential only if that file has ACLs.  But once any node has
+ * ACLs, the cell refuses `lockctl group` requests unless acl/ has them too.  So this function first
+ * sets the ACLs of the file and of acl/ in one transaction. */
 static enum exit_code resume_credential(struct acl_sync *c)
 {
     if (!remote_withholds_credential(c->to)) {

@@ -194,8 +194,8 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
 }
 
 /* Contacts the cell at --endpoints, so that later requests reach it at that address whatever the
- * shard map says.  With --lost, also lists the cell as a candidate for readmission to the group, in
- * case it was restored from a backup. */
+ * shard map says.  With --lost, the cell may have been restored from a backup, so it is also added
+ * to the cells that may be readmitted to the group. */
 static enum exit_code contact_entry_cell(struct group_command *c)
 {
     struct remote_facts *facts = &c->facts[GROUP_CELLS_MAX - 1];
