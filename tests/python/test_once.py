@@ -52,7 +52,7 @@ def test_next_time_it_runs_again(endpoints: str) -> None:
     with lockd.connect(endpoints) as cell:
         for _ in range(3):
             assert start_everywhere(endpoints, "once/next", lambda: "done").count("done") == 1
-            cell.put("once/next", jobs.record_of(an_hour_ago))
+            cell.put("once/next", jobs.mark_of(an_hour_ago))
 
 
 def test_another_host_takes_over_after_a_failure(endpoints: str) -> None:
@@ -110,7 +110,7 @@ def test_clock_of_the_last_host_may_differ() -> None:
     at = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
 
     def is_done(seconds: float) -> bool:
-        mark = jobs.record_of(at + datetime.timedelta(seconds=seconds)).encode()
+        mark = jobs.mark_of(at + datetime.timedelta(seconds=seconds)).encode()
         return jobs.is_done(lockd.File("job", mark, None, 0), 3600, at)  # type: ignore[arg-type]
 
     assert [is_done(seconds) for seconds in (-3600, -1801, -1799, 0, 1799, 1801, 1e9)] == [

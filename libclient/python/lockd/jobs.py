@@ -34,26 +34,26 @@ def now() -> datetime.datetime:
     return datetime.datetime.now(datetime.timezone.utc)
 
 
-def is_done(record: File, every: float, at: datetime.datetime) -> bool:
+def is_done(mark: File, every: float, at: datetime.datetime) -> bool:
     """Whether the lock's file records that this run of the job was done.
 
     Hosts start it at about the same time.  So a start belongs to this run if it is less than half
     of `every` away, and the clocks of the hosts may differ by as much."""
-    if not record.content:
+    if not mark.content:
         return False
     try:
-        last = json.loads(record.content)
+        last = json.loads(mark.content)
         started = datetime.datetime.fromisoformat(last["started"])
         done = abs((at - started).total_seconds()) < every / 2
     except (ValueError, TypeError, KeyError, RecursionError):
-        raise Invalid(f"{record.name}: this file doesn't contain the time of a job; "
+        raise Invalid(f"{mark.name}: this file doesn't contain the time of a job; "
                       "give the job a name of its own") from None
     if done:
-        _log.info("%s was done by %s, which began at %s", record.name, last.get("by"), started)
+        _log.info("%s was done by %s, which began at %s", mark.name, last.get("by"), started)
     return done
 
 
-def record_of(started: datetime.datetime) -> str:
+def mark_of(started: datetime.datetime) -> str:
     """The content of the lock's file after a job."""
     return json.dumps({"started": started.isoformat(timespec="milliseconds"),
                        "by": f"{socket.gethostname()}:{os.getpid()}"})
@@ -185,5 +185,5 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
                 future.exception()  # Waits.
         refuse_unfinished(name, items, awaitable=True)
         held.check()
-        cell.put(name, record_of(called), if_generation=record.generation)
+        cell.put(name, mark_of(called), if_generation=record.generation)
         return result

@@ -13,7 +13,7 @@ from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
 from lockd.errors import NotAcquired
 from lockd.jobs import (arguments_for, calls_one, check_every, futures_in, is_done, items_in, now,
-                        record_of, refusal, refuse_unfinished)
+                        mark_of, refusal, refuse_unfinished)
 
 R = TypeVar("R")
 
@@ -60,5 +60,5 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
         await asyncio.gather(*map(asyncio.wrap_future, futures_in(items)), return_exceptions=True)
         refuse_unfinished(name, items, awaitable=False)
         held.check()
-        await cell.put(name, record_of(called), if_generation=record.generation)
+        await cell.put(name, mark_of(called), if_generation=record.generation)
         return result
