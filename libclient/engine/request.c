@@ -5,6 +5,10 @@
  *
  * Most requests point only to strings.  A transaction also points to its conditions, and to its
  * operations, which are requests themselves.
+ *
+ * The texts are listed by hand, because every call passes here, and walking the method's table
+ * of parameters takes more instructions.  test_request_copy.c fails if a table has a text that
+ * is missing here.
  */
 #include "libclient/engine/internal.h"
 

@@ -42,7 +42,7 @@ foreach unit : [
   ['libclient/shared/health', health_lib, ['health']],
   ['libclient/engine', engine_libs,
    ['cache', 'cache_model', 'deletion', 'engine', 'handle', 'level', 'link', 'lock', 'model',
-    'pause', 'raw', 'session', 'txn', 'watch', 'watch_model']],
+    'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/group', engine_libs, ['route', 'session', 'twophase', 'all_cells', 'watch']],
   ['libclient/engine', wire_lib, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs],
