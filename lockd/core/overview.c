@@ -39,7 +39,7 @@ struct overview {
     struct asked asked[ASKED_MAX];
     uint32_t asked_count;
 
-    /* The newest last.  This history is not replicated. */
+    /* The changes of the master, the newest last.  This history is not replicated. */
     struct wire_overview_master masters[WIRE_OVERVIEW_MASTERS];
     uint32_t masters_count;
 
@@ -214,7 +214,7 @@ static uint32_t list_names(const struct viewer *viewer, const struct lease_reser
     return i;
 }
 
-/* As with a lock, the right to read a name includes that to see which client has it. */
+/* As with a lock, a viewer that may read a name may also see which client has reserved it. */
 static void list_reservations(struct service *s, const struct viewer *viewer)
 {
     struct overview *o = s->overview;
@@ -295,7 +295,7 @@ list_locks(struct viewer *viewer, enum lease_longest order, uint32_t *ret_count)
     return locks;
 }
 
-/* They name principals and directories that others may not see. */
+/* Only operators see quotas, which name principals and directories that others may not see. */
 static void list_quotas(struct service *s, const struct viewer *viewer, uint64_t after)
 {
     struct overview *o = s->overview;

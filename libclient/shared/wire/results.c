@@ -67,7 +67,8 @@ WIRE_HOT_TABLE(static, read_level,
 #define GROUP_EPOCH                                                                            \
     WIRE_FIELD(NUMBER, group_epoch, "group_epoch", OPTIONAL,                                   \
                "In a group: the epoch of this cell's map.")
-/* The last rows of most results. */
+/* The last rows of most results.  No result has `cell` or `ticket`, and only a KeepAlive's result
+ * has `bind`. */
 #define POSITION_AND_GROUP POSITION(REQUIRED), GROUP_EPOCH
 #define READ_LEVEL WIRE_INCLUDE(read_level, "level", LENIENT, "How fresh the answer is.")
 #define LINEARIZABLE                                                                           \

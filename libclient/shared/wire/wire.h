@@ -48,7 +48,7 @@ enum {
     WIRE_HISTORY_MIN = 1024 * 1024, /* Bytes of history that an operator may set. */
     WIRE_HISTORY_MAX = 1024 * 1024 * 1024,
     WIRE_ADDRESS_MAX = 127, /* Bytes of a replica's address. */
-    WIRE_CURSOR_MAX = 32,    /* Bytes of a place in a snapshot. */
+    WIRE_CURSOR_MAX = 32,   /* Bytes of a cursor in a snapshot. */
     WIRE_CREDENTIAL_MAX = 128,
 };
 
@@ -145,10 +145,9 @@ struct wire_watch {
     bool each; /* Changes are never coalesced. */
 };
 
-/* A place in a snapshot.  In JSON each byte is two hexadecimal digits. */
+/* A position in a snapshot.  In JSON each byte is two hexadecimal digits. */
 struct wire_snapshot_cursor {
-    /* 0 means the start of the snapshot.  As the place of the next piece it means that there is
-     * none. */
+    /* 0 means the start of the snapshot.  In a piece's `next` it means that no piece follows. */
     uint8_t size;
     uint8_t bytes[WIRE_CURSOR_MAX];
 };
@@ -520,7 +519,7 @@ struct wire_notification {
     uint64_t number;               /* INVALIDATE. */
     const struct wire_text *names; /* INVALIDATE: whole names. */
     uint32_t names_count;          /* INVALIDATE; 0: all names. */
-    bool all;                      /* INVALIDATE: set by the parser if `names_count` is 0. */
+    bool all;                      /* INVALIDATE: all names; a printer needn't set it. */
 };
 
 /* Print the two halves of a watch.event line.  The head names the watch; the tail has the event
