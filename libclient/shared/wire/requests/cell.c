@@ -94,7 +94,7 @@ static bool check_backup(struct wire_parse *p, const struct wire_value *params, 
         return wire_refuse(p, "\"stored_age_ms\" goes alone: a report requests no piece");
     }
     return r->at.size == 0 || r->slot != 0 ||
-           wire_refuse(p, "\"at\" goes only with \"slot\": a cursor belongs to one snapshot");
+           wire_refuse(p, "\"at\" goes only with \"slot\": a place is one of a snapshot");
 }
 
 WIRE_PARAMS(OP_CELL_BACKUP,
