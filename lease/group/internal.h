@@ -113,8 +113,8 @@ struct name_record {
     uint8_t name[];
 };
 
-/* The per-session state that only a cell in a group needs.  Its key is (the session's id, 0), and
- * it is removed when the session ends. */
+/* The per-session state that only a cell in a group needs.  It is stored under the session's id,
+ * and removed when the session ends. */
 struct binding {
     struct record record;
     /* `partner` is the session in `cell` that inherits this session's locks when their directory

@@ -152,7 +152,7 @@ static void hand_over_lease(struct lockd_session *s, struct lockd_session *cs)
 }
 
 /* Moves the lease, request numbers, cache and calls of session `s` to the new per-cell session
- * `cs`, which replaces `s` in the engine's lists. */
+ * `cs`, which replaces `s` among the sessions of that cell. */
 static void hand_over(struct lockd_session *s, struct lockd_session *cs)
 {
     hand_over_lease(s, cs);

@@ -285,8 +285,9 @@ static bool narrow(const struct call *c, uint64_t now_ms, const struct wire_repl
                      /* granted= */ true);
         cell_session_expose_id(cs);
     } else if (all_leases_valid(&item, now_ms)) {
-        /* The lock or handle can't have migrated to the cell that now serves this name.  So the
-         * node that was locked or opened must have been deleted. */
+        /* The lock or handle can't have migrated to the cell that now serves this name.  A name
+         * changes its cell only by a migration, or by being deleted and created again, so the node
+         * must have been deleted. */
         set_location(item.session, loc, /* cells= */ 0, /* granted= */ false);
     } else {
         return !is_possible || item.lock == NULL || !has_more_holders(reply);

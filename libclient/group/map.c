@@ -91,7 +91,7 @@ static void reroute_all(struct group *g, uint64_t now_ms)
 }
 
 /* Replaces the client's map of the group with the newer `copy`, and takes ownership of it.  Then
- * updates all engines, sessions and waiting calls. */
+ * updates the connections to the cells, the sessions and waiting calls. */
 static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
 {
     if (g->copy != NULL) {

@@ -3,20 +3,20 @@
  * unapplied.c -- read-your-writes for cross-cell transactions: tracks the client's committed
  * writes that their cells may not have applied yet.
  *
- * The coordinator answers a cross-cell transaction before the other participants apply it, and
- * its reply has none of their revisions.  Two kinds of request could therefore overtake the
- * writes:
+ * The coordinator answers a cross-cell transaction before the other participants apply it, and its
+ * reply has none of those participants' revisions.  Two kinds of request could therefore overtake
+ * the writes:
  *
  *   - A sequential read by this client. The read is made linearizable instead.
  *   - A later command of the session to another name in the same top-level directory, so that
  *     watches would see the session's writes out of order. The command waits.
  *
- * The rule for reads also covers names that the transaction has only read or tested.  Otherwise
- * the client could read an older state than the transaction has shown it.
+ * The precaution for reads also covers names that the transaction has only read or tested.
+ * Otherwise the client could read an older state than the transaction has shown it.
  *
- * Both rules apply until a *barrier* is answered: a linearizable read of a written name, or of
- * a directory above it.  The cell delays that read until it has applied the transaction, and
- * the reply raises the minimum revision that sequential reads request.
+ * Both precautions apply until a *barrier* is answered: a linearizable read of a written name, or
+ * of a directory above it.  The cell delays that read until it has applied the transaction, and the
+ * reply raises the minimum revision that sequential reads request.
  *
  * A barrier starts only when a call needs it, so a series of transactions causes none.  A
  * cross-cell transaction never waits for a barrier, since that would add a third round trip to

@@ -3,8 +3,8 @@
  * decisions.c -- the coordinator repeats COMMIT until every participant has acknowledged it.
  *
  * The coordinator must keep its stored commit decision until then.  A transaction without a stored
- * decision is presumed aborted, so a participant that asked for the decision after the deletion
- * would be told to abort.
+ * decision is presumed aborted, so a participant that asked for a decision that was deleted too
+ * early would be told to abort.
  */
 #include "lockd/core/twophase/internal.h"
 
