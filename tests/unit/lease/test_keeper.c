@@ -144,6 +144,17 @@ static void test_batches(void **state)
     assert_int_equal(heap.used, 0);
 }
 
+static bool has_same_target(const struct lease_command *a, const struct lease_command *b)
+{
+    if (a->type != b->type) {
+        return false;
+    }
+    return a->type == LEASE_CMD_DELAY_OVER
+               ? a->delay_over.instance == b->delay_over.instance &&
+                     a->delay_over.claim == b->delay_over.claim
+               : a->target.session == b->target.session && a->target.request == b->target.request;
+}
+
 /* A postponed command is due again, unless its deadline is extended meanwhile. */
 static void test_postponed(void **state)
 {
@@ -176,9 +187,7 @@ static void test_postponed(void **state)
     uint32_t same = 0;
     for (uint32_t i = 0; i < 3; i++) {
         for (uint32_t j = 0; j < 4; j++) {
-            same += due[i].type == returned[j].type &&
-                    due[i].target.session == returned[j].target.session &&
-                    due[i].target.request == returned[j].target.request;
+            same += has_same_target(&due[i], &returned[j]);
         }
     }
     assert_int_equal(same, 3);

@@ -145,8 +145,8 @@ static inline struct lease_command set_quota(const char *path, const char *owner
 static inline struct lease_command node_old(struct lease_stat stat)
 {
     return (struct lease_command){.type = LEASE_CMD_NODE_OLD,
-                                  .twophase.number = stat.instance,
-                                  .twophase.silent_cell = stat.content_generation};
+                                  .node_old.instance = stat.instance,
+                                  .node_old.generation = stat.content_generation};
 }
 
 /* --------------------------------------------------------------------- life */

@@ -170,5 +170,5 @@ int main(void)
         IN_A_WORLD(abandoned_streams_are_freed),
         IN_A_WORLD(a_shaker_ends_with_abandoned_steps),
     };
-    return cmocka_run_group_tests_name("shaker", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("handshake_thread", tests, NULL, NULL);
 }
