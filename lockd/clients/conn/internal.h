@@ -61,8 +61,8 @@ struct conn {
     uint32_t port;
     struct conns *all;
     struct hash_link by_number;
-    /* These nodes are removed with list_unlink(), because handling one connection may close the
-     * one that a loop visits next. */
+    /* Remove these nodes with list_unlink(), not list_remove(): handling one connection may close
+     * the one that a LIST_FOR_EACH visits next, and the loop must continue from that one's node. */
     struct list open_at;       /* In conns.open. */
     struct list dirty_at;      /* In conns.dirty: has output to send.  DEAD: in conns.dead. */
     struct list held_at;       /* In conns.held: isn't read for now. */
