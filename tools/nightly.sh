@@ -238,7 +238,7 @@ if $print_only; then
 fi
 
 exec 9>"$dir/lock"
-flock -n 9 || fail_usage "another one runs in $dir"
+flock -n 9 || fail_usage "another run is using $dir"
 need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" || exit 1
 commit=$(git describe --always --dirty 2>/dev/null || echo unknown)
 plain=$dir/plain asan=$dir/asan

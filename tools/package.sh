@@ -100,7 +100,7 @@ echo "Building lockd $version; see $log"
 if ! (cd "$source" && DEB_BUILD_OPTIONS="parallel=$(nproc)" \
     dpkg-buildpackage --build=binary --no-sign) >"$log" 2>&1; then
     tail -n 40 "$log" >&2
-    die "the build has failed"
+    die "the build failed"
 fi
 rm -f "$out"/*.deb "$out"/*.changes "$out"/*.buildinfo
 mv "$work"/*.deb "$work"/*.changes "$work"/*.buildinfo "$out"
@@ -109,7 +109,7 @@ if $lint; then
         die "the compiler warns:"$'\n'"$found"
     # As root, lintian only warns of itself.
     found=$(lintian --allow-root --fail-on error,warning "$out"/*.changes 2>&1) ||
-        die "lintian has found:"$'\n'"$found"
+        die "lintian found:"$'\n'"$found"
     echo "lintian finds no error and no warning"
 fi
 ls -1 "$out"/*.deb

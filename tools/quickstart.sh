@@ -24,7 +24,7 @@ usage: tools/quickstart.sh [--protected] [DIR]
            survive the loss of its master.
            --protected, or --tls: make the cell with lockctl setup, with TLS and access
            lists, and also show who may do what.
-           On a terminal the cell goes on running, otherwise it is stopped.
+           On a terminal the cell keeps running, otherwise it is stopped.
        tools/quickstart.sh --start DIR
            Start the cell of DIR again.
        tools/quickstart.sh --stop DIR
@@ -378,13 +378,13 @@ tour_of_locks() {
     title "The master, replica $dead, dies: the holder and the queue stay the same"
     show kill -9 "$(cat "$dir/$dead.pid")"
     show lockctl locks leader
-    [ "$(claims it)" = "$before" ] || die "the holder or the queue is another one"
+    [ "$(claims it)" = "$before" ] || die "the holder or the queue has changed"
 
     title "The holder releases the lock, and the waiters get it in their order"
     hand_over 1
     hand_over 2
     [ "$(claims '[claim["token"] for claim in it]')" = "[$(token_of 3)]" ] ||
-        die "the cell shows another holder"
+        die "the cell shows a different holder"
     show lockctl locks leader
     dismiss 3 lock.3
     companions=()
@@ -496,7 +496,7 @@ END
 
 existing_dir() {
     [ -n "${1:-}" ] || { usage >&2; exit 64; }
-    [ -f "$1/endpoints" ] || die "$1 holds no cell of this script"
+    [ -f "$1/endpoints" ] || die "$1 doesn't contain a cell from this script"
     dir=$(cd "$1" && pwd)
 }
 
@@ -507,7 +507,7 @@ fresh_dir() {
         return
     fi
     mkdir -p "$1"
-    [ -z "$(ls -A "$1")" ] || die "$1 is not empty; --start goes on with a cell that is there"
+    [ -z "$(ls -A "$1")" ] || die "$1 is not empty; --start resumes an existing cell"
     dir=$(cd "$1" && pwd)
 }
 
@@ -529,7 +529,7 @@ case "${1:-}" in
 --start)
     existing_dir "${2:-}"
     for n in "${replicas[@]}"; do
-        ! alive "$n" || die "replica $n of $dir runs already; nothing was done"
+        ! alive "$n" || die "replica $n of $dir is already running; nothing was done"
     done
     trap on_exit EXIT
     trap 'exit 130' INT TERM
@@ -554,7 +554,7 @@ case "${1:-}" in
     if [ -t 1 ]; then
         how_to_go_on
     else
-        title "Standard output is no terminal: stopping the cell"
+        title "Standard output isn't a terminal: stopping the cell"
         stop_cell
         [ -z "$temporary" ] || rm -r "$dir"
     fi

@@ -116,7 +116,7 @@ static enum lockd_rc op_request(struct lockd_client *client, const struct lockd_
         return LOCKD_E_INVALID;
     }
     if (!ttl_valid(o.ttl_ms)) {
-        return refuse(client, "ttl_ms is from 1000 to 315360000000 (10 years), or "
+        return refuse(client, "ttl_ms must be from 1000 to 315360000000 (10 years), or "
                               "LOCKD_FOR_EVER");
     }
     struct wire_request r = client_request(types[o.type].method, o.name);

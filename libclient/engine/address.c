@@ -64,7 +64,7 @@ static const char *check_host_port(struct wire_text t, struct host_port address)
         return "HOST[:PORT] or unix:/PATH is expected, without a path or brackets";
     }
     if (!host_port_is_printable(address, "\"'")) {
-        return "it has quotes or other characters that no host name has";
+        return "it has quotes or other characters that aren't valid in a host name";
     }
     if (address.host_size == 0) {
         return "it has no host before the port";
@@ -117,7 +117,7 @@ const char *address_read(struct wire_text t, char ret_address[ENGINE_ADDRESS_MAX
         return "leave out the scheme, such as http://; HOST[:PORT] is expected";
     }
     if (has_separator(t)) {
-        return "it has a blank or semicolon inside; separate endpoints with commas";
+        return "it contains a space or semicolon; separate endpoints with commas";
     }
     if (t.data[0] != '[' && count_colons(t) > 1) {
         return "an IPv6 address needs brackets, as in [::1]:7400";

@@ -621,7 +621,7 @@ void call_tick(struct call *c, uint64_t now_ms)
         c->kind->timed_out(c, now_ms);
     } else {
         if (c->state == CALL_SENT) {
-            engine_note_trouble(c->engine, "no answer in time; it may be busy, or hold back "
+            engine_note_trouble(c->engine, "no answer in time; it may be busy, or be delaying "
                                            "requests above a limit of this principal");
         } else {
             link_explain_wait(c->engine);

@@ -538,7 +538,7 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
     enum lockd_rc rc = e->closed ? LOCKD_E_CLOSED : check_session(session, arguments);
     rc = rc == LOCKD_OK ? request_check(arguments) : rc;
     if (rc == LOCKD_E_BAD_NAME) {
-        return engine_refuse(e, rc, "a name is UTF-8 text, and a path has at most 1024 bytes");
+        return engine_refuse(e, rc, "a name must be UTF-8 text, and a path has at most 1024 bytes");
     }
     if (rc != LOCKD_OK) {
         return rc;

@@ -191,6 +191,6 @@ void input_received(struct engine *e, uint64_t now_ms, const void *data, size_t 
     memmove(l->in.data, l->in.data + consumed, l->in.size - consumed);
     l->in.size -= consumed;
     if (l->in.size > WIRE_LINE_MAX) {
-        link_leave(e, now_ms, "it sent a line without an end");
+        link_leave(e, now_ms, "it sent an unterminated line");
     }
 }

@@ -657,7 +657,7 @@ static void supervise(struct engine *e, uint64_t now_ms)
         timers_set(&e->timers, &l->timer, l->silent_since_ms + timeout_ms);
     } else {
         l->silent_epoch = l->epoch;
-        link_leave(e, now_ms, "it has fallen silent");
+        link_leave(e, now_ms, "it has stopped responding");
     }
 }
 

@@ -434,7 +434,7 @@ enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,
         return LOCKD_E_INVALID;
     }
     if (lease_ms < LEASE_MS_MIN || lease_ms > LEASE_MS_MAX) {
-        return engine_refuse(e, LOCKD_E_INVALID, "lease_ms is from 1000 to 60000");
+        return engine_refuse(e, LOCKD_E_INVALID, "lease_ms must be from 1000 to 60000");
     }
     if (e->closed) {
         return LOCKD_E_CLOSED;

@@ -13,7 +13,7 @@ const char *lockd_strerror(enum lockd_rc rc)
         LOCKD_RC_MAP(RC_TEXT)
 #undef RC_TEXT
     }
-    return "not a result of lockd";
+    return "unknown lockd result code";
 }
 
 const char *lockd_state_text(enum lockd_state state)
@@ -32,7 +32,7 @@ const char *lockd_state_text(enum lockd_state state)
     case LOCKD_CLOSED:
         return "closed";
     }
-    return "not a state of lockd";
+    return "unknown lockd session state";
 }
 
 const char *lockd_version(void)

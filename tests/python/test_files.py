@@ -81,10 +81,10 @@ def test_long_directory_is_listed_whole(client: Any) -> None:
 
 
 @pytest.mark.parametrize("call, text", [
-    (lambda cell: cell.get("/etc/passwd"), "names are like conf/port, or begin with /ls/CELL/"),
-    (lambda cell: cell.get("a\0b"), "a name has no NUL characters"),
+    (lambda cell: cell.get("/etc/passwd"), "names look like conf/port, or begin with /ls/CELL/"),
+    (lambda cell: cell.get("a\0b"), "a name can't contain NUL characters"),
     (lambda cell: cell.get("a\udcff"), "valid Unicode text"),
-    (lambda cell: cell.get("a//b"), "names are like conf/port"),
+    (lambda cell: cell.get("a//b"), "names look like conf/port"),
     (lambda cell: cell.get("x", level="newest"), "there are linearizable, lease, sequential"),
     (lambda cell: cell.get("x", max_age=1), 'pass level="sequential"'),
     (lambda cell: cell.put("x", "\ud800"), "not valid Unicode text"),
@@ -104,14 +104,14 @@ def test_wrong_argument_is_named(client: Any, call: Callable[[Any], Any], text: 
 def test_other_types_are_refused(client: Any) -> None:
     with pytest.raises(TypeError, match="json.dumps"):
         client.put("x", 8080)
-    with pytest.raises(TypeError, match="a name is a str, not bytes"):
+    with pytest.raises(TypeError, match="a name must be a str, not bytes"):
         client.get(b"x")
 
 
 @pytest.mark.parametrize("arguments, text", [
     ({"endpoints": "host:port"}, "endpoint 1: the port is not a number"),
     ({"endpoints": ["a:1", "b:"]}, "endpoint 2: the port is not a number"),
-    ({"credential": "lockd_secret\n"}, "credential: it is the name of a file, not its content$"),
+    ({"credential": "lockd_secret\n"}, "credential: pass the name of a file, not its content$"),
     ({"endpoints": "a\0"}, "endpoints: it has a NUL character"),
     ({"lease": 0.5}, "1 to 60 seconds"),
     ({"timeout": -1}, "0 or more seconds"),
@@ -126,8 +126,9 @@ def test_connect_names_what_is_wrong(arguments: Any, text: str) -> None:
 
 @pytest.mark.parametrize("arguments, text", [
     ({"endpoints": 7400}, "endpoints are like"), ({"endpoints": ("a", 7400)}, "endpoints are like"),
-    ({"timeout": "5"}, "a time is a number of seconds, not str"), ({"lease": "5"}, "not str"),
-    ({"label": 5}, "label is a str, not int"),
+    ({"timeout": "5"}, "a timeout must be a number of seconds, not str"),
+    ({"lease": "5"}, "not str"),
+    ({"label": 5}, "label must be a str, not int"),
 ])
 def test_connect_names_wrong_types(arguments: Any, text: str) -> None:
     with pytest.raises(TypeError, match=text):

@@ -32,7 +32,7 @@ def test_lock_is_exclusive_and_its_token_grows(endpoints: str,
             assert 0 < held.valid_for <= 12 and not held.lost.is_set()
             held.check(seconds=1)
             assert one.valid(held.sequencer)
-            with pytest.raises(lockd.NotAcquired, match="a larger timeout"):
+            with pytest.raises(lockd.NotAcquired, match="a longer timeout"):
                 other.lock("locks/exclusive", timeout=0).acquire()
             with pytest.raises(lockd.NotAcquired, match="lockctl locks locks/exclusive"), \
                     monkeypatch.context() as patch:
@@ -123,7 +123,7 @@ def test_program_ends_well(cell: Cell, source: str) -> None:
     done = subprocess.run([sys.executable, "-c", source], check=True,
                           env={**os.environ, "LOCKD_ENDPOINTS": cell.endpoints},
                           stderr=subprocess.PIPE)
-    assert b"Traceback" not in done.stderr or b"the interpreter is ending" in done.stderr, done
+    assert b"Traceback" not in done.stderr or b"interpreter is shutting down" in done.stderr, done
     wait_claims(cell, "locks/end", 0, 0, BEFORE_EXPIRY)
 
 

@@ -132,7 +132,7 @@ def test_closed_cell_has_no_locks(endpoints: str) -> None:
     held = client.lock("loss/closed", on_lost=told.append).acquire()
     client.close()
     assert held.lost.is_set() and held.valid_for == 0 and told == []
-    with pytest.raises(lockd.LockLost, match="out of reach or closed"):
+    with pytest.raises(lockd.LockLost, match="unreachable or closed"):
         held.release()
 
 
@@ -262,7 +262,7 @@ def test_end_of_a_block_ends_those_who_work_under_it(endpoints: str) -> None:
             thread.start()
         thread.join(10)
         assert not thread.is_alive()
-        with pytest.raises(lockd.LockLost, match="given back"):
+        with pytest.raises(lockd.LockLost, match="was released"):
             held.check()
     asyncio.run(work())
 

@@ -63,7 +63,7 @@ static void fail(struct checker *c, const char *rule, const struct application_o
 static void report_stuck(void *context, const struct application_op *stuck)
 {
     fail(context, "linearizable", stuck, NULL,
-         "cannot have happened, whatever the order of the calls beside it");
+         "cannot have happened in any order of the concurrent calls");
 }
 
 /* ------------------------------------------------------------------- tokens */
@@ -264,8 +264,8 @@ static void check_released(struct checker *c, struct slice slice)
 /* Why the two can't hold the lock at the same time; NULL: they can. */
 static const char *conflict(const struct application_op *a, const struct application_op *b)
 {
-    return !a->shared || !b->shared ? "both believed to hold it at one time"
-           : a->places != b->places ? "both believed to hold it, with different places"
+    return !a->shared || !b->shared ? "both assumed that they held it at the same time"
+           : a->places != b->places ? "both assumed that they held it, with different places"
                                     : NULL;
 }
 
@@ -290,7 +290,7 @@ static void check_overlap(struct checker *c, struct slice slice)
         for (uint32_t k = 0; k < count && text == NULL; k++) {
             text = conflict(holders[k], op);
             if (text == NULL && op->places > 0 && k + 1 == op->places) {
-                text = "more believed to hold it at one time than it has places";
+                text = "more clients assumed that they held it at the same time than it has places";
             }
             if (text != NULL) {
                 fail(c, "overlap", holders[k], op, text);

@@ -347,7 +347,7 @@ static bool check_name(const struct slice *whole, const struct check_blind_rules
         const struct history_request *request = &op_at(whole->h, stuck)->request;
         ret_violation->rule = "blind";
         snprintf(ret_violation->text, sizeof ret_violation->text,
-                 "op %" PRIu32 " (%s %.*s) can't have been answered so, in whatever order",
+                 "op %" PRIu32 " (%s %.*s) can't have had this answer, in whatever order",
                  stuck, history_type_name(request->type), (int)request->path.size,
                  (const char *)request->path.data);
     }

@@ -111,7 +111,7 @@ PARAMETERS: dict[str, tuple[Check, str]] = {
     "create": (lambda value: isinstance(value, bool), "true or false"),
     "mode": (_matches("exclusive|shared"), '"exclusive" or "shared"'),
     "wait_ms": (_is_number(0, 2**32 - 1), "an integer from 0, which is a try, to 4294967295; "
-                                          "leave it out to wait for ever"),
+                                          "leave it out to wait forever"),
     "lock_delay_ms": (_is_number(0, 60000), "an integer from 0 to 60000"),
     "handle": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
     "if_instance": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
@@ -200,7 +200,7 @@ def read_request(line: bytes) -> Request:
     if method not in METHODS:
         raise Refused("method_not_found", f'there is no method "{method}" in this scripted cell')
     if not isinstance(params, dict):
-        raise Refused("invalid_params", '"params" must be an object: parameters go by name')
+        raise Refused("invalid_params", '"params" must be an object: parameters are passed by name')
     _check_params(method, params)
     return Request(message["id"], method, params)
 

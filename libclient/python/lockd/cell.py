@@ -186,7 +186,7 @@ class Cell:
     def _connected(self) -> Link:
         """The client of this process."""
         if self._link is None and not self._closed:
-            late = Invalid("the interpreter is ending; use the cell earlier")
+            late = Invalid("the interpreter is shutting down; use the cell earlier")
             if sys.is_finalizing():  # A thread would silently fail to start.
                 raise late
             with self._mutex:

@@ -332,7 +332,7 @@ class LockOptions:
         if self.places is None:
             options.mode = lib.LOCKD_SHARED if self.shared else lib.LOCKD_EXCLUSIVE
         elif not isinstance(self.places, int):
-            raise TypeError(f"places is an int, not {type(self.places).__name__}")
+            raise TypeError(f"places must be an int, not {type(self.places).__name__}")
         elif self.shared or not 1 <= self.places <= PLACES_MAX:
             raise Invalid(f"places={self.places}, shared={self.shared}; a lock has 1 to "
                           f"{PLACES_MAX} places, and then it is not shared")
@@ -340,7 +340,7 @@ class LockOptions:
             options.places = self.places
         options.create = True
         if not 0 <= self.lock_delay <= 60:
-            raise Invalid(f"a lock-delay of {self.lock_delay} s; it is 0 to 60 seconds")
+            raise Invalid(f"a lock-delay of {self.lock_delay} s; it must be 0 to 60 seconds")
         options.delay_ms = milliseconds(self.lock_delay)
         return options
 
@@ -428,7 +428,7 @@ def lost(name: str, by_operator: bool) -> LockLost:
     if by_operator:
         return LockLost(f"{name}: the lock was lost, because an operator has ended the session; "
                         "check what was done under it, and take it again")
-    return LockLost(f"{name}: the lock was lost, because the cell was out of reach or closed, or "
+    return LockLost(f"{name}: the lock was lost, because the cell was unreachable or closed, or "
                     "this program was paused; check what was done under it, and take it again")
 
 

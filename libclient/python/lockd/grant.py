@@ -107,7 +107,7 @@ class Grant(core.Holder):
             return LockLost(f"{self.name}: this program has deleted the lock's file; take the "
                             "lock again")
         if not self._unreleased:
-            return LockLost(f"{self.name}: the lock was given back; take it again")
+            return LockLost(f"{self.name}: the lock was released; take it again")
         return self._lost_lease()
 
     def _lost_lease(self) -> LockLost:

@@ -132,7 +132,7 @@ class Request(RequestBase[H]):
                  timeout: Optional[float], on_lost: Optional[Callable[[Held], object]]) -> None:
         super().__init__(options, timeout)
         if on_lost is not None and not callable(on_lost):
-            raise TypeError(f"on_lost is a function, not {type(on_lost).__name__}")
+            raise TypeError(f"on_lost must be a function, not {type(on_lost).__name__}")
         self._cell = cell
         self._kind = kind
         self._on_lost = on_lost

@@ -172,7 +172,7 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
     try:
         held = cell.lock(name, timeout).acquire()
     except NotAcquired as error:
-        _log.info("%s is being done by another host: %s", name, error)
+        _log.info("%s is running on another host: %s", name, error)
         return None
     with held:
         record = cell.get(name)

@@ -11,10 +11,10 @@ LOCAL = "/ls/local"
 def full_name(name: str) -> bytes:
     """The name in the form that the cell expects.  "" is the root."""
     if not isinstance(name, str):
-        raise TypeError(f"a name is a str, not {type(name).__name__}")
+        raise TypeError(f"a name must be a str, not {type(name).__name__}")
     full = name if name.startswith("/") else f"{LOCAL}/{name}" if name else LOCAL
     if full != LOCAL and not full.startswith("/ls/"):
-        raise Invalid(f"{name!r}: names are like conf/port, or begin with /ls/CELL/")
+        raise Invalid(f"{name!r}: names look like conf/port, or begin with /ls/CELL/")
     encoded = encode(full.rstrip("/"))
     if len(encoded) > 4096:  # The cell names the limit for a shorter one.
         raise Invalid(f"{name[:60]}...: a path has at most 1024 bytes; shorten it")
@@ -28,7 +28,7 @@ def encode(name: str) -> bytes:
     except UnicodeEncodeError as error:
         raise Invalid(f"{name!r}: names are valid Unicode text: {error.reason}") from None
     if b"\0" in encoded:
-        raise Invalid(f"{name!r}: a name has no NUL characters")
+        raise Invalid(f"{name!r}: a name can't contain NUL characters")
     return encoded
 
 

@@ -25,9 +25,10 @@ def milliseconds(timeout: Optional[float]) -> int:
     if timeout is None:
         return int(lib.LOCKD_FOR_EVER)
     if not isinstance(timeout, (int, float)):
-        raise TypeError(f"a time is a number of seconds, not {type(timeout).__name__}")
+        raise TypeError(f"a timeout must be a number of seconds, not {type(timeout).__name__}")
     if not timeout >= 0:  # Also refuses NaN.
-        raise Invalid(f"a timeout of {timeout} s; it is 0 or more seconds, or None for no limit")
+        raise Invalid(f"a timeout of {timeout} s; it must be 0 or more seconds, or None for "
+                      "no limit")
     ms = timeout * 1000
     return int(lib.LOCKD_FOR_EVER) if ms > FOREVER_MS else -int(-ms // 1)
 
@@ -62,7 +63,8 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
                  label: Optional[str], **files: Union[str, os.PathLike[str], None]) -> Options:
     """Raises Invalid with the reason, without contacting the cell."""
     if not LEASE_MIN * 1000 <= milliseconds(lease) <= LEASE_MAX * 1000:
-        raise Invalid(f"a lease of {lease} s; it is {LEASE_MIN:.0f} to {LEASE_MAX:.0f} seconds")
+        raise Invalid(f"a lease of {lease} s; it must be {LEASE_MIN:.0f} to "
+                      f"{LEASE_MAX:.0f} seconds")
     milliseconds(timeout)
     given = {name: None if value is None else os.fsdecode(value) for name, value in files.items()}
     if endpoints is not None:
@@ -72,11 +74,11 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
     texts["endpoints"] = _tidy(texts["endpoints"])
     for name, value in (*texts.items(), ("label", label)):
         if value is not None and not isinstance(value, str):
-            raise TypeError(f"{name} is a str, not {type(value).__name__}")
+            raise TypeError(f"{name} must be a str, not {type(value).__name__}")
         if value is not None and "\0" in value:
             raise Invalid(f"{name}: it has a NUL character")
         if name in ("ca", "cert", "key", "credential") and "\n" in (value or ""):
-            raise Invalid(f"{name}: it is the name of a file, not its content")  # A secret.
+            raise Invalid(f"{name}: pass the name of a file, not its content")  # A secret.
     options = Options(timeout=timeout, lease=lease, label=label, **texts)
     _check(options)
     return options

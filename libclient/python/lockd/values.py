@@ -146,7 +146,7 @@ def content_of(value: Content) -> bytes:
             raise Invalid(f"the content is not valid Unicode text: {error.reason}") from None
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
-    raise TypeError(f"content is str or bytes, not {type(value).__name__}; "
+    raise TypeError(f"content must be str or bytes, not {type(value).__name__}; "
                     "str() or json.dumps() make text of other values")
 
 

@@ -98,9 +98,9 @@ def generation_of(generation: Optional[int]) -> Any:
     if generation is None:
         return lib.LOCKD_ANY
     if not isinstance(generation, int):
-        raise TypeError(f"if_generation is an int, not {type(generation).__name__}")
+        raise TypeError(f"if_generation must be an int, not {type(generation).__name__}")
     if generation < 0:
-        raise Invalid(f"if_generation={generation}; it is 0 for a file that must not exist, or "
+        raise Invalid(f"if_generation={generation}; pass 0 for a file that must not exist, or "
                       "the generation that get() returned")
     return generation
 
@@ -109,12 +109,12 @@ def _ttl_ms(ttl: Optional[float]) -> int:
     if ttl is None:
         return 0
     if not isinstance(ttl, (int, float)):
-        raise TypeError(f"ttl is a number of seconds, not {type(ttl).__name__}")
+        raise TypeError(f"ttl must be a number of seconds, not {type(ttl).__name__}")
     if ttl == math.inf:
         return int(lib.LOCKD_FOR_EVER)
     if not 1 <= ttl <= TTL_MAX:
-        raise Invalid(f"ttl={ttl}; it is 1 second to 10 years ({TTL_MAX} s), or math.inf for "
-                      "ever")
+        raise Invalid(f"ttl={ttl}; it must be 1 second to 10 years ({TTL_MAX} s), or math.inf for "
+                      "no expiry")
     return math.ceil(ttl * 1000)
 
 
@@ -123,8 +123,8 @@ def _sequencer(guard: Union[Grant, str]) -> bytes:
         guard.check()  # Raises LockLost.
         return encode(guard.sequencer)
     if not isinstance(guard, str):
-        raise TypeError("if_lock is a lock that this program holds, or the sequencer of one, not "
-                        f"{type(guard).__name__}")
+        raise TypeError("if_lock must be a lock that this program holds, or the sequencer of one, "
+                        f"not {type(guard).__name__}")
     return encode(guard)
 
 

@@ -118,7 +118,7 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
 {
     if (answers) {
         health_add(h, m->id,
-                   "runs, but the master has no contact with it at %.*s: check the network "
+                   "is running, but the master has no contact with it at %.*s: check the network "
                    "between them, and the logs of both",
                    health_width(m->peer), m->peer.data);
         return;
@@ -164,7 +164,7 @@ static bool has_answered(const struct wire_status *master, const struct wire_mem
 void health_add_progress(struct health *h, const struct wire_member *m)
 {
     if (m->learner && m->heard) {
-        health_add(h, m->id, "is catching up, %" PRIu64 " slots behind, and has no vote yet",
+        health_add(h, m->id, "is catching up, %" PRIu64 " slots behind, and isn't a voter yet",
                    m->behind);
     } else if (m->behind >= BEHIND_SLOTS) {
         health_add(h, m->id, "lags: its disk is %" PRIu64 " slots behind", m->behind);
@@ -179,7 +179,7 @@ void health_add_progress(struct health *h, const struct wire_member *m)
     if (m->low_memory) {
         health_add(h, m->id, "%s",
                    m->learner
-                       ? "has little memory left, and gets no vote: give it more"
+                       ? "has little memory left, and won't become a voter: give it more"
                        : "has little memory left: give it more, or delete what isn't needed");
     }
 }
@@ -192,10 +192,10 @@ void health_add_state(struct health *h, const struct wire_status *status)
     }
     if (status->receiving > 0) {
         health_add(h, status->replica,
-                   "has no state yet and fetches the snapshot of slot %" PRIu64,
+                   "has no state yet and is fetching the snapshot of slot %" PRIu64,
                    status->receiving);
     } else if (status->stateless) {
-        health_add(h, status->replica, "has no state yet and awaits a snapshot");
+        health_add(h, status->replica, "has no state yet and is waiting for a snapshot");
     }
 }
 

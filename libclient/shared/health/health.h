@@ -30,7 +30,7 @@ enum health_verdict {
     HEALTH_WEAK,
     HEALTH_DOWN,      /* The replicas report that no master serves. */
     HEALTH_FORMING,   /* This replica awaits the others of a new cell. */
-    HEALTH_FOLLOWER,  /* This replica follows a master, which knows more. */
+    HEALTH_FOLLOWER,  /* This replica follows a master, whose status has the details. */
     HEALTH_NO_MASTER, /* This replica knows no master that serves.  Others may. */
     HEALTH_UNKNOWN,   /* The client hasn't received what it needs for a verdict. */
 };

@@ -104,15 +104,15 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
                      "machine, or at the master's local socket",
                      e->follower->replica, e->follower->master, address.size > 0 ? " at " : "",
                      health_width(address), address.size > 0 ? address.data : "",
-                     e->refusal != NULL ? "isn't let in" : "can't reach it");
+                     e->refusal != NULL ? "is refused" : "can't reach it");
     } else if (e->refusal != NULL && others_may_serve(e)) {
         health_begin(h, HEALTH_UNKNOWN,
-                     "the cell may be healthy, but this client isn't let in at %s: %s%s",
+                     "the cell may be healthy, but this client is refused at %s: %s%s",
                      e->refusal->endpoint, e->refusal->trouble, advice_of(e->refusal));
     } else if (e->answered == 0) {
         health_begin(h, HEALTH_UNKNOWN,
                      "no replica answers this client; check the endpoints and the network, and "
-                     "on the replicas' machines whether they run%s",
+                     "on the replicas' machines whether they are running%s",
                      advice_of(first));
     } else if (e->forming == e->answered) {
         health_begin(h, HEALTH_DOWN,
@@ -120,7 +120,7 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
                      "their logs show why they refuse or can't reach each other");
     } else {
         health_begin(h, HEALTH_DOWN,
-                     "no master serves, so no majority is in touch, or an election is under "
+                     "no master serves, so a majority isn't connected, or an election is under "
                      "way; start the replicas that are down; only if the disks of a majority "
                      "are gone, see: lockd recover");
         if (others_may_serve(e)) {

@@ -53,16 +53,16 @@ void health_judge_replica(struct health *h, const struct wire_status *status)
         health_begin(h, HEALTH_FORMING,
                      "the cell is new, and serves once all its replicas run");
         health_add(h, /* replica= */ 0,
-                   "start the replicas that don't run; the log of this one names those that it "
-                   "awaits");
+                   "start the replicas that aren't running; this replica's log names the ones it "
+                   "is waiting for");
     } else if (status->master == status->replica) {
         health_begin(h, HEALTH_NO_MASTER,
-                     "this replica is about to serve as the master, or hands over to another; "
+                     "this replica is about to serve as the master, or is handing over to another; "
                      "either takes a moment");
         add_silent_members(h, status);
     } else if (status->master != 0) {
         health_begin(h, HEALTH_FOLLOWER,
-                     "this replica follows replica %" PRIu64 ", which knows more",
+                     "this replica follows replica %" PRIu64 ", whose status has the details",
                      status->master);
     } else {
         health_begin(

@@ -61,7 +61,7 @@ bool credential_parse(const char *text, size_t size, struct credential_digest *r
  * credential itself. */
 static bool refuse(const char *reason, char ret_error[CREDENTIAL_ERROR_MAX])
 {
-    snprintf(ret_error, CREDENTIAL_ERROR_MAX, "the file of the credential: %s", reason);
+    snprintf(ret_error, CREDENTIAL_ERROR_MAX, "the credential file: %s", reason);
     return false;
 }
 

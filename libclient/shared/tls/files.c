@@ -199,7 +199,7 @@ EVP_PKEY *tls_read_key(const char *path, char ret_error[TLS_ERROR_MAX])
     if (key == NULL) {
         tls_refuse(ret_error, path,
                    encrypted ? "the key is encrypted; give it without a passphrase, and "
-                               "protect the file by its mode"
+                               "protect the file with its permissions"
                              : "there is no valid private key in PEM format in it");
     }
     return key;

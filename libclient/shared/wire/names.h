@@ -37,7 +37,7 @@
     X(WIRE_NO_ACL, -32000, "no_acl", "there is no ACL of this name")                           \
     X(WIRE_TOO_OLD, -32000, "too_old", "the state here is older than asked for")               \
     X(WIRE_NOT_POSSIBLE, -32000, "not_possible", "the members don't allow it as they are")     \
-    X(WIRE_TOO_LARGE, -32000, "too_large", "a limit on the size is exceeded")                  \
+    X(WIRE_TOO_LARGE, -32000, "too_large", "a size limit is exceeded")                  \
     X(WIRE_OVERLOADED, -32000, "overloaded",                                                   \
       "too much is waiting, or a limit of the cell is "                                        \
       "reached; not executed")                                                                 \

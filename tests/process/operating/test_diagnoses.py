@@ -58,7 +58,8 @@ def _():
         files = other.files("client-x")
         unknown(cell.endpoints, only_ca(), "demands a certificate", "--cert")
         unknown(cell.endpoints, {}, "requires TLS", "--ca")
-        unknown(cell.endpoints, {**user, "LOCKD_CA": files["ca"]}, "no CA that is trusted", "--ca")
+        unknown(cell.endpoints, {**user, "LOCKD_CA": files["ca"]},
+                "not from a CA that is trusted", "--ca")
         unknown(cell.endpoints, {**user, "LOCKD_CERT": files["cert"], "LOCKD_KEY": files["key"]},
                 "certificate")
         unknown(cell.endpoints, {**user, "LOCKD_TLS_NAME": "other"}, "not for other", "--tls-name")
@@ -109,7 +110,7 @@ def _():
         user, path = protection.certificate(protection.USER), cell.folder / "closed.sock"
         closed.bind(str(path))
         path.chmod(0)
-        unknown(f"unix:{path}", {}, "isn't let in", "only root")
+        unknown(f"unix:{path}", {}, "is refused", "only root")
         fails(UNAVAILABLE, ask(f"unix:{path}", {}, *LONG, "get", "f"), "only root")
         unknown(cell.replicas[0].peer, user, "check the port")
         fails(UNAVAILABLE, ask(f"{cell.host}:1", user, "--timeout", "100ms", "get", "f"),

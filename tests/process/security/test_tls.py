@@ -126,8 +126,8 @@ def _():
                 (authority.options("old"), "it has expired", "has expired"),
                 (authority.options("self"), "doesn't trust its CA", "self-signed"),
                 ([*ca, *stranger.options("client-mallory")[2:]], "doesn't trust its CA",
-                 "from no CA that is trusted here"),
-                (stranger.options("client-mallory"), "from no CA that is trusted here",
+                 "not from a CA that is trusted here"),
+                (stranger.options("client-mallory"), "not from a CA that is trusted here",
                  "it doesn't trust its CA"),
                 ([], "this port requires TLS", "it doesn't speak TLS"),
         ):

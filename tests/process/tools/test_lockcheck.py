@@ -73,8 +73,8 @@ def _():
 
 
 VIOLATIONS = (
-    ("linearizable  /ls/prod/x: line 3 cannot have happened, whatever the order of the calls "
-     "beside it",
+    ("linearizable  /ls/prod/x: line 3 cannot have happened in any order of the "
+     "concurrent calls",
      call("write", 1, 2, value="1"), call("write", 3, 4, value="2"),
      call("read", 5, 6, value="1")),
     ("token-order   /ls/prod/x: line 1 and line 2: the later grant does not have the higher "
@@ -85,12 +85,12 @@ VIOLATIONS = (
     ("fenced        /ls/prod/x: line 1 and line 2: the later access was accepted with the "
      "lower token",
      call("access", 1, 2, token=5), call("access", 3, 4, token=4)),
-    ("overlap       /ls/prod/x: line 1 and line 2: both believed to hold it at one time",
+    ("overlap       /ls/prod/x: line 1 and line 2: both assumed that they held it at the same time",
      call("hold", 1, 4), call("hold", 3, 6, mode="shared")),
 )
 
 JOINED = (
-    ("linearizable  a: line 3 cannot have happened, whatever the order of the calls beside it",
+    ("linearizable  a: line 3 cannot have happened in any order of the concurrent calls",
      txn(1, 2, write={"a": "1", "b": "1"}), txn(3, 4, write={"a": "2", "b": "2"}),
      txn(3, 5, read={"a": "1", "b": "2"})),
     ("guarded       l: line 2 and line 3: a former holder's write succeeded after the lock was "
@@ -100,7 +100,8 @@ JOINED = (
     ("guarded       l: line 2 and line 3: a write succeeded after its lock was released",
      call("acquire", 1, 2, name="l", token=5), call("release", 3, 4, name="l", token=5),
      call("write", 5, 6, value="1", lock="l", token=5)),
-    ("overlap       l: line 2 and line 3: more believed to hold it at one time than it has places",
+    ("overlap       l: line 2 and line 3: more clients assumed that they held it at the same time "
+     "than it has places",
      *(call("hold", start, 9, name="l", places=2) for start in (1, 2, 3))),
 )
 

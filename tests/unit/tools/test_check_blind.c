@@ -318,7 +318,7 @@ static void test_lying_log(void **state)
     assert_false(history_check_blind(&h, &rules, &counts, &violation));
     assert_string_equal(violation.rule, "blind");
     assert_string_equal(violation.text,
-                        "op 3 (get x) can't have been answered so, in whatever order");
+                        "op 3 (get x) can't have had this answer, in whatever order");
     model_free(&m);
     history_free(&h);
 }

@@ -49,7 +49,7 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
     try:
         held = await cell.lock(name, timeout).acquire()
     except NotAcquired as error:
-        _log.info("%s is being done by another host: %s", name, error)
+        _log.info("%s is running on another host: %s", name, error)
         return None
     async with held:
         record = await cell.get(name)

@@ -69,7 +69,7 @@ static bool check_configure(struct wire_parse *p, const struct wire_value *param
         return wire_refuse(p, "\"name\" is empty; the root directory is /ls/local");
     }
     return r->sets_quota || (r->quota_nodes == WIRE_ANY && r->quota_bytes == WIRE_ANY) ||
-           wire_refuse(p, "\"nodes\" and \"bytes\" go only with \"name\" or \"principal\", "
+           wire_refuse(p, "\"nodes\" and \"bytes\" require \"name\" or \"principal\", "
                           "whose quota they are");
 }
 
@@ -91,7 +91,8 @@ static bool check_backup(struct wire_parse *p, const struct wire_value *params, 
     const struct wire_request *r = record;
     (void)params;
     if (r->stored_age_ms != 0 && (r->slot != 0 || r->max_level != 0)) {
-        return wire_refuse(p, "\"stored_age_ms\" goes alone: a report requests no piece");
+        return wire_refuse(p, "\"stored_age_ms\" can't be combined with other parameters: a report "
+                              "requests no piece");
     }
     return r->at.size == 0 || r->slot != 0 ||
            wire_refuse(p, "\"at\" goes only with \"slot\": a place is one of a snapshot");

@@ -94,7 +94,7 @@ static bool parse(struct wire_parse *p, struct wire_text line)
     }
     p->params = wire_member(json.root, "params");
     if (p->params != NULL && !wire_is(p->params, WIRE_TYPE_OBJECT)) {
-        return wire_refuse(p, "\"params\" must be an object: parameters go by name");
+        return wire_refuse(p, "\"params\" must be an object: parameters are passed by name");
     }
     if (!wire_take_members(p, wire_method_params(p->request.method), p->params, &p->request)) {
         return false;

@@ -96,7 +96,7 @@ static bool check_acquire(struct wire_parse *p, const struct wire_value *params,
         return true;
     }
     if (r->mode != WIRE_SHARED && wire_member(params, "mode") != NULL) {
-        return wire_refuse(p, "\"places\" goes only with the mode \"shared\", because several "
+        return wire_refuse(p, "\"places\" requires the mode \"shared\", because several "
                               "can hold the lock");
     }
     r->mode = WIRE_SHARED;
@@ -150,16 +150,16 @@ static bool check_list(struct wire_parse *p, const struct wire_value *params, vo
     (void)params;
     if (r->name.size > 0) {
         return r->page_cursor == 0 ||
-               wire_refuse(p, "\"after\" goes only without \"name\"; with it, \"skip\" does");
+               wire_refuse(p, "\"after\" isn't allowed with \"name\"; use \"skip\"");
     }
     if (r->name.data != NULL) {
         return wire_refuse(p, "\"name\" is empty; leave it out to list all locks");
     }
     if (r->if_instance != WIRE_ANY) {
-        return wire_refuse(p, "\"if_instance\" goes only with \"name\"");
+        return wire_refuse(p, "\"if_instance\" requires \"name\"");
     }
     return r->skip == 0 ||
-           wire_refuse(p, "\"skip\" goes only with \"name\"; without it, \"after\" does");
+           wire_refuse(p, "\"skip\" requires \"name\"; without a name, use \"after\"");
 }
 
 WIRE_PARAMS(OP_LOCK_LIST, "Lists the holders and waiters of one lock or of all.", check_list,

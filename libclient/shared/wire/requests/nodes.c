@@ -37,7 +37,7 @@ static bool check_bounds(struct wire_parse *p, const struct wire_value *params,
     static const char *const sequential_only[] = {"min_revision", "wait_ms"};
     for (size_t i = 0; i < sizeof sequential_only / sizeof sequential_only[0]; i++) {
         if (wire_member(params, sequential_only[i]) != NULL) {
-            return wire_refuse(p, "\"%s\" goes only with the level \"sequential\"",
+            return wire_refuse(p, "\"%s\" requires the level \"sequential\"",
                                sequential_only[i]);
         }
     }
@@ -49,13 +49,13 @@ static bool check_read(struct wire_parse *p, const struct wire_value *params, vo
 {
     const struct wire_request *r = record;
     if (r->cache && !r->has_session) {
-        return wire_refuse(p, "\"cache\" goes only with \"session\": the answer goes to its cache");
+        return wire_refuse(p, "\"cache\" requires \"session\": the answer goes to its cache");
     }
     if (r->cache && r->level != WIRE_LINEARIZABLE) {
-        return wire_refuse(p, "\"cache\" goes only with the level \"linearizable\"");
+        return wire_refuse(p, "\"cache\" requires the level \"linearizable\"");
     }
     if (r->has_session && !r->cache) {
-        return wire_refuse(p, "\"session\" goes with a read only if \"cache\" is true");
+        return wire_refuse(p, "\"session\" is allowed in a read only if \"cache\" is true");
     }
     /* Most reads have only a name, so there is no bound to look for. */
     return params->count == 1 || r->level == WIRE_SEQUENTIAL || check_bounds(p, params, r);
@@ -137,7 +137,7 @@ static bool check_write(struct wire_parse *p, const struct wire_value *params, v
 {
     const struct wire_request *r = record;
     if (r->kind == WIRE_DIRECTORY && r->ttl_ms != 0) {
-        return wire_refuse(p, "\"ttl_ms\" goes only with files");
+        return wire_refuse(p, "\"ttl_ms\" applies only to files");
     }
     return (p->in_operation || wire_check_command(p)) &&
            (r->guard.name.data == NULL || wire_check_guard(p, params, "if_lock", "if_held"));
@@ -194,7 +194,7 @@ static bool check_open(struct wire_parse *p, const struct wire_value *params, vo
             p, "node.open makes directories without content; write it with node.put");
     }
     return r->kind != WIRE_KIND_NONE || !(r->ephemeral || r->has_content) ||
-           wire_refuse(p, "\"%s\" goes only with \"create\": it describes the new node",
+           wire_refuse(p, "\"%s\" requires \"create\": it describes the new node",
                        r->ephemeral ? "ephemeral" : "content");
 }
 

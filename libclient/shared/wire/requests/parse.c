@@ -148,8 +148,8 @@ static bool refuse_in_operation(struct wire_parse *p, const struct wire_field *f
 {
     const bool of_txn = wire_find_field(&OP_NODE_TXN_params, wire_word(field->name)) != NULL;
     return wire_refuse(p,
-                       of_txn ? "\"%s\" goes with the whole transaction, not with an operation"
-                              : "\"%s\" doesn't go with an operation of a transaction, which "
+                       of_txn ? "\"%s\" applies to the whole transaction, not to an operation"
+                              : "\"%s\" isn't allowed in an operation of a transaction, which "
                                 "reads the newest state",
                        field->name);
 }

@@ -194,7 +194,7 @@ static bool check_partners(struct wire_parse *p, const struct wire_request *txn)
         }
     }
     return txn->partners_count == 0 || txn->has_session ||
-           wire_refuse(p, "\"sessions\" goes only with the parameter \"session\"");
+           wire_refuse(p, "\"sessions\" requires the parameter \"session\"");
 }
 
 /* ------------------------------------------------------------- transactions */

@@ -94,7 +94,7 @@ static const struct {
       "only the master knows"},
      {"is down", "down</h1>", "Sessions about to expire"}},
     {"forming", {"<title>forming", "What it waits for"}, {"Locks", "Counts"}},
-    {"stateless", {"fetches the snapshot of slot 880"}, {"Locks", "Counts", "<a class=\"go\""}},
+    {"stateless", {"is fetching the snapshot of slot 880"}, {"Locks", "Counts", "<a class=\"go\""}},
     {"denied",
      {"hidden from this page", "principal <code>http</code>", "can't show 48 of them"},
      {NULL}},

@@ -220,7 +220,7 @@ static void check_limits(struct hold *h)
         return;
     }
     if (h->phase == HOLD_HELD) {
-        print_error(h->ctl, h->name, "releasing %s because --max-hold is over", h->kind->what);
+        print_error(h->ctl, h->name, "releasing %s because --max-hold has elapsed", h->kind->what);
     }
     hold_release(h, STATUS_MAX_HOLD);
 }
@@ -255,7 +255,7 @@ static void on_deadline(struct hold *h)
     const uint64_t valid_ms = hold_valid_ms(h);
     h->max_reached = clock_until_ms(h->max_end_ms) == 0 && valid_ms > h->stop_ms;
     if (h->max_reached) {
-        print_error(h->ctl, h->name, "asking the command to end, because --max-hold is over");
+        print_error(h->ctl, h->name, "asking the command to end, because --max-hold has elapsed");
     } else {
         h->phase = HOLD_STOPPING;
         print_error(h->ctl, h->name, "the lease ends in %llu ms: asking the command to end",

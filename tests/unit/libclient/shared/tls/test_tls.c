@@ -291,7 +291,7 @@ static void each_refusal_has_a_reason_on_both_sides(void **state)
         const char *host, *uri;
         const char *at_server, *at_client;
     } rows[] = {
-        {&server, &client, authority.path, "b.example", NULL, "it refuses the certificate",
+        {&server, &client, authority.path, "b.example", NULL, "it refuses this side's certificate",
          "its certificate is for a.example, 10.0.0.1, lockd://c/replica/1, not for b.example"},
         {&server, &client, authority.path, "10.0.0.2", NULL, "it refuses", "not for 10.0.0.2"},
         {&server, &client, authority.path, "server", NULL, "it refuses", "not for server"},
@@ -301,12 +301,12 @@ static void each_refusal_has_a_reason_on_both_sides(void **state)
          "isn't meant for this side"},
         {&expired, &client, authority.path, "a.example", NULL, "it has expired", "has expired"},
         {&server, &client, stranger.path, "a.example", NULL, "doesn't trust its CA",
-         "no CA that is trusted here"},
+         "not from a CA that is trusted here"},
         {&server, NULL, authority.path, "a.example", NULL, "it gave no certificate",
          "it demands a certificate"},
         {&server, &old, authority.path, "a.example", NULL, "has expired", "it has expired"},
         {&server, &revoked, authority.path, "a.example", NULL, "was revoked", "it was revoked"},
-        {&server, &foreign, authority.path, "a.example", NULL, "no CA that is trusted here",
+        {&server, &foreign, authority.path, "a.example", NULL, "not from a CA that is trusted here",
          "doesn't trust its CA"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

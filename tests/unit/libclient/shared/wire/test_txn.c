@@ -52,9 +52,9 @@ static const struct {
     {PUT(",\"ttl_ms\":\"1h\""), "\"ttl_ms\" must be"},
     {PUT(",\"kind\":\"directory\""), NULL},
     {PUT(",\"kind\":\"file\""), NULL},
-    {PUT(",\"kind\":\"directory\",\"ttl_ms\":1000"), "\"ttl_ms\" goes only with files"},
+    {PUT(",\"kind\":\"directory\",\"ttl_ms\":1000"), "\"ttl_ms\" applies only to files"},
     {CREATE("\"kind\":\"directory\",\"content\":\"x\",\"sequential\":true"), NULL},
-    {CREATE("\"kind\":\"directory\",\"ttl_ms\":1000"), "\"ttl_ms\" goes only with files"},
+    {CREATE("\"kind\":\"directory\",\"ttl_ms\":1000"), "\"ttl_ms\" applies only to files"},
     {CREATE("\"kind\":\"file\",\"sequential\":1"), "\"sequential\" must be true or false"},
     {PUT(",\"sequential\":true"), "node.put has no parameter \"sequential\""},
 
@@ -69,7 +69,7 @@ static const struct {
     {CONFIGURE("\"name\":\"a\",\"principal\":\"web\""), "one of \"name\" and \"principal\""},
     {CONFIGURE("\"name\":\"a\",\"history_bytes\":1048576"), "one of \"name\""},
     {CONFIGURE("\"history_bytes\":1048576,\"nodes\":7"),
-     "\"nodes\" and \"bytes\" go only with \"name\" or \"principal\""},
+     "\"nodes\" and \"bytes\" require \"name\" or \"principal\""},
     {CONFIGURE("\"name\":\"a\",\"nodes\":-1"), "\"nodes\" must be an integer from 0"},
     {CONFIGURE("\"name\":\"a\",\"bytes\":1.5"), "\"bytes\" must be an integer from 0"},
     {CONFIGURE("\"principal\":\"\""), "\"principal\" must be a principal"},
@@ -115,7 +115,7 @@ static const struct {
      "at most 32"},
     {TXN("\"then\":[" GET "],\"sessions\":{}," COMMAND), "\"sessions\" must be a list"},
     {TXN("\"then\":[" GET "],\"sessions\":[" PARTNER("0a") "]"),
-     "\"sessions\" goes only with the parameter \"session\""},
+     "\"sessions\" requires the parameter \"session\""},
 
     /* Conditions. */
     {IF("{\"name\":\"a\",\"exists\":true}"), NULL},
@@ -176,12 +176,12 @@ static const struct {
     {THEN("{\"op\":\"put\",\"name\":\"a\",\"content\":\"\",\"contnt\":\"\"}"),
      "node.put has no parameter \"contnt\""},
     {THEN("{\"op\":\"put\",\"name\":\"a\",\"content\":\"\"," COMMAND "}"),
-     "\"session\" goes with the whole transaction"},
+     "\"session\" applies to the whole transaction"},
     {THEN("{\"op\":\"delete\",\"name\":\"a\",\"request\":1}"),
-     "\"request\" goes with the whole transaction"},
+     "\"request\" applies to the whole transaction"},
     {THEN("{\"op\":\"get\",\"name\":\"a\",\"level\":\"stale\"}"),
-     "\"level\" doesn't go with an operation of a transaction"},
-    {THEN("{\"op\":\"get\",\"name\":\"a\",\"cache\":true}"), "\"cache\" doesn't go with"},
+     "\"level\" isn't allowed in an operation of a transaction"},
+    {THEN("{\"op\":\"get\",\"name\":\"a\",\"cache\":true}"), "\"cache\" isn't allowed in"},
     {TXN("\"then\":[" GET "],\"else\":[{\"op\":\"get\"}]"), "else[0]: "},
 };
 

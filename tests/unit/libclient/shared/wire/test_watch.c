@@ -36,7 +36,7 @@ static const struct {
     {ONE(",\"from\":-1"), "\"from\""},
     {ONE(",\"from\":9007199254740992"), "\"from\""},
     {ONE(",\"if_instance\":0"), "\"if_instance\""},
-    {ONE(",\"if_instance\":4,\"scope\":\"subtree\""), "only with the scope \"node\""},
+    {ONE(",\"if_instance\":4,\"scope\":\"subtree\""), "requires the scope \"node\""},
     {ONE(",\"content\":1"), "\"content\" must be true or false"},
     {ONE(",\"old_content\":null"), "\"old_content\" must be true or false"},
     {ONE(",\"kind\":[\"lock\"]"), "a watch has no member \"kind\""},

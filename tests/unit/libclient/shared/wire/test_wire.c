@@ -170,7 +170,7 @@ static const struct {
     {REQUEST("1", "cell.backup", "{\"max_level\":256}"), WIRE_INVALID_PARAMS, "1", "1 to 255"},
     {REQUEST("1", "cell.backup", "{\"stored_age_ms\":0}"), WIRE_INVALID_PARAMS, "1", "from 1 to"},
     {REQUEST("1", "cell.backup", "{\"stored_age_ms\":1,\"slot\":1}"), WIRE_INVALID_PARAMS, "1",
-     "goes alone"},
+     "can't be combined"},
     {REQUEST("1", "cell.backup", "{\"at\":\"00\"}"), WIRE_INVALID_PARAMS, "1", "\"slot\""},
     {REQUEST("1", "cell.backup", "{\"slot\":1,\"at\":\"0\"}"), WIRE_INVALID_PARAMS, "1",
      "hexadecimal"},
