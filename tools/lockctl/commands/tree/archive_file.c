@@ -179,8 +179,8 @@ static const char *other_text(struct archive_entry *entry)
 
 /* Whether libarchive's result lets the import continue.  Most warnings are about details that
  * can't be decoded, such as an owner's name.  But a pax header that libarchive ignores as
- * malformed may have the entry's name.  libarchive has no error code for that case, so only its
- * message can tell. */
+ * malformed may have the entry's name.  libarchive has no error code of its own for that case, so
+ * only its message can tell.  Refusing all warnings instead would refuse intact archives. */
 static bool is_harmless(const struct archive_file *f, int result)
 {
     const char *text = result == ARCHIVE_WARN ? lib.archive_error_string(f->archive) : NULL;

@@ -129,6 +129,9 @@ static ssize_t read_xz(struct unpack *u, uint8_t *to, size_t size)
     return (ssize_t)(size - x->avail_out);
 }
 
+/* Reports libarchive's failure to decompress.  libarchive gives zstd's memory limit the same error
+ * code as damaged data, so only the text tells them apart.  The text selects nothing but the
+ * advice: the archive is refused either way, and the general message quotes libarchive's. */
 static bool fail_filter(const struct unpack *u)
 {
     const char *text = lib.archive_error_string(u->archive);
