@@ -60,7 +60,7 @@ static const struct {
     {GET(SESSION), "\"session\" is allowed in a read only if \"cache\" is true"},
     {GET("\"cache\":false," SESSION), "\"session\" is allowed in a read only if \"cache\" is true"},
     {GET("\"cache\":true,\"level\":\"lease\"," SESSION),
-     "only with the level \"linearizable\""},
+     "requires the level \"linearizable\""},
     {GET("\"cache\":true,\"request\":1," SESSION), "node.get has no parameter \"request\""},
     {GET("\"cache\":true,\"session\":\"7\""), "must be what session.open gave"},
     {REQUEST("node.list", NAME ",\"cache\":true," SESSION),
