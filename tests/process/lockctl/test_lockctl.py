@@ -108,7 +108,7 @@ def _():
         fails(USAGE, cell.lockctl("get", "--max-age", "1s", "x"), "--level")
         fails(USAGE, cell.lockctl("ls", "--level", "lease", "--max-age", "1s"), "--level")
         fails(USAGE, cell.lockctl("get", "--level", "stale", "--max-age", "0", "x"),
-              "--max-age takes a duration of at least 1ms")
+              "--max-age takes a duration from 1ms")
         fails(USAGE, cell.lockctl("get", "--cache", "--level", "stale", "x"), "exclusive")
         fails(USAGE, cell.lockctl("get", "--every", "0", "x"), "--every takes")
         fails(USAGE, cell.lockctl("get", "--every", "1s", "--instance", "1", "x"), "exclusive")
