@@ -77,7 +77,8 @@ lockd_install = import('fs').copyfile('lockd-install.sh', 'lockd-install', insta
   install_dir: get_option('bindir'), install_mode: 'rwxr-xr-x')
 
 # Fills a template from lockctl's option tables.  The manual page uses it, too.
-lockctl_generate = [find_program('lockctl/cli/generate.py'), '@INPUT@', '@OUTPUT@', '@DEPFILE@']
+lockctl_generate = [find_program('lockctl/cli/fill_templates.py'),
+                    '@INPUT@', '@OUTPUT@', '@DEPFILE@']
 subdir('completion')
 
 install_data('monitoring/lockd.dashboard.json', 'monitoring/lockd.rules.test.yml',

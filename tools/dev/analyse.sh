@@ -43,15 +43,13 @@ scripts() {
     mapfile -t shell < <(git -C "$root" ls-files '*.sh' '*.bash' |
         grep -vxFf "$root/tools/dev/analyse_older")
     mapfile -t typed < <(git -C "$root" ls-files 'libclient/python/*.py' 'tools/conformance/*.py' \
-        'docs/man3/*.py' tests/process/harness/openrpc.py)
+        'docs/man3/*.py' 'tools/lockctl/*.py')
     cd "$root" || return 1
     # E402: tests add the path of the harness before they import it.
     [ "${#python[@]}" -eq 0 ] ||
         flake8 --max-line-length 100 --extend-ignore E402 "${python[@]}" || return 1
     # For the oldest Python that can run them.
     mypy --strict --python-version 3.9 --cache-dir /dev/null "${typed[@]}" || return 1
-    # Apart from the others, because mypy refuses two modules of one name.
-    mypy --strict --python-version 3.9 --cache-dir /dev/null tools/lockctl/cli/*.py || return 1
     [ "${#shell[@]}" -eq 0 ] || shellcheck -x "${shell[@]}" || return 1
     echo "scripts: ${#python[@]} in Python and ${#shell[@]} in shell, 0 findings"
 }

@@ -10,8 +10,9 @@
  *         OPTIONS_END};
  *
  * parse_options() stores the argument in the command's struct, and help.c prints the row for
- * --help.  At build time, generate.py reads the same rows from the source, and writes the option
- * lists of lockctl(1) and the bash completion.  So texts in these tables must be string literals.
+ * --help.  At build time, fill_templates.py reads the same rows from the source, and writes the
+ * option lists of lockctl(1) and the bash completion.  So texts in these tables must be string
+ * literals.
  */
 #ifndef TOOLS_LOCKCTL_CLI_OPTIONS_H
 #define TOOLS_LOCKCTL_CLI_OPTIONS_H

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""generate.py -- fills lockctl's manual page and its bash completion from the option tables.
+"""fill_templates.py -- fills lockctl's manual page and its bash completion from the option tables.
 
-    generate.py TEMPLATE OUTPUT DEPFILE
+    fill_templates.py TEMPLATE OUTPUT DEPFILE
 
 The tables are those of options.h.  This script reads them from the C source instead of running
 lockctl, so a cross build needs no emulator.  It replaces these lines of the template:
@@ -71,7 +71,7 @@ def read_initializer(tokens: Iterator[str]) -> dict[Any, Any]:
                 return members
         elif not token.startswith("/*"):
             value += ast.literal_eval(token) if token.startswith('"') else token
-    sys.exit("generate.py: a table has no end")
+    sys.exit("fill_templates.py: a table has no end")
 
 
 def read_tables() -> dict[str, dict[Any, Any]]:
