@@ -290,8 +290,10 @@ static int call_getopt(const struct syntax *s, int argc, char **argv, bool stops
     return getopt_long(argc, argv, shorts, longs, NULL);
 }
 
-/* Reads one option, and returns its index in `s->all`, or -1 after the last.  Exits on errors. */
-static int next_option(const struct syntax *s, int argc, char **argv, bool stops_at_operand)
+/* Reads one option, and returns its index in `s->all`, or -1 after the last.  Exits on errors.
+ * `ret_name` is the option's name for messages: its letter if that was typed. */
+static int next_option(const struct syntax *s, int argc, char **argv, bool stops_at_operand,
+                       char ret_name[NAME_SIZE])
 {
     const char *word = find_word(argc, argv, stops_at_operand);
     refuse_one_hyphen(s, word);
@@ -306,17 +308,20 @@ static int next_option(const struct syntax *s, int argc, char **argv, bool stops
     for (size_t i = 0; option != -1 && i < s->all.count; i++) {
         if (option == LONG_OPTION ? s->all.rows[i] == meant.row
                                   : has_letter(s->all.rows[i], option)) {
+            if (option == LONG_OPTION) {
+                snprintf(ret_name, NAME_SIZE, "--%s", s->all.rows[i]->name);
+            } else {
+                snprintf(ret_name, NAME_SIZE, "-%c", option);
+            }
             return (int)i;
         }
     }
     return -1;
 }
 
-static bool apply_option(struct lockctl *ctl, const struct option_row *row, void *target)
+static bool apply_option(struct lockctl *ctl, const struct option_row *row, const char *name,
+                         void *target)
 {
-    char name[NAME_SIZE];
-    snprintf(name, sizeof name, row->name != NULL ? "--%s" : "-%s",
-             row->name != NULL ? row->name : row->letters);
     return row->take(&(struct option_input){.ctl = ctl,
                                             .row = row,
                                             .name = name,
@@ -327,8 +332,9 @@ static bool apply_option(struct lockctl *ctl, const struct option_row *row, void
 bool parse_global_options(struct lockctl *ctl, int argc, char **argv)
 {
     const struct syntax s = syntax_of(ctl);
-    for (int i; (i = next_option(&s, argc, argv, /* stops_at_operand= */ true)) >= 0;) {
-        if (!apply_option(ctl, s.all.rows[i], ctl)) {
+    char name[NAME_SIZE];
+    for (int i; (i = next_option(&s, argc, argv, /* stops_at_operand= */ true, name)) >= 0;) {
+        if (!apply_option(ctl, s.all.rows[i], name, ctl)) {
             return false;
         }
         ctl->timeout_given |= s.all.rows[i]->offset == offsetof(struct lockctl, timeout_ms);
@@ -340,13 +346,14 @@ bool parse_options(struct lockctl *ctl, int argc, char **argv, void *target)
 {
     const struct syntax s = syntax_of(ctl);
     const bool stops = ctl->verb == NULL && ctl->command->stops_at_operand;
-    for (int i; (i = next_option(&s, argc, argv, stops)) >= 0;) {
+    char name[NAME_SIZE];
+    for (int i; (i = next_option(&s, argc, argv, stops, name)) >= 0;) {
         if ((size_t)i < s.own_count) {
             ctl->given_options |= UINT32_C(1) << i;
-            if (!apply_option(ctl, s.all.rows[i], target)) {
+            if (!apply_option(ctl, s.all.rows[i], name, target)) {
                 return false;
             }
-        } else if (apply_option(ctl, s.all.rows[i], ctl)) {
+        } else if (apply_option(ctl, s.all.rows[i], name, ctl)) {
             ctl->has_new_options = true;
         } else {
             exit(EXIT_USAGE);
