@@ -20,7 +20,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 TREE = pathlib.Path(tempfile.mkdtemp(prefix="lockd-wheel-"))
 atexit.register(shutil.rmtree, TREE, ignore_errors=True)
 for source in (HERE / "pyproject.toml", *(HERE.parents[1] / name for name in (
-        "LICENSE", "libclient", "meson.build", "meson_options.txt", "paxos"))):
+        "LICENSE", "lease", "libclient", "meson.build", "meson_options.txt", "paxos"))):
     (TREE / source.name).symlink_to(source)
 os.chdir(TREE)
 

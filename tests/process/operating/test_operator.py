@@ -114,7 +114,7 @@ def _():
         ok(root(cell, "member", "add", 4, address))
         fails(CONFLICT, root(cell, "member", "add", 4, f"{cell.host}:1"), "member already")
         fails(CONFLICT, root(cell, "member", "add", dead.number, address), "used before")
-        fails(CONFLICT, root(cell, "member", "remove", 9), "isn't a member")
+        fails(CONFLICT, root(cell, "member", "remove", 9), "no member")
         ok(root(cell, "member", "remove", 4))
         assert 4 not in members(cell)
 

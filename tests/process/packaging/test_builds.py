@@ -47,7 +47,7 @@ def _():
         done = configure(folder, liburing="2.2")
         assert done.returncode == 0, done.stdout
         sources = run("ninja", "-C", folder / "build", "-t", "targets", "all").stdout.decode()
-        assert "base_ring_none.c.o" in sources and "base_ring.c.o" not in sources
+        assert "os_uring_none.c.o" in sources and "os_uring.c.o" not in sources
 
 
 @case("a program can contain liblockd, without a clash of names", seconds=300)

@@ -191,7 +191,7 @@ def _() -> None:
                                   ({"host": "b"}, "no member on the host b"),
                                   ({"LOCKD_PEERS": "1=a2:1 2=a2:2"}, "two members on the host a2"),
                                   ({"LOCKD_INIT": "yes"}, "new, join or no is expected"),
-                                  ({"LOCKD_SETTINGS": '"clients": 5'}, '"clients" is no field')):
+                                  ({"LOCKD_SETTINGS": '"clients": 5'}, '"clients" is not a')):
             done = container.run(**variables)
             assert done.returncode == 64 and wanted in done.stderr, done
 
