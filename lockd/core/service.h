@@ -335,8 +335,9 @@ static inline enum wire_mode service_wire_mode(enum lease_mode mode)
 static inline struct wire_quota service_wire_quota(const struct lease_quota *quota,
                                                    struct wire_text name)
 {
+    const struct wire_text no_name = {.data = ""};
     return (struct wire_quota){
-        .name = quota->principal.size > 0 ? (struct wire_text){.data = ""} : name,
+        .name = quota->principal.size > 0 ? no_name : name,
         .principal = service_wire_text(quota->principal),
         .nodes = quota->nodes,
         .bytes = quota->bytes,

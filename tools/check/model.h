@@ -176,7 +176,7 @@ struct model_usage model_usage(const struct model *m, const struct model_quota *
  * the result of each operation. */
 enum { MODEL_RESULT_MAX = 1 + 1 + 10 * 8 + 1 + 4 }; /* Without the content. */
 void model_results_begin(struct writer *w, bool succeeded, enum lease_section refused,
-                         uint32_t place, uint32_t count);
+                         uint32_t index, uint32_t count);
 void model_result_encode(struct writer *w, const struct lease_op_result *result);
 
 /* -------------------------------------------------------- inside the model */

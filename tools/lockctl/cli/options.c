@@ -105,8 +105,8 @@ static struct meaning find_meaning(const struct syntax *s, const char *word)
         const struct option_row *row = s->all.rows[i];
         const unsigned order = 2 * row->rank + (i >= s->own_count);
         if (row->name != NULL && strncmp(row->name, name, size) == 0 && order <= best) {
-            found = order < best ? (struct meaning){.row = row}
-                                 : (struct meaning){.row = found.row, .rival = row};
+            found.row = order < best ? row : found.row;
+            found.rival = order < best ? NULL : row;
             best = order;
         }
     }
