@@ -623,7 +623,6 @@ static void describe_group_row(struct line *line, struct record_key key, struct 
 }
 
 /* See lease/twophase/records.c. */
-/* lockdump prints a cross-cell transaction as "span", and scripts may search for that word. */
 static void describe_twophase_row(struct line *line, struct record_key key, struct reader *r)
 {
     struct twophase_id id = {.coordinator = read_u64(r)};

@@ -4,7 +4,7 @@
  *
  * Each client has a connection and a session of its own.  When the master is killed, each
  * requests a read that only a master can answer.  Its latency counts from the kill.  The run
- * goes on until all leases that the old master has granted are over.  By then, every session
+ * continues until all leases that the old master has granted are over.  By then, every session
  * that was not renewed has ended.
  *
  * A process can have a limited number of descriptors, so several share the clients:

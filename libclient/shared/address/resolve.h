@@ -22,7 +22,7 @@ struct resolve;
 int resolve_blocking(const char *address, int flags, struct addrinfo **ret_list);
 
 /* True: finished.  `ret_list` has the addresses (freeaddrinfo()), or is NULL with the reason in
- * `ret_why`.  False: the lookup goes on as `ret_lookup`. */
+ * `ret_why`.  False: the lookup continues as `ret_lookup`. */
 bool resolve_begin(const char *address, struct resolve **ret_lookup, struct addrinfo **ret_list,
                    char ret_why[RESOLVE_ERROR_MAX]);
 

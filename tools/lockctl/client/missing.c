@@ -48,7 +48,7 @@ static void finish(struct missing *m)
     free(m);
 }
 
-/* If the node is missing, goes on with the one above it.  The first one that exists ends the
+/* If the node is missing, continues with the one above it.  The first one that exists ends the
  * search, and so does any other answer.  Below a file, the answer is LOCKD_E_WRONG_KIND. */
 static void on_answer(void *context, const struct lockd_answer *answer)
 {
