@@ -365,7 +365,8 @@ bool parse_options(struct lockctl *ctl, int argc, char **argv, void *target)
 
 void parse_no_options(struct lockctl *ctl, int argc, char **argv)
 {
-    assert(syntax_of(ctl).own_count == 0);
+    const struct syntax s = syntax_of(ctl);
+    assert(s.own_count == 0);
     (void)parse_options(ctl, argc, argv, /* target= */ ctl);
 }
 
