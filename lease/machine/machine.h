@@ -50,8 +50,8 @@ enum lease_rc txn_check_rights(const struct lease_state *l, const struct lease_c
 /* The right that an OPEN needs on its node. */
 enum lease_right right_to_open(const struct lease_state *l, const struct lease_command *c);
 
-/* Returns whether the command expects a different instance from that of `node`, which is NULL
- * if the node is missing. */
+/* Returns whether the command names an instance that `node` doesn't have.  `node` is NULL if the
+ * node is missing. */
 bool machine_stale(const struct lease_command *c, const struct node *node);
 
 /* ----------------------------------------------------------------- effects */

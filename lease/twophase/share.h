@@ -15,7 +15,7 @@
 
 /* Maps each element of a transaction to the cell that is responsible for it.  The elements are
  * numbered consecutively: first the conditions, then the operations of the `then` branch, and last
- * those of the `else` branch.  The cells are called *voters*, and are numbered from 0. */
+ * the operations of the `else` branch.  The cells are called *voters*, and are numbered from 0. */
 struct twophase_layout {
     uint8_t conditions, then, otherwise;
     uint8_t voter[LEASE_TXN_MAX];

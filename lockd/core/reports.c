@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * reports.c -- computes the result of cell.status, and the full names in the other reports.
- * overview.c computes the result of cell.overview, and session_list.c that of session.list.
+ * overview.c computes the result of cell.overview, and session_list.c the result of session.list.
  */
 #include "lockd/core/reports.h"
 

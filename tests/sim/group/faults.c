@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The faults of a group, besides those that each cell's own nemesis injects.  A migration takes
- * only milliseconds, so many faults are aimed: they come right after a cell has executed a
+ * only milliseconds.  Many faults are therefore aimed: they come right after a cell has executed a
  * mover's order, or has sent or applied a step of two-phase commit.
  */
 #include "tests/sim/cell/net.h"

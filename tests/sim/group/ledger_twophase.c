@@ -306,7 +306,7 @@ static void commit(const struct applied *a, struct cross_txn *s, struct bytes re
 }
 
 /* Checks a refused transaction against the model: its votes must all have been true at one
- * time, just like those of a committed one. */
+ * time, just like the votes of a committed transaction. */
 static void refuse(struct cross_txn *s, const struct twophase_decision *decision)
 {
     if (s->txn != NULL && decision->results.size > 0) {

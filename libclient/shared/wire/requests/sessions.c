@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sessions.c -- the parameters that every command of a session has, and those of the methods for
- * sessions and their caches.
+ * sessions.c -- the parameters that every command of a session has, and the parameters of the
+ * methods for sessions and their caches.
  */
 #include "libclient/shared/wire/requests/params.h"
 

@@ -260,7 +260,7 @@ static void a_write_that_keeps_losing_gets_its_turn(void **state)
     }
 }
 
-/* Uses so many requests that some keys collide in the master's table of refusal counters. */
+/* Uses enough requests that some keys collide in the master's table of refusal counters. */
 static void the_refusals_of_each_request_are_counted(void **state)
 {
     (void)state;
