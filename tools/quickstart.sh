@@ -476,7 +476,7 @@ tour_of_rights() {
 how_to_go_on() {
     cat <<END
 
-The cell goes on running.  To use it:
+The cell keeps running.  To use it:
 
 $(exports | sed 's/^/    /')
     build/tools/lockctl --help
