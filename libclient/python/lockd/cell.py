@@ -13,12 +13,12 @@ from typing import Callable, Iterable, List, Optional, Type, TypeVar, Union
 from lockd import calls, core, writes
 from lockd.core import unavailable
 from lockd.errors import Invalid
-from lockd.held import Held, Request, Term
+from lockd.locks import Locks
 from lockd.mirror import Mirror
 from lockd.options import Options, make_options
 from lockd.streams import Observer, Watch
 from lockd.threads import Link
-from lockd.values import Content, Entry, File, Leader, Stat, content_of
+from lockd.values import Content, Entry, File, Leader, Stat
 from lockd.writes import Committed, Create, Delete, Guard, If, Operation, Put
 
 T = TypeVar("T")
@@ -27,7 +27,7 @@ PathLike = Union[str, "os.PathLike[str]", None]
 CHANGES = ("content", "child", "delete")
 
 
-class Cell:
+class Cell(Locks):
     """Made by connect().  All threads may share it.
 
     A call takes up to `timeout` seconds, by default as in connect().  It raises Unavailable if it
@@ -45,30 +45,6 @@ class Cell:
         return f"<Cell {self._options.endpoints or 'at 127.0.0.1:7400'}>"
 
     # ---------------------------------------------------------------- locks
-
-    def lock(self, name: str, timeout: Optional[float] = None, *, shared: bool = False,
-             lock_delay: float = 0.0, places: Optional[int] = None,
-             on_lost: Optional[Callable[[Held], object]] = None) -> Request[Held]:
-        """`with cell.lock("backup", timeout=30) as held:` runs the block under the lock.
-
-        Waits up to `timeout` seconds, or forever; 0 is a try.  Raises NotAcquired.  If the lock is
-        lost meanwhile, `held.lost` is set, `on_lost(held)` runs on another thread, and leaving the
-        block raises LockLost.  If this program fails while it holds the lock, the cell keeps the
-        lock closed for `lock_delay` seconds.
-
-        With `places`, the lock is a semaphore that this many clients can hold at once, each with a
-        fencing token of its own.  All must give the same number."""
-        return Request(self._connected, Held,
-                       core.LockOptions(name, shared, lock_delay, places=places), timeout, on_lost)
-
-    def elect(self, name: str, value: Content = b"", timeout: Optional[float] = None, *,
-              lock_delay: float = 0.0, on_lost: Optional[Callable[[Held], object]] = None
-              ) -> Request[Term]:
-        """`with cell.elect("office", value=host) as term:` runs the block while this program leads.
-
-        Like lock(), and publishes `value` for observe()."""
-        options = core.LockOptions(name, lock_delay=lock_delay, value=content_of(value))
-        return Request(self._connected, Term, options, timeout, on_lost)
 
     def observe(self, name: str) -> Observer:
         """Iterates over the leaders of an election, from the present one on.  None: no leader."""

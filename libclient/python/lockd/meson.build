@@ -22,7 +22,7 @@ python_native = shared_module('_native', python_native_source,
 # Copied next to it, so that the package can be used from the build folder.
 foreach file : [
   '__init__.py', '_native.pyi', 'calls.py', 'cell.py', 'core.py', 'errors.py', 'files.py', 'grant.py',
-  'held.py', 'jobs.py', 'mirror.py', 'names.py', 'options.py', 'py.typed', 'streams.py',
+  'held.py', 'jobs.py', 'locks.py', 'mirror.py', 'names.py', 'options.py', 'py.typed', 'streams.py',
   'threads.py', 'values.py', 'writes.py',
 ]
   import('fs').copyfile(file, install: true, install_dir: python_dir)

@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import Callable, Iterable, List, Optional, Type, TypeVar, Union
 
 from lockd import calls, core, writes
-from lockd.aio.held import Held, Request, Term
+from lockd.aio.locks import Locks
 from lockd.aio.loop import Link
 from lockd.aio.mirror import Mirror
 from lockd.aio.streams import Observer, Watch
@@ -17,13 +17,13 @@ from lockd.cell import CHANGES, PathLike
 from lockd.core import unavailable
 from lockd.errors import Invalid
 from lockd.options import Options, make_options
-from lockd.values import Content, Entry, File, Leader, Stat, content_of
+from lockd.values import Content, Entry, File, Leader, Stat
 from lockd.writes import Committed, Create, Delete, Guard, If, Operation, Put
 
 T = TypeVar("T")
 
 
-class Cell:
+class Cell(Locks):
     """Made by connect().  The tasks of one event loop may share it."""
 
     def __init__(self, options: Options) -> None:
@@ -35,24 +35,6 @@ class Cell:
         return f"<Cell {self._options.endpoints or 'at 127.0.0.1:7400'}>"
 
     # ---------------------------------------------------------------- locks
-
-    def lock(self, name: str, timeout: Optional[float] = None, *, shared: bool = False,
-             lock_delay: float = 0.0, places: Optional[int] = None) -> Request[Held]:
-        """`async with cell.lock("backup", timeout=30) as held:` runs the block under the lock.
-
-        Waits up to `timeout` seconds, or forever; 0 is a try.  Raises NotAcquired.  If the lock is
-        about to be lost, the block is cancelled before the cell can grant the lock to another
-        client, and raises LockLost.  That takes a block that awaits; see `held.valid_for`.  With
-        `places`, the lock is a semaphore that this many clients can hold at once."""
-        return Request(self._connected(), Held,
-                       core.LockOptions(name, shared, lock_delay, places=places), timeout)
-
-    def elect(self, name: str, value: Content = b"", timeout: Optional[float] = None, *,
-              lock_delay: float = 0.0) -> Request[Term]:
-        """`async with cell.elect("office", value=host) as term:` runs the block while this program
-        leads.  Like lock(), and publishes `value` for observe()."""
-        options = core.LockOptions(name, lock_delay=lock_delay, value=content_of(value))
-        return Request(self._connected(), Term, options, timeout)
 
     def observe(self, name: str) -> Observer:
         """Iterates over the leaders of an election, from the present one on.  None: no leader."""
