@@ -23,14 +23,15 @@ enum txn_member {
     SEQUENTIAL = 64,
     ACL = 128,
     OWNER = 256,
+    PARENTS = 512,
 };
 
 static const struct {
     enum operation method;
     unsigned members; /* The bits of `enum txn_member` that the type may have. */
 } types[] = {
-    [LOCKD_PUT] = {OP_NODE_PUT, KIND | CONTENT | GENERATION | INSTANCE | LOCK | TTL},
-    [LOCKD_CREATE] = {OP_NODE_CREATE, KIND | CONTENT | LOCK | TTL | SEQUENTIAL},
+    [LOCKD_PUT] = {OP_NODE_PUT, KIND | CONTENT | GENERATION | INSTANCE | LOCK | TTL | PARENTS},
+    [LOCKD_CREATE] = {OP_NODE_CREATE, KIND | CONTENT | LOCK | TTL | SEQUENTIAL | PARENTS},
     [LOCKD_DELETE] = {OP_NODE_DELETE, GENERATION | INSTANCE | LOCK | OWNER},
     [LOCKD_SET_ACL] = {OP_NODE_SET_ACL, GENERATION | INSTANCE | LOCK | ACL},
     [LOCKD_GET] = {OP_NODE_GET, INSTANCE},
@@ -47,7 +48,8 @@ static unsigned members_of(const struct lockd_op *o)
            (has_generation ? GENERATION : 0U) | (o->if_instance != 0 ? INSTANCE : 0U) |
            (o->if_lock != NULL || o->if_held != NULL ? LOCK : 0U) |
            (o->ttl_ms != 0 ? TTL : 0U) | (o->sequential ? SEQUENTIAL : 0U) |
-           (o->acl != NULL ? ACL : 0U) | (o->owner != NULL ? OWNER : 0U);
+           (o->acl != NULL ? ACL : 0U) | (o->owner != NULL ? OWNER : 0U) |
+           (o->parents ? PARENTS : 0U);
 }
 
 /* Whether the operation's generation and instance are in range.  A generation without
@@ -132,6 +134,7 @@ static enum lockd_rc op_request(struct lockd_client *client, const struct lockd_
     r.if_instance = o.if_instance != 0 ? o.if_instance : WIRE_ANY;
     r.ttl_ms = o.ttl_ms == LOCKD_FOR_EVER ? WIRE_NO_TTL : (uint64_t)o.ttl_ms;
     r.sequential = o.sequential;
+    r.parents = o.parents;
     r.handle = (uintptr_t)o.owner;
     if (o.acl != NULL) {
         client_acl_request(o.acl, &r);

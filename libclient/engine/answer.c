@@ -5,6 +5,7 @@
 #include "libclient/engine/answer.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -283,10 +284,17 @@ struct answer *answer_fill(struct answer *a, enum lockd_rc rc, const struct wire
     a->public.age_ms = reply->age_ms;
     a->public.left_ms = reply->left_ms;
     a->public.ttl_ms = reply->ttl_ms;
+    a->public.ttl_left_ms = reply->ttl_left_ms;
+    a->public.unsupported = rc == LOCKD_E_INVALID && wire_is_unsupported(reply);
     a->public.places = reply->places;
     a->public.succeeded = reply->succeeded;
     a->public.refused_place = reply->refused_place;
     answer_detail(a, reply->message);
+    if (a->public.unsupported && reply->error != WIRE_NOT_POSSIBLE) {
+        snprintf(a->detail, sizeof a->detail,
+                 "the cell runs an older lockd (%.*s); upgrade all of its replicas",
+                 (int)reply->message.size, reply->message.data);
+    }
     if (reply->has_stat) {
         a->public.stat = stat_of(&reply->stat);
     }
@@ -349,7 +357,7 @@ struct answer *answer_for_cache(enum lockd_rc rc, const struct wire_reply *reply
     }
     a->public.cached = true;
     a->public.owner = "";
-    a->public.ttl_ms = 0;
+    a->public.ttl_ms = a->public.ttl_left_ms = 0;
     a->public.quota = a->public.owner_quota = NULL;
     a->public.stat.lock_token = 0;
     a->public.stat.lock_generation = 0;

@@ -85,8 +85,11 @@ static enum lockd_rc check_open(const char *name, const struct lockd_open_option
         (o->create != 0 && o->create != LOCKD_FILE && o->create != LOCKD_DIRECTORY)) {
         return LOCKD_E_INVALID;
     }
-    if (o->create == 0 && (o->ephemeral || o->exclusive)) {
+    if (o->create == 0 && (o->ephemeral || o->exclusive || o->parents)) {
         return LOCKD_E_INVALID; /* These options are only for a new node. */
+    }
+    if (o->replace && (o->create != LOCKD_FILE || o->exclusive)) {
+        return LOCKD_E_INVALID;
     }
     if (o->content_size > 0 && (o->content == NULL || o->create != LOCKD_FILE)) {
         return LOCKD_E_INVALID;
@@ -102,6 +105,8 @@ static struct wire_request open_request(const struct lockd_handle *h,
              : o->create == LOCKD_DIRECTORY ? WIRE_DIRECTORY
                                             : WIRE_KIND_NONE;
     r.ephemeral = o->ephemeral;
+    r.replace = o->replace;
+    r.parents = o->parents;
     r.if_instance = o->exclusive ? 0 : WIRE_ANY;
     r.has_content = o->content_size > 0;
     r.content = (struct wire_text){.data = o->content, .size = o->content_size};

@@ -97,7 +97,9 @@ static struct wire_request acquire_request(const struct lockd_lock *lock,
     r.mode = lock->mode;
     r.places = o != NULL ? o->places : 0;
     r.wait_ms = timeout_ms < 0 ? WIRE_FOR_EVER : (uint64_t)timeout_ms;
-    r.create = o != NULL && o->create;
+    r.ephemeral = o != NULL && o->ephemeral;
+    r.parents = o != NULL && o->parents;
+    r.create = o != NULL && (o->create || o->ephemeral || o->parents);
     r.delay_ms = o != NULL ? o->delay_ms : 0;
     r.handle = lock->handle;
     return r;

@@ -211,6 +211,7 @@ bool twophase_call_answered(struct call *c, uint64_t now_ms, const struct wire_r
         JOIN(c->answer->detail, refusal, "; if the cell ", c->engine->cell,
              " runs an older lockd, in which a request stays within one top-level directory, ",
              "upgrade all cells of the group");
+        c->answer->public.unsupported = wire_is_unsupported(reply);
         call_end(c, now_ms, LOCKD_E_INVALID);
         return true;
     }

@@ -130,3 +130,12 @@ bool wire_parse_reply(struct wire_memory *m, enum operation method, struct wire_
     *ret_reply = reply;
     return true;
 }
+
+/* All releases refuse an unknown parameter with these words, and with no code of its own. */
+bool wire_is_unsupported(const struct wire_reply *reply)
+{
+    static const char unknown[] = " has no parameter ";
+    return reply->error == WIRE_NOT_POSSIBLE || reply->error == WIRE_METHOD_NOT_FOUND ||
+           (reply->error == WIRE_INVALID_PARAMS && reply->message.size > 0 &&
+            memmem(reply->message.data, reply->message.size, unknown, strlen(unknown)) != NULL);
+}

@@ -180,6 +180,8 @@ struct wire_request {
     uint64_t ttl_ms; /* May be WIRE_NO_TTL. */
     bool sequential;
     bool ephemeral;
+    bool parents; /* Also create the missing directories above a new node. */
+    bool replace; /* NODE_OPEN: an existing file gets `content` too. */
     uint64_t if_generation; /* WIRE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
     uint64_t if_instance;   /* WIRE_ANY: no condition. */
     struct wire_text after;
@@ -390,7 +392,7 @@ struct wire_reply {
      * file expires without a write.  Printed if known. */
     struct wire_text owner;
     const struct wire_quota *owner_quota;
-    uint64_t ttl_ms;
+    uint64_t ttl_ms, ttl_left_ms;
     bool succeeded; /* NODE_TXN: all conditions held. */
     const struct wire_result *results;
     uint32_t results_count;
@@ -448,6 +450,10 @@ struct wire_reply {
     uint64_t moves;
     struct wire_text given;
 };
+
+/* Whether the reply refuses a well-formed request because the replica's build, or the cell's
+ * level, is too old for it. */
+bool wire_is_unsupported(const struct wire_reply *reply);
 
 /* Appends one line with its newline. */
 void wire_print_reply(struct wire_buffer *b, const struct wire_reply *reply);

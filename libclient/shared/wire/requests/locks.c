@@ -88,10 +88,12 @@ static bool is_no_semaphore(const void *record)
     return ((const struct wire_request *)record)->places == 0;
 }
 
-/* The holders of a semaphore (`places`) always share the lock, so "mode" may be left out. */
+/* The holders of a semaphore (`places`) always share the lock, so "mode" may be left out.  So may
+ * "create", if a parameter describes the new file. */
 static bool check_acquire(struct wire_parse *p, const struct wire_value *params, void *record)
 {
     struct wire_request *r = record;
+    r->create = r->create || r->ephemeral || r->parents;
     if (r->places == 0) {
         return true;
     }
@@ -113,6 +115,9 @@ WIRE_PARAMS(OP_LOCK_ACQUIRE, "Acquires a lock; answered when it is granted or th
                "How long to wait; 0: not at all; by default forever.", .unset = WIRE_FOR_EVER,
                .max = WIRE_WAIT_MS_MAX, .hint = "; 0 is a try; leave it out to wait forever"),
     WIRE_FIELD(BOOL, create, "create", OPTIONAL, "Create a missing node, as an empty file."),
+    WIRE_FIELD(BOOL, ephemeral, "ephemeral", OPTIONAL,
+               "Create a missing node as a file that is deleted when its lock is no longer used."),
+    PARAM_PARENTS,
     WIRE_FIELD(NUMBER, places, "places", OPTIONAL,
                "Makes the lock a semaphore with this many holders at most.", .min = 1,
                .max = WIRE_PLACES_MAX),

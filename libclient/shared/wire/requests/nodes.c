@@ -143,7 +143,7 @@ static bool check_write(struct wire_parse *p, const struct wire_value *params, v
            (r->guard.name.data == NULL || wire_check_guard(p, params, "if_lock", "if_held"));
 }
 
-WIRE_PARAMS(OP_NODE_PUT, "Writes a node, or creates it in an existing directory.", check_write,
+WIRE_PARAMS(OP_NODE_PUT, "Writes a node, or creates it.", check_write,
     PARAM_NAME,
     PARAMS_COMMAND(OPTIONAL),
     WIRE_FIELD(ENUM, kind, "kind", LENIENT, "The kind of the node; by default file.",
@@ -153,7 +153,8 @@ WIRE_PARAMS(OP_NODE_PUT, "Writes a node, or creates it in an existing directory.
                  "Execute only if the node has this generation; 0: if it is missing."),
     PARAM_IF_INSTANCE,
     PARAMS_WRITE_GUARD,
-    PARAM_TTL);
+    PARAM_TTL,
+    PARAM_PARENTS);
 
 WIRE_PARAMS(OP_NODE_CREATE, "Creates a file or directory that must not exist yet.", check_write,
     PARAM_NAME,
@@ -163,7 +164,8 @@ WIRE_PARAMS(OP_NODE_CREATE, "Creates a file or directory that must not exist yet
     PARAMS_WRITE_GUARD,
     PARAM_TTL,
     WIRE_FIELD(BOOL, sequential, "sequential", OPTIONAL,
-               "Append a number to the name that the cell never uses again."));
+               "Append a number to the name that the cell never uses again."),
+    PARAM_PARENTS);
 
 WIRE_PARAMS(OP_NODE_DELETE, "Deletes a file or an empty directory.", check_write,
     PARAM_NAME,
@@ -193,9 +195,12 @@ static bool check_open(struct wire_parse *p, const struct wire_value *params, vo
         return wire_refuse(
             p, "node.open makes directories without content; write it with node.put");
     }
-    return r->kind != WIRE_KIND_NONE || !(r->ephemeral || r->has_content) ||
+    if (r->replace && r->kind != WIRE_FILE) {
+        return wire_refuse(p, "\"replace\" requires that \"create\" is \"file\"");
+    }
+    return r->kind != WIRE_KIND_NONE || !(r->ephemeral || r->has_content || r->parents) ||
            wire_refuse(p, "\"%s\" requires \"create\": it describes the new node",
-                       r->ephemeral ? "ephemeral" : "content");
+                       r->ephemeral ? "ephemeral" : r->parents ? "parents" : "content");
 }
 
 WIRE_PARAMS(OP_NODE_OPEN, "Opens a node in a session, and may create it.", check_open,
@@ -206,6 +211,9 @@ WIRE_PARAMS(OP_NODE_OPEN, "Opens a node in a session, and may create it.", check
     WIRE_FIELD(BOOL, ephemeral, "ephemeral", OPTIONAL,
                "With create: the new node is deleted when no session uses it any more."),
     PARAM_CONTENT(OPTIONAL, "With create: the content of the new file."),
+    WIRE_FIELD(BOOL, replace, "replace", OPTIONAL,
+               "With create: an existing file gets the content too."),
+    PARAM_PARENTS,
     PARAM_IF_INSTANCE,
     PARAM_HANDLE);
 

@@ -126,6 +126,10 @@ static inline const char *wire_op_name(enum operation method)
     WIRE_FIELD(NUMBER, handle, "handle", OPTIONAL,                                             \
                "A number that tells several owners within one session apart; by default 0.")
 
+#define PARAM_PARENTS                                                                          \
+    WIRE_FIELD(BOOL, parents, "parents", OPTIONAL,                                             \
+               "Also create the missing directories above a new node, atomically.")
+
 #define PARAM_PRINCIPAL(doc)                                                                   \
     PARAM_STRING(principal, "principal", doc, .min = 1, .max = WIRE_PRINCIPAL_MAX,             \
                  .is_valid = wire_is_principal, .expected = "a principal",                     \
