@@ -96,7 +96,13 @@ CODING void code_guard(struct coder *k, struct lease_guard *guard)
     k->malformed |= (guard->token == 0) != (guard->mode == 0);
 }
 
-enum { DIRECTORY = 1, CONTENT = 2, SEQUENTIAL = 4, GUARD = 8, TTL = 16 };
+enum { DIRECTORY = 1, CONTENT = 2, SEQUENTIAL = 4, GUARD = 8, TTL = 16, PARENTS = 32 };
+
+/* Returns `flags` if the command's version has the flags of LEASE_VERSION_EPHEMERAL, else 0. */
+static unsigned if_ephemeral_version(const struct lease_command *c, unsigned flags)
+{
+    return lease_command_version(c) >= LEASE_VERSION_EPHEMERAL ? flags : 0;
+}
 
 static unsigned options_of(const struct lease_command *c)
 {
@@ -105,13 +111,14 @@ static unsigned options_of(const struct lease_command *c)
     return (c->type == LEASE_CMD_PUT && directory ? DIRECTORY : 0u) |
            (creates && directory && c->content.size > 0 ? CONTENT : 0u) |
            (c->sequential ? SEQUENTIAL : 0u) | (c->guard.path.data != NULL ? GUARD : 0u) |
-           (c->ttl_ms != 0 ? TTL : 0u);
+           (c->ttl_ms != 0 ? TTL : 0u) | (c->parents ? PARENTS : 0u);
 }
 
 static unsigned options_allowed(const struct lease_command *c)
 {
     const bool directory = c->kind == LEASE_DIRECTORY;
-    return GUARD |
+    const bool may_create = c->type == LEASE_CMD_PUT || c->type == LEASE_CMD_CREATE;
+    return GUARD | if_ephemeral_version(c, may_create ? PARENTS : 0u) |
            (c->type == LEASE_CMD_PUT ? DIRECTORY | (directory ? 0u : (unsigned)TTL) : 0u) |
            (c->type == LEASE_CMD_CREATE ? SEQUENTIAL | (directory ? (unsigned)CONTENT : TTL)
                                         : 0u);
@@ -129,6 +136,7 @@ CODING void code_options(struct coder *k, struct lease_command *c)
     }
     ASSIGN(k, c->kind, (has & DIRECTORY) != 0 ? LEASE_DIRECTORY : c->kind);
     ASSIGN(k, c->sequential, (has & SEQUENTIAL) != 0);
+    ASSIGN(k, c->parents, (has & PARENTS) != 0);
     k->malformed |= (has & ~options_allowed(c)) != 0;
     if ((has & CONTENT) != 0) {
         code_bytes(k, &c->content);
@@ -158,14 +166,19 @@ CODING void code_content_of_file(struct coder *k, struct lease_command *c)
 
 CODING void code_acquire(struct coder *k, struct lease_command *c)
 {
-    enum { WAIT = 1, CREATE = 2 };
+    enum { WAIT = 1, CREATE = 2, EPHEMERAL = 4, WITH_PARENTS = 8 };
     code_bytes(k, &c->path);
     CODE_U8(k, c->mode, LEASE_SHARED);
     k->malformed |= c->mode < LEASE_EXCLUSIVE;
     const unsigned flags =
-        code_u8(k, (c->wait ? WAIT : 0) | (c->create ? CREATE : 0), WAIT | CREATE);
+        code_u8(k,
+                (c->wait ? WAIT : 0) | (c->create ? CREATE : 0) | (c->ephemeral ? EPHEMERAL : 0) |
+                    (c->parents ? WITH_PARENTS : 0),
+                WAIT | CREATE | if_ephemeral_version(c, EPHEMERAL | WITH_PARENTS));
     ASSIGN(k, c->wait, (flags & WAIT) != 0);
     ASSIGN(k, c->create, (flags & CREATE) != 0);
+    ASSIGN(k, c->ephemeral, (flags & EPHEMERAL) != 0);
+    ASSIGN(k, c->parents, (flags & WITH_PARENTS) != 0);
     CODE_NUMBER(k, c->handle);
     CODE_NUMBER(k, c->wait_ms);
     CODE_NUMBER(k, c->delay_ms);
@@ -174,6 +187,24 @@ CODING void code_acquire(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->places);
         k->malformed |= c->places > 0 && c->mode != LEASE_SHARED;
     }
+}
+
+CODING void code_open(struct coder *k, struct lease_command *c)
+{
+    enum { EPHEMERAL = 1, WITH_PARENTS = 2, REPLACE = 4 };
+    code_bytes(k, &c->path);
+    code_kind(k, c); /* 0: any. */
+    const unsigned flags = code_u8(k,
+                                   (c->ephemeral ? EPHEMERAL : 0) |
+                                       (c->parents ? WITH_PARENTS : 0) | (c->replace ? REPLACE : 0),
+                                   EPHEMERAL | if_ephemeral_version(c, WITH_PARENTS | REPLACE));
+    ASSIGN(k, c->ephemeral, (flags & EPHEMERAL) != 0);
+    ASSIGN(k, c->parents, (flags & WITH_PARENTS) != 0);
+    ASSIGN(k, c->replace, (flags & REPLACE) != 0);
+    k->malformed |= c->replace && !(c->ephemeral && c->kind == LEASE_FILE);
+    CODE_NUMBER(k, c->handle);
+    CODE_NUMBER(k, c->if_instance);
+    code_content_of_file(k, c);
 }
 
 /* A bit for each right whose name changes, then those names. */
@@ -278,12 +309,7 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->epoch);
         return;
     case LEASE_CMD_OPEN:
-        code_bytes(k, &c->path);
-        code_kind(k, c); /* 0: any. */
-        CODE_U8(k, c->ephemeral, 1);
-        CODE_NUMBER(k, c->handle);
-        CODE_NUMBER(k, c->if_instance);
-        code_content_of_file(k, c);
+        code_open(k, c);
         return;
     case LEASE_CMD_CLOSE:
         code_bytes(k, &c->path);

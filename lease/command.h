@@ -27,13 +27,15 @@
  *     4  it refers to that content by revision, if history has it
  *     5  events have principals, and an ACL can include others
  *     6  transactions, conditions on locks, semaphores (`places`), files that expire, quotas,
- *        numbered names, directories with content */
+ *        numbered names, directories with content
+ *     7  ephemeral locks, missing directories are created (`parents`), an OPEN can `replace` */
 enum {
     LEASE_VERSION_MIN = 3,
     LEASE_VERSION_SHARED_OLD_CONTENT = 4,
     LEASE_VERSION_PRINCIPALS = 5,
     LEASE_VERSION_TRANSACTIONS = 6,
-    LEASE_COMMAND_VERSION = LEASE_VERSION_TRANSACTIONS,
+    LEASE_VERSION_EPHEMERAL = 7,
+    LEASE_COMMAND_VERSION = LEASE_VERSION_EPHEMERAL,
 };
 
 enum {
@@ -120,7 +122,11 @@ struct lease_command {
     struct bytes path;    /* Below /ls/<cell>/, without a leading slash; "" is the root. */
     enum lease_kind kind; /* CREATE: of the new node. PUT: what to write; 0: a file. OPEN: to
                              * find or create; 0: any kind, and the node must exist. */
-    bool ephemeral;       /* OPEN: a node that it creates is ephemeral. */
+    bool ephemeral;       /* OPEN, ACQUIRE: a node that it creates is ephemeral. */
+    bool parents;         /* PUT, CREATE, OPEN, ACQUIRE: if it creates the node, it also creates
+                           * the missing directories above it. */
+    bool replace;         /* OPEN of an ephemeral file: if that exists, write `content` to it and
+                           * become its only opener. */
     bool sequential;      /* CREATE: the number of the new instance is added to the path. */
     bool cache;           /* SESSION_OPEN: the client may cache what it reads. */
     union {

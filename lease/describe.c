@@ -122,6 +122,8 @@ static void describe_acquire(struct line *line, const struct lease_command *c)
         append(line, c->wait ? " wait" : " try");
     }
     append(line, c->create ? " create" : "");
+    append(line, c->ephemeral ? " ephemeral" : "");
+    append(line, c->parents ? " with parents" : "");
     if (c->places != 0) {
         append(line, " places %" PRIu32, c->places);
     }
@@ -142,6 +144,8 @@ static void describe_open(struct line *line, const struct lease_command *c)
     if (c->kind == LEASE_FILE) {
         append(line, " %zu bytes", c->content.size);
     }
+    append(line, c->parents ? " with parents" : "");
+    append(line, c->replace ? " replace" : "");
     append_instance(line, c);
 }
 
@@ -158,6 +162,7 @@ static void describe_of_node(struct line *line, const struct lease_command *c)
     }
     append_quoted(line, c->path);
     append(line, c->sequential ? " numbered" : "");
+    append(line, c->parents ? " with parents" : "");
     if (c->type == LEASE_CMD_PUT ||
         (c->type == LEASE_CMD_CREATE && (c->kind == LEASE_FILE || c->content.size > 0))) {
         append(line, " %zu bytes", c->content.size);

@@ -252,6 +252,9 @@ struct lease_origin {
     struct bytes owner; /* The principal that created it; empty: not known. Borrowed until the
                          * next change. */
     uint64_t ttl_ms;    /* It is deleted when it was not written for so long; 0: never. */
+    /* With `ttl_ms`: at most this much of that time is left. 0: it has run out, and only a claim
+     * or an opener keeps the file. */
+    uint64_t ttl_left_ms;
     bool has_quota;     /* It has a quota, or its owner has: see lease_get_more(). */
 };
 

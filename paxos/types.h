@@ -48,7 +48,8 @@ enum {
     PAXOS_LEVEL_GROUPS = 7,             /* LEASE_CMD_GROUP, LEASE_CMD_BIND. */
     PAXOS_LEVEL_TWOPHASE = 8,           /* LEASE_CMD_TWOPHASE_START, LEASE_CMD_TWOPHASE_STEP. */
     PAXOS_LEVEL_ENDING = 9,             /* LEASE_CMD_SESSION_END. */
-    PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_ENDING,
+    PAXOS_LEVEL_EPHEMERAL = 10,         /* Commands of LEASE_VERSION_EPHEMERAL. */
+    PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_EPHEMERAL,
 };
 
 /* The level of this build.  It is a variable so that the upgrade tests in tests/process can

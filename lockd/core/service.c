@@ -39,7 +39,8 @@
 /* How far the newest commands that all members support are behind those of this build. */
 static uint8_t versions_back(uint32_t level)
 {
-    const unsigned version = level >= PAXOS_LEVEL_TRANSACTIONS ? LEASE_VERSION_TRANSACTIONS
+    const unsigned version = level >= PAXOS_LEVEL_EPHEMERAL ? LEASE_VERSION_EPHEMERAL
+                             : level >= PAXOS_LEVEL_TRANSACTIONS ? LEASE_VERSION_TRANSACTIONS
                              : level >= PAXOS_LEVEL_PRINCIPALS ? LEASE_VERSION_PRINCIPALS
                              : level >= PAXOS_LEVEL_SHARED_OLD_CONTENT
                                  ? LEASE_VERSION_SHARED_OLD_CONTENT

@@ -157,7 +157,9 @@ struct service_request {
     struct bytes name;      /* The full name, /ls/<cell>/... Borrowed for the call. */
     enum lease_kind kind;   /* CREATE.  NODE_OPEN: what to create if the node is missing; 0:
                              * it must exist. */
-    bool ephemeral;         /* NODE_OPEN. */
+    bool ephemeral;         /* NODE_OPEN, LOCK_ACQUIRE. */
+    bool parents;           /* PUT, CREATE, NODE_OPEN, LOCK_ACQUIRE: see lease_command. */
+    bool replace;           /* NODE_OPEN of an ephemeral file: see lease_command. */
     union {                 /* The JSON member "content". */
         struct bytes content; /* PUT, CREATE, NODE_OPEN. */
         struct bytes order;   /* GROUP_ORDER, GROUP_QUERY: an encoded struct group_order. */

@@ -63,6 +63,24 @@ bool guard_path(const struct service *s, const struct lease_guard *named,
              (ret_guard->path.data = named->path.data) != NULL));
 }
 
+static const struct service_request *operation_at(const struct service_txn *txn, uint32_t index)
+{
+    return index < txn->then_count ? &txn->then[index] : &txn->otherwise[index - txn->then_count];
+}
+
+static bool needs_ephemeral_level(const struct service_request *request)
+{
+    bool needs = request->parents || request->replace ||
+                 (request->op == OP_LOCK_ACQUIRE && request->ephemeral);
+    if (request->op == OP_NODE_TXN) {
+        const struct service_txn *txn = request->txn;
+        for (uint32_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
+            needs = needs || operation_at(txn, i)->parents;
+        }
+    }
+    return needs;
+}
+
 bool needs_newer_members(const struct service *s, const struct service_request *request)
 {
     if (request->op == OP_SESSION_BIND) {
@@ -70,6 +88,9 @@ bool needs_newer_members(const struct service *s, const struct service_request *
     }
     if (request->op == OP_SESSION_END) {
         return s->level < PAXOS_LEVEL_ENDING;
+    }
+    if (s->level < PAXOS_LEVEL_EPHEMERAL && needs_ephemeral_level(request)) {
+        return true;
     }
     return LEASE_COMMAND_VERSION - s->versions_back < LEASE_VERSION_TRANSACTIONS &&
            (request->op == OP_NODE_TXN || request->guard.path.data != NULL ||
@@ -83,8 +104,7 @@ bool txn_grows(const struct service_request *request)
 {
     const struct service_txn *txn = request->txn;
     for (uint32_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
-        const struct service_request *operation =
-            i < txn->then_count ? &txn->then[i] : &txn->otherwise[i - txn->then_count];
+        const struct service_request *operation = operation_at(txn, i);
         if (operation_is(operation->op, OP_GROWS) ||
             (operation->op == OP_NODE_GET && request->session != 0)) {
             return true;

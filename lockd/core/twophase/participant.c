@@ -36,6 +36,7 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
     struct twophase_message head = *m;
     head.share = bytes_of(NULL, 0);
     const struct lease_command reserve = {.type = LEASE_CMD_RESERVE,
+                                          .versions_back = s->versions_back,
                                           .principal = m->principal,
                                           .txn_body = m->share,
                                           .message = twophase_encode_kept(s, &head),
