@@ -13,7 +13,8 @@ lockd.aio has the same names for asyncio.
 
 from lockd.cell import Cell, connect
 from lockd.errors import (Conflict, Denied, Error, Exists, Invalid, LockLost, NotAcquired, NotFound,
-                          OutcomeUnknown, QuotaReached, Unavailable)
+                          OutcomeUnknown, QuotaReached, RegistrationLost, SelfDeadlock,
+                          SessionEnded, Unavailable, Unsupported, WaitEnded)
 from lockd.files import Snapshot
 from lockd.held import Held, Term
 from lockd.jobs import once
@@ -25,4 +26,5 @@ from lockd.writes import Committed, Create, Delete, Get, If, Put
 __all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
            "Entry", "Error", "Exists", "File", "Get", "Held", "If", "Invalid", "Leader", "LockLost",
            "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put", "Quota",
-           "QuotaReached", "Snapshot", "Stat", "Term", "Unavailable", "Watch", "connect", "once"]
+           "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded", "Snapshot", "Stat",
+           "Term", "Unavailable", "Unsupported", "WaitEnded", "Watch", "connect", "once"]

@@ -367,7 +367,8 @@ def acquire(client: Owned, options: LockOptions, timeout: Optional[float]) -> St
             yield Pause(pause)
             pause = min(1.0, 2 * pause)
         elif deadline.left == 0 or (session.alive and answer.rc != lib.LOCKD_E_UNKNOWN):
-            raise answer_error(answer, options.name)
+            raise answer_error(answer, options.name, advice={
+                lib.LOCKD_E_LOCKED: "pass a longer timeout to wait for it"})
         # Otherwise the session has ended, or in a group its lease at the lock's cell, and with it
         # whatever it may have been granted.  Ask again.
 

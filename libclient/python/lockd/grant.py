@@ -8,7 +8,8 @@ import os
 import sys
 import threading
 import weakref
-from typing import Any, ContextManager, Dict, Generic, Iterator, Optional, Protocol, TypeVar, Union
+from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
+                    Sequence, TypeVar, Union)
 
 from lockd import core
 from lockd.errors import Invalid, LockLost
@@ -141,9 +142,32 @@ class Grant(core.Holder):
             core.give_up(lock)
 
 
-def _own_lock(session: core.Session, path: bytes, guard: Union[Grant, str, None]
-              ) -> Optional[Grant]:
+class Grants:
+    """Common to both kinds of HeldAll."""
+
+    _members: Sequence[Grant]  # Each lock once.
+
+
+Guard = Union[Grant, Grants, str, None]
+
+
+def sequencers_of(guard: Union[Grant, Grants, str]) -> List[bytes]:
+    """The locks that a write depends on.  Raises LockLost if one of this program's is lost."""
+    if isinstance(guard, str):
+        return [encode(guard)]
+    if not isinstance(guard, (Grant, Grants)):
+        raise TypeError("if_lock must be a lock that this program holds, or the sequencer of one, "
+                        f"not {type(guard).__name__}")
+    members = guard._members if isinstance(guard, Grants) else [guard]
+    for held in members:
+        held.check()
+    return [encode(held.sequencer) for held in members]
+
+
+def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Grant]:
     """The lock that a delete of this path may end: its guard, or this thread's or task's."""
+    if isinstance(guard, Grants):
+        guard = next((each for each in guard._members if each._path == path), None)
     held: Optional[Grant] = guard if isinstance(guard, Grant) else None
     if isinstance(guard, str):
         name, _, token = guard.rpartition(":")
@@ -157,8 +181,7 @@ def _own_lock(session: core.Session, path: bytes, guard: Union[Grant, str, None]
     return held if held is not None and held._user() is user else None
 
 
-def deleting(session: core.Session, name: str, guard: Union[Grant, str, None], native: Any
-             ) -> ContextManager[None]:
+def deleting(session: core.Session, name: str, guard: Guard, native: Any) -> ContextManager[None]:
     """The context for a delete.  Tells the library in `native` which lock may end with it."""
     held = _own_lock(session, path_in_cell(full_name(name)), guard)
     lock = None if held is None else held._lock

@@ -15,7 +15,8 @@ from lockd.aio.jobs import once
 from lockd.aio.mirror import Mirror
 from lockd.aio.streams import Observer, Watch
 from lockd.errors import (Conflict, Denied, Error, Exists, Invalid, LockLost, NotAcquired, NotFound,
-                          OutcomeUnknown, QuotaReached, Unavailable)
+                          OutcomeUnknown, QuotaReached, RegistrationLost, SelfDeadlock,
+                          SessionEnded, Unavailable, Unsupported, WaitEnded)
 from lockd.files import Snapshot
 from lockd.values import Change, ChangeKind, Entry, File, Leader, Quota, Stat
 from lockd.writes import Committed, Create, Delete, Get, If, Put
@@ -23,4 +24,5 @@ from lockd.writes import Committed, Create, Delete, Get, If, Put
 __all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
            "Entry", "Error", "Exists", "File", "Get", "Held", "If", "Invalid", "Leader", "LockLost",
            "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put", "Quota",
-           "QuotaReached", "Snapshot", "Stat", "Term", "Unavailable", "Watch", "connect", "once"]
+           "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded", "Snapshot", "Stat",
+           "Term", "Unavailable", "Unsupported", "WaitEnded", "Watch", "connect", "once"]
