@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
-from typing import Any, Iterable, List, Optional, Union
+from typing import Any, Callable, Iterable, List, Optional, Union
 
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of, text_of
@@ -51,12 +51,17 @@ class Options:
         """The struct for lockd_client_new().  It is valid as long as `keep` is."""
         options = ffi.new("struct lockd_client_options *")
         options.size = ffi.sizeof("struct lockd_client_options")
+        source = self if redirect is None else redirect(self)
         for member in (*_VARIABLES, "label"):
-            value = getattr(self, member)
+            value = getattr(source, member)
             if value is not None:
                 keep.append(ffi.new("char[]", value.encode("utf-8", "surrogateescape")))
                 setattr(options, member, keep[-1])
         return options
+
+
+# Set by lockd.testing, which directs all clients of the process to its cell.
+redirect: Optional[Callable[[Options], Options]] = None
 
 
 def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lease: float,
