@@ -16,6 +16,10 @@ health_lib = static_library('health',
   'shared/health/health.c', 'shared/health/no_master.c', 'shared/health/replica.c',
   include_directories: root, link_with: wire_lib)
 
+# Each thread's reason for LOCKD_E_INVALID.
+invalid_lib = static_library('invalid', 'shared/invalid.c', include_directories: root, pic: true,
+  gnu_symbol_visibility: 'hidden')
+
 # The client as a pure machine.  The simulator links it, too.
 client_engine_sources = files(
   'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c',
@@ -31,12 +35,13 @@ client_engine_sources = files(
   'group/watch_follow.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,
-  include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')
+  include_directories: root, link_with: [invalid_lib, wire_lib], pic: true,
+  gnu_symbol_visibility: 'hidden')
 
 # The check of tokens, for the owners of what locks protect; it needs no client.
 fence_sources = files('fence/fence.c', 'fence/text.c')
 fence_lib = static_library('fence', fence_sources, 'fence/file.c', include_directories: root,
-  pic: true, gnu_symbol_visibility: 'hidden')
+  link_with: invalid_lib, pic: true, gnu_symbol_visibility: 'hidden')
 
 # The clock for leases; the daemon uses it, too.
 has_atomics = cc.links('''
@@ -64,12 +69,14 @@ tls_lib = static_library('tls',
 client_driver_lib = static_library('client_driver',
   'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/channel.c',
   'driver/client.c', 'driver/connection.c', 'driver/driver.c', 'driver/events.c',
-  'driver/fork_stamp.c', 'driver/handles.c', 'driver/reads.c',
+  'driver/fork_stamp.c', 'driver/handles.c', 'driver/names.c', 'driver/options.c',
+  'driver/reads.c',
   include_directories: root, link_with: [clock_lib, resolve_lib, tls_lib],
   dependencies: threads, pic: true, gnu_symbol_visibility: 'hidden')
 
 # All of the client library but the protocol, which others link as well.
-client_libs = [client_driver_lib, client_engine_lib, clock_lib, fence_lib, resolve_lib, tls_lib]
+client_libs = [client_driver_lib, client_engine_lib, clock_lib, fence_lib, invalid_lib, resolve_lib,
+  tls_lib]
 
 # The Python package is built if cffi and Python's headers are installed.
 python3 = import('python').find_installation(modules: ['cffi'], required: get_option('wheel'))

@@ -19,8 +19,14 @@ enum lockd_rc blocking_begin(struct blocking_call *call, struct lockd_client *cl
         return LOCKD_E_FORKED;
     }
     if (!client->threaded || client_is_inside(client)) {
+        const char *reason =
+            client->threaded
+                ? "a synchronous function can't wait within a callback; use its _async form, or a "
+                  "timeout_ms of 0 for the next event"
+                : "client has no thread, which a synchronous function needs; call "
+                  "lockd_client_start() first, or use the _async form";
         pthread_mutex_unlock(&client->mutex);
-        return LOCKD_E_INVALID; /* No other thread drives the client. */
+        return invalid(reason);
     }
     *call = (struct blocking_call){.client = client};
     pthread_cond_init(&call->answered, NULL);
@@ -33,6 +39,9 @@ static struct lockd_answer *wait_for_answer(struct blocking_call *call)
     client_apply(call->client);
     while (call->answer == NULL) {
         pthread_cond_wait(&call->answered, &call->client->mutex);
+    }
+    if (call->answer->rc == LOCKD_E_INVALID) {
+        (void)invalid(call->answer->detail);
     }
     return call->answer;
 }

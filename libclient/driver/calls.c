@@ -28,7 +28,7 @@ enum lockd_rc lockd_session_open_async(struct lockd_client *client,
 {
     struct lockd_session_options o;
     if (!client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+        return INVALID_OPTIONS_SIZE;
     }
     return CLIENT_ASYNC(client, engine_session_open(client->engine, driver_now_ms(), &o,
                                                     timeout_ms, done, context, ret_session));
@@ -40,8 +40,11 @@ enum lockd_rc lockd_session_open(struct lockd_client *client,
 {
     struct lockd_session_options o;
     struct lockd_session *session = NULL;
-    if (ret_session == NULL || !client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+    if (ret_session == NULL) {
+        return INVALID_NULL(ret_session);
+    }
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
     }
     return CLIENT_SYNC_OBJECT(client,
                               engine_session_open(client->engine, driver_now_ms(), &o,
@@ -106,8 +109,10 @@ enum lockd_rc lockd_acquire_async(struct lockd_session *session, const char *nam
 {
     struct lockd_lock_options o;
     if (!client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+        return INVALID_OPTIONS_SIZE;
     }
+    struct client_name full;
+    name = client_full_name(client_of_session(session), name, &full);
     return CLIENT_ASYNC(client_of_session(session),
                         engine_acquire(session, driver_now_ms(), name, &o, timeout_ms, done,
                                        context, ret_lock));
@@ -118,9 +123,14 @@ enum lockd_rc lockd_acquire(struct lockd_session *session, const char *name,
                             struct lockd_lock **ret_lock)
 {
     struct lockd_lock_options o;
-    if (ret_lock == NULL || !client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+    if (ret_lock == NULL) {
+        return INVALID_NULL(ret_lock);
     }
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
+    }
+    struct client_name full;
+    name = client_full_name(client_of_session(session), name, &full);
     return CLIENT_SYNC_LOCK(client_of_session(session),
                             engine_acquire(session, driver_now_ms(), name, &o, timeout_ms,
                                            blocking_done, &call, /* ret_lock= */ NULL),
@@ -211,14 +221,28 @@ void client_clear_answer(struct lockd_answer **ret_answer)
     }
 }
 
+static enum lockd_rc check_call(const struct lockd_client *client,
+                                const struct lockd_session *session,
+                                const struct wire_request *request)
+{
+    if (session != NULL && client_of_session(session) != client) {
+        return invalid("session belongs to a different client");
+    }
+    const bool needs_name = request->method != OP_NODE_TXN && request->method != OP_LOCK_LIST;
+    return needs_name && request->name.data == NULL ? INVALID_NULL(name) : LOCKD_OK;
+}
+
 enum lockd_rc client_execute(struct lockd_client *client, struct lockd_session *session,
                              const struct wire_request *request, int timeout_ms,
                              struct lockd_answer **ret_answer)
 {
+    struct client_named_request full;
     client_clear_answer(ret_answer);
-    if (session != NULL && client_of_session(session) != client) {
-        return LOCKD_E_INVALID;
+    const enum lockd_rc rc = check_call(client, session, request);
+    if (rc != LOCKD_OK) {
+        return rc;
     }
+    request = client_full_request(client, request, &full);
     return CLIENT_SYNC(client,
                        engine_call(client->engine, driver_now_ms(), session, request,
                                    timeout_ms, blocking_done, &call),
@@ -229,9 +253,12 @@ enum lockd_rc client_execute_async(struct lockd_client *client, struct lockd_ses
                                    const struct wire_request *request, int timeout_ms,
                                    lockd_done *done, void *context)
 {
-    if (session != NULL && client_of_session(session) != client) {
-        return LOCKD_E_INVALID;
+    struct client_named_request full;
+    const enum lockd_rc rc = check_call(client, session, request);
+    if (rc != LOCKD_OK) {
+        return rc;
     }
+    request = client_full_request(client, request, &full);
     return CLIENT_ASYNC(client, engine_call(client->engine, driver_now_ms(), session, request,
                                             timeout_ms, done, context));
 }
@@ -340,7 +367,7 @@ enum lockd_rc lockd_set_acl_async(struct lockd_client *client, struct lockd_sess
     struct wire_request r;
     return acl_request(name, acl, if_generation, &r)
                ? client_execute_async(client, session, &r, timeout_ms, done, context)
-               : LOCKD_E_INVALID;
+               : INVALID_NULL(acl);
 }
 
 enum lockd_rc lockd_set_acl(struct lockd_client *client, struct lockd_session *session,
@@ -352,7 +379,7 @@ enum lockd_rc lockd_set_acl(struct lockd_client *client, struct lockd_session *s
     client_clear_answer(ret_answer);
     return acl_request(name, acl, if_generation, &r)
                ? client_execute(client, session, &r, timeout_ms, ret_answer)
-               : LOCKD_E_INVALID;
+               : INVALID_NULL(acl);
 }
 
 /* ------------------------------------------------------- lock.list and lock.check */
@@ -398,7 +425,7 @@ enum lockd_rc lockd_check_async(struct lockd_client *client, const char *sequenc
     struct wire_request r;
     return check_request(sequencer, &r)
                ? client_execute_async(client, NULL, &r, timeout_ms, done, context)
-               : LOCKD_E_INVALID;
+               : invalid("sequencer" CLIENT_NO_SEQUENCER);
 }
 
 enum lockd_rc lockd_check(struct lockd_client *client, const char *sequencer, int timeout_ms,
@@ -406,8 +433,11 @@ enum lockd_rc lockd_check(struct lockd_client *client, const char *sequencer, in
 {
     struct wire_request r;
     struct lockd_answer *answer = NULL;
-    if (ret_valid == NULL || !check_request(sequencer, &r)) {
-        return LOCKD_E_INVALID;
+    if (ret_valid == NULL) {
+        return INVALID_NULL(ret_valid);
+    }
+    if (!check_request(sequencer, &r)) {
+        return invalid("sequencer" CLIENT_NO_SEQUENCER);
     }
     const enum lockd_rc rc = client_execute(client, NULL, &r, timeout_ms, &answer);
     if (rc == LOCKD_OK) {

@@ -8,8 +8,8 @@
  */
 #include "libclient/driver/client.h"
 
+#include "libclient/driver/options.h"
 #include "libclient/driver/raw.h"
-#include "libclient/shared/tls/secret.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -22,8 +22,6 @@
 #include <unistd.h>
 
 enum {
-    DRIFT_PPM_DEFAULT = 10000,
-    CONNECT_MS_DEFAULT = 1000,
     CALLBACKS_MS = 20, /* Per turn, so that callbacks don't delay KeepAlives. */
 };
 
@@ -39,16 +37,6 @@ bool client_copy_options(void *ret_options, size_t size, const void *given)
     }
     memcpy(ret_options, &size, sizeof size);
     return given_size >= sizeof given_size;
-}
-
-static struct lockd_client_options with_defaults(const struct lockd_client_options *given)
-{
-    struct lockd_client_options o;
-    (void)client_copy_options(&o, sizeof o, given);
-    o.endpoints = o.endpoints != NULL ? o.endpoints : "127.0.0.1:7400";
-    o.drift_ppm = o.drift_ppm != 0 ? o.drift_ppm : (uint32_t)DRIFT_PPM_DEFAULT;
-    o.connect_ms = o.connect_ms != 0 ? o.connect_ms : (uint32_t)CONNECT_MS_DEFAULT;
-    return o;
 }
 
 static void default_label(char *label, size_t size)
@@ -91,48 +79,6 @@ static enum lockd_rc make_engine(struct lockd_client *client,
     return engine_new(&config, &client->engine);
 }
 
-static bool are_local(const char *endpoints)
-{
-    static const char between[] = ", \t\r\n\v\f";
-    bool local = true;
-    for (const char *at = endpoints + strspn(endpoints, between); *at != 0 && local;) {
-        local = strncmp(at, ENGINE_LOCAL, strlen(ENGINE_LOCAL)) == 0;
-        at += strcspn(at, ",");
-        at += strspn(at, between);
-    }
-    return local;
-}
-
-/* Loads the certificates and the credential that the options name, if any.  LOCKD_E_INVALID:
- * `ret_error` has the reason. */
-static enum lockd_rc open_tls(const struct lockd_client_options *o,
-                              struct connection_tls *ret_tls, char ret_error[TLS_ERROR_MAX])
-{
-    const struct tls_files files = {.ca = o->ca, .cert = o->cert, .key = o->key};
-    *ret_tls = (struct connection_tls){.certificates = NULL};
-    ret_error[0] = 0;
-    if (o->credential != NULL && o->ca == NULL && !are_local(o->endpoints)) {
-        snprintf(
-            ret_error, TLS_ERROR_MAX,
-            "a credential is only sent over TLS; also give ca, the file of the CA that issued "
-            "the replicas' certificates");
-    } else if (o->credential != NULL &&
-               !credential_read(o->credential, ret_tls->credential_text, ret_error)) {
-        /* The reason is in `ret_error`. */
-    } else if (o->ca == NULL && (o->cert != NULL || o->key != NULL || o->tls_name != NULL)) {
-        snprintf(ret_error, TLS_ERROR_MAX,
-                 "cert, key and the name for TLS have no effect without ca, the file of the CA "
-                 "that issued the replicas' certificates");
-    } else if ((o->cert == NULL) != (o->key == NULL)) {
-        snprintf(ret_error, TLS_ERROR_MAX, "%s: the file of its %s is missing",
-                 secret_path(o->cert != NULL ? o->cert : o->key),
-                 o->cert != NULL ? "key" : "certificate");
-    } else if (o->ca != NULL) {
-        ret_tls->certificates = tls_source_open(&files, /* needs= */ NULL, ret_error);
-    }
-    return ret_error[0] == 0 ? LOCKD_OK : LOCKD_E_INVALID;
-}
-
 /* NULL stays NULL.  False: out of memory. */
 static bool copy_text(const char *text, char **ret_copy)
 {
@@ -140,39 +86,12 @@ static bool copy_text(const char *text, char **ret_copy)
     return text == NULL || *ret_copy != NULL;
 }
 
-static enum lockd_rc make_driver(struct lockd_client *client,
-                                 const struct lockd_client_options *o)
+static enum lockd_rc make_driver(struct lockd_client *client, const struct lockd_client_options *o,
+                                 struct connection_tls *tls)
 {
-    struct connection_tls tls;
-    char error[TLS_ERROR_MAX];
-    enum lockd_rc rc = open_tls(o, &tls, error);
     const bool copied =
-        copy_text(o->tls_name, &tls.name) && copy_text(o->credential, &tls.credential);
-    if (rc == LOCKD_OK) {
-        rc = copied ? driver_init(&client->driver, client->engine) : LOCKD_E_NO_MEMORY;
-    }
-    driver_use_tls(&client->driver, &tls); /* free_memory() frees it. */
-    return rc;
-}
-
-void lockd_client_check(const struct lockd_client_options *options, char *text, size_t size)
-{
-    const struct lockd_client_options o = with_defaults(options);
-    struct connection_tls tls;
-    char error[TLS_ERROR_MAX];
-    uint32_t number;
-    const char *fault = engine_check_endpoints(o.endpoints, &number);
-    if (fault != NULL && number == 0) {
-        snprintf(text, size, "the endpoints: %s", fault);
-        return;
-    }
-    if (fault != NULL) {
-        snprintf(text, size, "endpoint %u: %s", number, fault);
-        return;
-    }
-    (void)open_tls(&o, &tls, error);
-    connection_tls_free(&tls);
-    snprintf(text, size, "%s", error);
+        copy_text(o->tls_name, &tls->name) && copy_text(o->credential, &tls->credential);
+    return copied ? driver_init(&client->driver, client->engine) : LOCKD_E_NO_MEMORY;
 }
 
 static void init_turned(struct lockd_client *client)
@@ -203,21 +122,26 @@ enum lockd_rc client_new_for(const struct lockd_client_options *options, enum en
                              lockd_done *notified, void *context,
                              struct lockd_client **ret_client)
 {
-    if (ret_client == NULL || (options != NULL && options->size < sizeof options->size)) {
-        return LOCKD_E_INVALID;
+    struct lockd_client_options o;
+    struct connection_tls tls;
+    enum lockd_rc rc =
+        ret_client == NULL ? INVALID_NULL(ret_client) : client_options_load(options, &o, &tls);
+    if (rc != LOCKD_OK) {
+        return rc;
     }
-    const struct lockd_client_options o = with_defaults(options);
     struct lockd_client *client = calloc(1, sizeof *client);
     if (client == NULL) {
+        connection_tls_free(&tls);
         return LOCKD_E_NO_MEMORY;
     }
+    client->plain_names = o.environment;
     client->made_here = fork_stamp_new();
-    enum lockd_rc rc = client->made_here != NULL
-                           ? make_engine(client, &o, use, notified, context)
-                           : LOCKD_E_NO_MEMORY;
+    rc = client->made_here != NULL ? make_engine(client, &o, use, notified, context)
+                                   : LOCKD_E_NO_MEMORY;
     if (rc == LOCKD_OK) {
-        rc = make_driver(client, &o);
+        rc = make_driver(client, &o, &tls);
     }
+    driver_use_tls(&client->driver, &tls); /* free_memory() frees it. */
     if (rc != LOCKD_OK) {
         const int error = errno;
         free_memory(client);
@@ -466,8 +390,11 @@ enum lockd_rc lockd_client_start(struct lockd_client *client)
         return LOCKD_E_FORKED;
     }
     if (client->threaded || client->processing) {
+        const char *reason = client->threaded
+                                 ? "client already has a thread; call lockd_client_start() once"
+                                 : "client is within lockd_process(), so it can't get a thread";
         pthread_mutex_unlock(&client->mutex);
-        return LOCKD_E_INVALID;
+        return invalid(reason);
     }
     /* Signals are for the application's threads. */
     sigfillset(&all);

@@ -18,12 +18,14 @@
 #include "libclient/driver/driver.h"
 #include "libclient/driver/fork_stamp.h"
 #include "libclient/engine/engine.h"
+#include "libclient/shared/invalid.h"
 
 #include <pthread.h>
 
 struct lockd_client {
     struct fork_stamp *made_here; /* Clear in a forked child. */
     bool used;                   /* client_lock() has succeeded before. */
+    bool plain_names;            /* The option `environment`; constant. */
     pthread_mutex_t mutex;
     pthread_cond_t
         changed;           /* Signalled after each callback, and when `blocking_calls` falls. */
@@ -96,6 +98,32 @@ static inline struct lockd_client *client_of_lock(const struct lockd_lock *lock)
 /* Copies options, which begin with their size.  A program built with an older header passes
  * fewer members; the others become 0.  False: the size is invalid. */
 bool client_copy_options(void *ret_options, size_t size, const void *given);
+
+#define CLIENT_WRONG_SIZE "size must be set to sizeof the structure"
+#define INVALID_OPTIONS_SIZE invalid("options->" CLIENT_WRONG_SIZE)
+#define CLIENT_NO_SEQUENCER " must be NAME:MODE:TOKEN, as lockd_lock_sequencer() returns it"
+
+/* Room for a full name (names.c): /ls/CELL/ and the longest path that a cell accepts. */
+enum { CLIENT_PATH_MAX = 1024 };
+struct client_name {
+    char text[sizeof "/ls/" + ENGINE_CELL_MAX + CLIENT_PATH_MAX + 1];
+};
+
+struct client_named_request {
+    struct wire_request request;
+    struct client_name name;
+};
+
+/* Return the name, or the request, with a full name in place of a plain one if the client accepts
+ * plain names.  The result may point into `full`.  A name that is NULL stays NULL.  With
+ * `is_prefix`, a slash at the end of the name is kept. */
+const char *client_full_name(const struct lockd_client *client, const char *name,
+                             struct client_name *full);
+struct wire_text client_full_text(const struct lockd_client *client, struct wire_text name,
+                                  bool is_prefix, struct client_name *full);
+const struct wire_request *client_full_request(const struct lockd_client *client,
+                                               const struct wire_request *request,
+                                               struct client_named_request *full);
 
 /* A synchronous call, on the caller's stack (blocking.c). */
 struct blocking_call {

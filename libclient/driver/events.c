@@ -68,8 +68,10 @@ enum lockd_rc lockd_watch_async(struct lockd_client *client, const char *name,
 {
     struct lockd_watch_options o;
     if (!client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+        return INVALID_OPTIONS_SIZE;
     }
+    struct client_name full;
+    name = client_full_name(client, name, &full);
     return CLIENT_ASYNC(client, engine_watch(client->engine, driver_now_ms(), name, &o,
                                              timeout_ms, done, context, ret_watch));
 }
@@ -80,9 +82,14 @@ enum lockd_rc lockd_watch(struct lockd_client *client, const char *name,
 {
     struct lockd_watch_options o;
     struct lockd_watch *watch = NULL;
-    if (ret_watch == NULL || !client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+    if (ret_watch == NULL) {
+        return INVALID_NULL(ret_watch);
     }
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
+    }
+    struct client_name full;
+    name = client_full_name(client, name, &full);
     return CLIENT_SYNC_OBJECT(client,
                               engine_watch(client->engine, driver_now_ms(), name, &o,
                                            timeout_ms, blocking_done, &call, &watch),
@@ -108,7 +115,7 @@ enum lockd_rc lockd_watch_next(struct lockd_watch *watch, int timeout_ms,
 {
     struct awaited_event a = {.watch = watch};
     if (ret_event == NULL) {
-        return LOCKD_E_INVALID;
+        return INVALID_NULL(ret_event);
     }
     const enum lockd_rc rc = wait_until(client_of_watch(watch), timeout_ms, take_event, &a);
     if (rc == LOCKD_OK) {
@@ -157,6 +164,8 @@ enum lockd_rc lockd_observe(struct lockd_client *client, const char *name,
                             lockd_observed *observed, void *context,
                             struct lockd_observer **ret_observer)
 {
+    struct client_name full;
+    name = client_full_name(client, name, &full);
     return CLIENT_ASYNC(client, engine_observe(client->engine, driver_now_ms(), name, observed,
                                                context, ret_observer));
 }
@@ -180,7 +189,7 @@ enum lockd_rc lockd_observer_next(struct lockd_observer *observer, int timeout_m
 {
     struct awaited_leader a = {.observer = observer};
     if (ret_leader == NULL) {
-        return LOCKD_E_INVALID;
+        return INVALID_NULL(ret_leader);
     }
     const enum lockd_rc rc =
         wait_until(client_of_observer(observer), timeout_ms, take_leader, &a);

@@ -19,8 +19,10 @@ enum lockd_rc lockd_open_async(struct lockd_session *session, const char *name,
 {
     struct lockd_open_options o;
     if (!client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+        return INVALID_OPTIONS_SIZE;
     }
+    struct client_name full;
+    name = client_full_name(client_of_session(session), name, &full);
     return CLIENT_ASYNC(
         client_of_session(session),
         engine_open(session, driver_now_ms(), name, &o, timeout_ms, done, context, ret_handle));
@@ -32,9 +34,14 @@ enum lockd_rc lockd_open(struct lockd_session *session, const char *name,
 {
     struct lockd_open_options o;
     struct lockd_handle *handle = NULL;
-    if (ret_handle == NULL || !client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+    if (ret_handle == NULL) {
+        return INVALID_NULL(ret_handle);
     }
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
+    }
+    struct client_name full;
+    name = client_full_name(client_of_session(session), name, &full);
     return CLIENT_SYNC_OBJECT(client_of_session(session),
                               engine_open(session, driver_now_ms(), name, &o, timeout_ms,
                                           blocking_done, &call, &handle),
@@ -114,7 +121,7 @@ static enum lockd_rc read_options(struct lockd_handle *handle,
         client_read_options(client_of_handle(handle), options, request, ret_session);
     const bool foreign =
         rc == LOCKD_OK && *ret_session != NULL && *ret_session != engine_handle_session(handle);
-    return foreign ? LOCKD_E_INVALID : rc;
+    return foreign ? invalid("options->session must be the handle's session, or NULL") : rc;
 }
 
 static enum lockd_rc read_async(struct lockd_handle *handle, enum operation method,
@@ -212,7 +219,7 @@ enum lockd_rc lockd_handle_acquire_async(struct lockd_handle *handle,
 {
     struct lockd_lock_options o;
     if (!client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+        return INVALID_OPTIONS_SIZE;
     }
     return CLIENT_ASYNC(client_of_handle(handle),
                         engine_handle_acquire(handle, driver_now_ms(), &o, timeout_ms, done,
@@ -224,8 +231,11 @@ enum lockd_rc lockd_handle_acquire(struct lockd_handle *handle,
                                    struct lockd_lock **ret_lock)
 {
     struct lockd_lock_options o;
-    if (ret_lock == NULL || !client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+    if (ret_lock == NULL) {
+        return INVALID_NULL(ret_lock);
+    }
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
     }
     return CLIENT_SYNC_LOCK(client_of_handle(handle),
                             engine_handle_acquire(handle, driver_now_ms(), &o, timeout_ms,
@@ -243,8 +253,10 @@ enum lockd_rc lockd_campaign_async(struct lockd_session *session, const char *na
 {
     struct lockd_lock_options o;
     if (!client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+        return INVALID_OPTIONS_SIZE;
     }
+    struct client_name full;
+    name = client_full_name(client_of_session(session), name, &full);
     return CLIENT_ASYNC(client_of_session(session),
                         engine_campaign(session, driver_now_ms(), name, value, size, &o,
                                         timeout_ms, done, context, ret_lock));
@@ -255,9 +267,14 @@ enum lockd_rc lockd_campaign(struct lockd_session *session, const char *name, co
                              int timeout_ms, struct lockd_lock **ret_lock)
 {
     struct lockd_lock_options o;
-    if (ret_lock == NULL || !client_copy_options(&o, sizeof o, options)) {
-        return LOCKD_E_INVALID;
+    if (ret_lock == NULL) {
+        return INVALID_NULL(ret_lock);
     }
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
+    }
+    struct client_name full;
+    name = client_full_name(client_of_session(session), name, &full);
     return CLIENT_SYNC_LOCK(client_of_session(session),
                             engine_campaign(session, driver_now_ms(), name, value, size, &o,
                                             timeout_ms, blocking_done, &call,

@@ -15,10 +15,12 @@ bool client_answer_from_cache(struct lockd_session *session, const struct wire_r
                               enum lockd_rc *ret_rc, struct lockd_answer **ret_answer)
 {
     struct lockd_answer *answer = NULL;
-    if (session == NULL) {
+    if (session == NULL || request->name.data == NULL) {
         return false;
     }
     struct lockd_client *client = client_of_session(session);
+    struct client_named_request full;
+    request = client_full_request(client, request, &full);
     if (!client_lock(client)) {
         return false;
     }
@@ -71,13 +73,17 @@ enum lockd_rc client_read_options(struct lockd_client *client,
                                   struct lockd_session **ret_session)
 {
     struct lockd_read_options o;
-    if (!client_copy_options(&o, sizeof o, options) || !is_level(o.level)) {
-        return LOCKD_E_INVALID;
+    if (!client_copy_options(&o, sizeof o, options)) {
+        return INVALID_OPTIONS_SIZE;
     }
-    const bool may_be_old = o.level == LOCKD_SEQUENTIAL || o.level == LOCKD_STALE;
-    if ((o.max_age_ms > 0 && !may_be_old) ||
-        (o.session != NULL && client_of_session(o.session) != client)) {
-        return LOCKD_E_INVALID;
+    if (!is_level(o.level)) {
+        return invalid("options->level must be a value of enum lockd_level");
+    }
+    if (o.max_age_ms > 0 && o.level != LOCKD_SEQUENTIAL && o.level != LOCKD_STALE) {
+        return invalid("options->max_age_ms requires the level LOCKD_SEQUENTIAL or LOCKD_STALE");
+    }
+    if (o.session != NULL && client_of_session(o.session) != client) {
+        return invalid("options->session belongs to a different client");
     }
     request->level = level_of(o.level);
     request->max_age_ms = o.max_age_ms;

@@ -5,11 +5,11 @@
 #include "libclient/engine/answer.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libclient/engine/block.h"
+#include "libclient/engine/internal.h"
 
 static_assert(offsetof(struct answer, public) == 0, "lockd_answer_free() frees the block");
 
@@ -291,9 +291,9 @@ struct answer *answer_fill(struct answer *a, enum lockd_rc rc, const struct wire
     a->public.refused_place = reply->refused_place;
     answer_detail(a, reply->message);
     if (a->public.unsupported && reply->error != WIRE_NOT_POSSIBLE) {
-        snprintf(a->detail, sizeof a->detail,
-                 "the cell runs an older lockd (%.*s); upgrade all of its replicas",
-                 (int)reply->message.size, reply->message.data);
+        char refusal[sizeof a->detail];
+        JOIN(refusal, a->detail);
+        JOIN(a->detail, "the cell runs an older lockd (", refusal, "); upgrade its replicas");
     }
     if (reply->has_stat) {
         a->public.stat = stat_of(&reply->stat);

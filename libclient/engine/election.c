@@ -19,6 +19,8 @@
 
 #include <string.h>
 
+#define NO_VALUE "value is NULL, but size isn't 0"
+
 enum lockd_rc engine_campaign(struct lockd_session *session, uint64_t now_ms, const char *name,
                               const void *value, size_t size,
                               const struct lockd_lock_options *options, int timeout_ms,
@@ -28,8 +30,12 @@ enum lockd_rc engine_campaign(struct lockd_session *session, uint64_t now_ms, co
     if (options != NULL) {
         o = *options;
     }
-    if ((value == NULL && size > 0) || o.mode == LOCKD_SHARED || o.places > 0) {
-        return LOCKD_E_INVALID; /* Only an exclusive holder can lead. */
+    if (value == NULL && size > 0) {
+        return invalid(NO_VALUE);
+    }
+    if (o.mode == LOCKD_SHARED || o.places > 0) {
+        return invalid(o.places > 0 ? "options->places must be 0 in an election"
+                                    : "options->mode must be LOCKD_EXCLUSIVE in an election");
     }
     if (!content_fits(size)) {
         return LOCKD_E_TOO_LARGE;
@@ -111,7 +117,7 @@ enum lockd_rc engine_proclaim(struct lockd_lock *lock, uint64_t now_ms, const vo
         return LOCKD_E_NOT_HELD;
     }
     if (value == NULL && size > 0) {
-        return LOCKD_E_INVALID;
+        return invalid(NO_VALUE);
     }
     struct wire_request request = request_for(OP_NODE_PUT, lock->name);
     request.has_content = true;

@@ -69,7 +69,8 @@ const char *engine_check_endpoints(const char *endpoints, uint32_t *ret_number)
 
 enum lockd_rc engine_new(const struct engine_config *config, struct engine **ret_engine)
 {
-    if (config->endpoints == NULL || config->drift_ppm >= 500000 || config->connect_ms == 0 ||
+    if (config->endpoints == NULL || config->drift_ppm >= ENGINE_DRIFT_PPM_LIMIT ||
+        config->connect_ms == 0 ||
         (config->only_cell != NULL && endpoints_name_local(config->endpoints))) {
         return LOCKD_E_INVALID;
     }
@@ -510,8 +511,11 @@ static bool may_cache(const struct lockd_session *s, const struct wire_request *
 /* A read belongs to a session only if the session's cache may store the answer. */
 static enum lockd_rc check_session(const struct lockd_session *s, const struct wire_request *r)
 {
-    if (r->cache ? !may_cache(s, r) : s != NULL && !operation_is(r->method, OP_IS_COMMAND)) {
-        return LOCKD_E_INVALID;
+    if (r->cache && !may_cache(s, r)) {
+        return invalid("options->session has no cache; open the session with cache");
+    }
+    if (!r->cache && s != NULL && !operation_is(r->method, OP_IS_COMMAND)) {
+        return invalid("session is only for writes, and for reads that its cache may store");
     }
     return s == NULL ? LOCKD_OK : session_check_usable(s);
 }

@@ -57,6 +57,7 @@ enum {
     ENGINE_ERROR_TEXT_MAX = 448,
     ENGINE_CELL_MAX = 64, /* A cell's name, with the NUL. */
     ENGINE_LOG_MAX = 512,
+    ENGINE_DRIFT_PPM_LIMIT = 500000,  /* The assumed drift must be lower. */
     ENGINE_CALLS_MAX = 1 << 20,       /* Unfinished calls per client. */
     ENGINE_SESSIONS_MAX = 100 * 1000, /* Per client. */
     ENGINE_OUTPUT_HIGH = 256 * 1024,  /* Unsent bytes at which further calls wait. */

@@ -81,18 +81,26 @@ static enum lockd_rc begin(struct lockd_handle *h, const struct call_kind *kind,
 
 static enum lockd_rc check_open(const char *name, const struct lockd_open_options *o)
 {
-    if (name == NULL ||
-        (o->create != 0 && o->create != LOCKD_FILE && o->create != LOCKD_DIRECTORY)) {
-        return LOCKD_E_INVALID;
+    if (name == NULL) {
+        return INVALID_NULL(name);
+    }
+    if (o->create != 0 && o->create != LOCKD_FILE && o->create != LOCKD_DIRECTORY) {
+        return invalid("options->create must be LOCKD_FILE, LOCKD_DIRECTORY or 0");
     }
     if (o->create == 0 && (o->ephemeral || o->exclusive || o->parents)) {
-        return LOCKD_E_INVALID; /* These options are only for a new node. */
+        return invalid(o->ephemeral   ? "options->ephemeral requires create"
+                       : o->exclusive ? "options->exclusive requires create"
+                                      : "options->parents requires create");
     }
-    if (o->replace && (o->create != LOCKD_FILE || o->exclusive)) {
-        return LOCKD_E_INVALID;
+    if (o->create != LOCKD_FILE && (o->replace || o->content_size > 0)) {
+        return invalid(o->replace ? "options->replace requires that create is LOCKD_FILE"
+                                  : "options->content requires that create is LOCKD_FILE");
     }
-    if (o->content_size > 0 && (o->content == NULL || o->create != LOCKD_FILE)) {
-        return LOCKD_E_INVALID;
+    if (o->replace && o->exclusive) {
+        return invalid("options->replace contradicts exclusive; set only one");
+    }
+    if (o->content_size > 0 && o->content == NULL) {
+        return invalid("options->content is NULL, but content_size isn't 0");
     }
     return content_fits(o->content_size) ? check_name(name) : LOCKD_E_TOO_LARGE;
 }
@@ -119,7 +127,7 @@ enum lockd_rc engine_open(struct lockd_session *session, uint64_t now_ms, const 
 {
     const struct lockd_open_options none = {.size = sizeof none};
     const struct lockd_open_options *o = options == NULL ? &none : options;
-    enum lockd_rc rc = ret_handle == NULL ? LOCKD_E_INVALID : check_open(name, o);
+    enum lockd_rc rc = ret_handle == NULL ? INVALID_NULL(ret_handle) : check_open(name, o);
     rc = rc == LOCKD_OK ? session_check_usable(session) : rc;
     if (rc != LOCKD_OK) {
         return rc;
@@ -232,7 +240,9 @@ static bool is_open(const struct lockd_handle *h)
 static enum lockd_rc check_open_handle(const struct lockd_handle *h)
 {
     const enum lockd_rc rc = session_check_usable(h->session);
-    return rc == LOCKD_OK && h->state != HANDLE_OPEN ? LOCKD_E_INVALID : rc;
+    return rc == LOCKD_OK && h->state != HANDLE_OPEN
+               ? invalid("handle isn't open: it was closed, or its opening has failed or not ended")
+               : rc;
 }
 
 enum lockd_rc engine_close_handle(struct lockd_handle *handle, uint64_t now_ms, int timeout_ms,

@@ -36,6 +36,7 @@
 #include "libclient/group/types.h"
 #include "libclient/engine/link.h"
 #include "libclient/engine/watch.h"
+#include "libclient/shared/invalid.h"
 #include "paxos/base/hash_table.h"
 
 enum {

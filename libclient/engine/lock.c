@@ -127,11 +127,20 @@ static enum lockd_rc begin_acquire(struct lockd_lock *lock, uint64_t now_ms,
     return LOCKD_OK;
 }
 
-static bool options_valid(const struct lockd_lock_options *o)
+static enum lockd_rc check_options(struct engine *e, const struct lockd_lock_options *o)
 {
-    return o->delay_ms <= WIRE_DELAY_MS_MAX && o->places <= WIRE_PLACES_MAX &&
-           (o->mode == 0 ||
-            (o->places == 0 && (o->mode == LOCKD_EXCLUSIVE || o->mode == LOCKD_SHARED)));
+    if (o->delay_ms > WIRE_DELAY_MS_MAX) {
+        return engine_refuse(e, LOCKD_E_INVALID, "options->delay_ms must be at most 60000");
+    }
+    if (o->places > WIRE_PLACES_MAX) {
+        return engine_refuse(e, LOCKD_E_INVALID, "options->places must be at most 10000");
+    }
+    if (o->mode != 0 && o->places != 0) {
+        return invalid("options->mode must be 0 if places is set");
+    }
+    return o->mode != 0 && o->mode != LOCKD_EXCLUSIVE && o->mode != LOCKD_SHARED
+               ? invalid("options->mode must be LOCKD_EXCLUSIVE, LOCKD_SHARED or 0")
+               : LOCKD_OK;
 }
 
 /* With places, the mode is left out. */
@@ -147,14 +156,11 @@ static enum lockd_rc check_acquire(const struct lockd_session *s,
                                    const struct acquire_arguments *arguments)
 {
     if (arguments->name == NULL) {
-        return LOCKD_E_INVALID;
+        return INVALID_NULL(name);
     }
-    if (arguments->options != NULL && !options_valid(arguments->options)) {
-        return engine_refuse(s->engine, LOCKD_E_INVALID,
-                             "a lock has a delay_ms of at most 60000, and either a mode or at "
-                             "most 10000 places");
-    }
-    const enum lockd_rc rc = check_name(arguments->name);
+    enum lockd_rc rc =
+        arguments->options != NULL ? check_options(s->engine, arguments->options) : LOCKD_OK;
+    rc = rc == LOCKD_OK ? check_name(arguments->name) : rc;
     return rc == LOCKD_OK ? session_check_usable(s) : rc;
 }
 
@@ -162,8 +168,9 @@ enum lockd_rc lock_acquire(struct lockd_session *session, uint64_t now_ms,
                            const struct acquire_arguments *arguments, int timeout_ms,
                            lockd_done *done, void *context, struct lockd_lock **ret_lock)
 {
-    enum lockd_rc rc =
-        done == NULL && ret_lock == NULL ? LOCKD_E_INVALID : check_acquire(session, arguments);
+    enum lockd_rc rc = done == NULL && ret_lock == NULL
+                           ? invalid("done and ret_lock are both NULL; one must receive the lock")
+                           : check_acquire(session, arguments);
     if (rc != LOCKD_OK) {
         return rc;
     }

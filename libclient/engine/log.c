@@ -43,7 +43,7 @@ void log_parts(struct engine *e, enum lockd_severity severity, const char *const
 enum lockd_rc engine_refuse(struct engine *e, enum lockd_rc rc, const char *limit)
 {
     LOG(e, LOCKD_WARNING, "a call is refused: ", limit);
-    return rc;
+    return rc == LOCKD_E_INVALID ? invalid(limit) : rc;
 }
 
 void log_take(struct engine *e, struct log_line *line, struct engine_event *ret_event)

@@ -410,7 +410,7 @@ enum lockd_rc engine_observe(struct engine *e, uint64_t now_ms, const char *name
                              struct lockd_observer **ret_observer)
 {
     if (name == NULL || ret_observer == NULL) {
-        return LOCKD_E_INVALID;
+        return name == NULL ? INVALID_NULL(name) : INVALID_NULL(ret_observer);
     }
     const enum lockd_rc rc = e->closed ? LOCKD_E_CLOSED : check_name(name);
     if (rc != LOCKD_OK) {

@@ -140,6 +140,9 @@ bool content_fits(size_t size)
 
 static enum lockd_rc check_texts(const struct wire_request *r)
 {
+    if (r->content.data == NULL && r->content.size > 0) {
+        return invalid("content is NULL, but size isn't 0");
+    }
     bool names_are_valid = is_name(r->name) && is_name(r->after) && is_name(r->guard.name);
     for (size_t i = 0; i < WIRE_RIGHTS; i++) {
         names_are_valid = names_are_valid && is_name(r->acl[i]);

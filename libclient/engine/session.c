@@ -431,10 +431,10 @@ enum lockd_rc engine_session_open(struct engine *e, uint64_t now_ms,
     const uint32_t asked_ms = options == NULL ? 0 : options->lease_ms;
     const uint32_t lease_ms = asked_ms == 0 ? (uint32_t)LEASE_MS_DEFAULT : asked_ms;
     if (ret_session == NULL) {
-        return LOCKD_E_INVALID;
+        return INVALID_NULL(ret_session);
     }
     if (lease_ms < LEASE_MS_MIN || lease_ms > LEASE_MS_MAX) {
-        return engine_refuse(e, LOCKD_E_INVALID, "lease_ms must be from 1000 to 60000");
+        return engine_refuse(e, LOCKD_E_INVALID, "options->lease_ms must be from 1000 to 60000");
     }
     if (e->closed) {
         return LOCKD_E_CLOSED;

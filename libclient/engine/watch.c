@@ -169,10 +169,20 @@ void watch_begin(struct lockd_watch *w)
 static enum lockd_rc check_watch(struct engine *e, const char *name,
                                  const struct lockd_watch_options *o)
 {
-    if (name == NULL || o->watched > LOCKD_WATCH_ALL || o->scope > LOCKD_SCOPE_SUBTREE ||
-        (o->from_given && o->from > WIRE_NUMBER_MAX) ||
-        (o->instance != 0 && o->scope > LOCKD_SCOPE_NODE)) {
-        return LOCKD_E_INVALID;
+    if (name == NULL) {
+        return INVALID_NULL(name);
+    }
+    if (o->watched > LOCKD_WATCH_ALL) {
+        return invalid("options->watched must have only bits of enum lockd_watch_kinds");
+    }
+    if (o->scope > LOCKD_SCOPE_SUBTREE) {
+        return invalid("options->scope must be a value of enum lockd_scope, or 0");
+    }
+    if (o->from_given && o->from > WIRE_NUMBER_MAX) {
+        return invalid("options->from must be a revision, which is below 2^53");
+    }
+    if (o->instance != 0 && o->scope > LOCKD_SCOPE_NODE) {
+        return invalid("options->instance requires the scope LOCKD_SCOPE_NODE");
     }
     if (e->closed) {
         return LOCKD_E_CLOSED;
@@ -189,7 +199,7 @@ enum lockd_rc engine_watch(struct engine *e, uint64_t now_ms, const char *name,
 {
     const struct lockd_watch_options none = {.size = sizeof none};
     const struct lockd_watch_options *o = options == NULL ? &none : options;
-    const enum lockd_rc rc = ret_watch == NULL ? LOCKD_E_INVALID : check_watch(e, name, o);
+    const enum lockd_rc rc = ret_watch == NULL ? INVALID_NULL(ret_watch) : check_watch(e, name, o);
     if (rc != LOCKD_OK) {
         return rc;
     }

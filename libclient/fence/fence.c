@@ -269,7 +269,7 @@ enum lockd_rc fence_open(const struct fence_disk *disk,
         memcpy(&o, options, options->size < sizeof o ? options->size : sizeof o);
     }
     if (o.names_max > NAMES_MAX) {
-        return LOCKD_E_INVALID;
+        return invalid("options->names_max must be at most 1048576");
     }
     struct lockd_fence *f = fence_new(disk, o.names_max != 0 ? o.names_max : NAMES_DEFAULT);
     if (f == NULL) {
@@ -339,8 +339,14 @@ static bool valid_name(const char *name)
 
 enum lockd_rc lockd_fence_check(struct lockd_fence *fence, const char *name, uint64_t token)
 {
-    if (fence == NULL || !valid_name(name) || token == 0 || token > FENCE_TOKEN_MAX) {
-        return LOCKD_E_INVALID;
+    if (fence == NULL) {
+        return INVALID_NULL(fence);
+    }
+    if (!valid_name(name)) {
+        return invalid("name must have 1 to 1280 bytes");
+    }
+    if (token == 0 || token > FENCE_TOKEN_MAX) {
+        return invalid("token must be from 1 to 2^53 - 1; a lock that isn't held has the token 0");
     }
     if (fence->broken) {
         return LOCKD_E_SYSTEM;
@@ -373,14 +379,14 @@ enum lockd_rc lockd_fence_check_sequencer(struct lockd_fence *fence, const char 
     const size_t size = sequencer == NULL ? 0 : strlen(sequencer);
     uint64_t token;
     if (size >= sizeof name) {
-        return LOCKD_E_INVALID;
+        return invalid("sequencer is too long: its name has at most 1280 bytes");
     }
     memcpy(name, size == 0 ? "" : sequencer, size + 1);
     const char *number = cut_last(name);
     const char *mode = cut_last(name);
     if (!fence_parse_number(number, strlen(number), &token) ||
         (strcmp(mode, "exclusive") != 0 && strcmp(mode, "shared") != 0)) {
-        return LOCKD_E_INVALID;
+        return invalid("sequencer must be NAME:MODE:TOKEN, as lockd_lock_sequencer() returns it");
     }
     return lockd_fence_check(fence, name, token);
 }

@@ -10,6 +10,7 @@
 #define LIBCLIENT_FENCE_FENCE_H
 
 #include "libclient/lockd_fence.h"
+#include "libclient/shared/invalid.h"
 
 /* --------------------------------------------------------------------- disk */
 

@@ -184,7 +184,7 @@ static enum lockd_rc open_and_lock(struct file *f, const char *path)
     const char *slash = strrchr(path, '/');
     const char *name = slash != NULL ? slash + 1 : path;
     if (*name == 0) {
-        return LOCKD_E_INVALID;
+        return invalid("path ends with a slash, but must name a file");
     }
     if (!make_names(f, name)) {
         return LOCKD_E_NO_MEMORY;
@@ -208,9 +208,14 @@ static enum lockd_rc open_and_lock(struct file *f, const char *path)
 enum lockd_rc lockd_fence_open(const char *path, const struct lockd_fence_options *options,
                                struct lockd_fence **ret_fence)
 {
-    if (path == NULL || *path == 0 || ret_fence == NULL ||
-        (options != NULL && options->size < sizeof options->size)) {
-        return LOCKD_E_INVALID;
+    if (path == NULL || *path == 0) {
+        return invalid("path must not be NULL or empty");
+    }
+    if (ret_fence == NULL) {
+        return INVALID_NULL(ret_fence);
+    }
+    if (options != NULL && options->size < sizeof options->size) {
+        return invalid("options->size must be set to sizeof the structure");
     }
     struct file *f = malloc(sizeof *f);
     if (f == NULL) {

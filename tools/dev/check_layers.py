@@ -127,6 +127,8 @@ TABLE = (
     ("libclient/lockd_sd_event.h", ["libclient/lockd.h"],
      Only({"sys/epoll.h", "systemd/sd-event.h"})),
     ("libclient/shared/nearest.h", [], Only(FIVE)),
+    ("libclient/shared/invalid.*", ["libclient/shared/invalid.h", "libclient/lockd.h"],
+     Only(FIVE | {"stdio.h"})),
     ("libclient/shared/address/host_port.h", [], Only(FIVE)),
     ("libclient/shared/address/*", ["libclient/shared/address/*"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h"})),
@@ -139,7 +141,8 @@ TABLE = (
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
     (("libclient/engine/*", "libclient/group/*"),
      ["libclient/engine/*", "libclient/group/*", "libclient/shared/wire/wire.h",
-      "libclient/lockd.h", "lease/api/*", "paxos/base/*"], Only(FIVE | {"stdlib.h"})),
+      "libclient/shared/invalid.h", "libclient/lockd.h", "lease/api/*", "paxos/base/*"],
+     Only(FIVE | {"stdlib.h"})),
     (("libclient/shared/tls/tls.h", "libclient/shared/tls/credential.h",
       "libclient/shared/tls/secret.h"),
      [],
@@ -151,7 +154,8 @@ TABLE = (
     ("libclient/driver/*", ["libclient/driver/*", "libclient/shared/clock/*",
                             "libclient/engine/engine.h", "libclient/shared/tls/tls.h",
                             "libclient/shared/tls/credential.h", "libclient/shared/tls/secret.h",
-                            "libclient/shared/address/resolve.h", "libclient/lockd.h"],
+                            "libclient/shared/address/resolve.h", "libclient/shared/invalid.h",
+                            "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h"})),
     # The Python module uses the library as it is installed.
     ("libclient/python/native/*", ["libclient/python/native/*"],
@@ -159,7 +163,8 @@ TABLE = (
     # The fence is independent of the client and the protocol.
     ("libclient/fence/file.c", ["libclient/fence/*"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
-    ("libclient/fence/*", ["libclient/fence/*", "libclient/lockd_fence.h", "paxos/base/*"],
+    ("libclient/fence/*", ["libclient/fence/*", "libclient/lockd_fence.h",
+                           "libclient/shared/invalid.h", "paxos/base/*"],
      Only(FIVE | {"stdlib.h"})),
 
     # Examples of users' programs: they include only installed headers.
