@@ -96,8 +96,9 @@ static enum lockd_rc check_open(const char *name, const struct lockd_open_option
         return invalid(o->replace ? "options->replace requires that create is LOCKD_FILE"
                                   : "options->content requires that create is LOCKD_FILE");
     }
-    if (o->replace && o->exclusive) {
-        return invalid("options->replace contradicts exclusive; set only one");
+    if (o->replace && (o->exclusive || !o->ephemeral)) {
+        return invalid(o->exclusive ? "options->replace contradicts exclusive; set only one"
+                                    : "options->replace requires ephemeral");
     }
     if (o->content_size > 0 && o->content == NULL) {
         return invalid("options->content is NULL, but content_size isn't 0");

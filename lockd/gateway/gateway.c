@@ -4,6 +4,8 @@
  */
 #include "lockd/gateway/internal.h"
 
+#include "paxos/base/min_max.h"
+
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -89,6 +91,7 @@ void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t 
         .name = gateway_bytes(in->name),
         .kind = gateway_kind(in->kind),
         .ephemeral = in->ephemeral,
+        .replace = in->replace,
         .content = in->has_content ? gateway_bytes(in->content) : bytes_of(NULL, 0),
         .if_generation = in->if_generation,
         .if_instance = in->if_instance,
@@ -320,6 +323,8 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         if (in->more_stat != NULL) {
             gateway_put_more(g, in->more_stat, reply);
         }
+        /* At least 1, because 0 isn't printed, and older builds print nothing either. */
+        reply->ttl_left_ms = reply->ttl_ms == 0 ? 0 : max_of(in->origin.ttl_left_ms, 1);
         break;
     case OP_NODE_CREATE:
         reply->has_stat = true;

@@ -44,6 +44,7 @@ void gateway_take_write(const struct wire_request *in, struct service_request *o
     out->guard = guard_of(&in->guard);
     out->ttl_ms = in->ttl_ms;
     out->sequential = in->sequential;
+    out->parents = in->parents;
 }
 
 static void take_operation(const struct wire_request *in, struct service_request *out)

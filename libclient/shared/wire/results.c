@@ -176,7 +176,7 @@ WIRE_HOT_TABLE(static, node_stat,
               WIRE_FIELD(NUMBER, ttl_ms, "ttl_ms", OPTIONAL,
                          "The time after its last write at which the file expires."),
               WIRE_FIELD(NUMBER, ttl_left_ms, "ttl_left_ms", OPTIONAL,
-                         "How much of ttl_ms is left, if the answering replica can tell."),
+                         "How much of ttl_ms is left; at least 1.  Builds before 0.4.0 omit it."),
               WIRE_OBJECT(wire_quota, quota, "quota", OPTIONAL, "The directory's quota.",
                           .by_pointer = true)));
 

@@ -181,7 +181,7 @@ struct wire_request {
     bool sequential;
     bool ephemeral;
     bool parents; /* Also create the missing directories above a new node. */
-    bool replace; /* NODE_OPEN: an existing file gets `content` too. */
+    bool replace; /* NODE_OPEN: take over an existing ephemeral file, and write `content`. */
     uint64_t if_generation; /* WIRE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
     uint64_t if_instance;   /* WIRE_ANY: no condition. */
     struct wire_text after;

@@ -195,8 +195,8 @@ static bool check_open(struct wire_parse *p, const struct wire_value *params, vo
         return wire_refuse(
             p, "node.open makes directories without content; write it with node.put");
     }
-    if (r->replace && r->kind != WIRE_FILE) {
-        return wire_refuse(p, "\"replace\" requires that \"create\" is \"file\"");
+    if (r->replace && (r->kind != WIRE_FILE || !r->ephemeral)) {
+        return wire_refuse(p, "\"replace\" requires \"ephemeral\", and \"file\" as \"create\"");
     }
     return r->kind != WIRE_KIND_NONE || !(r->ephemeral || r->has_content || r->parents) ||
            wire_refuse(p, "\"%s\" requires \"create\": it describes the new node",
@@ -212,7 +212,7 @@ WIRE_PARAMS(OP_NODE_OPEN, "Opens a node in a session, and may create it.", check
                "With create: the new node is deleted when no session uses it any more."),
     PARAM_CONTENT(OPTIONAL, "With create: the content of the new file."),
     WIRE_FIELD(BOOL, replace, "replace", OPTIONAL,
-               "With create: an existing file gets the content too."),
+               "With ephemeral: take over an existing ephemeral file, and write the content."),
     PARAM_PARENTS,
     PARAM_IF_INSTANCE,
     PARAM_HANDLE);
