@@ -444,14 +444,17 @@ static void describe_node(struct line *line, uint64_t instance, uint8_t version,
     const uint64_t parent = read_u64(r);
     const struct bytes name = read_short(r);
     const uint8_t kind = read_u8(r);
-    const bool ephemeral = read_u8(r) != 0;
+    const uint8_t lifetime = read_u8(r);
     const uint64_t generation = read_u64(r);
     read_u64(r); /* The lock generation is not shown. */
     const uint64_t acl_generation = read_u64(r);
     const uint64_t revision = read_u64(r);
     const uint64_t wall_ms = read_u64(r);
 
-    append(line, "%s%s %" PRIu64 " in %" PRIu64 " ", ephemeral ? "ephemeral " : "",
+    append(line, "%s%s %" PRIu64 " in %" PRIu64 " ",
+           lifetime == NODE_IMPLICIT    ? "implicit "
+           : lifetime != NODE_PERMANENT ? "ephemeral "
+                                        : "",
            kind_text(kind), instance, parent);
     append_quoted(line, name);
     append(line, " revision %" PRIu64 " wall %" PRIu64, revision, wall_ms);

@@ -517,6 +517,12 @@ bool keeper_visit_sessions(const struct keeper *k, uint64_t now_ms,
     return !heap_walk_more(&walk);
 }
 
+uint64_t keeper_timer_left_ms(const struct keeper *k, uint64_t instance, uint64_t now_ms)
+{
+    const struct deadline_id id = file_id(instance);
+    return find(k, id) == NULL ? UINT64_MAX : left_ms(k, id, now_ms);
+}
+
 uint64_t keeper_delay_left_ms(const struct keeper *k, uint64_t instance, uint64_t number,
                               uint64_t now_ms)
 {

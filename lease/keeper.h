@@ -68,6 +68,9 @@ void keeper_timer_changed(struct keeper *k, const struct lease_timer *timer, uin
 /* The file of this generation has expired. It may still exist, because it is locked. */
 void keeper_timer_over(struct keeper *k, uint64_t instance, uint64_t generation);
 
+/* What is left of a file's time to live; UINT64_MAX: this keeper doesn't count it. */
+uint64_t keeper_timer_left_ms(const struct keeper *k, uint64_t instance, uint64_t now_ms);
+
 /* What is left of a lock-delay; 0: it is over or unknown. */
 uint64_t keeper_delay_left_ms(const struct keeper *k, uint64_t instance, uint64_t number,
                               uint64_t now_ms);

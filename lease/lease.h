@@ -255,6 +255,7 @@ struct lease_origin {
     /* With `ttl_ms`: at most this much of that time is left. 0: it has run out, and only a claim
      * or an opener keeps the file. */
     uint64_t ttl_left_ms;
+    uint64_t node_key;  /* The `instance` of its struct lease_timer. */
     bool has_quota;     /* It has a quota, or its owner has: see lease_get_more(). */
 };
 
@@ -283,6 +284,9 @@ struct lease_child {
 
 /* The path of the directory that contains the node at `path`; of the root, the root. */
 struct bytes lease_directory_of(struct bytes path);
+
+/* How many directories are missing above `path`, which may be the prefix of a numbered name. */
+uint32_t lease_missing_parents(const struct lease_state *l, struct bytes path);
 
 /* Lists the children of a directory as `principal` may see them, in byte order of their names.
  * The list begins after the name `after` ("" for the first page) and has at most `limit`

@@ -155,7 +155,7 @@ static void pack_node(const struct lease_state *l, const struct node *node, stru
     write_u8(w, depth);
     write_short(w, node_name(node));
     write_u8(w, node->kind);
-    write_u8(w, node->ephemeral);
+    write_u8(w, (uint8_t)node_lifetime(node));
     write_u64(w, node_instance(node));
     write_u64(w, node->content_generation);
     write_u64(w, node->lock_generation);
@@ -218,9 +218,7 @@ static void remove_node(struct lease_state *l, const struct lease_at *at, struct
         }
         lock_export_claim(l, claim);
     }
-    while (node->openers != NULL) {
-        opener_close(l, node->openers);
-    }
+    node_close_openers(l, node);
     node_remove(l, node);
 }
 

@@ -16,7 +16,7 @@
 /* A node as decoded from a serialised directory, without its lock holders and open handles, which
  * follow it in the encoding. */
 struct packed_node {
-    uint8_t depth, kind, ephemeral, expired;
+    uint8_t depth, kind, lifetime, expired;
     struct bytes name;
     uint64_t instance, content_generation, lock_generation, acl_generation;
     uint64_t revision, modified_wall_ms;
@@ -77,7 +77,7 @@ static struct packed_node read_node(struct reader *r)
     struct packed_node n = {.depth = read_u8(r)};
     n.name = read_short(r);
     n.kind = read_u8(r);
-    n.ephemeral = read_u8(r);
+    n.lifetime = read_u8(r);
     n.instance = read_u64(r);
     n.content_generation = read_u64(r);
     n.lock_generation = read_u64(r);
@@ -138,6 +138,7 @@ struct unpack_check {
     uint32_t depth; /* The number of elements of `path` in use. */
     uint64_t nodes, bytes, claims, openers;
     bool other_principal;
+    bool has_implicit;
 };
 
 /* Checks that the node comes next in a depth-first walk of the directory, and makes it the end of
@@ -171,8 +172,8 @@ static bool node_valid(const struct migration_header *header, const struct packe
     const bool timer_valid = n->ttl_ms == 0 ? n->expired == 0
                                             : is_file && n->ttl_ms >= LEASE_TTL_MS_MIN &&
                                                   n->ttl_ms <= LEASE_TTL_MS_MAX && n->expired <= 1;
-    return (is_file || n->kind == LEASE_DIRECTORY) && n->ephemeral <= 1 && timer_valid &&
-           !(is_file && has_quota(n)) && n->instance <= header->instances &&
+    return (is_file || n->kind == LEASE_DIRECTORY) && node_lifetime_valid(n->lifetime, n->kind) &&
+           timer_valid && !(is_file && has_quota(n)) && n->instance <= header->instances &&
            n->revision <= header->revision && n->content_generation < GROUP_NUMBER_MAX &&
            n->lock_generation < GROUP_NUMBER_MAX && n->acl_generation < GROUP_NUMBER_MAX &&
            n->owner.size <= LEASE_PRINCIPAL_MAX && n->content.size <= LEASE_CONTENT_MAX &&
@@ -233,11 +234,12 @@ static bool check_node(struct unpack_check *c)
     const uint32_t openers = read_u32(&c->r);
     for (uint32_t i = 0; i < openers; i++) {
         const struct packed_holder holder = read_holder(&c->r);
-        if (!check_holder(c, &holder) || n.ephemeral == 0) {
+        if (!check_holder(c, &holder) || n.lifetime == NODE_PERMANENT) {
             return false;
         }
     }
     c->openers += openers;
+    c->has_implicit = c->has_implicit || n.lifetime == NODE_IMPLICIT;
     c->bytes += n.content.size;
     return !c->r.failed && ++c->nodes <= GROUP_MIGRATION_NODES_MAX;
 }
@@ -249,6 +251,9 @@ static enum group_verdict check_fit(const struct unpack_check *c)
 {
     const struct lease_state *l = c->l;
     const struct lease_counts *has = &l->counts;
+    if (c->has_implicit && l->version < LEASE_VERSION_EPHEMERAL) {
+        return GROUP_MALFORMED; /* The verdict of members that run an older build. */
+    }
     if (c->header.acls != group_acls_digest(l)) {
         return GROUP_OTHER_ACLS;
     }
@@ -357,7 +362,7 @@ static void unpack_node(struct unpacking *u)
     }
     node->lock_generation = generation(u, n.lock_generation);
     node->acl_generation = generation(u, n.acl_generation);
-    node->ephemeral = n.ephemeral == 1;
+    node_set_lifetime(node, (enum node_lifetime)n.lifetime);
     node->revision = n.revision;
     node->modified_wall_ms = n.modified_wall_ms;
     record_added(l, &node->record,

@@ -61,7 +61,7 @@ bool read_node_row(struct record_key key, uint8_t version, struct reader *r,
     row.parent = read_u64(r);
     row.name = read_short(r);
     row.kind = read_u8(r);
-    row.ephemeral = read_u8(r);
+    row.lifetime = read_u8(r);
     row.content_generation = read_u64(r);
     row.lock_generation = read_u64(r);
     row.acl_generation = read_u64(r);
@@ -84,7 +84,8 @@ bool read_node_row(struct record_key key, uint8_t version, struct reader *r,
 static bool node_row_valid(const struct lease_state *l, const struct node_row *row)
 {
     const bool numbers =
-        row->instance >= 1 && row->instance <= l->counters.instances && row->ephemeral <= 1 &&
+        row->instance >= 1 && row->instance <= l->counters.instances &&
+        node_lifetime_valid(row->lifetime, row->kind) &&
         row->revision <= l->counters.revision && row->content_generation < LEASE_NUMBER_MAX &&
         row->lock_generation < LEASE_NUMBER_MAX && row->acl_generation < LEASE_NUMBER_MAX;
     for (int right = 0; right < LEASE_RIGHTS; right++) {
@@ -125,7 +126,7 @@ static struct node *find_parent(const struct lease_state *l, const struct node_r
 
 static void fill_node(struct lease_state *l, struct node *node, const struct node_row *row)
 {
-    node->ephemeral = row->ephemeral == 1;
+    node_set_lifetime(node, (enum node_lifetime)row->lifetime);
     node->content_generation = row->content_generation;
     node->lock_generation = row->lock_generation;
     node->acl_generation = row->acl_generation;
@@ -149,7 +150,7 @@ static bool load_node(struct lease_state *l, struct record_key key, uint8_t vers
     }
     if (row.instance == l->root->record.key.id) {
         if (row.parent != 0 || row.name.size != 0 || row.kind != LEASE_DIRECTORY ||
-            row.ephemeral != 0) {
+            row.lifetime != NODE_PERMANENT) {
             return false;
         }
         fill_node(l, l->root, &row);

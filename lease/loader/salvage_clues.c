@@ -155,7 +155,8 @@ static struct node_head read_node_head(struct bytes value)
     struct node_head head = {.parent = read_u64(&r)};
     head.name = read_short(&r);
     head.kind = read_u8(&r);
-    head.ephemeral = read_u8(&r) == 1;
+    const uint8_t lifetime = read_u8(&r);
+    head.ephemeral = lifetime != NODE_PERMANENT && node_lifetime_valid(lifetime, head.kind);
     (void)read_raw(&r, 3 * sizeof(uint64_t)); /* The generations. */
     head.revision = read_u64(&r);
     (void)read_u64(&r);

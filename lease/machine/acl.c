@@ -73,6 +73,7 @@ enum lease_rc machine_set_acl(struct lease_state *l, const struct lease_at *at,
     if (!new_acl_names(c, node->acls, names) || !(l->twophase.executing || are_acls(l, c))) {
         return LEASE_NO_ACL;
     }
+    node_make_permanent(l, node);
     struct acls *acls = acls_intern(l, names, owner_of(node));
     if (acls == node->acls) {
         acls_unref(l, acls); /* The node already has these names. */
@@ -89,6 +90,7 @@ bool effects_set_acl(const struct effects_context *f, const struct lease_command
 {
     static const char directory[] = "acl";
     effects_add_change(f, c->path, LEASE_CHANGES_NODE | LEASE_CHANGES_VISIBILITY);
+    effects_add_permanence(f, c->path);
     /* The rights on acl/ decide which ACLs may be read. */
     if (bytes_equal(c->path, bytes_of(directory, sizeof directory - 1))) {
         f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE);

@@ -51,10 +51,42 @@ void effects_add_change(const struct effects_context *f, struct bytes path, unsi
     f->caller->changes(f->caller->context, path, effects);
 }
 
-void effects_add_creation(const struct effects_context *f, struct bytes path)
+static void add_new_node(const struct effects_context *f, struct bytes path)
 {
     f->caller->changes(f->caller->context, lease_directory_of(path), LEASE_CHANGES_NODE);
     effects_add_change(f, path, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE);
+}
+
+static bool may_be_implicit(const struct effects_context *f, struct bytes path)
+{
+    struct node *node;
+    return (node_find(f->l, path, &node) == LEASE_OK && node->implicit) || may_be_replaced(f, path);
+}
+
+void effects_add_permanence(const struct effects_context *f, struct bytes path)
+{
+    for (; path.size > 0 && may_be_implicit(f, path); path = lease_directory_of(path)) {
+        f->caller->changes(f->caller->context, path, LEASE_CHANGES_NODE);
+    }
+}
+
+void effects_add_parents(const struct effects_context *f, const struct lease_command *c)
+{
+    struct bytes path = lease_directory_of(c->path);
+    while (c->parents && path.size > 0 && effects_may_be_missing(f, path)) {
+        add_new_node(f, path);
+        path = lease_directory_of(path);
+    }
+    const bool all_ephemeral = c->ephemeral && (c->type == LEASE_CMD_ACQUIRE || !c->parents);
+    if (!all_ephemeral) {
+        effects_add_permanence(f, path);
+    }
+}
+
+void effects_add_creation(const struct effects_context *f, const struct lease_command *c)
+{
+    add_new_node(f, c->path);
+    effects_add_parents(f, c);
 }
 
 /* The directory may then be empty. If it is ephemeral, it is deleted too, and so on upwards. */

@@ -29,7 +29,7 @@ static bool waiter_allowed(const struct lease_state *l, const struct lock *lock,
 }
 
 static enum lease_rc acquire_new(struct lease_state *l, const struct lease_at *at,
-                                 const struct lease_command *c, const struct node_lookup *place,
+                                 const struct lease_command *c, struct node_lookup *place,
                                  struct session *session, struct lease_result *ret_result)
 {
     if (!c->create) {
@@ -41,15 +41,15 @@ static enum lease_rc acquire_new(struct lease_state *l, const struct lease_at *a
     if (!held && !c->wait) {
         return LEASE_LOCK_DELAY;
     }
-    const enum lease_rc rc = node_create_allowed(l, place->parent, /* content_size= */ 0);
+    const enum lease_rc rc = node_create_allowed(l, place, /* content_size= */ 0);
     if (rc != LEASE_OK) {
         return rc;
     }
     if (!(held ? claim_allowed(l) : waiter_allowed(l, /* lock= */ NULL, session))) {
         return LEASE_LIMIT;
     }
-    struct node *node =
-        node_create(l, at, place, LEASE_FILE, /* ephemeral= */ false, bytes_of(NULL, 0));
+    node_create_parents(l, at, place, c->ephemeral ? NODE_IMPLICIT : NODE_PERMANENT);
+    struct node *node = node_create(l, at, place, LEASE_FILE, c->ephemeral, bytes_of(NULL, 0));
     ret_result->token = lock_add_claim(l, at, node, session, c, held);
     ret_result->created = true;
     return held ? LEASE_OK : LEASE_WAITING;
@@ -63,7 +63,7 @@ enum lease_rc machine_acquire(struct lease_state *l, const struct lease_at *at,
         return LEASE_TOO_LARGE;
     }
     struct node_lookup place;
-    const enum lease_rc rc = node_walk(l, c->path, &place);
+    const enum lease_rc rc = node_walk_to_create(l, c->path, c->parents, &place);
     if (rc == LEASE_BAD_PATH) {
         return rc;
     }
@@ -243,7 +243,7 @@ enum lease_rc machine_delay_over(struct lease_state *l, const struct lease_at *a
 bool effects_acquire(const struct effects_context *f, const struct lease_command *c)
 {
     if (c->create && effects_may_be_missing(f, c->path)) {
-        effects_add_creation(f, c->path);
+        effects_add_creation(f, c);
     }
     return true;
 }

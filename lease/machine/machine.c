@@ -157,7 +157,7 @@ static const struct command_kind {
     [LEASE_CMD_CONFIGURE] = {machine_configure, NULL, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_TXN] = {machine_txn, effects_txn, NO_RIGHT, FROM_ANY}, /* It checks its own. */
     [LEASE_CMD_GET] = {machine_get, NULL, LEASE_READ, FROM_ANY},
-    [LEASE_CMD_SET_QUOTA] = {machine_set_quota, NULL, NO_RIGHT, FROM_ANY},
+    [LEASE_CMD_SET_QUOTA] = {machine_set_quota, effects_set_quota, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_NODE_OLD] = {machine_node_old, effects_node_old, NO_RIGHT, FROM_MASTER},
     [LEASE_CMD_CLOCK] = {machine_clock, NULL, NO_RIGHT, FROM_MASTER},
     [LEASE_CMD_GROUP] = {machine_group, effects_group, NO_RIGHT, FROM_ANY},
@@ -334,7 +334,9 @@ static void check_revision(const struct lease_state *l, const struct lease_comma
     if ((of_node || c->type == LEASE_CMD_SET_ACL) && l->revision_raised) {
         assert(result->rc == LEASE_OK);
     }
-    if (of_node && c->session == 0 && result->rc == LEASE_OK) {
+    /* A CREATE may only have made an implicit directory permanent. */
+    const bool is_mkdir = c->type == LEASE_CMD_CREATE && c->kind == LEASE_DIRECTORY;
+    if (of_node && !is_mkdir && c->session == 0 && result->rc == LEASE_OK) {
         assert(l->revision_raised);
     }
 }

@@ -54,6 +54,10 @@ enum lease_right right_to_open(const struct lease_state *l, const struct lease_c
  * node is missing. */
 bool machine_stale(const struct lease_command *c, const struct node *node);
 
+/* Does a session other than `session`, which may be NULL, hold the node's lock or wait for it, or
+ * does a lock-delay run? */
+bool claimed_by_others(const struct node *node, const struct session *session);
+
 /* ----------------------------------------------------------------- effects */
 
 struct effects_context {
@@ -69,16 +73,23 @@ machine_effects effects_open, effects_close;
 machine_effects effects_acquire, effects_release, effects_cancel, effects_timeout;
 machine_effects effects_delay_over;
 machine_effects effects_session_close, effects_session_expire;
-machine_effects effects_txn, effects_node_old;
+machine_effects effects_txn, effects_node_old, effects_set_quota;
 
 /* May the node be missing, or ephemeral, when the command is applied? */
 bool effects_may_be_missing(const struct effects_context *f, struct bytes path);
 bool effects_may_be_ephemeral(const struct effects_context *f, struct bytes path);
 
-/* Report that the node may change, may be created, or may be deleted. */
+/* Report that the node may change, or may be deleted. */
 void effects_add_change(const struct effects_context *f, struct bytes path, unsigned effects);
-void effects_add_creation(const struct effects_context *f, struct bytes path);
 void effects_add_deletion(const struct effects_context *f, struct bytes path);
+
+/* Reports that the command may create its node.  That includes effects_add_parents(), which
+ * reports the directories above the node that the command may create or make permanent. */
+void effects_add_creation(const struct effects_context *f, const struct lease_command *c);
+void effects_add_parents(const struct effects_context *f, const struct lease_command *c);
+
+/* Reports what node_make_permanent() may change. */
+void effects_add_permanence(const struct effects_context *f, struct bytes path);
 
 /* Reports that the node may lose an opener, a claim or a child. If it is ephemeral, it may then
  * be deleted. */

@@ -31,6 +31,7 @@ void node_write(struct lease_state *l, const struct lease_at *at, const struct l
     const struct bytes content = c->content;
     const struct bytes old = node_content(node);
     const bool keeps_old = node_has_content(node) && fits_history(old);
+    node_make_permanent(l, node);
     machine_raise_revision(l);
     const bool may_refer = lease_command_version(c) >= LEASE_VERSION_SHARED_OLD_CONTENT;
     const uint64_t old_revision =
@@ -80,9 +81,7 @@ static void delete_node(struct lease_state *l, const struct lease_at *at,
         }
         lock_remove_claim(l, at, claim->state == CLAIM_DELAYED ? NULL : session, claim);
     }
-    while (node->openers != NULL) {
-        opener_close(l, node->openers);
-    }
+    node_close_openers(l, node);
     const bool has_old = node_has_content(node) && fits_history(node_content(node));
     history_append(l, at, node,
                    (struct lease_event){
@@ -123,12 +122,12 @@ static bool other_generation(const struct lease_command *c, const struct node *n
 }
 
 static enum lease_rc check_new(const struct lease_state *l, const struct lease_command *c,
-                               const struct node *directory)
+                               const struct node_lookup *place)
 {
     /* An expected instance, or a generation other than 0, is that of an existing file. */
     const bool must_exist =
         c->if_instance != LEASE_ANY || (c->if_generation != LEASE_ANY && c->if_generation != 0);
-    return must_exist ? LEASE_NO_NODE : node_create_allowed(l, directory, c->content.size);
+    return must_exist ? LEASE_NO_NODE : node_create_allowed(l, place, c->content.size);
 }
 
 enum lease_rc check_put(const struct lease_state *l, const struct lease_command *c,
@@ -136,7 +135,7 @@ enum lease_rc check_put(const struct lease_state *l, const struct lease_command 
 {
     const struct node *node = place->node;
     if (node == NULL) {
-        return check_new(l, c, place->parent);
+        return check_new(l, c, place);
     }
     /* The instance comes first: generations of two instances can't be compared. */
     if (machine_stale(c, node)) {
@@ -157,10 +156,15 @@ enum lease_rc check_put(const struct lease_state *l, const struct lease_command 
 enum lease_rc check_create(const struct lease_state *l, const struct lease_command *c,
                            const struct node_lookup *place)
 {
-    if (place->node != NULL) {
-        return place->node->parent == NULL ? LEASE_IS_ROOT : LEASE_EXISTS;
+    if (place->node == NULL) {
+        return node_create_allowed(l, place, c->content.size);
     }
-    return node_create_allowed(l, place->parent, c->content.size);
+    /* A client that is told that the directory exists would rely on it, although it goes with the
+     * last lock.  So the CREATE succeeds, and makes the directory permanent. */
+    if (place->node->implicit && c->kind == LEASE_DIRECTORY) {
+        return node_size_allowed(l, place->node, c->content.size);
+    }
+    return place->node->parent == NULL ? LEASE_IS_ROOT : LEASE_EXISTS;
 }
 
 /* Is this a claim of `session`, which may be NULL? A delayed claim belongs to no session. */
@@ -172,8 +176,7 @@ static bool is_own(const struct claim *claim, const struct session *session)
     return session != NULL && claim->session == session->record.key.id;
 }
 
-/* Does another session hold the lock or wait for it, or does a lock-delay run? */
-static bool claimed_by_others(const struct node *node, const struct session *session)
+bool claimed_by_others(const struct node *node, const struct session *session)
 {
     const struct claim *claim = node->lock == NULL ? NULL : node->lock->first;
     while (claim != NULL && is_own(claim, session)) {
@@ -204,9 +207,10 @@ enum lease_rc check_delete(const struct lease_command *c, const struct session *
 
 /* The root exists, so a PUT can't create it. */
 static const struct node *create(struct lease_state *l, const struct lease_at *at,
-                                 const struct lease_command *c, const struct node_lookup *place,
+                                 const struct lease_command *c, struct node_lookup *place,
                                  enum lease_kind kind)
 {
+    node_create_parents(l, at, place, NODE_PERMANENT);
     struct node *node = node_create(l, at, place, kind, /* ephemeral= */ false, c->content);
     if (c->ttl_ms != 0) {
         timer_written(l, node, c->ttl_ms);
@@ -223,7 +227,7 @@ enum lease_rc machine_put(struct lease_state *l, const struct lease_at *at,
         return LEASE_TOO_LARGE;
     }
     struct node_lookup place;
-    enum lease_rc rc = node_walk(l, c->path, &place);
+    enum lease_rc rc = node_walk_to_create(l, c->path, c->parents, &place);
     if (rc != LEASE_OK) {
         return rc;
     }
@@ -257,13 +261,18 @@ struct bytes numbered_path(struct bytes path, uint64_t instance,
 
 /* The name of a numbered node ends with its instance, so the cell gives no name twice. A client
  * may have chosen such a name itself. Then a higher number is taken. */
-static enum lease_rc find_number(const struct lease_state *l, struct bytes prefix,
+static enum lease_rc find_number(const struct lease_state *l, const struct lease_command *c,
                                  uint8_t buffer[NUMBERED_PATH_MAX], struct node_lookup *ret_place,
                                  uint64_t *ret_instance)
 {
+    const struct bytes prefix = c->path;
     *ret_instance = l->counters.instances;
-    enum lease_rc rc =
-        node_walk(l, numbered_path(prefix, next_number(ret_instance), buffer), ret_place);
+    enum lease_rc rc = node_walk_to_create(
+        l, numbered_path(prefix, next_number(ret_instance), buffer), c->parents, ret_place);
+    if (rc == LEASE_OK && ret_place->missing_count > 0) {
+        *ret_instance += ret_place->missing_count; /* The directories are created first. */
+        numbered_path(prefix, *ret_instance, buffer);
+    }
     for (uint32_t tries = 1; rc == LEASE_OK && ret_place->node != NULL; tries++) {
         *ret_instance = number_after(*ret_instance, tries);
         numbered_path(prefix, *ret_instance, buffer); /* So `name` changes, too. */
@@ -284,14 +293,22 @@ enum lease_rc machine_create(struct lease_state *l, const struct lease_at *at,
     uint8_t buffer[NUMBERED_PATH_MAX];
     struct node_lookup place;
     uint64_t instance = 0;
-    enum lease_rc rc = c->sequential ? find_number(l, c->path, buffer, &place, &instance)
-                                     : node_walk(l, c->path, &place);
+    enum lease_rc rc = c->sequential ? find_number(l, c, buffer, &place, &instance)
+                                     : node_walk_to_create(l, c->path, c->parents, &place);
     rc = rc == LEASE_OK ? check_create(l, c, &place) : rc;
     if (rc != LEASE_OK) {
         return rc;
     }
+    if (place.node != NULL) {
+        node_make_permanent(l, place.node);
+        if (c->content.size > 0) {
+            node_write(l, at, c, place.node);
+        }
+        node_stat(place.node, &ret_result->stat);
+        return LEASE_OK;
+    }
     if (c->sequential) {
-        l->counters.instances = instance - 1;
+        l->counters.instances = instance - 1 - place.missing_count;
     }
     node_stat(create(l, at, c, &place, c->kind), &ret_result->stat);
     return LEASE_OK;
@@ -328,9 +345,12 @@ enum lease_rc machine_delete(struct lease_state *l, const struct lease_at *at,
 bool effects_put(const struct effects_context *f, const struct lease_command *c)
 {
     if (effects_may_be_missing(f, c->path)) {
-        effects_add_creation(f, c->path);
+        effects_add_creation(f, c);
     } else {
         effects_add_change(f, c->path, LEASE_CHANGES_NODE);
+    }
+    if (c->kind == LEASE_DIRECTORY) {
+        effects_add_permanence(f, c->path);
     }
     return true;
 }
@@ -341,8 +361,9 @@ bool effects_create(const struct effects_context *f, const struct lease_command 
     if (c->sequential) {
         effects_add_change(f, lease_directory_of(c->path), LEASE_CHANGES_NODE);
         effects_add_change(f, c->path, LEASE_CHANGES_NODE);
+        effects_add_parents(f, c);
     } else {
-        effects_add_creation(f, c->path);
+        effects_add_creation(f, c);
     }
     return true;
 }

@@ -12,13 +12,13 @@
 #include "paxos/base/pure.h"
 
 /* Opening an ephemeral node keeps it alive, and opening a missing one may create it. Both need
- * the right to write. Otherwise OPEN only finds a node, for which the right to read is enough.
- */
+ * the right to write, as does `replace`. Otherwise OPEN only finds a node, for which the right to
+ * read is enough. */
 enum lease_right right_to_open(const struct lease_state *l, const struct lease_command *c)
 {
     struct node *node;
     const bool found = node_find(l, c->path, &node) == LEASE_OK;
-    const bool changes = found ? node->ephemeral : c->kind != 0;
+    const bool changes = c->replace || (found ? node->ephemeral : c->kind != 0);
     return changes ? LEASE_WRITE : LEASE_READ;
 }
 
@@ -29,20 +29,21 @@ static bool opener_allowed(const struct lease_state *l)
 }
 
 static enum lease_rc open_new(struct lease_state *l, const struct lease_at *at,
-                              const struct lease_command *c, const struct node_lookup *place,
+                              const struct lease_command *c, struct node_lookup *place,
                               struct session *session, struct lease_result *ret_result)
 {
     if (c->kind == 0) {
         return LEASE_NO_NODE;
     }
     const struct bytes content = c->kind == LEASE_FILE ? c->content : bytes_of(NULL, 0);
-    const enum lease_rc rc = node_create_allowed(l, place->parent, content.size);
+    const enum lease_rc rc = node_create_allowed(l, place, content.size);
     if (rc != LEASE_OK) {
         return rc;
     }
     if (c->ephemeral && !opener_allowed(l)) {
         return LEASE_LIMIT;
     }
+    node_create_parents(l, at, place, NODE_PERMANENT);
     struct node *node = node_create(l, at, place, c->kind, c->ephemeral, content);
     if (c->ephemeral) {
         opener_open(l, node, session, c->handle);
@@ -52,6 +53,12 @@ static enum lease_rc open_new(struct lease_state *l, const struct lease_at *at,
     return LEASE_OK;
 }
 
+/* Does the command ask for a permanent directory? */
+static bool wants_permanent_directory(const struct lease_command *c)
+{
+    return c->kind == LEASE_DIRECTORY && !c->ephemeral;
+}
+
 static enum lease_rc open_existing(struct lease_state *l, const struct lease_command *c,
                                    struct node *node, struct session *session,
                                    struct lease_result *ret_result)
@@ -59,12 +66,44 @@ static enum lease_rc open_existing(struct lease_state *l, const struct lease_com
     if (c->kind != 0 && node->kind != c->kind) {
         return c->kind == LEASE_FILE ? LEASE_NOT_A_FILE : LEASE_NOT_A_DIRECTORY;
     }
+    if (wants_permanent_directory(c)) {
+        node_make_permanent(l, node);
+    }
     if (node->ephemeral && opener_find(session, node->record.key.id, c->handle) == NULL) {
         if (!opener_allowed(l)) {
             return LEASE_LIMIT;
         }
         opener_open(l, node, session, c->handle);
     }
+    node_stat(node, &ret_result->stat);
+    return LEASE_OK;
+}
+
+/* The file is written in place, so that no reader or watcher sees it missing.  Its other openers
+ * are closed: they would keep the new content alive after the session that wrote it has ended. */
+static enum lease_rc open_replacing(struct lease_state *l, const struct lease_at *at,
+                                    const struct lease_command *c, struct node *node,
+                                    struct session *session, struct lease_result *ret_result)
+{
+    if (node->kind != LEASE_FILE) {
+        return LEASE_NOT_A_FILE;
+    }
+    if (!node->ephemeral) {
+        return LEASE_EXISTS;
+    }
+    if (claimed_by_others(node, session)) {
+        return LEASE_LOCKED;
+    }
+    const enum lease_rc rc = node_size_allowed(l, node, c->content.size);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
+    if (node->openers == NULL && !opener_allowed(l)) {
+        return LEASE_LIMIT;
+    }
+    node_close_openers(l, node);
+    opener_open(l, node, session, c->handle);
+    node_write(l, at, c, node);
     node_stat(node, &ret_result->stat);
     return LEASE_OK;
 }
@@ -77,7 +116,7 @@ enum lease_rc machine_open(struct lease_state *l, const struct lease_at *at,
         return LEASE_TOO_LARGE;
     }
     struct node_lookup place;
-    const enum lease_rc rc = node_walk(l, c->path, &place);
+    const enum lease_rc rc = node_walk_to_create(l, c->path, c->parents, &place);
     if (rc == LEASE_BAD_PATH) {
         return rc;
     }
@@ -93,6 +132,7 @@ enum lease_rc machine_open(struct lease_state *l, const struct lease_at *at,
         return rc == LEASE_NO_PARENT && c->kind == 0 ? LEASE_NO_NODE : rc;
     }
     return node == NULL ? open_new(l, at, c, &place, session, ret_result)
+           : c->replace ? open_replacing(l, at, c, node, session, ret_result)
                         : open_existing(l, c, node, session, ret_result);
 }
 
@@ -127,7 +167,11 @@ enum lease_rc machine_close(struct lease_state *l, const struct lease_at *at,
 bool effects_open(const struct effects_context *f, const struct lease_command *c)
 {
     if (c->kind != 0 && effects_may_be_missing(f, c->path)) {
-        effects_add_creation(f, c->path);
+        effects_add_creation(f, c);
+    } else if (c->replace) {
+        effects_add_change(f, c->path, LEASE_CHANGES_NODE);
+    } else if (wants_permanent_directory(c)) {
+        effects_add_permanence(f, c->path);
     }
     return true;
 }

@@ -3,25 +3,25 @@
 
 #include "lease/machine/machine.h"
 #include "lease/state/quota.h"
-#include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
 /* ------------------------------------------------------------------- nodes */
 
-static bool has_path(const struct hash_link *link, const void *path)
+enum { PLANNED_SIZE = sizeof(struct planned_node) + sizeof(struct node) };
+
+static struct planned_node *planned_of(const struct tree_link *link)
 {
-    return bytes_equal(HASH_ELEMENT(link, const struct planned_node, by_path)->path,
-                       *(const struct bytes *)path);
+    return link == NULL ? NULL : tree_entry(link, struct planned_node, by_path);
+}
+
+static int compare_path(const void *path, const struct tree_link *link)
+{
+    return bytes_compare(*(const struct bytes *)path, planned_of(link)->path);
 }
 
 static struct planned_node *find_changed(const struct plan *plan, struct bytes path)
 {
-    if (plan->count == 0) {
-        return NULL;
-    }
-    struct hash_link *link =
-        hash_table_find(&plan->by_path, hash64(path.data, path.size), has_path, &path);
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct planned_node, by_path);
+    return planned_of(tree_find(&plan->changed, &path, compare_path));
 }
 
 /* Returns the directory's child with this name as it will be after the operations planned so
@@ -36,9 +36,9 @@ static struct node *find_child(const struct plan *plan, const struct node *direc
     return node_child(directory, name);
 }
 
-/* Looks up a path like node_walk(), but in the tree as it will be after the operations planned
- * so far. */
-static enum lease_rc walk(const struct plan *plan, struct bytes path,
+/* Looks up a path like node_walk_to_create(), but in the tree as it will be after the operations
+ * planned so far. */
+static enum lease_rc walk(const struct plan *plan, struct bytes path, bool parents,
                           struct node_lookup *ret_lookup)
 {
     const enum lease_rc rc = lease_path_check(path);
@@ -50,15 +50,18 @@ static enum lease_rc walk(const struct plan *plan, struct bytes path,
     struct bytes rest = path;
     while (rest.size > 0) {
         if (lookup.node == NULL) {
-            return LEASE_NO_PARENT;
+            if (!parents) {
+                return LEASE_NO_PARENT;
+            }
+            node_lookup_skip_missing(&lookup, rest);
+            break;
         }
         if (lookup.node->kind != LEASE_DIRECTORY) {
             return LEASE_NOT_A_DIRECTORY;
         }
         lookup.parent = lookup.node;
         lookup.name = path_next(&rest);
-        const size_t size = (size_t)(lookup.name.data - path.data) + lookup.name.size;
-        lookup.node = find_child(plan, lookup.parent, bytes_of(path.data, size), lookup.name);
+        lookup.node = find_child(plan, lookup.parent, path_through(path, lookup.name), lookup.name);
     }
     *ret_lookup = lookup;
     return LEASE_OK;
@@ -71,12 +74,10 @@ static struct planned_node *change(struct plan *plan, struct bytes path,
 {
     struct planned_node *changed = find_changed(plan, path);
     if (changed == NULL) {
-        assert(plan->count < plan->capacity);
-        changed = &plan->changed[plan->count];
+        changed = memory_allocate(plan->l, PLANNED_SIZE);
         *changed = (struct planned_node){
-            .path = path, .node = plan->nodes + plan->count, .exists = true};
-        hash_table_add(&plan->by_path, &changed->by_path, hash64(path.data, path.size));
-        plan->count++;
+            .path = path, .node = (struct node *)(void *)(changed + 1), .exists = true};
+        tree_insert(&plan->changed, &path, &changed->by_path, compare_path);
         memcpy(changed->node, node, sizeof *node);
     }
     return changed;
@@ -102,15 +103,27 @@ static void forget_acls(const struct plan *plan, struct planned_node *changed)
 
 /* --------------------------------------------------------------- operations */
 
-/* Adds a new node to the plan.  Only the fields that later checks read are filled in. */
-static struct planned_node *create(struct plan *plan, const struct lease_command *c,
-                                   const struct node_lookup *lookup, enum lease_kind kind)
+/* Like node_make_permanent(), for the plan's copy of the node at `path`. */
+static void make_permanent(struct plan *plan, struct bytes path, struct node *copy)
 {
-    struct planned_node *directory = change(plan, lease_directory_of(c->path), lookup->parent);
-    directory->node->children_count++;
-    charge(plan, directory->node, c->principal, 1, (int64_t)c->content.size);
+    while (copy->implicit) {
+        node_set_lifetime(copy, NODE_PERMANENT);
+        path = lease_directory_of(path);
+        copy = change(plan, path, copy->parent)->node;
+    }
+}
 
-    struct planned_node *created = change(plan, c->path, directory->node);
+/* Adds a new node to the plan.  Only the fields that later checks read are filled in. */
+static struct planned_node *add_node(struct plan *plan, const struct node *parent,
+                                     struct bytes path, struct bytes owner, enum lease_kind kind,
+                                     size_t content_size)
+{
+    struct planned_node *directory = change(plan, lease_directory_of(path), parent);
+    make_permanent(plan, directory->path, directory->node);
+    directory->node->children_count++;
+    charge(plan, directory->node, owner, 1, (int64_t)content_size);
+
+    struct planned_node *created = change(plan, path, directory->node);
     forget_acls(plan, created);
     created->exists = true;
     struct node *node = created->node;
@@ -120,12 +133,45 @@ static struct planned_node *create(struct plan *plan, const struct lease_command
     node->acls = acls_for_new(plan->l, directory->node->acls);
     created->owns_acls = true;
     node->kind = (uint8_t)kind;
-    node->content_generation = kind == LEASE_FILE || c->content.size > 0;
-    node->content_size = (uint32_t)c->content.size;
-    plan->subject = node;
+    node->content_generation = kind == LEASE_FILE || content_size > 0;
+    node->content_size = (uint32_t)content_size;
+    return created;
+}
+
+/* Adds the operation's node to the plan, after the directories that are missing above it. */
+static struct planned_node *create(struct plan *plan, const struct lease_command *c,
+                                   const struct node_lookup *lookup, enum lease_kind kind)
+{
+    const struct node *parent = lookup->parent;
+    for (struct bytes rest = lookup->missing; rest.size > 0;) {
+        const struct bytes path = path_through(c->path, path_next(&rest));
+        parent = add_node(plan, parent, path, c->principal, LEASE_DIRECTORY, 0)->node;
+    }
+    struct planned_node *created =
+        add_node(plan, parent, c->path, c->principal, kind, c->content.size);
+    plan->subject = created->node;
     plan->changed_subject = true;
     plan->created = true;
     return created;
+}
+
+static void write_content(struct plan *plan, const struct lease_command *c, struct node *copy)
+{
+    charge(plan, copy->parent, owner_of(copy), 0,
+           (int64_t)c->content.size - (int64_t)copy->content_size);
+    next_number(&copy->content_generation);
+    copy->content_size = (uint32_t)c->content.size;
+    plan->changed_subject = true;
+}
+
+/* Returns the plan's copy of the operation's existing node, which is no longer implicit. */
+static struct planned_node *change_subject(struct plan *plan, const struct lease_command *c,
+                                           const struct node *node)
+{
+    struct planned_node *changed = change(plan, c->path, node);
+    make_permanent(plan, c->path, changed->node);
+    plan->subject = changed->node;
+    return changed;
 }
 
 static enum lease_rc plan_put(struct plan *plan, const struct lease_command *c,
@@ -137,15 +183,9 @@ static enum lease_rc plan_put(struct plan *plan, const struct lease_command *c,
     }
     if (lookup->node == NULL) {
         create(plan, c, lookup, c->kind == LEASE_DIRECTORY ? LEASE_DIRECTORY : LEASE_FILE);
-        return LEASE_OK;
+    } else {
+        write_content(plan, c, change_subject(plan, c, lookup->node)->node);
     }
-    struct node *node = change(plan, c->path, lookup->node)->node;
-    charge(plan, node->parent, owner_of(node), 0,
-           (int64_t)c->content.size - (int64_t)node->content_size);
-    next_number(&node->content_generation);
-    node->content_size = (uint32_t)c->content.size;
-    plan->subject = node;
-    plan->changed_subject = true;
     return LEASE_OK;
 }
 
@@ -158,7 +198,11 @@ static enum lease_rc plan_numbered(struct plan *plan, const struct lease_command
     struct node_lookup lookup;
     uint64_t instance = plan->instances;
     numbered.path = numbered_path(c->path, next_number(&instance), number);
-    enum lease_rc rc = walk(plan, numbered.path, &lookup);
+    enum lease_rc rc = walk(plan, numbered.path, c->parents, &lookup);
+    if (rc == LEASE_OK && lookup.missing_count > 0) {
+        instance += lookup.missing_count;
+        numbered_path(c->path, instance, number);
+    }
     for (uint32_t tries = 1; rc == LEASE_OK && lookup.node != NULL; tries++) {
         plan->skipped_transient_name |= lookup.node->ephemeral || lookup.node->timed;
         instance = number_after(instance, tries);
@@ -171,7 +215,7 @@ static enum lease_rc plan_numbered(struct plan *plan, const struct lease_command
         memory_release(plan->l, number, NUMBERED_PATH_MAX);
         return rc;
     }
-    plan->instances = instance - 1;
+    plan->instances = instance - 1 - lookup.missing_count;
     create(plan, &numbered, &lookup, c->kind)->number = number;
     return LEASE_OK;
 }
@@ -180,10 +224,19 @@ static enum lease_rc plan_create(struct plan *plan, const struct lease_command *
                                  const struct node_lookup *lookup)
 {
     const enum lease_rc rc = check_create(plan->l, c, lookup);
-    if (rc == LEASE_OK) {
-        create(plan, c, lookup, c->kind);
+    if (rc != LEASE_OK) {
+        return rc;
     }
-    return rc;
+    if (lookup->node == NULL) {
+        create(plan, c, lookup, c->kind);
+        return LEASE_OK;
+    }
+    struct node *directory = change_subject(plan, c, lookup->node)->node;
+    if (c->content.size > 0) {
+        write_content(plan, c, directory);
+    }
+    plan->created = true;
+    return LEASE_OK;
 }
 
 static enum lease_rc plan_delete(struct plan *plan, const struct lease_command *c,
@@ -211,8 +264,8 @@ static bool has_acl_file(const struct plan *plan, struct bytes name)
     struct node_lookup lookup;
     write_raw(&w, "acl/", sizeof "acl/" - 1);
     write_raw(&w, name.data, name.size);
-    return walk(plan, bytes_of(path, w.size), &lookup) == LEASE_OK && lookup.node != NULL &&
-           lookup.node->kind == LEASE_FILE;
+    return walk(plan, bytes_of(path, w.size), /* parents= */ false, &lookup) == LEASE_OK &&
+           lookup.node != NULL && lookup.node->kind == LEASE_FILE;
 }
 
 static enum lease_rc plan_set_acl(struct plan *plan, const struct lease_command *c,
@@ -231,9 +284,8 @@ static enum lease_rc plan_set_acl(struct plan *plan, const struct lease_command 
             return LEASE_NO_ACL;
         }
     }
-    struct planned_node *changed = change(plan, c->path, lookup->node);
+    struct planned_node *changed = change_subject(plan, c, lookup->node);
     struct acls *acls = acls_intern(plan->l, names, owner_of(changed->node));
-    plan->subject = changed->node;
     plan->changed_subject = acls != changed->node->acls;
     changed->node->acl_generation += plan->changed_subject;
     forget_acls(plan, changed);
@@ -269,7 +321,7 @@ enum lease_rc plan_operation(struct plan *plan, const struct lease_command *c)
         return plan_numbered(plan, c);
     }
     struct node_lookup lookup = {.node = NULL};
-    const enum lease_rc rc = walk(plan, c->path, &lookup);
+    const enum lease_rc rc = walk(plan, c->path, c->parents, &lookup);
     if (c->type == LEASE_CMD_GET) {
         return rc == LEASE_BAD_PATH ? rc
                                     : plan_get(plan, c, rc == LEASE_OK ? lookup.node : NULL);
@@ -293,32 +345,21 @@ enum lease_rc plan_operation(struct plan *plan, const struct lease_command *c)
 
 /* -------------------------------------------------------------------- life */
 
-void plan_begin(struct plan *plan, struct lease_state *l, const struct session *session,
-                uint32_t operations)
+void plan_begin(struct plan *plan, struct lease_state *l, const struct session *session)
 {
-    const uint32_t capacity = 2 * operations;
-    assert(capacity <= PLANNED_NODES_MAX);
-    *plan = (struct plan){.l = l,
-                          .session = session,
-                          .capacity = capacity,
-                          .by_path.buckets = PLANNED_NODES_MAX,
-                          .instances = l->counters.instances};
-    plan->by_path.first = plan->buckets;
-    if (capacity > 0) {
-        plan->changed = memory_allocate(l, capacity * sizeof *plan->changed);
-        plan->nodes = memory_allocate(l, capacity * sizeof *plan->nodes);
-    }
+    *plan = (struct plan){.l = l, .session = session, .instances = l->counters.instances};
 }
 
 void plan_end(struct plan *plan)
 {
     struct lease_state *l = plan->l;
-    for (uint32_t i = 0; i < plan->count; i++) {
-        forget_acls(plan, &plan->changed[i]);
-        memory_release(l, plan->changed[i].number, NUMBERED_PATH_MAX);
+    for (struct tree_link *link = tree_first_leaf(&plan->changed); link != NULL;) {
+        struct planned_node *changed = planned_of(link);
+        link = tree_next_up(link);
+        forget_acls(plan, changed);
+        memory_release(l, changed->number, NUMBERED_PATH_MAX);
+        memory_release(l, changed, PLANNED_SIZE);
     }
-    memory_release(l, plan->changed, plan->capacity * sizeof *plan->changed);
-    memory_release(l, plan->nodes, plan->capacity * sizeof *plan->nodes);
     l->planned_nodes = 0;
     l->planned_bytes = 0;
     quota_plan_end(l);

@@ -12,7 +12,6 @@
 
 #include "lease/state/node.h"
 #include "lease/state/session.h"
-#include "paxos/base/hash_table.h"
 
 enum { NUMBERED_PATH_MAX = LEASE_PATH_MAX + LEASE_SEQUENCE_DIGITS };
 
@@ -48,9 +47,9 @@ bool new_acl_names(const struct lease_command *c, const struct acls *acls,
 
 /* A node that the operations planned so far have created, changed or deleted. */
 struct planned_node {
-    struct hash_link by_path;
+    struct tree_link by_path;
     struct bytes path;
-    struct node *node;
+    struct node *node; /* The copy, which follows this struct in its allocation. */
     bool exists;
     bool owns_acls;
     /* For a numbered node, the owned buffer of NUMBERED_PATH_MAX bytes that `path` points into.
@@ -58,18 +57,11 @@ struct planned_node {
     uint8_t *number;
 };
 
-/* The most nodes in a plan: each operation can change one node and that node's directory. */
-enum { PLANNED_NODES_MAX = 2 * LEASE_TXN_MAX };
-
 struct plan {
     struct lease_state *l;
     const struct session *session; /* The transaction's session; NULL if it has none. */
-    struct planned_node *changed;
-    struct node *nodes; /* The node copies that the entries of `changed` point to. */
-    uint32_t count;
-    uint32_t capacity;
-    struct hash_table by_path; /* Indexes `changed` by path, using `buckets`. */
-    struct hash_link *buckets[PLANNED_NODES_MAX];
+    /* Structs planned_node, by path: at most each operation's node and the directories above. */
+    struct tree changed;
     uint64_t instances;  /* The highest instance number in use, planned nodes included. */
     uint64_t read_bytes; /* Bytes of content that the planned GETs return. */
     /* Set if the search for a numbered node's number skipped a name whose node is ephemeral or
@@ -83,10 +75,7 @@ struct plan {
     bool created;
 };
 
-/* Begins a plan for at most this many operations. The struct must not be moved until
- * plan_end(). */
-void plan_begin(struct plan *plan, struct lease_state *l, const struct session *session,
-                uint32_t operations);
+void plan_begin(struct plan *plan, struct lease_state *l, const struct session *session);
 void plan_end(struct plan *plan);
 
 /* Checks the transaction's next operation. If the result is LEASE_OK, the plan now includes the

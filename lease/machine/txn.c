@@ -361,7 +361,7 @@ enum lease_rc machine_txn(struct lease_state *l, const struct lease_at *at,
     const struct txn_list list = choose_list(body, succeeded);
 
     struct plan plan;
-    plan_begin(&plan, l, session, list.count);
+    plan_begin(&plan, l, session);
     struct lease_txn_reader next = list.next;
     for (index = 0; index < list.count && rc == LEASE_OK; index++) {
         struct lease_command operation;
@@ -402,7 +402,7 @@ bool effects_txn(const struct effects_context *f, const struct lease_command *c)
     for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
         lease_next_operation(&body, &operation);
         if (operation.type == LEASE_CMD_PUT && may_recreate) {
-            effects_add_creation(f, operation.path);
+            effects_add_creation(f, &operation);
         } else if (operation.type != LEASE_CMD_GET) {
             lease_effects(f->l, &operation, f->caller);
         }

@@ -234,11 +234,12 @@ static bool is_loading(const struct lease_state *l)
 }
 
 /* L15  An ephemeral node has an opener, a claim, a child or a reservation. A permanent node has
- *      no openers. */
+ *      no openers. An implicit one is an ephemeral directory. */
 void check_openers(const struct lease_state *l, const struct node *node, struct sums *sums)
 {
     assert(node->ephemeral || node->openers == NULL);
     assert(!node->ephemeral || node != l->root);
+    assert(!node->implicit || (node->ephemeral && node->kind == LEASE_DIRECTORY));
     assert(!node_abandoned(node) || is_loading(l) || reserved_node(l, node));
     struct opener *const *link = &node->openers;
     for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {

@@ -15,6 +15,7 @@
 #include "lease/state/acl_index.h"
 #include "lease/state/history.h"
 #include "lease/state/lock.h"
+#include "lease/state/opener.h"
 #include "lease/state/quota.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
@@ -51,8 +52,18 @@ struct node *node_next(const struct node *node)
     return node_by_name(tree_next(&node->by_name));
 }
 
-enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
-                        struct node_lookup *ret_place)
+void node_lookup_skip_missing(struct node_lookup *place, struct bytes rest)
+{
+    place->missing = place->name;
+    while (rest.size > 0) {
+        place->missing = path_through(place->missing, place->name);
+        place->missing_count++;
+        place->name = path_next(&rest);
+    }
+}
+
+enum lease_rc node_walk_to_create(const struct lease_state *l, struct bytes path, bool parents,
+                                  struct node_lookup *ret_place)
 {
     const enum lease_rc rc = lease_path_check(path);
     if (rc != LEASE_OK) {
@@ -61,7 +72,11 @@ enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
     struct node_lookup place = {.node = l->root};
     while (path.size > 0) {
         if (place.node == NULL) {
-            return LEASE_NO_PARENT;
+            if (!parents) {
+                return LEASE_NO_PARENT;
+            }
+            node_lookup_skip_missing(&place, path);
+            break;
         }
         if (place.node->kind != LEASE_DIRECTORY) {
             return LEASE_NOT_A_DIRECTORY;
@@ -72,6 +87,22 @@ enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
     }
     *ret_place = place;
     return LEASE_OK;
+}
+
+enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
+                        struct node_lookup *ret_place)
+{
+    return node_walk_to_create(l, path, /* parents= */ false, ret_place);
+}
+
+struct bytes node_first_missing(const struct lease_state *l, struct bytes path)
+{
+    struct node_lookup place;
+    if (node_walk_to_create(l, path, /* parents= */ true, &place) != LEASE_OK ||
+        place.missing_count == 0) {
+        return path;
+    }
+    return path_through(path, path_next(&place.missing));
 }
 
 enum lease_rc node_find(const struct lease_state *l, struct bytes path, struct node **ret_node)
@@ -120,15 +151,16 @@ static bool bytes_allowed(const struct lease_state *l, uint64_t more)
                l->limits.content_bytes;
 }
 
-enum lease_rc node_create_allowed(const struct lease_state *l, const struct node *directory,
+enum lease_rc node_create_allowed(const struct lease_state *l, const struct node_lookup *place,
                                   uint64_t content_size)
 {
     if (l->twophase.executing) {
         return LEASE_OK;
     }
-    return l->counts.nodes + (uint64_t)(l->planned_nodes + l->twophase.nodes) < l->limits.nodes &&
-                   bytes_allowed(l, content_size)
-               ? quota_check(l, directory, cause(l), /* nodes= */ 1, content_size)
+    const uint64_t nodes = place->missing_count + 1u;
+    const uint64_t taken = l->counts.nodes + (uint64_t)(l->planned_nodes + l->twophase.nodes);
+    return taken + nodes <= l->limits.nodes && bytes_allowed(l, content_size)
+               ? quota_check(l, place->parent, cause(l), nodes, content_size)
                : LEASE_LIMIT;
 }
 
@@ -157,19 +189,23 @@ struct acls *acls_for_new(struct lease_state *l, struct acls *directory)
     return acls_intern(l, names, cause(l));
 }
 
-struct node *node_create(struct lease_state *l, const struct lease_at *at,
-                         const struct node_lookup *place, enum lease_kind kind, bool ephemeral,
-                         struct bytes content)
+void node_make_permanent(struct lease_state *l, struct node *node)
 {
-    return node_create_with(l, at, place, kind, ephemeral, content,
-                            acls_for_new(l, place->parent->acls));
+    for (; node->implicit; node = node->parent) {
+        node_close_openers(l, node);
+        node_set_lifetime(node, NODE_PERMANENT);
+        record_changed(l, &node->record);
+    }
 }
 
-struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
-                              const struct node_lookup *place, enum lease_kind kind,
-                              bool ephemeral, struct bytes content, struct acls *acls)
+static struct node *create(struct lease_state *l, const struct lease_at *at,
+                           const struct node_lookup *place, enum lease_kind kind,
+                           enum node_lifetime lifetime, struct bytes content, struct acls *acls)
 {
-    assert(place->node == NULL);
+    assert(place->node == NULL && place->missing_count == 0);
+    if (lifetime == NODE_PERMANENT) {
+        node_make_permanent(l, place->parent);
+    }
     const uint64_t instance = next_number(&l->counters.instances);
     machine_raise_revision(l);
 
@@ -180,7 +216,7 @@ struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
         next_number(&node->content_generation);
         node_set_content(l, node, content);
     }
-    node->ephemeral = ephemeral;
+    node_set_lifetime(node, lifetime);
     node->revision = l->counters.revision;
     node->modified_wall_ms = at->wall_ms;
     record_added(l, &node->record, (struct record_key){.kind = RECORD_NODE, .id = instance});
@@ -194,6 +230,32 @@ struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
             .content = content,
         });
     return node;
+}
+
+struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
+                              const struct node_lookup *place, enum lease_kind kind,
+                              bool ephemeral, struct bytes content, struct acls *acls)
+{
+    return create(l, at, place, kind, ephemeral ? NODE_EPHEMERAL : NODE_PERMANENT, content, acls);
+}
+
+struct node *node_create(struct lease_state *l, const struct lease_at *at,
+                         const struct node_lookup *place, enum lease_kind kind, bool ephemeral,
+                         struct bytes content)
+{
+    return node_create_with(l, at, place, kind, ephemeral, content,
+                            acls_for_new(l, place->parent->acls));
+}
+
+void node_create_parents(struct lease_state *l, const struct lease_at *at,
+                         struct node_lookup *place, enum node_lifetime lifetime)
+{
+    for (; place->missing_count > 0; place->missing_count--) {
+        const struct node_lookup next = {.parent = place->parent,
+                                         .name = path_next(&place->missing)};
+        place->parent = create(l, at, &next, LEASE_DIRECTORY, lifetime, bytes_of(NULL, 0),
+                               acls_for_new(l, next.parent->acls));
+    }
 }
 
 /* Most cells have no index, and pay only for the first comparison. */
@@ -324,7 +386,7 @@ size_t node_path(const struct node *node, uint8_t path[LEASE_PATH_MAX])
 }
 
 /* u8 version | u64 instance of the parent, 0 for the root | u8 length, name | u8 kind |
- * u8 ephemeral | u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
+ * u8 lifetime | u64 content, lock and ACL generation | u64 revision | u64 modified_wall_ms |
  * u8 length, name of the read, write and change ACL | with RECORD_VERSION_TRANSACTIONS: u8
  * length, owner | u64 checksum | u32 size | the content. */
 void node_encode(const struct node *node, struct writer *w, struct bytes *ret_tail)
@@ -341,7 +403,7 @@ void node_encode(const struct node *node, struct writer *w, struct bytes *ret_ta
     write_u64(w, node->parent == NULL ? 0 : node->parent->record.key.id);
     write_short(w, node_name(node));
     write_u8(w, node->kind);
-    write_u8(w, node->ephemeral);
+    write_u8(w, (uint8_t)node_lifetime(node));
     write_u64(w, node->content_generation);
     write_u64(w, node->lock_generation);
     write_u64(w, node->acl_generation);

@@ -23,6 +23,15 @@ struct lock;   /* In lock.h. */
 struct owner;  /* In quota.h. */
 struct opener; /* In opener.h. */
 
+/* How long a node exists.  A node's row and a migration's payload store these values. */
+enum node_lifetime {
+    NODE_PERMANENT = 0,
+    NODE_EPHEMERAL = 1,
+    /* An *implicit* directory was created only as a parent of an ephemeral lock.  It is ephemeral
+     * until a client stores something in it or on it; see node_make_permanent(). */
+    NODE_IMPLICIT = 2,
+};
+
 /* A file or directory. */
 struct node {
     struct record record;     /* `key.id` is its instance here; see node_instance(). */
@@ -43,6 +52,7 @@ struct node {
     uint32_t children_count;
     uint8_t kind;
     bool ephemeral : 1;
+    bool implicit : 1; /* See NODE_IMPLICIT.  Such a directory is also `ephemeral`. */
     bool timed : 1;   /* The node has a time to live, and so a timer. */
     bool expired : 1; /* The timer has run out: the node is deleted like an ephemeral one. */
     bool limited : 1; /* A directory with a quota. */
@@ -56,11 +66,25 @@ struct node_lookup {
     struct node *parent;
     struct node *node;
     struct bytes name;
+    /* Only from node_walk_to_create(): the directories that are missing between `parent` and
+     * `name`, as a path below `parent`, and their number. */
+    struct bytes missing;
+    uint32_t missing_count;
 };
 
 /* Returns LEASE_OK, LEASE_BAD_PATH, LEASE_NO_PARENT or LEASE_NOT_A_DIRECTORY. */
 enum lease_rc node_walk(const struct lease_state *l, struct bytes path,
                         struct node_lookup *ret_lookup);
+
+/* Like node_walk(), but if `parents` is true, missing directories are no error. */
+enum lease_rc node_walk_to_create(const struct lease_state *l, struct bytes path, bool parents,
+                                  struct node_lookup *ret_lookup);
+
+/* Completes a walk that has found no directory `lookup->name`, with `rest` left of its path. */
+void node_lookup_skip_missing(struct node_lookup *lookup, struct bytes rest);
+
+/* Returns the path of the topmost missing directory above `path`, or `path` if there is none. */
+struct bytes node_first_missing(const struct lease_state *l, struct bytes path);
 
 /* Finds an existing node. Returns LEASE_OK, LEASE_BAD_PATH, LEASE_NO_NODE or
  * LEASE_NOT_A_DIRECTORY. */
@@ -73,18 +97,22 @@ struct node *node_find_instance(const struct lease_state *l, uint64_t instance);
  * Call node_set_content() for a file, even if that is empty, because this sets the checksum. */
 struct node *node_new(struct lease_state *l, enum lease_kind kind, struct bytes name);
 
-/* Checks whether the cell's limits and the quotas allow the current command to create a node
- * with this many bytes of content in the directory. Returns LEASE_OK, LEASE_LIMIT or
- * LEASE_QUOTA. */
-enum lease_rc node_create_allowed(const struct lease_state *l, const struct node *directory,
+/* Checks whether the cell's limits and the quotas allow the current command to create the node at
+ * `lookup` with this many bytes of content, and the missing directories above it. Returns
+ * LEASE_OK, LEASE_LIMIT or LEASE_QUOTA. */
+enum lease_rc node_create_allowed(const struct lease_state *l, const struct node_lookup *lookup,
                                   uint64_t content_size);
 
 /* Like node_create_allowed(), for an existing node whose content changes to `new_size` bytes. */
 enum lease_rc node_size_allowed(const struct lease_state *l, const struct node *node,
                                 uint64_t new_size);
 
-/* Creates the missing node at `lookup`, with a new instance, at a new revision. The current
- * command's principal owns it. */
+/* Creates the missing directories of `lookup`, which then leads to the last of them. */
+void node_create_parents(struct lease_state *l, const struct lease_at *at,
+                         struct node_lookup *lookup, enum node_lifetime lifetime);
+
+/* Creates the missing node at `lookup`, whose directory exists, with a new instance, at a new
+ * revision. The current command's principal owns it. */
 struct node *node_create(struct lease_state *l, const struct lease_at *at,
                          const struct node_lookup *lookup, enum lease_kind kind, bool ephemeral,
                          struct bytes content);
@@ -94,6 +122,10 @@ struct node *node_create(struct lease_state *l, const struct lease_at *at,
 struct node *node_create_with(struct lease_state *l, const struct lease_at *at,
                               const struct node_lookup *lookup, enum lease_kind kind,
                               bool ephemeral, struct bytes content, struct acls *acls);
+
+/* Makes an implicit directory permanent, and the implicit ones above it.  Does nothing for other
+ * nodes.  Appends no event. */
+void node_make_permanent(struct lease_state *l, struct node *node);
 
 /* Executes a PUT that was checked, for a node that exists. */
 void node_write(struct lease_state *l, const struct lease_at *at, const struct lease_command *c,
@@ -150,6 +182,23 @@ static inline uint64_t node_instance(const struct node *node)
 static inline struct bytes node_name(const struct node *node)
 {
     return bytes_of(node->name, node->name_size);
+}
+
+static inline enum node_lifetime node_lifetime(const struct node *node)
+{
+    return node->implicit ? NODE_IMPLICIT : node->ephemeral ? NODE_EPHEMERAL : NODE_PERMANENT;
+}
+
+/* Can a node of this kind have this stored lifetime? */
+static inline bool node_lifetime_valid(uint8_t lifetime, uint8_t kind)
+{
+    return lifetime <= (kind == LEASE_DIRECTORY ? NODE_IMPLICIT : NODE_EPHEMERAL);
+}
+
+static inline void node_set_lifetime(struct node *node, enum node_lifetime lifetime)
+{
+    node->ephemeral = lifetime != NODE_PERMANENT;
+    node->implicit = lifetime == NODE_IMPLICIT;
 }
 
 /* True if the node is ephemeral or expired and has no opener, claim or child. The command that
@@ -233,5 +282,11 @@ bool path_component_valid(struct bytes name);
 /* Cuts the first component and its slash off `rest`, which must not be empty. Returns the
  * component. */
 struct bytes path_next(struct bytes *rest);
+
+/* Returns the beginning of `path`, up to the end of `component`, which must point into it. */
+static inline struct bytes path_through(struct bytes path, struct bytes component)
+{
+    return bytes_of(path.data, (size_t)(component.data - path.data) + component.size);
+}
 
 #endif

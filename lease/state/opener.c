@@ -79,6 +79,13 @@ void opener_close(struct lease_state *l, struct opener *opener)
     record_removed(l, &opener->record);
 }
 
+void node_close_openers(struct lease_state *l, struct node *node)
+{
+    while (node->openers != NULL) {
+        opener_close(l, node->openers);
+    }
+}
+
 /* u8 version | u64 session | u64 handle. */
 void opener_encode(const struct opener *opener, struct writer *w)
 {

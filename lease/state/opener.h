@@ -29,6 +29,7 @@ struct opener *opener_first(const struct session *session);
 void opener_open(struct lease_state *l, struct node *node, struct session *session,
                  uint64_t handle);
 void opener_close(struct lease_state *l, struct opener *opener);
+void node_close_openers(struct lease_state *l, struct node *node);
 
 /* opener_link() adds an opener to its session and its node. All members but the links must be
  * set. The session must not have the node open under this handle yet. */

@@ -41,6 +41,14 @@ enum lease_rc lease_get(const struct lease_state *l, struct bytes path,
     return rc;
 }
 
+uint32_t lease_missing_parents(const struct lease_state *l, struct bytes path)
+{
+    struct node_lookup place;
+    const enum lease_rc rc =
+        node_walk_to_create(l, lease_directory_of(path), /* parents= */ true, &place);
+    return rc == LEASE_OK && place.node == NULL ? place.missing_count + 1 : 0;
+}
+
 enum lease_rc lease_get_stat(const struct lease_state *l, struct bytes path,
                              struct lease_stat *ret_stat, struct lease_origin *ret_origin)
 {
@@ -52,6 +60,8 @@ enum lease_rc lease_get_stat(const struct lease_state *l, struct bytes path,
         *ret_origin = (struct lease_origin){
             .owner = owner_name(owner),
             .ttl_ms = node->timed ? timer_of(l, node)->ttl_ms : 0,
+            .ttl_left_ms = node->timed && !node->expired ? timer_left_ms(l, timer_of(l, node)) : 0,
+            .node_key = node->record.key.id,
             .has_quota = node->limited || (owner != NULL && owner->quota != NULL),
         };
     }

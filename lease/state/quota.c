@@ -379,11 +379,22 @@ enum lease_rc machine_set_quota(struct lease_state *l, const struct lease_at *at
         quota->most = most;
         record_changed(l, &quota->record);
     } else {
+        if (directory != NULL) {
+            node_make_permanent(l, directory);
+        }
         growth_count_all(l, -1);
         add_quota(l, new_key(l, directory), directory, c->owner, most);
         growth_count_all(l, 1);
     }
     return LEASE_OK;
+}
+
+bool effects_set_quota(const struct effects_context *f, const struct lease_command *c)
+{
+    if (c->owner.data == NULL) {
+        effects_add_permanence(f, c->path);
+    }
+    return true;
 }
 
 /* ----------------------------------------------------------------- queries */
@@ -421,8 +432,9 @@ bool lease_quota_forbidding(const struct lease_state *l, struct bytes path,
     while (node_find(l, up, &directory) != LEASE_OK && up.size > 0) {
         up = lease_directory_of(up);
     }
-    const struct quota *quota = forbidding(
-        l, directory, exists ? owner_name(node->acls->owner) : principal, exists ? 0 : 1, more);
+    const uint64_t nodes = exists ? 0 : 1u + lease_missing_parents(l, path);
+    const struct quota *quota =
+        forbidding(l, directory, exists ? owner_name(node->acls->owner) : principal, nodes, more);
     if (quota != NULL) {
         quota_view(quota, ret_quota);
     }

@@ -158,7 +158,7 @@ struct node_row {
     uint64_t parent;
     struct bytes name;
     uint8_t kind;
-    uint8_t ephemeral;
+    uint8_t lifetime; /* enum node_lifetime. */
     uint64_t content_generation;
     uint64_t lock_generation;
     uint64_t acl_generation;

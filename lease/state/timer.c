@@ -210,13 +210,18 @@ uint64_t lease_clock_ms(const struct lease_state *l)
     return l->counters.clock_ms;
 }
 
-static struct lease_timer view(const struct lease_state *l, const struct timer *timer)
+uint64_t timer_left_ms(const struct lease_state *l, const struct timer *timer)
 {
     const uint64_t passed_ms = timer_passed_ms(l, timer);
+    return passed_ms < timer->ttl_ms ? timer->ttl_ms - passed_ms : 1;
+}
+
+static struct lease_timer view(const struct lease_state *l, const struct timer *timer)
+{
     return (struct lease_timer){
         .instance = timer->record.key.id,
         .generation = timer->node->content_generation,
-        .left_ms = passed_ms < timer->ttl_ms ? timer->ttl_ms - passed_ms : 1,
+        .left_ms = timer_left_ms(l, timer),
     };
 }
 

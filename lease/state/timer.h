@@ -44,6 +44,9 @@ uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer)
 void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
                   bool expired);
 
+/* An upper bound for the time to live that is left, by the cell's clock; at least 1. */
+uint64_t timer_left_ms(const struct lease_state *l, const struct timer *timer);
+
 /* Call before a node that is `timed` is deleted. */
 void timer_remove(struct lease_state *l, struct node *node);
 void timer_release(struct lease_state *l, struct timer *timer);

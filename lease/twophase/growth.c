@@ -33,6 +33,24 @@ static void charge_growth(struct lease_state *l, struct bytes path, struct bytes
     quota_reserve(l, existing_above(l, path), owner, nodes, bytes);
 }
 
+/* Returns how many directories the operation may create above its node.  No other command creates
+ * or deletes one of them until the decision; see lease_reserved_against(). */
+static int64_t new_parents(const struct lease_state *l, const struct lease_command *c,
+                           bool may_recreate)
+{
+    if (!c->parents) {
+        return 0;
+    }
+    if (!may_recreate) {
+        return lease_missing_parents(l, c->path);
+    }
+    int64_t count = 0;
+    for (struct bytes up = lease_directory_of(c->path); up.size > 0; up = lease_directory_of(up)) {
+        count++;
+    }
+    return count;
+}
+
 /* Counts the nodes and bytes that one PUT or CREATE may add. `may_recreate` means that the
  * transaction also deletes nodes, so an existing node may be created again, with a different
  * owner. */
@@ -42,7 +60,8 @@ static void count_write(struct lease_state *l, const struct lease_command *c, bo
     struct node *node = NULL;
     const bool exists = !c->sequential && node_find(l, c->path, &node) == LEASE_OK;
     if (!exists || may_recreate) {
-        charge_growth(l, c->path, c->principal, sign, sign * (int64_t)c->content.size);
+        charge_growth(l, c->path, c->principal, sign * (1 + new_parents(l, c, may_recreate)),
+                      sign * (int64_t)c->content.size);
     }
     if (exists && c->content.size > node->content_size) {
         charge_growth(l, c->path, owner_of(node), /* nodes= */ 0,

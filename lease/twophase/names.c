@@ -238,6 +238,24 @@ static uint64_t find_deferring(const struct lease_state *l, struct bytes path)
     return is_due ? lease_reserved(l, path, TWOPHASE_WRITES) : 0;
 }
 
+/* Returns whether a command that isn't a write by its type must wait like one.  It must if it may
+ * create or write its node, or make it permanent.  It also must if the node is missing, because a
+ * prepared transaction may create it as the parent of a reserved name. */
+static bool counts_as_write(const struct lease_state *l, const struct lease_command *c)
+{
+    const bool sets_quota = c->type == LEASE_CMD_SET_QUOTA && c->owner.data == NULL;
+    if (c->type != LEASE_CMD_ACQUIRE && c->type != LEASE_CMD_OPEN && !sets_quota) {
+        return false;
+    }
+    struct node *node;
+    if (node_find(l, c->path, &node) == LEASE_OK) {
+        return c->replace || (node->implicit && (sets_quota || c->kind == LEASE_DIRECTORY));
+    }
+    return c->type == LEASE_CMD_OPEN
+               ? c->kind != 0
+               : c->create || lease_command_version(c) >= LEASE_VERSION_EPHEMERAL;
+}
+
 uint64_t lease_reserved_against(const struct lease_state *l,
                                 const struct lease_command *command)
 {
@@ -245,14 +263,12 @@ uint64_t lease_reserved_against(const struct lease_state *l,
         return 0;
     }
     struct twophase_name names[TWOPHASE_NAMES_MAX];
-    const uint32_t count = lease_names_of(command, names);
-
-    struct node *node;
-    const bool may_create = (command->type == LEASE_CMD_ACQUIRE && command->create) ||
-                            (command->type == LEASE_CMD_OPEN && command->kind != 0);
-    if (may_create && node_find(l, command->path, &node) != LEASE_OK) {
-        names[0].use = TWOPHASE_WRITES;
+    uint32_t count = lease_names_of(command, names);
+    if (counts_as_write(l, command)) {
+        names[0] = (struct twophase_name){.path = command->path, .use = TWOPHASE_WRITES};
+        count = count > 0 ? count : 1; /* SET_QUOTA has no other name. */
     }
+    struct node *node;
     uint8_t buffer[NUMBERED_PATH_MAX];
     /* This command creates a sequential node outside a transaction.  Check only the numbered name
      * that the node will get for conflicts, unless a node already has that name.  This lets
@@ -267,7 +283,11 @@ uint64_t lease_reserved_against(const struct lease_state *l,
         (command->type == LEASE_CMD_TWOPHASE_START && command->twophase.number != 0);
     uint64_t number = 0;
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t other = lease_reserved(l, names[i].path, names[i].use);
+        /* Writes below one missing directory conflict, because either may create it. */
+        const bool widens = names[i].use == TWOPHASE_WRITES &&
+                            lease_command_version(command) >= LEASE_VERSION_EPHEMERAL;
+        const struct bytes path = widens ? node_first_missing(l, names[i].path) : names[i].path;
+        uint64_t other = lease_reserved(l, path, names[i].use);
         other = other == 0 && reserves ? find_deferring(l, names[i].path) : other;
         /* Report the oldest conflicting transaction, which has the lowest number.  Its age tells
          * the master whether a retry of the command is likely to succeed soon. */

@@ -76,7 +76,7 @@ static struct twophase_branch plan_branch(struct lease_state *l, const struct le
 {
     const struct writer empty = w;
     struct plan plan;
-    plan_begin(&plan, l, session, list.count);
+    plan_begin(&plan, l, session);
     txn_write_head(&w, list.succeeded, LEASE_SECTION_NONE, /* index= */ 0, list.count);
     enum lease_rc rc = LEASE_OK;
     for (uint32_t index = 0; index < list.count && rc == LEASE_OK; index++) {

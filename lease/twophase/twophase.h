@@ -15,6 +15,8 @@
  *     the node and its directories        remain, even if they are due for deletion
  *     another reservation of the name     gets LEASE_PAUSED while a grant or deletion is deferred
  *
+ * A write below missing directories counts as a write of the topmost of them.
+ *
  * The session of a lock's holder may still end.  From then on, reads wait as if the share wrote
  * all its names.  The space that a share may need counts against quotas and limits while it is
  * reserved.

@@ -105,7 +105,7 @@ static unsigned forbidden_by(const struct service *s, const struct service_reque
                              struct bytes path)
 {
     const bool creates = request->op == OP_NODE_OPEN ? request->kind != 0 : request->create;
-    if (operation_is(request->op, OP_GROWS) ||
+    if (operation_is(request->op, OP_GROWS) || request->replace ||
         (request->op == OP_NODE_TXN && txn_grows(request)) ||
         (creates && operation_is(request->op, OP_MAY_GROW) && is_missing(s, path))) {
         return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;

@@ -23,6 +23,7 @@
 #include "lockd/core/twophase/twophase.h"
 #include "lockd/core/txn.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -258,6 +259,12 @@ static enum lease_rc answer_stat(struct service *s, struct bytes path,
                                  struct service_reply *reply)
 {
     const enum lease_rc rc = lease_get_stat(s->state, path, &reply->stat, &reply->origin);
+    if (rc == LEASE_OK && reply->origin.ttl_ms != 0 && s->keeper != NULL) {
+        /* The master's deadline is more exact than the cell's clock. */
+        struct lease_origin *origin = &reply->origin;
+        origin->ttl_left_ms = min_of(origin->ttl_left_ms,
+                                     keeper_timer_left_ms(s->keeper, origin->node_key, s->now_ms));
+    }
     if (rc == LEASE_OK && reply->origin.has_quota) {
         struct lease_more *more = keep_bytes(s, sizeof *more);
         lease_get_more(s->state, path, more);

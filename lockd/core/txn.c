@@ -113,10 +113,19 @@ bool txn_grows(const struct service_request *request)
     return false;
 }
 
+/* A short command can create many directories.  Each costs a row, and an event with its path. */
+static uint64_t parents_bytes(const struct service *s, const struct lease_command *command)
+{
+    enum { DIRECTORY_BYTES = 256 };
+    return command->parents ? lease_missing_parents(s->state, command->path) *
+                                  (uint64_t)(DIRECTORY_BYTES + command->path.size)
+                            : 0;
+}
+
 uint16_t txn_reads_kib(const struct service *s, const struct lease_command *command)
 {
     if (!lease_command_is_txn(command)) {
-        return 0;
+        return (uint16_t)(parents_bytes(s, command) / 1024);
     }
     struct lease_txn_reader body = lease_txn_reader_of(command);
     uint64_t size = lease_stored_results(s->state, command->session, command->request);
@@ -133,6 +142,7 @@ uint16_t txn_reads_kib(const struct service *s, const struct lease_command *comm
             lease_get(s->state, operation.path, &stat, &content) == LEASE_OK) {
             size += content.size;
         }
+        size += parents_bytes(s, &operation);
     }
     /* Cap the estimate at the limit, because a transaction that would return more is refused. */
     return (uint16_t)((size < LEASE_TXN_READS_MAX ? size : LEASE_TXN_READS_MAX) / 1024);

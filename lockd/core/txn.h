@@ -27,8 +27,9 @@ enum service_outcome txn_encode(struct service *s, const struct service_request 
 bool txn_grows(const struct service_request *request);
 
 /* Estimates how many KiB of content a transaction returns, assuming that its files don't change
- * before it is applied.  A retry's stored results count, too.  Returns 0 for other commands.
- * This is a cost of the command: each replica copies that content, and the master sends it. */
+ * before it is applied.  A retry's stored results count, too.  This is a cost of the command: each
+ * replica copies that content, and the master sends it.  For any command, the parent directories
+ * that it would create are added, so that one log entry doesn't create too many. */
 uint16_t txn_reads_kib(const struct service *s, const struct lease_command *command);
 
 /* Completes the reply to an applied command with what depends on the command: a transaction's

@@ -280,14 +280,15 @@ static void count_vote(struct service *s, struct coordinated_txn *txn, struct vo
         cells_follow(s, &vote);
         abort_txn(s, txn, (struct abort_reason){.pause = LEASE_PAUSE_MOVING});
     } else if (vote.rc == LEASE_PAUSED) {
-        const bool lacks_space =
-            vote.outcome == SERVICE_LOW_SPACE || vote.outcome == SERVICE_LOW_MEMORY;
+        const bool is_lasting = vote.outcome == SERVICE_LOW_SPACE ||
+                                vote.outcome == SERVICE_LOW_MEMORY ||
+                                vote.outcome == SERVICE_NOT_POSSIBLE;
         const bool is_known = vote.pause != LEASE_PAUSE_NONE && vote.pause <= LEASE_PAUSE_LAST;
         abort_txn(
             s, txn,
             (struct abort_reason){
                 .pause = is_known ? (enum lease_pause)vote.pause : LEASE_PAUSE_UNDECIDED,
-                .outcome = lacks_space ? (enum service_outcome)vote.outcome : SERVICE_DONE,
+                .outcome = is_lasting ? (enum service_outcome)vote.outcome : SERVICE_DONE,
                 .cell = m->from});
     } else {
         owned_copy(s, &voter->vote, m->vote);
@@ -326,8 +327,11 @@ static void answer_client(struct service *s, const struct coordinated_txn *txn,
 {
     const struct pending *requester = &txn->requester;
     if (result->rc == LEASE_PAUSED && txn->abort_reason.outcome != SERVICE_DONE) {
-        reply_add(s, requester->client, requester->tag, requester->op,
-                  txn->abort_reason.outcome);
+        struct service_reply *refusal = reply_add(s, requester->client, requester->tag,
+                                                  requester->op, txn->abort_reason.outcome);
+        if (refusal->outcome == SERVICE_NOT_POSSIBLE) {
+            refusal->members_rc = PAXOS_OLD_LEVEL;
+        }
         return;
     }
     struct service_reply *reply = commands_answer(s, requester, at, result);

@@ -73,7 +73,8 @@ struct abort_reason {
     /* The reason given to the client.  LEASE_PAUSE_NONE while the transaction can still commit. */
     enum lease_pause pause;
     /* Normally SERVICE_DONE. If a participant lacks disk space or memory, this is SERVICE_LOW_SPACE
-     * or SERVICE_LOW_MEMORY, and the client receives that error instead of LEASE_PAUSED. */
+     * or SERVICE_LOW_MEMORY, and if its level is too low SERVICE_NOT_POSSIBLE. The client receives
+     * that error instead of LEASE_PAUSED. */
     enum service_outcome outcome;
     uint64_t cell; /* With LEASE_PAUSE_SILENT: the cell that doesn't answer. */
 };

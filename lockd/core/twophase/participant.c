@@ -35,13 +35,12 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
 {
     struct twophase_message head = *m;
     head.share = bytes_of(NULL, 0);
-    const struct lease_command reserve = {.type = LEASE_CMD_RESERVE,
-                                          .versions_back = s->versions_back,
-                                          .principal = m->principal,
-                                          .txn_body = m->share,
-                                          .message = twophase_encode_kept(s, &head),
-                                          .if_generation = LEASE_ANY,
-                                          .if_instance = LEASE_ANY};
+    struct lease_command reserve = {.type = LEASE_CMD_RESERVE,
+                                    .principal = m->principal,
+                                    .txn_body = m->share,
+                                    .message = twophase_encode_kept(s, &head),
+                                    .if_generation = LEASE_ANY,
+                                    .if_instance = LEASE_ANY};
     if (m->share.size > TWOPHASE_SHARE_MAX || !lease_txn_body_valid(&reserve) ||
         !lease_share_is_sharded(&reserve) || m->from != m->id.coordinator) {
         return;
@@ -49,6 +48,10 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
     struct twophase_vote refusal = {.rc = LEASE_PAUSED,
                                     .outcome = (uint8_t)twophase_shortage(s, &reserve),
                                     .pause = LEASE_PAUSE_UNDECIDED};
+    reserve.versions_back = s->versions_back;
+    if (!lease_txn_body_valid(&reserve)) {
+        refusal.outcome = SERVICE_NOT_POSSIBLE; /* The share needs a higher level. */
+    }
     if (refusal.outcome == SERVICE_DONE && !s->closing) {
         /* A command that waits for cache invalidations holds up all later commands with the same
          * queue key, so give each transaction its own key.  The key is made odd because the
