@@ -8,6 +8,7 @@ A test that takes `endpoints` can use a cell of one replica.  Tests share it, so
 of its own.  `cell` is that cell's harness.cell.Cell, and `three` a cell of three replicas, which
 the test may kill.  `group` has two cells.  All are protected, and the environment has the identity
 of their ordinary user.  Programs that a test starts inherit that, and find the package, too.
+`temporary` is a plain cell of lockd.testing, which can expire a session at once.
 
 TAP replaces pytest's own output if that is off, as it is when meson runs the tests.
 """
@@ -35,11 +36,13 @@ sys.argv[1:] = [str(BUILD / "lockd" / "lockd"), str(BUILD / "tools" / "lockctl")
 from harness.cell import ENVIRONMENT, Cell, Replica, shared_cell
 from harness.group import Group
 from harness.tap import PATIENCE
+from lockd.testing import TemporaryCell
 
 ENVIRONMENT.pop("LD_PRELOAD", None)  # The sanitizer's library is for Python; lockd has its own.
 for _name in set(os.environ) - set(ENVIRONMENT):
     if _name.startswith("LOCKD_"):  # They are meant for a different cell.
         del os.environ[_name]
+os.environ["LOCKD_PROGRAM"] = sys.argv[1]
 
 # A forked child that hangs must end with this process, or the reader of its output would wait.
 PR_SET_PDEATHSIG = 1
@@ -91,6 +94,13 @@ def three(request: pytest.FixtureRequest) -> Iterator[Cell]:
 @pytest.fixture
 def endpoints(cell: Cell) -> str:
     return cell.endpoints
+
+
+@pytest.fixture
+def temporary(monkeypatch: pytest.MonkeyPatch) -> Iterator[TemporaryCell]:
+    monkeypatch.setattr("lockd.core.TRY", PATIENCE * 10.0)
+    with TemporaryCell() as cell:
+        yield cell
 
 
 @pytest.fixture(scope="module")

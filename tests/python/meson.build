@@ -1,14 +1,14 @@
 # The Python package.  conftest.py gives the tests cells, and prints TAP.
 python_tests = [
   'chaos', 'conformance', 'delete', 'files', 'fork', 'group', 'locks', 'loss', 'native', 'once',
-  'parsers', 'properties',
+  'parsers', 'properties', 'testing',
   'watch', 'writes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
-python_fork_tests = ['fork']
+python_fork_tests = ['testing', 'fork']
 # Left to `tools/test.sh --all`.
-python_slow_tests = ['chaos', 'conformance', 'group', 'loss', 'native', 'properties']
+python_slow_tests = ['testing', 'chaos', 'conformance', 'group', 'loss', 'native', 'properties']
 
 python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytest'],
   required: false)

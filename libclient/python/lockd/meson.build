@@ -28,3 +28,4 @@ foreach file : [
   import('fs').copyfile(file, install: true, install_dir: python_dir)
 endforeach
 subdir('aio')
+subdir('testing')

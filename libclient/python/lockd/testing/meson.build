@@ -1,0 +1,5 @@
+foreach file : [
+  '__init__.py', 'cell.py', 'keeper.py', 'plugin.py', 'redirect.py', 'relay.py', 'state.py',
+]
+  import('fs').copyfile(file, install: true, install_dir: python_dir / 'testing')
+endforeach
