@@ -22,6 +22,7 @@ from lockd.errors import (Conflict, Denied, Exists, Invalid, LockLost, OutcomeUn
                           answer_error, error_of, reaches_quota, text_of)
 from lockd.names import LOCAL, full_name
 from lockd.options import milliseconds
+from lockd.written import Written
 
 T = TypeVar("T")
 
@@ -115,7 +116,7 @@ class Within:
     seconds: float
 
 
-Step = Union[Begin, List[Begin], Within, NeedSession, Pause]  # A list: all at once.
+Step = Union[Begin, List[Begin], Within, NeedSession, Pause, Written]  # A list: all at once.
 Steps = Generator[Step, Any, T]
 
 ANSWERED = ffi.addressof(lib, "note_answer")
@@ -188,14 +189,15 @@ class Session:
         return ended
 
 
-def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadline
-                 ) -> Steps[Session]:
+def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadline, *,
+                 cache: bool = False) -> Steps[Session]:
     """`state_note` reports each change of its state."""
     options = ffi.new("struct lockd_session_options *")
     options.size = ffi.sizeof("struct lockd_session_options")
     options.lease_ms = milliseconds(lease)
     options.changed = ffi.addressof(lib, "note_state")
     options.context = state_note
+    options.cache = cache
     owned, session = Owned(client), ffi.new("struct lockd_session **")
 
     def start(note: Any) -> Any:

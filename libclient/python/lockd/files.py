@@ -4,28 +4,46 @@
 Three facts make the copy consistent.  A watch is set before the first read, so no change is missed.
 On one connection, events come before any reply that shows a later state.  And the copy is only
 shown when all events that have arrived are applied, and no file must be read again.
+
+A write of the same cell object waits until the copy shows it.  Its reply may overtake its event:
+around a fail-over, a migration or a cross-cell transaction.  So the copy then requests the state
+of the written nodes, and counts the write as shown when it is at least that new.
 """
 
 from __future__ import annotations
 
 import itertools
-from typing import Any, Dict, Iterator, List, Mapping
+import logging
+import time
+from collections.abc import ItemsView, ValuesView
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, Optional, Set
 
 from lockd import core
 from lockd._native import ffi, lib
-from lockd.calls import list_directory
-from lockd.errors import Denied, NotFound, answer_error, error_of
-from lockd.names import full_name, within
-from lockd.values import Change, ChangeKind, File, Stat, bytes_of, next_change, stat_of
+from lockd.errors import Invalid, OutcomeUnknown, Unavailable, answer_error, error_of
+from lockd.names import full_name, path_in_cell, within
+from lockd.values import Change, ChangeKind, File, Stat, bytes_of, entry_of, next_change, stat_of
 
 AT_ONCE = 100  # Reads under way.
 KINDS = ("content", "child", "delete", "acl")  # What its watch must report.
 SOON = 0.1  # When a watch may be set at the next master.
+LOOK = 1.0  # How often an idle mirror checks that its watch is still set.
+TRANSIENT = (Unavailable, OutcomeUnknown)  # After these errors, a mirror tries again.
+_RECHECK = 0.01  # When an event that a reply has overtaken may have arrived.
 _GONE = (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_DENIED, lib.LOCKD_E_WRONG_KIND)
 
 
+class Expected:
+    """A write that the copy is to show."""
+
+    def __init__(self, names: List[str], on_shown: Callable[[], None]) -> None:
+        self.names = names  # That aren't known to be shown.
+        self.on_shown = on_shown
+
+
 class Files:
-    """The files below a directory, by their names from there."""
+    """The files below a directory, by their names from there.  One thread or task runs settle(),
+    and any may use the other methods."""
 
     def __init__(self, client: core.Owned, name: str) -> None:
         self.shown: Mapping[str, File] = {}  # Never changed, only replaced.
@@ -34,9 +52,111 @@ class Files:
         self._listed = False
         self._files: Dict[str, File] = {}
         self._unread: Dict[str, None] = {}  # Whose content isn't known.
+        self._changed = True  # `_files` may differ from `shown`.
+        self._touched: Optional[float] = None  # When `shown` was last known to be current.
+        self._failing = False  # The last settle() has failed.
+        self._expected: Set[Expected] = set()
+        self._late: Optional[Expected] = None  # The last one whose writer has stopped waiting.
+
+    def inherit(self, parents: Files) -> None:
+        """Shows the last state of the parent process until the first settle()."""
+        self.shown, self._touched = parents.shown, parents._touched
 
     def settle(self, watch: core.Owned, deadline: core.Deadline) -> core.Steps[None]:
         """Applies the events that have arrived, and shows the result.  `watch` was set before."""
+        yield from self._catch_up(watch, deadline)
+        if self._expected:
+            yield from self._confirm(watch, deadline)
+        self._failing = False
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether a write needs another settle()."""
+        return bool(self._expected)
+
+    def note_failure(self, error: Exception) -> Callable[[], None]:
+        """settle() has failed.  Returns a function that logs the first failure of an outage."""
+        was_failing, self._failing = self._failing, True
+        return lambda: None if was_failing else core.log(
+            logging.WARNING, "the mirror of %s is out of touch: %s", self._root, error)
+
+    def out_of_touch_for(self, watch: Optional[core.Owned]) -> float:
+        """0.0 while the copy follows the cell.  `watch` is None if it has stopped."""
+        if (watch is not None and self._listed and not self._failing
+                and self._late not in self._expected and lib.lockd_watch_current(watch.pointer)):
+            return 0.0
+        return max(_RECHECK, time.monotonic() - (self._touched or 0.0))
+
+    # ------------------------------------------------------------ own writes
+
+    def expect(self, paths: Iterable[bytes], on_shown: Callable[[], None]) -> Optional[Expected]:
+        """The next settle() calls `on_shown` when the copy shows the writes of these nodes.
+        Returns None if no node is below the directory."""
+        root = path_in_cell(self._root.encode())
+        prefix = root + b"/" if root else b""
+        names = [path[len(prefix):].decode() for path in map(path_in_cell, paths)
+                 if path.startswith(prefix) and path != prefix]
+        if not names:
+            return None
+        expected = Expected(names, on_shown)
+        self._expected.add(expected)
+        return expected
+
+    def patience(self, deadline: core.Deadline) -> Optional[float]:
+        """How long a writer waits.  A copy that is stuck must not slow down every write."""
+        return min(LOOK, deadline.left or 0.0) if self._late in self._expected else deadline.left
+
+    def abandon(self, expected: Expected) -> None:
+        """The writer waits no longer.  The copy is out of touch until it shows the write."""
+        if expected in self._expected:
+            late, self._late = self._late, expected
+            if late is not None:
+                self._expected.discard(late)
+
+    def release_writers(self) -> None:
+        """The copy has stopped."""
+        for expected in self._expected.copy():
+            expected.on_shown()
+
+    def _confirm(self, watch: core.Owned, deadline: core.Deadline) -> core.Steps[None]:
+        """Compares the written nodes with the cell once."""
+        def begin(name: str) -> core.Begin:
+            path = self._path(name).encode()
+            return lambda note: lib.lockd_stat_node_async(
+                self._client.pointer, path, ffi.NULL, deadline.left_ms, core.ANSWERED, note)
+
+        batch = self._expected.copy()
+        names = list({name for expected in batch for name in expected.names})
+        answers: List[Any] = yield [begin(name) for name in names]
+        was_set = lib.lockd_watch_current(watch.pointer)  # Else older events may still come.
+        yield from self._catch_up(watch, deadline)
+        behind = {name for name, answer in zip(names, answers)
+                  if not was_set or self._is_behind(name, answer)}
+        for expected in batch:
+            expected.names = [name for name in expected.names if name in behind]
+            if not expected.names:
+                self._expected.discard(expected)
+                self._failing = False
+                expected.on_shown()
+        if behind:
+            yield core.Pause(_RECHECK if self._late not in self._expected else SOON)
+
+    def _is_behind(self, name: str, answer: Any) -> bool:
+        """Whether the copy may be older than the answer to a stat."""
+        file = self._files.get(name)
+        if answer.rc == lib.LOCKD_E_DENIED:
+            return False
+        if answer.rc != lib.LOCKD_OK and answer.rc not in _GONE:
+            raise answer_error(answer, name)
+        if answer.rc != lib.LOCKD_OK or answer.stat.kind == lib.LOCKD_DIRECTORY:
+            return file is not None
+        return file is None or bool((file.stat.instance, file.stat.generation)
+                                    != (answer.stat.instance, answer.stat.generation)
+                                    and file.stat.revision < answer.stat.revision)
+
+    # ------------------------------------------------------------- following
+
+    def _catch_up(self, watch: core.Owned, deadline: core.Deadline) -> core.Steps[None]:
         while True:
             change = next_change(watch, "/")
             if change is not None:
@@ -46,7 +166,10 @@ class Files:
             elif self._unread:
                 yield from self._read(deadline)
             elif lib.lockd_watch_current(watch.pointer):
-                self.shown = dict(self._files)
+                if self._changed:
+                    self.shown, self._changed = dict(self._files), False
+                if self._late not in self._expected:
+                    self._touched = time.monotonic()
                 return
             elif deadline.left == 0:  # Earlier events may still come from the next master.
                 raise error_of(lib.LOCKD_E_UNAVAILABLE, self._root)
@@ -55,9 +178,10 @@ class Files:
 
     def _apply(self, change: Change) -> None:
         name = within(change.name, self._root)
+        self._changed = True
         if change.kind is ChangeKind.GAP or (change.directory and change.kind is ChangeKind.ACL):
             self._listed = False
-        elif change.directory:
+        elif change.directory or not name:  # A file may have taken the directory's place.
             pass
         elif change.kind is ChangeKind.DELETED:
             self._files.pop(name, None)
@@ -73,20 +197,28 @@ class Files:
     def _list(self, deadline: core.Deadline) -> core.Steps[None]:
         """Finds all files, and queues them for reading."""
         found: Dict[str, None] = {}
-        directories = [""]
-        while directories:
-            directory = directories.pop()
-            try:
-                entries = yield from list_directory(self._client, self._path(directory),
-                                                    deadline.left)
-            except (NotFound, Denied):
+        pages = [("", "")]  # A directory, and the name after which the page begins.
+        while pages:
+            directory, after = pages.pop()
+            path = self._path(directory)
+            answer = yield lambda note: lib.lockd_list_async(
+                self._client.pointer, path.encode(), after.encode() or ffi.NULL, 0, ffi.NULL,
+                deadline.left_ms, core.ANSWERED, note)
+            if answer.rc == lib.LOCKD_E_WRONG_KIND and not directory and self._touched is None:
+                raise Invalid(f"{path}: it is a file; mirror its directory, or use watch()")
+            if answer.rc in _GONE:  # Events report what has become of it.
                 continue
+            if answer.rc != lib.LOCKD_OK:
+                raise answer_error(answer, path)
+            entries = [entry_of(answer.entries[i]) for i in range(answer.entries_count)]
             for entry in entries:
                 name = f"{directory}/{entry.name}" if directory else entry.name
                 if entry.directory:
-                    directories.append(name)
+                    pages.append((name, ""))
                 else:
                     found[name] = None
+            if answer.more:
+                pages.append((directory, entries[-1].name))
         self._files, self._unread, self._listed = {}, found, True
 
     def _read(self, deadline: core.Deadline) -> core.Steps[None]:
@@ -112,8 +244,21 @@ class Files:
         return f"{self._root}/{name}" if name else self._root
 
 
+class _BinaryName(str):
+    """The name of a binary file, as an iteration returns it.  dict() and comprehensions look up
+    every name, and one file that the program doesn't need must not make them fail."""
+
+
+def _is_text(content: bytes) -> bool:
+    try:
+        return content.isascii() or content.decode() is not None
+    except UnicodeDecodeError:
+        return False
+
+
 class View(Mapping[str, str]):
-    """How a program reads the files.  A binary file raises an error only when read as text."""
+    """How a program reads the files.  Asking for the text of a binary file by its name raises
+    Invalid.  Where the program takes all files, its other bytes appear as escapes like \\xff."""
 
     name: str
 
@@ -124,10 +269,14 @@ class View(Mapping[str, str]):
         return f"<{type(self).__name__} of {self.name}>"
 
     def __getitem__(self, name: str) -> str:
-        return self.file(name).text
+        file = self.file(name)
+        if isinstance(name, _BinaryName):
+            return file.content.decode(errors="backslashreplace")
+        return file.text
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._shown())
+        return (name if _is_text(file.content) else _BinaryName(name)
+                for name, file in self._shown().items())
 
     def __contains__(self, name: object) -> bool:
         return name in self._shown()
@@ -135,12 +284,24 @@ class View(Mapping[str, str]):
     def __len__(self) -> int:
         return len(self._shown())
 
+    def items(self) -> ItemsView[str, str]:
+        """The files of one snapshot, so none disappears during the iteration."""
+        return ItemsView(self.snapshot())
+
+    def values(self) -> ValuesView[str]:
+        """The texts of one snapshot."""
+        return ValuesView(self.snapshot())
+
     def file(self, name: str) -> File:
-        """A file with its bytes and generation.  Raises KeyError."""
+        """A file with its bytes and generation.
+
+        Raises: KeyError; and if a mirror can't continue, the reason: Denied, Invalid."""
         return self._shown()[name]
 
     def snapshot(self) -> Snapshot:
-        """A consistent snapshot of all files."""
+        """A consistent snapshot of all files.
+
+        Raises: the reason if a mirror can't continue: Denied, Invalid."""
         return Snapshot(self.name, self._shown())
 
 

@@ -10,7 +10,7 @@ python_native_lib = static_library('python_native', '../native/inbox.c', '../nat
   dependencies: lockd_dep, pic: true, gnu_symbol_visibility: 'hidden')
 python_native_source = custom_target('python_native_source',
   input: ['../native/generate.py', '../native/owned.h'], output: '_native.c',
-  depend_files: files('../../lockd.h', '../native/inbox.h'),
+  depend_files: files('../../lockd.h', '../../lockd_fence.h', '../native/inbox.h'),
   command: [python3, '@INPUT0@', '@OUTPUT@', '@INPUT1@', cc.cmd_array(),
             '-I' + meson.current_source_dir() / '../..'])
 python_native = shared_module('_native', python_native_source,
@@ -21,9 +21,10 @@ python_native = shared_module('_native', python_native_source,
 
 # Copied next to it, so that the package can be used from the build folder.
 foreach file : [
-  '__init__.py', '_native.pyi', 'calls.py', 'cell.py', 'core.py', 'errors.py', 'files.py', 'grant.py',
-  'held.py', 'jobs.py', 'locks.py', 'mirror.py', 'names.py', 'options.py', 'py.typed', 'streams.py',
-  'threads.py', 'values.py', 'writes.py',
+  '__init__.py', '_native.pyi', 'calls.py', 'cell.py', 'core.py', 'errors.py', 'exits.py',
+  'files.py', 'grant.py', 'green.py', 'held.py', 'jobs.py', 'locks.py', 'mirror.py', 'names.py',
+  'options.py', 'py.typed', 'session.py', 'streams.py', 'threads.py', 'values.py', 'waiting.py',
+  'writes.py', 'written.py',
 ]
   import('fs').copyfile(file, install: true, install_dir: python_dir)
 endforeach

@@ -3,26 +3,27 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import logging
 import os
-import threading
-import time
 import weakref
 from types import TracebackType
-from typing import Callable, Iterator, Mapping, Optional, Type
+from typing import Callable, Iterator, List, Mapping, Optional, Type
 
 from lockd import core
 from lockd.calls import kinds_of
-from lockd.errors import Unavailable
-from lockd.files import KINDS, SOON, Files, Snapshot, View
+from lockd.files import KINDS, LOOK, SOON, TRANSIENT, Files, Snapshot, View
 from lockd.streams import Watch
 from lockd.threads import Link
 from lockd.values import File
+from lockd.waiting import Event, Mutex, Signal, aside, sleep, start_thread
 
 
 class Mirror(View):
     """The files below a directory as text, by their names from there.  A thread follows the cell.
 
+    When a write of the same cell object returns, the mirror shows it, unless `in_touch` is false.
     While the cell is out of reach, and after close(), the mirror keeps the last state.  It never
     shows an older state after a newer one.  In a forked child it starts again."""
 
@@ -33,19 +34,35 @@ class Mirror(View):
         self._cell = cell
 
     def begin(self) -> Mirror:
-        """Returns when the mirror is complete."""
-        self._follower = Follower(self._cell, self.name)
-        weakref.finalize(self, self._follower.watch.close)  # The thread doesn't keep the mirror.
+        """Returns when the mirror is complete.
+
+        Raises: Denied, Unavailable, Invalid."""
+        self._follow(Follower(self._cell, self.name))
         return self
 
     def snapshots(self) -> Iterator[Snapshot]:
         """The present snapshot, and then one after each change, until close().  If changes come
-        faster than the program asks, it skips some, but never the newest."""
+        faster than the program asks, it skips some, but never the newest.
+
+        Raises: the reason if the mirror can't continue: Denied, Invalid."""
         seen = self._shown()
         yield Snapshot(self.name, seen)
         while self._shown() is not seen or self._follower.await_change(seen):
             seen = self._shown()  # In a forked child, the first call has restarted it.
             yield Snapshot(self.name, seen)
+
+    @property
+    def in_touch(self) -> bool:
+        """Whether the mirror follows the cell now.  If not, it shows the last state that it had.
+        It notices a broken connection at once, and a silent cell after about 7 seconds."""
+        return self.out_of_touch_for == 0
+
+    @property
+    def out_of_touch_for(self) -> float:
+        """The seconds since the mirror was last in touch; 0.0 while it is."""
+        self._restart_in_child()
+        follower = self._follower
+        return follower.files.out_of_touch_for(None if follower.error else follower.watch.owned)
 
     def close(self) -> None:
         """Ends it."""
@@ -59,28 +76,47 @@ class Mirror(View):
         self.close()
 
     def _shown(self) -> Mapping[str, File]:
-        if self._follower.is_parents:
-            with _beginning:
-                if self._follower.is_parents:
-                    self.begin()
+        self._restart_in_child()
         if self._follower.error is not None:
             raise self._follower.error
         return self._follower.files.shown
+
+    def _restart_in_child(self) -> None:
+        """Until the child reaches the cell, the mirror shows the parent's last state."""
+        if self._follower.is_parents:
+            with _beginning:
+                if self._follower.is_parents:
+                    self._follow(Follower(self._cell, self.name, self._follower.files))
+
+    def _follow(self, follower: Follower) -> None:
+        self._follower = follower
+        weakref.finalize(self, follower.watch.close)  # The thread doesn't keep the mirror.
 
 
 class Follower:
     """What the thread of a mirror works with."""
 
-    def __init__(self, cell: Callable[[], Link], name: str) -> None:
+    def __init__(self, cell: Callable[[], Link], name: str, parents: Optional[Files] = None
+                 ) -> None:
+        """With the files of the parent process, an outage doesn't make it fail."""
         self.error: Optional[Exception] = None  # Why it has stopped.
         self._link = cell()
-        self._turned = threading.Condition()
+        self._turned = Signal()
         self._pid = os.getpid()
+        self._stopped = False
         self.watch = Watch(cell, core.WatchOptions(name, recursive=True, kinds=kinds_of(KINDS)))
-        self.watch.begin()
         self.files = Files(self._link.client, name)
-        self._settle()
-        threading.Thread(target=self._follow, name="lockd-mirror", daemon=True).start()
+        if parents is not None:
+            self.files.inherit(parents)
+        self._link.mirrors.add(self)
+        try:
+            with contextlib.suppress(*(() if parents is None else TRANSIENT)):
+                self._settle()
+            start_thread(self._follow, "lockd-mirror")
+        except BaseException:
+            self.watch.close()
+            self._stop()
+            raise
 
     @property
     def is_parents(self) -> bool:
@@ -89,42 +125,56 @@ class Follower:
 
     def await_change(self, seen: Mapping[str, File]) -> bool:
         """Waits until it shows something else.  False: it was closed."""
-        with self._turned:
-            self._turned.wait_for(lambda: self.files.shown is not seen or self.error is not None or
-                                  self.watch.closed)
+        self._turned.wait_for(lambda: self.files.shown is not seen or self.error is not None or
+                              self.watch.closed)
         return self.files.shown is not seen or self.error is not None
+
+    def await_writes(self, paths: List[bytes], deadline: core.Deadline) -> None:
+        """Waits until it shows the writes of these nodes."""
+        shown = Event()
+        expected = self.files.expect(paths, shown.set)
+        if expected is not None and not self._stopped:
+            self.watch.wake()
+            if not shown.wait(self.files.patience(deadline)):
+                self.files.abandon(expected)
 
     def _follow(self) -> None:
         while not self.watch.closed and self.error is None:
-            self.watch.wait(None)
+            self.watch.wait(0 if self.files.is_awaited else LOOK)
             try:
                 self._settle()
-            except Unavailable:  # It shows the last state until the cell is back.
-                time.sleep(SOON)
+            except TRANSIENT as error:  # It shows the last state until the cell is back.
+                aside(self.files.note_failure(error))
+                sleep(SOON)
                 self.watch.wake()
             except Exception as error:  # Raised where the program reads.
                 self.error = None if self.watch.closed else error
-            self._notify()
-        self._notify()  # close() may have come after the last time.
+            self._turned.notify()
+        self._stop()
         if self.error is not None:
-            core.log(logging.WARNING, "the mirror of %s ends: %s", self.watch.name, self.error)
+            aside(functools.partial(core.log, logging.WARNING, "the mirror of %s ends: %s",
+                                    self.watch.name, self.error))
 
-    def _notify(self) -> None:
-        with self._turned:
-            self._turned.notify_all()
+    def _stop(self) -> None:
+        self._stopped = True
+        self._link.mirrors.discard(self)
+        self.files.release_writers()
+        self._turned.notify()
 
     def _settle(self) -> None:
+        if self.watch.owned is None and not self.watch.closed:
+            self.watch.begin()
         watch = self.watch.owned
         if watch is not None:
             self._link.run(self.files.settle(watch, core.Deadline(self._link.options.timeout)))
 
 
-_beginning = threading.Lock()  # For threads of a forked child that use a mirror first.
+_beginning = Mutex()  # For threads of a forked child that use a mirror first.
 
 
 def _after_fork() -> None:
     global _beginning
-    _beginning = threading.Lock()
+    _beginning = Mutex()
 
 
 os.register_at_fork(after_in_child=_after_fork)

@@ -9,6 +9,7 @@ from typing import Any, Callable, Iterable, List, Optional, Union
 
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of, text_of
+from lockd.session import SessionCallback
 
 LEASE_MIN, LEASE_MAX = 1.0, 60.0
 FOREVER_MS = 2**31 - 1  # The library counts timeouts in an int.
@@ -46,6 +47,8 @@ class Options:
     key: Optional[str]
     tls_name: Optional[str]
     credential: Optional[str]
+    cache: bool = False
+    on_session: Optional[SessionCallback] = None
 
     def to_native(self, keep: List[Any]) -> Any:
         """The struct for lockd_client_new().  It is valid as long as `keep` is."""
@@ -65,12 +68,16 @@ redirect: Optional[Callable[[Options], Options]] = None
 
 
 def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lease: float,
-                 label: Optional[str], **files: Union[str, os.PathLike[str], None]) -> Options:
+                 label: Optional[str], *, cache: bool = False,
+                 on_session: Optional[SessionCallback] = None,
+                 **files: Union[str, os.PathLike[str], None]) -> Options:
     """Raises Invalid with the reason, without contacting the cell."""
     if not LEASE_MIN * 1000 <= milliseconds(lease) <= LEASE_MAX * 1000:
         raise Invalid(f"a lease of {lease} s; it must be {LEASE_MIN:.0f} to "
                       f"{LEASE_MAX:.0f} seconds")
     milliseconds(timeout)
+    if on_session is not None and not callable(on_session):
+        raise TypeError(f"on_session must be a function, not {type(on_session).__name__}")
     given = {name: None if value is None else os.fsdecode(value) for name, value in files.items()}
     if endpoints is not None:
         given["endpoints"] = _join(endpoints)
@@ -84,7 +91,8 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
             raise Invalid(f"{name}: it has a NUL character")
         if name in ("ca", "cert", "key", "credential") and "\n" in (value or ""):
             raise Invalid(f"{name}: pass the name of a file, not its content")  # A secret.
-    options = Options(timeout=timeout, lease=lease, label=label, **texts)
+    options = Options(timeout=timeout, lease=lease, label=label, cache=cache,
+                      on_session=on_session, **texts)
     _check(options)
     return options
 

@@ -10,8 +10,9 @@ from typing import Any, Callable, Generic, Iterator, List, Optional, Type, TypeV
 from lockd import core
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of
-from lockd.threads import Inbox, Link
+from lockd.threads import Link
 from lockd.values import Change, Leader, leader_of, next_change
+from lockd.waiting import Inbox
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Stream[Any]")
@@ -25,8 +26,9 @@ class Stream(Generic[T]):
         self._cell = cell  # It must live as long as its streams.
         self._pid = os.getpid()
         self._inbox = Inbox()
-        self._waker = ffi.gc(self._inbox.note(), lib.note_free)
-        self.owned: Optional[core.Owned] = None  # None: closed.
+        self._wake = self._inbox.waker()
+        self.owned: Optional[core.Owned] = None  # None: not begun, or closed.
+        self._closed = False
         cell().streams.add(self)
 
     @property
@@ -34,12 +36,15 @@ class Stream(Generic[T]):
         """Raises Invalid after close(), and in a forked child."""
         if self._pid != os.getpid():
             raise error_of(lib.LOCKD_E_FORKED, self.name)
-        if self.owned is None:
+        owned = self.owned
+        if owned is None:
             raise Invalid(f"{self.name}: closed with close()")
-        return self.owned
+        return owned
 
     def next(self, timeout: Optional[float] = None) -> T:
-        """Waits for the next one.  Raises TimeoutError."""
+        """Waits for the next one.
+
+        Raises: TimeoutError, Invalid after close(), and Denied if an observer may not read."""
         deadline = core.Deadline(timeout)
         while True:
             found = self._fetch(self.current)
@@ -54,19 +59,22 @@ class Stream(Generic[T]):
         news = self._inbox.take(timeout)
         if news is not None:
             self._receive(news)
+        if self.closed:
+            self._wake()  # Several threads may wait.
 
     @property
     def closed(self) -> bool:
-        return self.owned is None
+        return self._closed
 
     def close(self) -> None:
         """Ends it.  An iteration on another thread ends, too."""
+        self._closed = True
         self.owned = None
         self.wake()
 
     def wake(self) -> None:
         """Ends wait() on another thread."""
-        lib.note_state(self._waker, ffi.NULL, lib.LOCKD_SAFE)
+        self._wake()
 
     def __iter__(self) -> Iterator[T]:
         return self
@@ -102,11 +110,13 @@ class Watch(Stream[Change]):
         self._options = options
 
     def begin(self) -> Watch:
-        """Returns when the watch is set."""
+        """Returns when the watch is set.
+
+        Raises: Denied, Unavailable, Invalid."""
         link = self._cell()
         self.owned = link.run(core.watch(link.client, self._options, self._inbox.note(),
                                          link.options.timeout))
-        if link.closed:  # Meanwhile, by another thread.
+        if link.closed or self._closed:  # Meanwhile, by another thread.
             self.close()
         return self
 

@@ -4,18 +4,25 @@
 from __future__ import annotations
 
 import collections
+import contextlib
+import functools
 import logging
 import os
-import threading
 import time
-import weakref
-from typing import Any, Callable, Deque, List, Optional, Sequence, Tuple, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Deque, List, Optional, Sequence, Tuple, TypeVar
 
 from lockd._native import ffi, lib
 from lockd.core import ANSWERED, TRY, Begin, Deadline, Holder, NeedSession, Owned, Pause
-from lockd.core import Session, Steps, Within, log, open_session
-from lockd.errors import Unavailable, error_of, text_of
-from lockd.options import Options, milliseconds, new_client
+from lockd.core import Session, Steps, Within, log, open_session, unavailable
+from lockd.errors import Error, Unavailable, error_of, text_of
+from lockd.exits import close_at_exit
+from lockd.options import Options, new_client
+from lockd.session import CLOSED, Changes, SessionCallback, SessionStatus, report, status_of
+from lockd.waiting import Inbox, Mutex, WeakBag, aside, sleep, spawn, start_thread
+from lockd.written import Written
+
+if TYPE_CHECKING:
+    from lockd.mirror import Follower
 
 T = TypeVar("T")
 
@@ -36,48 +43,83 @@ class Refusal:
         self.rc = rc
 
 
-def log_line(news: Any) -> None:
-    """Passes a log line of the library to `logging`."""
-    log(_LEVELS[news.severity], "%s", text_of(news.text))
+def log_line(news: Any) -> Callable[[], None]:
+    """Takes a log line of the library.  Returns a function that passes it to `logging`."""
+    line = functools.partial(log, _LEVELS[news.severity], "%s", text_of(news.text))
     lib.news_clear(news)
+    return line
 
 
-class Inbox:
-    """Where the library leaves notes for Python."""
+class Calls:
+    """Calls that were begun together.  They continue if a wait for them is interrupted."""
 
-    def __init__(self) -> None:
-        self.pointer = ffi.gc(lib.inbox_new(), lib.inbox_free)
+    def __init__(self, begins: Sequence[Begin]) -> None:
+        self.waiting = 0
+        self._inbox = Inbox()
+        self._answers: List[Any] = []
+        for tag, begin in enumerate(begins):
+            note = self._inbox.note(tag)
+            rc = begin(note)
+            self._answers.append(Refusal(lib.LOCKD_E_UNKNOWN if rc == lib.LOCKD_OK else rc))
+            if rc == lib.LOCKD_OK:
+                self.waiting += 1
+            else:
+                lib.note_free(note)
 
-    def note(self, tag: int = 0) -> Any:
-        note = lib.note_new(self.pointer, tag)
-        if note == ffi.NULL:
-            raise MemoryError
-        return note
+    def wait(self, timeout: Optional[float] = None) -> List[Any]:
+        """Returns the answers.  Signals are handled meanwhile."""
+        deadline = Deadline(timeout)
+        while self.waiting > 0:
+            left = deadline.left
+            # After a signal, Python runs its handler here.  That may raise, as Ctrl-C does.
+            news = self._inbox.take(left)
+            if news is not None:
+                self._answers[news.tag] = ffi.gc(news.answer, lib.lockd_answer_free)
+                self.waiting -= 1
+            elif left == 0:
+                break
+        return self._answers
 
-    def take(self, timeout: Optional[float]) -> Any:
-        """Waits for news.  None: there is none, or a signal has arrived."""
-        news = ffi.new("struct news *")
-        return news if lib.inbox_take(self.pointer, milliseconds(timeout), news) else None
+
+class Opening:
+    """An attempt to open a session.  If its caller is interrupted, the next caller continues it.
+    Otherwise the cell would keep a session that nothing closes."""
+
+    def __init__(self, steps: Steps[Session], deadline: Deadline) -> None:
+        self.deadline = deadline
+        self._steps = steps
+        step = next(steps)
+        assert callable(step)
+        self.calls = Calls([step])
+
+    def result(self) -> Session:
+        """Raises the reason if there is no session."""
+        try:
+            self._steps.send(self.calls.wait(0)[0])
+        except StopIteration as done:
+            return done.value  # type: ignore[no-any-return]
+        raise AssertionError("a session opens in one step")
 
 
-def wait(begins: Sequence[Begin], timeout: Optional[float] = None) -> List[Any]:
-    """Begins calls, and returns their answers.  Signals are handled meanwhile."""
-    inbox, answers, waiting, deadline = Inbox(), [], 0, Deadline(timeout)
-    for tag, begin in enumerate(begins):
-        note = inbox.note(tag)
-        rc = begin(note)
-        answers.append(Refusal(lib.LOCKD_E_UNKNOWN if rc == lib.LOCKD_OK else rc))
-        if rc == lib.LOCKD_OK:
-            waiting += 1
-        else:
-            lib.note_free(note)
-    while waiting > 0 and deadline.left != 0:
-        # After a signal, Python runs its handler here.  That may raise, as Ctrl-C does.
-        news = inbox.take(deadline.left)
-        if news is not None:
-            answers[news.tag] = ffi.gc(news.answer, lib.lockd_answer_free)
-            waiting -= 1
-    return answers
+class Reporter:
+    """Calls `on_session` for one status after the other, and never on the caller's thread."""
+
+    def __init__(self, callback: SessionCallback) -> None:
+        self.changes = Changes()
+        self._callback = callback
+        self._queue: Deque[SessionStatus] = collections.deque()
+        self._running = Mutex()
+
+    def tell(self, statuses: List[SessionStatus]) -> None:
+        self._queue.extend(statuses)
+        if statuses:
+            with contextlib.suppress(RuntimeError):  # The next change tries again.
+                spawn(self._drain, "lockd-session")
+
+    def _drain(self) -> None:
+        with self._running:
+            while self._queue:
+                report(self._callback, self._queue.popleft())
 
 
 class Link:
@@ -87,9 +129,10 @@ class Link:
         self.options = options
         self.pid = os.getpid()
         self.closed = False
-        self.streams: weakref.WeakSet[Any] = weakref.WeakSet()  # To close with the cell.
+        self.streams: WeakBag[Any] = WeakBag()  # To close with the cell.
+        self.mirrors: WeakBag[Follower] = WeakBag()
         self.inbox = Inbox()
-        self._waker = ffi.gc(self.inbox.note(), lib.note_free)
+        self._wake = self.inbox.waker()
         log_note = self.inbox.note()
         self._client: Optional[Owned] = Owned(None)
         self._client.own(lib.OWNED_CLIENT, new_client(options, log_note), log_note)
@@ -97,9 +140,11 @@ class Link:
         if rc != lib.LOCKD_OK:
             raise error_of(rc, "connect")
         self._session: Optional[Session] = None
-        self._opening = threading.Lock()
+        self._opener = Mutex()
+        self._opening: Optional[Opening] = None
         self._later: Deque[Tuple[float, Callable[[], None]]] = collections.deque()
-        threading.Thread(target=self._attend, name="lockd", daemon=True).start()
+        start_thread(self._attend, "lockd")
+        close_at_exit(self)
 
     @property
     def client(self) -> Owned:
@@ -107,6 +152,10 @@ class Link:
         if self._client is None:
             raise error_of(lib.LOCKD_E_CLOSED, "cell")
         return self._client
+
+    @property
+    def status(self) -> SessionStatus:
+        return CLOSED if self.closed else status_of(self._session)
 
     def run(self, steps: Steps[T]) -> T:
         """Runs the steps of an operation and returns its result."""
@@ -117,11 +166,16 @@ class Link:
                 if isinstance(step, NeedSession):
                     result = self._need(step.deadline)
                 elif isinstance(step, Pause):
-                    time.sleep(step.seconds)
+                    sleep(step.seconds)
                 elif isinstance(step, Within):
-                    result = wait([step.begin], step.seconds)[0]
+                    result = Calls([step.begin]).wait(step.seconds)[0]
+                elif isinstance(step, Written):
+                    self._await_mirrors(step)
+                    result = None
+                elif isinstance(step, list):
+                    result = Calls(step).wait()
                 else:
-                    result = wait(step) if isinstance(step, list) else wait([step])[0]
+                    result = Calls([step]).wait()[0]
         except StopIteration as done:
             return done.value  # type: ignore[no-any-return]
         finally:
@@ -141,32 +195,61 @@ class Link:
 
     def close(self) -> None:
         """Ends the session, which gives back its locks.  Does nothing in a forked child."""
+        self.begin_close()()
+
+    def begin_close(self) -> Callable[[], None]:
+        """The half of close() that doesn't wait.  Returns the other half."""
         if self.closed or self.pid != os.getpid():
-            return
+            return lambda: None
         self.closed = True
-        for stream in list(self.streams):
-            stream.close()
-        session = self._session
-        if session is not None:
-            self._end(session)
-        self._client = self._session = None  # Frees them, when all that belongs to them is gone.
         self._later = collections.deque(maxlen=0)  # A function there would keep the cell alive.
         self._wake()
+        for stream in self.streams:
+            stream.close()
+        deadline = self._closing_deadline()
+        calls = self._end(self._session, deadline)
+
+        def finish() -> None:
+            calls.wait(deadline.left)
+            self._end_opening(deadline)
+            self._client = self._session = None  # Frees them, when all that is theirs is gone.
+        return finish
 
     def forked(self) -> None:
         """In a child process: what the parent holds is not the child's."""
         if self._session is not None:
             self._session.end_holders()
 
-    def _end(self, session: Session) -> None:
-        session.end_holders()
-        if session.alive:
-            pointer, timeout = session.owned.pointer, min(CLOSING, self.options.timeout)
-            wait([lambda note: lib.lockd_session_close_async(pointer, milliseconds(timeout),
-                                                             ANSWERED, note)])
+    def _closing_deadline(self) -> Deadline:
+        return Deadline(min(CLOSING, self.options.timeout))
 
-    def _wake(self) -> None:
-        lib.note_state(self._waker, ffi.NULL, lib.LOCKD_SAFE)
+    @staticmethod
+    def _end(session: Optional[Session], deadline: Deadline) -> Calls:
+        if session is None:
+            return Calls([])
+        session.end_holders()
+        return Calls([close_session(session.owned, deadline)] if session.alive else [])
+
+    def _end_opening(self, deadline: Deadline) -> None:
+        """Closes the session of a caller that was interrupted."""
+        if not self._opener.acquire(0):  # The caller is still there, and closes it.
+            return
+        try:
+            opening, self._opening = self._opening, None
+            if opening is not None:
+                opening.calls.wait(deadline.left)
+                with contextlib.suppress(Error):
+                    session = opening.result()
+                    self._end(session, deadline).wait(deadline.left)
+        finally:
+            self._opener.release()
+
+    def _await_mirrors(self, step: Written) -> None:
+        followers = list(self.mirrors)
+        if followers:
+            paths, deadline = list(step.paths), mirror_deadline(step, self.options)
+            for follower in followers:
+                follower.await_writes(paths, deadline)
 
     def _need(self, deadline: Deadline) -> Session:
         if self.closed:  # Meanwhile, by another thread.
@@ -174,16 +257,15 @@ class Link:
         session = self._session
         if session is not None and session.alive:
             return session
-        left = deadline.left
-        if not self._opening.acquire(timeout=-1 if left is None else left):
-            raise error_of(lib.LOCKD_E_UNAVAILABLE, "session")
+        if not self._opener.acquire(deadline.left):
+            raise unavailable(self.client, "session")
         try:
             old = self._session
             if old is None or not old.alive:
                 self._session = session = self._open(deadline)
                 if self.closed:
                     self._session = None
-                    self._end(session)
+                    self._end(session, self._closing_deadline()).wait()
                     raise error_of(lib.LOCKD_E_CLOSED, "session")
                 if old is not None:
                     old.end_if_due()
@@ -191,33 +273,63 @@ class Link:
                 return session
             return old
         finally:
-            self._opening.release()
+            self._opener.release()
 
     def _open(self, deadline: Deadline) -> Session:
         """Each attempt that fails is logged."""
         while True:
-            left = deadline.left
-            attempt = max(TRY, self.options.timeout)
-            attempt = attempt if left is None else min(left, attempt)
+            opening, timeout = self._opening, deadline.left
+            is_new = opening is None
+            if opening is None:
+                seconds = max(TRY, self.options.timeout)
+                attempt = Deadline(seconds if timeout is None else min(timeout, seconds))
+                opening = self._opening = Opening(open_session(
+                    self.client, self.options.lease, self.inbox.note(), attempt,
+                    cache=self.options.cache), attempt)
+            # An earlier attempt may outlast this call, and a signal may have cost its answer.
+            opening.calls.wait(None if is_new else min(
+                (left for left in (timeout, opening.deadline.left) if left is not None),
+                default=None))
+            if opening.calls.waiting and opening.deadline.left != 0:
+                raise unavailable(self.client, "session")
+            self._opening = None
             try:
-                return self.run(open_session(self.client, self.options.lease, self.inbox.note(),
-                                             Deadline(attempt)))
+                session = opening.result()
+                if is_new or session.alive:
+                    return session
             except Unavailable:
                 if deadline.left == 0 or self.closed:
                     raise
 
     def _attend(self) -> None:
         """What the thread does."""
+        callback = self.options.on_session
+        reporter = None if callback is None else Reporter(callback)
         left: Optional[float] = None
         while not self.closed:
             news = self.inbox.take(left)
             if news is not None and news.kind == lib.NEWS_LOG:
-                log_line(news)
+                aside(log_line(news))
             session = self._session
             left = session.end_if_due() if session is not None else None
+            if reporter is not None:
+                reporter.tell(reporter.changes.since_last(session))
             later = self._later
             while later and later[0][0] <= time.monotonic():
                 later.popleft()[1]()
             if later:
                 wait_for = max(0.001, later[0][0] - time.monotonic())
                 left = wait_for if left is None else min(left, wait_for)
+        if reporter is not None:
+            reporter.tell(reporter.changes.at_close())
+
+
+def close_session(session: Owned, deadline: Deadline) -> Begin:
+    return lambda note: lib.lockd_session_close_async(session.pointer, deadline.left_ms, ANSWERED,
+                                                      note)
+
+
+def mirror_deadline(step: Written, options: Options) -> Deadline:
+    """How long a write waits for mirrors: for the rest of its timeout, but never forever."""
+    left = step.deadline.left
+    return Deadline(max(TRY, options.timeout if left is None else left))

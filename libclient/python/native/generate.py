@@ -16,7 +16,7 @@ import sys
 
 import cffi
 
-HEADERS = ("lockd.h", "inbox.h", "owned.h")
+HEADERS = ("lockd.h", "lockd_fence.h", "inbox.h", "owned.h")
 MARKER = re.compile(r'# \d+ "([^"]*)"')
 VISIBLE = re.compile(r"__attribute__\s*\(\(visibility\(\"default\"\)\)\)")
 MACROS = "#define LOCKD_ANY ...\n#define LOCKD_FOR_EVER ...\n"

@@ -11,6 +11,7 @@
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -23,13 +24,18 @@ struct note {
     bool waits;    /* The note is in the inbox. */
     bool one_time; /* Taking the note frees it. */
     struct news news;
+    struct inbox *source; /* The inbox whose news this note announces, or NULL. */
+    struct list at_source;
 };
 
 struct inbox {
     pthread_mutex_t mutex;
     sem_t arrived;
     struct list notes;
-    unsigned owners; /* References: Python's, and one for each note. */
+    /* Notes of other inboxes.  Those are locked after this one. */
+    struct list announcers;
+    int descriptor;  /* An eventfd, or -1. */
+    unsigned owners; /* References: Python's, and one for each note and announcer. */
     unsigned lines;  /* Log lines that wait. */
     bool left;       /* Python has freed the inbox, and fetches nothing more. */
     pid_t pid;
@@ -44,6 +50,8 @@ struct inbox *inbox_new(void)
         pthread_mutex_init(&inbox->mutex, NULL);
         sem_init(&inbox->arrived, /* pshared= */ 0, 0);
         list_init(&inbox->notes);
+        list_init(&inbox->announcers);
+        inbox->descriptor = -1;
         inbox->owners = 1;
         inbox->pid = getpid();
     }
@@ -58,6 +66,9 @@ static void leave(struct inbox *inbox, bool owner)
     const bool last = inbox->owners == 0;
     pthread_mutex_unlock(&inbox->mutex);
     if (last) {
+        if (inbox->descriptor >= 0) {
+            close(inbox->descriptor);
+        }
         sem_destroy(&inbox->arrived);
         pthread_mutex_destroy(&inbox->mutex);
         free(inbox);
@@ -105,6 +116,11 @@ void note_free(struct note *note)
     if (note == NULL || !is_ours(note->inbox)) {
         return;
     }
+    if (note->source != NULL) {
+        pthread_mutex_lock(&note->source->mutex);
+        list_remove(&note->at_source);
+        leave(note->source, /* owner= */ true);
+    }
     struct inbox *inbox = note->inbox;
     pthread_mutex_lock(&inbox->mutex);
     if (note->waits) {
@@ -148,6 +164,23 @@ static bool await(sem_t *arrived, int timeout_ms, const struct timespec *until)
                              : sem_clockwait(arrived, CLOCK_MONOTONIC, until) == 0;
 }
 
+int inbox_descriptor(struct inbox *inbox)
+{
+    inbox->descriptor = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    return inbox->descriptor;
+}
+
+/* Makes the descriptor unreadable, unless news has just arrived. */
+static void reset_descriptor(struct inbox *inbox)
+{
+    eventfd_t count;
+    pthread_mutex_lock(&inbox->mutex);
+    if (list_empty(&inbox->notes)) {
+        (void)eventfd_read(inbox->descriptor, &count); /* The counter may be 0 already. */
+    }
+    pthread_mutex_unlock(&inbox->mutex);
+}
+
 bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
 {
     const struct timespec until = time_after(timeout_ms > 0 ? timeout_ms : 0);
@@ -161,6 +194,9 @@ bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
         }
     }
     if (note == NULL) {
+        if (inbox->descriptor >= 0) {
+            reset_descriptor(inbox);
+        }
         return false;
     }
     list_remove(&note->at);
@@ -180,16 +216,52 @@ bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news)
 
 /* ----------------------------------------------------------------- callbacks */
 
-/* Puts the note into the inbox, which must be locked.  Does nothing if Python has freed the
- * inbox. */
+/* Puts the note into its inbox, which must be locked.  Returns false if the note is there already,
+ * or if Python has freed the inbox. */
+static bool push(struct note *note, enum news_kind kind)
+{
+    struct inbox *inbox = note->inbox;
+    note->news.kind = kind;
+    if (note->waits || inbox->left) {
+        return false;
+    }
+    if (inbox->descriptor >= 0 && list_empty(&inbox->notes)) {
+        (void)eventfd_write(inbox->descriptor, 1); /* The counter is far from its limit. */
+    }
+    note->waits = true;
+    list_push_back(&inbox->notes, &note->at);
+    sem_post(&inbox->arrived);
+    return true;
+}
+
+static void announce(struct note *announcer)
+{
+    pthread_mutex_lock(&announcer->inbox->mutex);
+    (void)push(announcer, NEWS_READY);
+    pthread_mutex_unlock(&announcer->inbox->mutex);
+}
+
+/* Like push(), and also tells the announcers of the inbox. */
 static void leave_note(struct note *note, enum news_kind kind)
 {
-    note->news.kind = kind;
-    if (!note->waits && !note->inbox->left) {
-        note->waits = true;
-        list_push_back(&note->inbox->notes, &note->at);
-        sem_post(&note->inbox->arrived);
+    const struct list *announcers = &note->inbox->announcers;
+    if (push(note, kind)) {
+        for (struct list *at = announcers->next; at != announcers; at = at->next) {
+            announce(LIST_ELEMENT(at, struct note, at_source));
+        }
     }
+}
+
+void inbox_announce(struct inbox *source, struct note *note)
+{
+    pthread_mutex_lock(&source->mutex);
+    note->source = source;
+    source->owners++;
+    list_push_back(&source->announcers, &note->at_source);
+    if (!list_empty(&source->notes)) {
+        announce(note);
+    }
+    pthread_mutex_unlock(&source->mutex);
 }
 
 void note_answer(void *context, const struct lockd_answer *answer)

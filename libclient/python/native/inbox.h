@@ -41,6 +41,15 @@ void inbox_free(struct inbox *inbox);
 bool inbox_take(struct inbox *inbox, int timeout_ms, struct news *ret_news);
 void news_clear(struct news *news);
 
+/* Returns a descriptor that becomes readable when the inbox has news, and stays so until
+ * inbox_take() returns false.  It belongs to the inbox.  Call this at most once, before any note
+ * exists.  Returns -1 and sets `errno` after a failure. */
+int inbox_descriptor(struct inbox *inbox);
+
+/* Leaves `note` in its own inbox whenever `source` has news, until note_free().  So one inbox with
+ * a descriptor can announce the news of many.  Call it at most once for a note. */
+void inbox_announce(struct inbox *source, struct note *note);
+
 struct note *note_new(struct inbox *inbox, uint64_t tag); /* NULL: out of memory. */
 
 /* Frees a note.  Call it only when the library no longer has the note.  Takes NULL. */

@@ -50,6 +50,9 @@ static void free_object(const struct owned *owned)
     case OWNED_LOCK:
         lockd_lock_free(owned->object);
         break;
+    case OWNED_HANDLE:
+        lockd_handle_free(owned->object);
+        break;
     case OWNED_WATCH:
         lockd_watch_free(owned->object);
         break;

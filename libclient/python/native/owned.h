@@ -12,7 +12,16 @@
 
 #include "inbox.h"
 
-enum owned_kind { OWNED_CLIENT = 1, OWNED_SESSION, OWNED_LOCK, OWNED_WATCH, OWNED_OBSERVER };
+#include <lockd_fence.h> /* The module offers all that this header includes. */
+
+enum owned_kind {
+    OWNED_CLIENT = 1,
+    OWNED_SESSION,
+    OWNED_LOCK,
+    OWNED_HANDLE,
+    OWNED_WATCH,
+    OWNED_OBSERVER,
+};
 
 struct owned;
 

@@ -18,11 +18,13 @@ from lockd.errors import (Conflict, Denied, Error, Exists, Invalid, LockLost, No
                           OutcomeUnknown, QuotaReached, RegistrationLost, SelfDeadlock,
                           SessionEnded, Unavailable, Unsupported, WaitEnded)
 from lockd.files import Snapshot
+from lockd.session import SessionState, SessionStatus
 from lockd.values import Change, ChangeKind, Entry, File, Leader, Quota, Stat
 from lockd.writes import Committed, Create, Delete, Get, If, Put
 
 __all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
            "Entry", "Error", "Exists", "File", "Get", "Held", "If", "Invalid", "Leader", "LockLost",
            "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put", "Quota",
-           "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded", "Snapshot", "Stat",
-           "Term", "Unavailable", "Unsupported", "WaitEnded", "Watch", "connect", "once"]
+           "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded", "SessionState",
+           "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable", "Unsupported", "WaitEnded",
+           "Watch", "connect", "once"]

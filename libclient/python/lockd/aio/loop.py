@@ -6,14 +6,21 @@ from __future__ import annotations
 import asyncio
 import os
 import weakref
-from typing import Any, Callable, Dict, List, Optional, Sequence, Tuple, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Dict, List, Optional, Sequence, Tuple, TypeVar
 
 from lockd._native import ffi, lib
+from lockd.aio.leftover import Leftover
 from lockd.core import ANSWERED, TRY, Begin, Deadline, Holder, NeedSession, Owned, Pause
 from lockd.core import Session, Steps, Within, open_session
 from lockd.errors import Invalid, Unavailable, error_of
 from lockd.options import Options, milliseconds, new_client
-from lockd.threads import CLOSING, Inbox, Refusal, log_line
+from lockd.session import CLOSED, Changes, SessionStatus, report, status_of
+from lockd.threads import CLOSING, Refusal, log_line, mirror_deadline
+from lockd.waiting import Inbox, WeakBag
+from lockd.written import Written
+
+if TYPE_CHECKING:
+    from lockd.aio.mirror import Follower
 
 T = TypeVar("T")
 
@@ -27,6 +34,8 @@ class Link:
         self.loop = asyncio.get_running_loop()
         self.closed = False
         self._ended = False  # The loop doesn't drive the client any more.
+        self.mirrors: WeakBag[Follower] = WeakBag()
+        self._changes = Changes()
         self.inbox = Inbox()
         self._news = ffi.new("struct news *")
         log_note = self.inbox.note()
@@ -41,10 +50,10 @@ class Link:
         self._descriptor = lib.lockd_fd(self.client.pointer)
         # Neither the loop nor the finalizer keeps this object, as a program may forget to close it.
         self._itself = weakref.ref(self)
-        self._sessions: List[Owned] = []  # The newest one only.
+        self._leftover = Leftover(self.loop, self._client, min(CLOSING, options.timeout))
         self.loop.add_reader(self._descriptor, _turn, self._itself)
-        self._finalizer = weakref.finalize(self, _leave, self.loop, self._descriptor, self._client,
-                                           self._sessions, self.pid)
+        self._finalizer = weakref.finalize(self, self._leftover.abandon)
+        self._finalizer.atexit = False
 
     @property
     def client(self) -> Owned:
@@ -52,6 +61,10 @@ class Link:
         if self._client is None:
             raise error_of(lib.LOCKD_E_CLOSED, "cell")
         return self._client
+
+    @property
+    def status(self) -> SessionStatus:
+        return CLOSED if self.closed else status_of(self._session)
 
     async def run(self, steps: Steps[T]) -> T:
         """Runs the steps of an operation and returns its result."""
@@ -68,6 +81,9 @@ class Link:
                     await asyncio.sleep(step.seconds)
                 elif isinstance(step, Within):
                     result = await self._wait_within(step)
+                elif isinstance(step, Written):
+                    await self._await_mirrors(step)
+                    result = None
                 elif isinstance(step, list):
                     result = await self._wait(step)
                 else:
@@ -117,7 +133,8 @@ class Link:
                 listener(None)
             # Frees them, when all that belongs to them is gone.
             self._client = self._session = None
-            self._sessions.clear()
+            self._leftover.forget()
+            self._report(self._changes.at_close())
 
     # --------------------------------------------------------------- waiting
 
@@ -152,6 +169,13 @@ class Link:
         finally:
             timer.cancel()
 
+    async def _await_mirrors(self, step: Written) -> None:
+        followers = list(self.mirrors)
+        if followers:
+            paths, deadline = list(step.paths), mirror_deadline(step, self.options)
+            for follower in followers:
+                await follower.await_writes(paths, deadline)
+
     async def _need(self, deadline: Deadline) -> Session:
         """Returns the session.  All tasks that need one wait for the same session to open."""
         while True:
@@ -175,8 +199,9 @@ class Link:
         old, note = self._session, self.inbox.note()
         try:
             self._session = await self.run(open_session(
-                self.client, self.options.lease, note, Deadline(max(TRY, self.options.timeout))))
-            self._sessions[:] = [self._session.owned]
+                self.client, self.options.lease, note, Deadline(max(TRY, self.options.timeout)),
+                cache=self.options.cache))
+            self._leftover.follow(self._session)
             if old is not None:
                 old.end_if_due()
             self._look()
@@ -196,7 +221,7 @@ class Link:
                 if not future.done():  # It is, if its task was cancelled.
                     future.set_result(answer)
             elif news.kind == lib.NEWS_LOG:
-                log_line(news)
+                log_line(news)()
             elif news.kind == lib.NEWS_STATE:
                 self._look()
             elif news.tag in self._listeners:
@@ -207,6 +232,14 @@ class Link:
             self._timer.cancel()
         left = self._session.end_if_due() if self._session is not None else None
         self._timer = None if left is None else self.loop.call_later(left, _look, self._itself)
+        if self.options.on_session is not None and not self.closed:
+            self._report(self._changes.since_last(self._session))
+
+    def _report(self, statuses: List[SessionStatus]) -> None:
+        callback = self.options.on_session
+        if callback is not None:
+            for status in statuses:
+                self.loop.call_soon(report, callback, status)
 
 
 def _turn(link: weakref.ref[Link]) -> None:
@@ -219,22 +252,6 @@ def _look(link: weakref.ref[Link]) -> None:
     found = link()
     if found is not None:
         found._look()
-
-
-def _leave(loop: asyncio.AbstractEventLoop, descriptor: int, client: Owned, sessions: List[Owned],
-           pid: int) -> None:
-    """The program has forgotten its cell, or ends.  Gives back the locks, without waiting."""
-    def leave() -> None:
-        if not loop.is_closed():
-            loop.remove_reader(descriptor)
-        for session in sessions:
-            lib.lockd_session_close_async(session.pointer, 1000, ffi.NULL, ffi.NULL)
-        lib.lockd_process(client.pointer)
-
-    if pid == os.getpid() and loop.is_running():
-        loop.call_soon_threadsafe(leave)
-    elif pid == os.getpid():
-        leave()
 
 
 def _see_error(task: asyncio.Task[None]) -> None:

@@ -8,14 +8,14 @@ import contextlib
 import logging
 import weakref
 from types import TracebackType
-from typing import Any, AsyncIterator, Generator, Mapping, Optional, Type
+from typing import Any, AsyncIterator, Generator, List, Mapping, Optional, Type
 
 from lockd import core
 from lockd.aio.loop import Link
 from lockd.aio.streams import Watch
 from lockd.calls import kinds_of
-from lockd.errors import Invalid, Unavailable
-from lockd.files import KINDS, SOON, Files, Snapshot, View
+from lockd.errors import Invalid
+from lockd.files import KINDS, LOOK, SOON, TRANSIENT, Files, Snapshot, View
 from lockd.values import File
 
 
@@ -23,6 +23,7 @@ class Mirror(View):
     """The files below a directory as text, by their names from there.  A task follows the cell.
 
     `conf = await cell.mirror("conf")` returns when the mirror is complete; so does `async with`.
+    When a write of the same cell object returns, the mirror shows it, unless `in_touch` is false.
     While the cell is out of reach, and after close(), it keeps the last state.  It never shows an
     older state after a newer one."""
 
@@ -44,6 +45,18 @@ class Mirror(View):
         while await self._follower.await_change(seen):
             seen = self._shown()
             yield Snapshot(self.name, seen)
+
+    @property
+    def in_touch(self) -> bool:
+        """Whether the mirror follows the cell now.  If not, it shows the last state that it had.
+        It notices a broken connection at once, and a silent cell after about 7 seconds."""
+        return self.out_of_touch_for == 0
+
+    @property
+    def out_of_touch_for(self) -> float:
+        """The seconds since the mirror was last in touch; 0.0 while it is."""
+        follower = self._follower
+        return follower.files.out_of_touch_for(None if follower.error else follower.watch.owned)
 
     def close(self) -> None:
         """Ends it."""
@@ -78,6 +91,7 @@ class Follower:
         self._turned = asyncio.Condition()
         self._beginning = asyncio.Lock()
         self._task: Optional[asyncio.Task[None]] = None
+        link.mirrors.add(self)
 
     @property
     def has_begun(self) -> bool:
@@ -90,6 +104,7 @@ class Follower:
                 await self.watch.begin()
                 await self._settle()
                 self._task = asyncio.create_task(self._follow())
+                self._task.add_done_callback(lambda _: self.files.release_writers())
 
     def close_soon(self) -> None:
         """For any thread, and also after the end of the loop."""
@@ -103,13 +118,37 @@ class Follower:
                                         self.error is not None or self.watch.closed)
         return self.files.shown is not seen or self.error is not None
 
+    async def await_writes(self, paths: List[bytes], deadline: core.Deadline) -> None:
+        """Waits until it shows the writes of these nodes."""
+        if self._task is None and self._beginning.locked():
+            async with self._beginning:  # Its first reads may be older than the writes.
+                pass
+        if self._task is None or self._task.done():
+            return
+        shown = asyncio.Event()
+        expected = self.files.expect(paths, shown.set)
+        if expected is not None:
+            self.watch.arrived.set()
+            await self._wait(shown, self.files.patience(deadline))
+            self.files.abandon(expected)
+
+    async def _wait(self, event: asyncio.Event, timeout: Optional[float]) -> None:
+        """Before Python 3.12, asyncio.wait_for() may swallow a cancellation."""
+        timer = self._link.loop.call_later(LOOK if timeout is None else timeout, event.set)
+        try:
+            await event.wait()
+        finally:
+            timer.cancel()
+
     async def _follow(self) -> None:
         while not self.watch.closed and self.error is None:
-            await self.watch.arrived.wait()
+            if not self.files.is_awaited:
+                await self._wait(self.watch.arrived, LOOK)
             self.watch.arrived.clear()
             try:
                 await self._settle()
-            except Unavailable:  # It shows the last state until the cell is back.
+            except TRANSIENT as error:  # It shows the last state until the cell is back.
+                self.files.note_failure(error)()
                 await asyncio.sleep(SOON)
                 self.watch.arrived.set()
             except Exception as error:  # Raised where the program reads.
