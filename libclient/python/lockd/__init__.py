@@ -18,7 +18,7 @@ from lockd.errors import (Conflict, Denied, Error, Exists, Invalid, LockLost, No
                           OutcomeUnknown, QuotaReached, RegistrationLost, SelfDeadlock,
                           SessionEnded, Unavailable, Unsupported, WaitEnded)
 from lockd.files import Snapshot
-from lockd.held import Held, Term
+from lockd.held import Held, HeldAll, Term
 from lockd.jobs import once
 from lockd.mirror import Mirror
 from lockd.session import SessionState, SessionStatus
@@ -27,11 +27,11 @@ from lockd.values import Change, ChangeKind, Entry, File, Leader, Quota, Stat
 from lockd.writes import Committed, Create, Delete, Get, If, Put
 
 __all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
-           "Entry", "Error", "Exists", "File", "Get", "Held", "If", "Invalid", "Leader", "LockLost",
-           "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put", "Quota",
-           "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded", "SessionState",
-           "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable", "Unsupported", "WaitEnded",
-           "Watch", "connect", "once"]
+           "Entry", "Error", "Exists", "File", "Get", "Held", "HeldAll", "If", "Invalid", "Leader",
+           "LockLost", "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put",
+           "Quota", "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded",
+           "SessionState", "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable",
+           "Unsupported", "WaitEnded", "Watch", "connect", "once"]
 
 # Otherwise Python prints warnings on standard error if the program hasn't configured logging.
 logging.getLogger("lockd").addHandler(logging.NullHandler())

@@ -18,8 +18,7 @@ from typing import (Any, Callable, ContextManager, Generator, List, Optional, Se
                     Union)
 
 from lockd._native import ffi, lib
-from lockd.errors import (Conflict, Denied, Exists, Invalid, LockLost, OutcomeUnknown,
-                          answer_error, error_of, reaches_quota, text_of)
+from lockd.errors import Denied, Exists, answer_error, error_of, text_of
 from lockd.names import LOCAL, full_name
 from lockd.options import milliseconds
 from lockd.written import Written
@@ -28,7 +27,6 @@ T = TypeVar("T")
 
 _log = logging.getLogger("lockd")
 
-PLACES_MAX = 10_000
 TRY = 1.0  # How long a call without time of its own may look for a master.
 
 
@@ -210,7 +208,9 @@ def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadlin
     if answer.rc != lib.LOCKD_OK:
         # If the cell has opened a session after all, that one holds nothing and expires.
         error = (unavailable(client, "session") if answer.rc == lib.LOCKD_E_UNKNOWN
-                 else answer_error(answer, "session"))
+                 else answer_error(answer, "session", advice={
+                     lib.LOCKD_E_DENIED: "`lockctl whoami` shows whether the cell accepts this "
+                                         "client's certificate or credential"}))
         if answer.rc in (lib.LOCKD_E_UNAVAILABLE, lib.LOCKD_E_UNKNOWN):
             log(logging.WARNING, "%s", error)  # The program may wait forever.
         raise error
@@ -293,146 +293,6 @@ def make_parents(client: Owned, path: bytes, deadline: Deadline) -> Steps[None]:
             yield from make_directory(client, b"/".join(parts[:end]), deadline)
         except (Exists, Denied):
             pass  # It may exist where this client has no right.  If not, the caller's write fails.
-
-
-# --------------------------------------------------------------------- locks
-
-
-class Lock:
-    """A lock that was granted."""
-
-    def __init__(self, name: str, shared: bool, owned: Owned, session: Session) -> None:
-        self.name = name
-        self.shared = shared
-        self.owned = owned
-        self.session = session
-        self.token = int(lib.lockd_lock_token(owned.pointer))
-        self.sequencer = ffi.string(lib.lockd_lock_sequencer(owned.pointer)).decode()
-
-    @property
-    def held(self) -> bool:
-        return bool(lib.lockd_lock_held(self.owned.pointer))
-
-    @property
-    def valid_for(self) -> float:
-        return float(lib.lockd_lock_valid_for_ms(self.owned.pointer)) / 1000
-
-
-@dataclass(frozen=True)
-class LockOptions:
-    """`value` is None for a lock, and what the leader publishes for an election."""
-
-    name: str
-    shared: bool = False
-    lock_delay: float = 0.0
-    value: Optional[bytes] = None
-    places: Optional[int] = None
-
-    def to_native(self) -> Any:
-        options = ffi.new("struct lockd_lock_options *")
-        options.size = ffi.sizeof("struct lockd_lock_options")
-        if self.places is None:
-            options.mode = lib.LOCKD_SHARED if self.shared else lib.LOCKD_EXCLUSIVE
-        elif not isinstance(self.places, int):
-            raise TypeError(f"places must be an int, not {type(self.places).__name__}")
-        elif self.shared or not 1 <= self.places <= PLACES_MAX:
-            raise Invalid(f"places={self.places}, shared={self.shared}; a lock has 1 to "
-                          f"{PLACES_MAX} places, and then it is not shared")
-        else:
-            options.places = self.places
-        options.create = True
-        if not 0 <= self.lock_delay <= 60:
-            raise Invalid(f"a lock-delay of {self.lock_delay} s; it must be 0 to 60 seconds")
-        options.delay_ms = milliseconds(self.lock_delay)
-        return options
-
-
-def acquire(client: Owned, options: LockOptions, timeout: Optional[float]) -> Steps[Lock]:
-    """Waits for a lock, or until this client leads."""
-    path, deadline, pause, created = full_name(options.name), Deadline(timeout), 0.02, False
-    while True:
-        session: Session = yield NeedSession(deadline.or_try())
-        answer, lock = yield from request(options, path, session, deadline)
-        if lock is not None:
-            return lock
-        if answer.rc == lib.LOCKD_E_NO_NODE and not created:
-            try:
-                yield from make_parents(client, path, deadline.or_try())
-                created = True
-            except OutcomeUnknown:  # The session has ended meanwhile, or the time is over.
-                if deadline.left == 0:
-                    raise
-        elif answer.rc == lib.LOCKD_E_CONFLICT:  # Others use a different capacity.
-            raise Conflict(f"{options.name}: {text_of(answer.detail)}")
-        elif (answer.rc == lib.LOCKD_E_OVERLOADED and not reaches_quota(answer)
-              and deadline.left != 0):
-            yield Pause(pause)
-            pause = min(1.0, 2 * pause)
-        elif deadline.left == 0 or (session.alive and answer.rc != lib.LOCKD_E_UNKNOWN):
-            raise answer_error(answer, options.name, advice={
-                lib.LOCKD_E_LOCKED: "pass a longer timeout to wait for it"})
-        # Otherwise the session has ended, or in a group its lease at the lock's cell, and with it
-        # whatever it may have been granted.  Ask again.
-
-
-def request(options: LockOptions, path: bytes, session: Session, deadline: Deadline
-            ) -> Steps[Tuple[Any, Optional[Lock]]]:
-    """Asks for a lock once.  Returns the answer, and the lock if it was granted."""
-    owned, lock = Owned(session.owned), ffi.new("struct lockd_lock **")
-    native, value, granted = options.to_native(), options.value, None
-    native.owner = owned.identity
-
-    def start(note: Any) -> Any:
-        if value is None:
-            rc = lib.lockd_acquire_async(session.owned.pointer, path, native, deadline.left_ms,
-                                         ANSWERED, note, lock)
-        else:
-            rc = lib.lockd_campaign_async(session.owned.pointer, path, value, len(value), native,
-                                          deadline.left_ms, ANSWERED, note, lock)
-        owned.own(lib.OWNED_LOCK, lock[0])
-        return rc
-
-    try:
-        answer = yield start
-        if answer.rc == lib.LOCKD_OK and (yield from is_safe(session, deadline.or_try())):
-            granted = Lock(options.name, options.shared, owned, session)
-        return answer, granted
-    finally:
-        if granted is None:  # Also if the program was interrupted.  No object refers to this lock.
-            owned.own(lib.OWNED_LOCK, lock[0])  # A signal may have come before start() did it.
-            owned.free()
-
-
-def release(lock: Lock, timeout: float) -> Steps[Optional[Exception]]:
-    """Gives a lock back.  Returns why it may have been lost before; None: it was held till now."""
-    was_valid = lock.valid_for > 0
-    # With a deadline, the library would keep the lock if it found no master in time.
-    answer = yield Within(lambda note: lib.lockd_release_async(
-        lock.owned.pointer, lib.LOCKD_FOR_EVER, ANSWERED, note), timeout)
-    if was_valid or answer.rc == lib.LOCKD_OK:
-        return None
-    return lost(lock.name, lock.session.was_ended)
-
-
-def give_up(lock: Lock) -> None:
-    """Releases a lock that was lost, if the cell still has it.  Doesn't wait."""
-    lib.lockd_release_async(lock.owned.pointer, lib.LOCKD_FOR_EVER, ffi.NULL, ffi.NULL)
-
-
-def proclaim(lock: Lock, value: bytes, timeout: float) -> Steps[None]:
-    """Publishes a new value of the leader."""
-    answer = yield lambda note: lib.lockd_proclaim_async(
-        lock.owned.pointer, value, len(value), milliseconds(timeout), ANSWERED, note)
-    if answer.rc != lib.LOCKD_OK:
-        raise answer_error(answer, lock.name)
-
-
-def lost(name: str, by_operator: bool) -> LockLost:
-    if by_operator:
-        return LockLost(f"{name}: the lock was lost, because an operator has ended the session; "
-                        "check what was done under it, and take it again")
-    return LockLost(f"{name}: the lock was lost, because the cell was unreachable or closed, or "
-                    "this program was paused; check what was done under it, and take it again")
 
 
 # ------------------------------------------------------------------ watching

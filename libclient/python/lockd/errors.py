@@ -137,6 +137,8 @@ def error_of(rc: int, subject: str, detail: str = "", by_master: bool = False, *
     if rc == lib.LOCKD_E_SYSTEM:
         return OSError(ffi.errno, f"{subject}: {os.strerror(ffi.errno)}")
     kind, next_step = _NEXT.get(rc, _UNKNOWN_RESULT)
+    if rc == lib.LOCKD_E_INVALID and not detail:  # The call could not begin, so it has no answer.
+        detail = text_of(lib.lockd_invalid_reason())
     if detail and (rc == lib.LOCKD_E_TOO_LARGE or by_master and rc in _EXPLAINED):
         return kind(f"{subject}: {detail}")
     if detail and rc == lib.LOCKD_E_CONFLICT:  # `why` lists all reasons, and `detail` the one.

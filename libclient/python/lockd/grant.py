@@ -1,19 +1,27 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Locks and requests for them: what threads and asyncio have in common."""
+"""Locks that this program holds: what threads and asyncio have in common."""
 
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import os
 import sys
 import threading
 import weakref
 from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
-                    Sequence, TypeVar, Union)
+                    Sequence, Tuple, TypeVar, Union)
 
-from lockd import core
-from lockd.errors import Invalid, LockLost
+from lockd import acquire, core
+from lockd.errors import LockLost
 from lockd.names import encode, full_name, path_in_cell
+
+G = TypeVar("G", bound="Grant")
+
+# The locks whose blocks the running code may be in.  A thread's identity alone can't tell: a web
+# framework may enter a block on a pool thread, and lend that thread to the next request.
+_entered: contextvars.ContextVar[Tuple[weakref.ref[Grant], ...]] = contextvars.ContextVar(
+    "lockd", default=())
 
 
 class Flag(Protocol):
@@ -26,7 +34,7 @@ class Flag(Protocol):
     def clear(self) -> None: ...
 
 
-def _current_user() -> object:
+def current_user() -> object:
     """The task that runs, or else the thread."""
     asyncio = sys.modules.get("asyncio")
     try:
@@ -35,24 +43,80 @@ def _current_user() -> object:
         return threading.current_thread()
 
 
-class Grant(core.Holder):
-    """Common to both kinds of Held."""
+def _still_entered() -> List[Grant]:
+    alive = (reference() for reference in _entered.get())
+    return [held for held in alive if held is not None and held._unreleased]
+
+
+def own_locks() -> Dict[bytes, List[Grant]]:
+    """By path: the locks whose outermost block this thread or task is in.  A task is also in the
+    blocks around its event loop."""
+    found: Dict[bytes, List[Grant]] = {}
+    for held in _still_entered():
+        if (held._user() in (current_user(), threading.current_thread())
+                and held._pid == os.getpid() and not (held._deleted and held._lock is None)):
+            found.setdefault(held._path, []).append(held)
+    return found
+
+
+class Holding:
+    """One lock or several, which a block holds."""
 
     lost: Flag
 
-    def __init__(self, lock: core.Lock) -> None:
+    @property
+    def _members(self) -> Sequence[Grant]:
+        """Each lock once."""
+        raise NotImplementedError
+
+    def _enter(self) -> None:
+        """Assigns the locks to this thread or task, until they are released."""
+        outermost = [held for held in self._members if held._outer is None]
+        for held in outermost:
+            held._adopt()
+        _entered.set(tuple(map(weakref.ref, dict.fromkeys(_still_entered() + outermost))))
+
+    def _ended(self) -> Optional[Grant]:
+        """A lock that is no longer certain to be held."""
+        return next((held for held in self._members if held.valid_for == 0), None)
+
+    def _leave_all(self) -> Tuple[List[acquire.Lock], Optional[LockLost]]:
+        """The locks that are to be released, and why one was lost before."""
+        locks, problem = [], None
+        for held in self._members:
+            try:
+                lock = held._leave()
+            except LockLost as lost:
+                problem = problem or lost
+            else:
+                locks += [] if lock is None else [lock]
+        return locks, problem
+
+
+class Grant(Holding, core.Holder):
+    """Common to both kinds of Held.
+
+    An inner level of a reentrant lock is a Grant too, with the `outer` one's lock and `lost`.  It
+    learns of a loss by itself, but leaves the release to the outermost level."""
+
+    _link: Any  # The shell's.
+
+    def __init__(self, lock: acquire.Lock, outer: Optional[Grant]) -> None:
         self.name = lock.name
         self.token = lock.token  # For resources that refuse older holders.
         self.sequencer = lock.sequencer  # "NAME:MODE:TOKEN", for Cell.valid().
-        self._lock: Optional[core.Lock] = lock  # None: given back.
+        self._lock: Optional[acquire.Lock] = lock  # None: given back.
+        self._options = lock.options
+        self._outer = outer
         self._unreleased = [True]  # The thread that takes this out releases the lock.
         self._pid = os.getpid()
         self._deleted = False  # The program deletes the lock's file, or has done so.
         self._was_ended = False  # When it was given up, an operator had ended its session.
-        self._path = path_in_cell(full_name(lock.name))
-        self._shares_token = lock.shared
-        lock.session.by_token[self._path, lock.token] = self
-        self._adopt()
+        self._path = lock.options.path
+        self._sets: Tuple[weakref.ref[Grants[Any]], ...] = ()  # They are lost with this lock.
+        if outer is None:
+            lock.session.by_token[self._path, lock.token] = self
+            self._adopt()
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.sequencer}, valid for {self.valid_for:.1f} s>"
@@ -64,19 +128,44 @@ class Grant(core.Holder):
         return 0.0 if lock is None or self.lost.is_set() else lock.valid_for
 
     def check(self, seconds: float = 0.0) -> None:
-        """Raises LockLost unless the lock is certain to be held for this long."""
-        if not self.valid_for > seconds:
-            raise self._loss()
+        """Returns if the lock is certain to be held for this long.
+
+        Raises: LockLost."""
+        left = self.valid_for
+        if not left > seconds:
+            raise self._loss() if left == 0 else LockLost(
+                f"{self.name}: the lock is certain to be held for {left:.1f} s, not for {seconds} "
+                "s; take shorter steps, or pass a longer lease to connect()")
+
+    @property
+    def _members(self) -> Sequence[Grant]:
+        return (self,)
+
+    def _set_lost(self) -> None:
+        self.lost.set()
+        for whole in self._live_sets():
+            whole.lost.set()
+
+    def _clear_lost(self) -> None:
+        self.lost.clear()
+        for whole in self._live_sets():
+            whole.lost.clear()
+            if whole.lost.is_set():  # By another of its locks.
+                whole.lost.set()
+
+    def _live_sets(self) -> List[Grants[Any]]:
+        alive = (reference() for reference in self._sets)
+        return [whole for whole in alive if whole is not None and not whole._released]
 
     def _adopt(self) -> None:
         """Assigns the lock to this thread or task, which may then delete its file."""
-        user, lock = _current_user(), self._lock
+        user, lock = current_user(), self._lock
         self._user = weakref.ref(user)
         if lock is not None:
             lock.session.by_user[self._path, id(user)] = self
 
     @contextlib.contextmanager
-    def _deleting(self, lock: core.Lock) -> Iterator[None]:
+    def _deleting(self, lock: acquire.Lock) -> Iterator[None]:
         """Around a call that may delete the lock's file.  Another client may get the lock before
         the answer arrives, so `lost` is set first, and cleared if the file has stayed."""
         if self.lost.is_set():
@@ -85,15 +174,15 @@ class Grant(core.Holder):
         holders = lock.session.holders
         try:
             self._deleted = True
-            self.lost.set()
+            self._set_lost()
             yield
         finally:
             lock.session.end_if_due()
             if lock.held:
-                self.lost.clear()
+                self._clear_lost()
                 self._deleted = False
                 if self not in holders:  # It has ended meanwhile.
-                    self.lost.set()
+                    self._set_lost()
             elif self in holders:
                 holders.discard(self)
                 self._give_up()  # If the call was interrupted, the delete may yet be refused.
@@ -101,6 +190,8 @@ class Grant(core.Holder):
                 self._deleted = False
 
     def _loss(self) -> LockLost:
+        if self._outer is not None and self._unreleased:
+            return self._outer._loss()
         if self._pid != os.getpid():
             return LockLost(f"{self.name}: the lock is the parent's, not this forked process's; "
                             "take one here")
@@ -113,14 +204,20 @@ class Grant(core.Holder):
 
     def _lost_lease(self) -> LockLost:
         lock = self._lock
-        return core.lost(self.name, self._was_ended if lock is None else lock.session.was_ended)
+        return acquire.lost(self.name, self._was_ended if lock is None else lock.session.was_ended)
 
-    def _leave(self) -> Optional[core.Lock]:
+    def _leave(self) -> Optional[acquire.Lock]:
         """The lock, for its release.  None: that was done before.  Raises LockLost."""
         lost, problem = self.lost.is_set(), self._loss()
         try:
             self._unreleased.pop()
         except IndexError:
+            return None
+        outer = self._outer
+        if outer is not None:
+            self._give_up()
+            if lost and (self._pid != os.getpid() or outer._unreleased and not outer._deleted):
+                raise problem
             return None
         if self._deleted and self._pid == os.getpid():
             self._give_up()
@@ -131,7 +228,7 @@ class Grant(core.Holder):
         lock, self._lock = self._lock, None
         if lock is not None:
             lock.session.holders.discard(self)
-        self.lost.set()  # For code that still works under it.
+        self._set_lost()  # For code that still works under it.
         return lock
 
     def _give_up(self) -> None:
@@ -139,44 +236,98 @@ class Grant(core.Holder):
         lock, self._lock = self._lock, None
         if lock is not None:
             self._was_ended = lock.session.was_ended
-            core.give_up(lock)
+            if self._outer is None:
+                acquire.give_up(lock)
+            else:
+                lock.session.holders.discard(self)
 
 
-class Grants:
+class Grants(Holding, Generic[G]):
     """Common to both kinds of HeldAll."""
 
-    _members: Sequence[Grant]  # Each lock once.
+    def __init__(self, names: Sequence[str], locks: Sequence[G]) -> None:
+        self.names = tuple(names)  # As they were given.
+        self._by_path = {held._path: held for held in locks}
+        self._released = False
+        self.tokens = {name: self[name].token for name in names}
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.tokens}, valid for {self.valid_for:.1f} s>"
+
+    def __getitem__(self, name: Union[str, int]) -> G:
+        """A lock, by any spelling of its name or by its position.  Raises KeyError."""
+        given = self.names[name] if isinstance(name, int) else name
+        held = self._by_path.get(path_in_cell(full_name(given)))
+        if held is None:
+            raise KeyError(name)
+        return held
+
+    def __iter__(self) -> Iterator[G]:
+        """The lock of each name, in the order in which the names were given."""
+        return (self[name] for name in self.names)
+
+    def __len__(self) -> int:
+        return len(self.names)
+
+    def __contains__(self, name: object) -> bool:
+        return isinstance(name, str) and path_in_cell(full_name(name)) in self._by_path
+
+    @property
+    def valid_for(self) -> float:
+        """For how many seconds all locks are certain to be held.  0.0: don't rely on them."""
+        return min(held.valid_for for held in self._members)
+
+    def check(self, seconds: float = 0.0) -> None:
+        """Returns if all locks are certain to be held for this long.
+
+        Raises: LockLost."""
+        for held in self._members:
+            held.check(seconds)
+
+    @property
+    def _members(self) -> Sequence[G]:
+        return tuple(self._by_path.values())
+
+    def _follow(self) -> None:
+        """From now on, the loss of any lock sets `lost`."""
+        for held in self._members:
+            root = held._outer or held
+            root._sets = tuple(map(weakref.ref, (*root._live_sets(), self)))
+
+    def _leave_all(self) -> Tuple[List[acquire.Lock], Optional[LockLost]]:
+        self._released = True
+        self.lost.set()
+        return super()._leave_all()
 
 
-Guard = Union[Grant, Grants, str, None]
+Guard = Union[Holding, str, None]
 
 
-def sequencers_of(guard: Union[Grant, Grants, str]) -> List[bytes]:
+def sequencers_of(guard: Union[Holding, str]) -> List[bytes]:
     """The locks that a write depends on.  Raises LockLost if one of this program's is lost."""
     if isinstance(guard, str):
         return [encode(guard)]
-    if not isinstance(guard, (Grant, Grants)):
+    if not isinstance(guard, Holding):
         raise TypeError("if_lock must be a lock that this program holds, or the sequencer of one, "
                         f"not {type(guard).__name__}")
-    members = guard._members if isinstance(guard, Grants) else [guard]
-    for held in members:
+    for held in guard._members:
         held.check()
-    return [encode(held.sequencer) for held in members]
+    return [encode(held.sequencer) for held in guard._members]
 
 
 def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Grant]:
     """The lock that a delete of this path may end: its guard, or this thread's or task's."""
-    if isinstance(guard, Grants):
-        guard = next((each for each in guard._members if each._path == path), None)
+    if isinstance(guard, Holding):
+        guard = next((each._outer or each for each in guard._members if each._path == path), None)
     held: Optional[Grant] = guard if isinstance(guard, Grant) else None
     if isinstance(guard, str):
         name, _, token = guard.rpartition(":")
         is_token = token.isdecimal() and len(token) <= 20  # int() raises for a very long one.
         if is_token and path_in_cell(encode(name.rpartition(":")[0])) == path:
             held = session.by_token.get((path, int(token)))
-    if held is not None and held._path == path and (held is guard or not held._shares_token):
+    if held is not None and held._path == path and (held is guard or not held._options.shared):
         return held
-    user = _current_user()
+    user = current_user()
     held = session.by_user.get((path, id(user)))
     return held if held is not None and held._user() is user else None
 
@@ -190,37 +341,3 @@ def deleting(session: core.Session, name: str, guard: Guard, native: Any) -> Con
         return contextlib.nullcontext()
     native.owner = lock.owned.identity
     return held._deleting(lock)
-
-
-G = TypeVar("G", bound=Grant)
-
-
-class RequestBase(Generic[G]):
-    """Common to both kinds of Request.  An object has one lock at a time."""
-
-    def __init__(self, options: core.LockOptions, timeout: Optional[float]) -> None:
-        self._options = options
-        self._timeout = timeout
-        self._held: Optional[G] = None
-        self._users: Dict[int, object] = {}  # By process: what waits, or is in a block.
-
-    def __repr__(self) -> str:
-        return f"<lock {self._options.name}; acquire() or a with statement takes it>"
-
-    def _take(self) -> None:
-        """Reserves the object, until _free().  Raises Invalid if it is in use."""
-        user = object()
-        if self._users.setdefault(os.getpid(), user) is user:
-            if self._held is None or self._held.lost.is_set():
-                return
-            self._free()
-        raise Invalid(f"{self._options.name}: this object has the lock, or waits for it; call "
-                      "lock() for each")
-
-    def _free(self) -> None:
-        self._users.pop(os.getpid(), None)
-
-    def _acquired(self) -> G:
-        if self._held is None:
-            raise Invalid(f"{self._options.name}: the lock wasn't acquired")
-        return self._held

@@ -7,15 +7,15 @@ import logging
 import os
 import threading
 from types import TracebackType
-from typing import Callable, Optional, Type, TypeVar
+from typing import Callable, Optional, Sequence, Type, TypeVar
 
-from lockd import core
+from lockd import acquire, core
 from lockd.errors import LockLost
-from lockd.grant import Grant, RequestBase
+from lockd.grant import Grant, Grants, Holding
 from lockd.threads import Link
 from lockd.values import Content, content_of
 
-H = TypeVar("H", bound="Held")
+B = TypeVar("B", bound="Block")
 
 _log = logging.getLogger("lockd")
 
@@ -40,57 +40,92 @@ class Lost(threading.Event):
         return super().wait(timeout) or self.is_set()
 
 
-class Held(Grant):
-    """A lock that this program holds.
+class AnyLost(threading.Event):
+    """Set when one of several locks is about to be lost.  Like Lost, it also checks the clock."""
 
-    `lost` is set when the program gives it back, or else some seconds before the cell can grant it
-    to another client."""
+    def __init__(self, parts: Sequence[threading.Event]) -> None:
+        super().__init__()
+        self._parts = parts
 
-    lost: threading.Event
+    def is_set(self) -> bool:
+        return super().is_set() or any(part.is_set() for part in self._parts)
 
-    def __init__(self, cell: Callable[[], Link], lock: core.Lock,
-                 on_lost: Optional[Callable[[Held], object]]) -> None:
-        super().__init__(lock)
-        self.lost = Lost(lock.session)
-        self._cell = cell  # It must live as long as its locks.
-        self._link = link = cell()
-        self._on_lost = on_lost
-        self._margin = lock.session.margin
-        self._in_block = False
-        link.hold(lock.session, self)
+    def wait(self, timeout: Optional[float] = None) -> bool:
+        return self.is_set() or super().wait(timeout) or self.is_set()
+
+
+class Block(Holding):
+    """The context manager of Held and HeldAll."""
+
+    _link: Link
+
+    @property
+    def _members(self) -> Sequence[Held]:
+        raise NotImplementedError
 
     def release(self) -> None:
-        """Gives the lock back.  Raises LockLost if it was lost meanwhile."""
-        lock = self._leave()
-        if lock is not None:
-            try:
-                problem = self._link.run(core.release(lock, self._link.options.timeout))
-            except BaseException:  # A signal may have come before it began.
-                core.give_up(lock)
-                raise
-            if problem is not None:
-                raise problem
+        """Gives the lock back.
 
-    def __enter__(self: H) -> H:
-        if self.valid_for == 0:
+        Raises: LockLost if it was lost meanwhile."""
+        locks, problem = self._leave_all()
+        if locks:
+            try:
+                deadline = core.Deadline(self._link.options.timeout)
+                problem = self._link.run(acquire.release(locks, deadline)) or problem
+            except BaseException:  # A signal may have come before it began.
+                for lock in locks:
+                    acquire.give_up(lock)
+                raise
+        if problem is not None:
+            raise problem
+
+    def __enter__(self: B) -> B:
+        """Raises: LockLost."""
+        ended = self._ended()
+        if ended is not None:
             self.release()  # Raises LockLost, unless it was released before.
-            raise self._loss()
-        self._in_block = True
-        self._adopt()
+            raise ended._loss()
+        for held in self._members:
+            held._in_block = True
+        self._enter()
         return self
 
     def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                  trace: Optional[TracebackType]) -> None:
+        """Raises: LockLost."""
         try:
             self.release()
         except LockLost as lost:
             if error is None or (isinstance(error, Exception) and not isinstance(error, LockLost)):
                 raise lost from error
 
+
+class Held(Grant, Block):
+    """A lock that this program holds.
+
+    `lost` is set when the program gives it back, or else some seconds before the cell can grant it
+    to another client."""
+
+    lost: threading.Event
+    _link: Link
+
+    def __init__(self, cell: Callable[[], Link], lock: acquire.Lock, outer: Optional[Held]) -> None:
+        super().__init__(lock, outer)
+        self.lost = Lost(lock.session) if outer is None else outer.lost
+        self._cell = cell  # It must live as long as its locks.
+        self._link = cell() if outer is None else outer._link
+        self._on_lost: Optional[Callable[[Held], object]] = None
+        self._margin = lock.session.margin
+        self._in_block = False
+
+    @property
+    def _members(self) -> Sequence[Held]:
+        return (self,)
+
     def _end(self) -> None:
         if self._pid != os.getpid():
             threading.Event.__init__(self.lost)  # A thread of the parent may have locked it.
-        self.lost.set()
+        self._set_lost()
 
     def _report_loss(self) -> None:
         self._link.call_later(self._margin, self._give_up_idle)  # The program needs that to stop.
@@ -101,7 +136,8 @@ class Held(Grant):
                      error)
 
     def _tell(self) -> None:
-        core.log(logging.WARNING, "the lock %s is lost", self.name)
+        if self._outer is None:
+            core.log(logging.WARNING, "the lock %s is lost", self.name)
         if self._on_lost is not None:
             try:
                 self._on_lost(self)
@@ -117,59 +153,25 @@ class Term(Held):
     """The time for which this program leads."""
 
     def proclaim(self, value: Content) -> None:
-        """Publishes a new value."""
+        """Publishes a new value.
+
+        Raises: LockLost, Denied, Unavailable, OutcomeUnknown, Invalid."""
         lock = self._lock
         if lock is None:
             raise self._loss()
-        self._link.run(core.proclaim(lock, content_of(value), self._link.options.timeout))
+        self._link.run(acquire.proclaim(lock, content_of(value), self._link.options.timeout))
 
 
-class Request(RequestBase[H]):
-    """What lock() and elect() return: a context manager.  Without a block, acquire() takes the
-    lock, and release() of this object or of the result gives it back."""
+class HeldAll(Grants[Held], Block):
+    """Several locks that this program holds.
 
-    def __init__(self, cell: Callable[[], Link], kind: Type[H], options: core.LockOptions,
-                 timeout: Optional[float], on_lost: Optional[Callable[[Held], object]]) -> None:
-        super().__init__(options, timeout)
-        if on_lost is not None and not callable(on_lost):
-            raise TypeError(f"on_lost must be a function, not {type(on_lost).__name__}")
-        self._cell = cell
-        self._kind = kind
-        self._on_lost = on_lost
+    `held[name]` is the Held of one, and `tokens` has the token of each name.  Iteration gives the
+    Held of each name.  `lost` is set when any of the locks is lost."""
 
-    def acquire(self) -> H:
-        """Waits for the lock."""
-        self._take()
-        try:
-            return self._ask()
-        finally:
-            self._free()
+    lost: threading.Event
 
-    def release(self) -> None:
-        """Gives the lock back.  Raises LockLost if it was lost meanwhile."""
-        self._acquired().release()
-
-    def __enter__(self) -> H:
-        self._take()
-        try:
-            return self._ask().__enter__()
-        except BaseException:
-            self._free()
-            raise
-
-    def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
-                 trace: Optional[TracebackType]) -> None:
-        try:
-            self._acquired().__exit__(kind, error, trace)
-        finally:
-            self._free()
-
-    def _ask(self) -> H:
-        link = self._cell()
-        lock = link.run(core.acquire(link.client, self._options, self._timeout))
-        try:
-            self._held = self._kind(self._cell, lock, self._on_lost)
-        except BaseException:  # A signal handler has raised, and no object refers to the lock.
-            core.give_up(lock)
-            raise
-        return self._held
+    def __init__(self, names: Sequence[str], locks: Sequence[Held]) -> None:
+        super().__init__(names, locks)
+        self.lost = AnyLost([held.lost for held in locks])
+        self._link = locks[0]._link
+        self._follow()

@@ -10,7 +10,7 @@ than the lease loses the locks; run it with asyncio.to_thread().
 """
 
 from lockd.aio.cell import Cell, connect
-from lockd.aio.held import Held, Term
+from lockd.aio.held import Held, HeldAll, Term
 from lockd.aio.jobs import once
 from lockd.aio.mirror import Mirror
 from lockd.aio.streams import Observer, Watch
@@ -23,8 +23,8 @@ from lockd.values import Change, ChangeKind, Entry, File, Leader, Quota, Stat
 from lockd.writes import Committed, Create, Delete, Get, If, Put
 
 __all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
-           "Entry", "Error", "Exists", "File", "Get", "Held", "If", "Invalid", "Leader", "LockLost",
-           "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put", "Quota",
-           "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded", "SessionState",
-           "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable", "Unsupported", "WaitEnded",
-           "Watch", "connect", "once"]
+           "Entry", "Error", "Exists", "File", "Get", "Held", "HeldAll", "If", "Invalid", "Leader",
+           "LockLost", "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put",
+           "Quota", "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded",
+           "SessionState", "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable",
+           "Unsupported", "WaitEnded", "Watch", "connect", "once"]

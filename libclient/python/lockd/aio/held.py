@@ -7,15 +7,15 @@ import asyncio
 import logging
 import threading
 from types import TracebackType
-from typing import Any, Optional, Type, TypeVar
+from typing import Any, Optional, Sequence, Type, TypeVar
 
-from lockd import core
+from lockd import acquire, core
 from lockd.aio.loop import Link
 from lockd.errors import LockLost
-from lockd.grant import Grant, RequestBase
+from lockd.grant import Grant, Grants, Holding
 from lockd.values import Content, content_of
 
-H = TypeVar("H", bound="Held")
+B = TypeVar("B", bound="Block")
 
 
 class Lost(asyncio.Event):
@@ -37,65 +37,70 @@ class Lost(asyncio.Event):
         return super().is_set()
 
 
-class Held(Grant):
-    """A lock that this program holds.
+class AnyLost(asyncio.Event):
+    """Set when one of several locks is about to be lost.  Like Lost, it also checks the clock."""
 
-    `lost` is set when the program gives it back, or else some seconds before the cell can grant it
-    to another client.  A block that never awaits can't be cancelled, and stops the loop, which
-    sends the KeepAlives.  Run it in a thread that calls check() before each step."""
+    def __init__(self, parts: Sequence[asyncio.Event]) -> None:
+        super().__init__()
+        self._parts = parts
 
-    lost: asyncio.Event
+    def is_set(self) -> bool:
+        return super().is_set() or any(part.is_set() for part in self._parts)
 
-    def __init__(self, link: Link, lock: core.Lock) -> None:
-        super().__init__(lock)
-        self.lost = Lost(lock.session)
-        self._link = link
-        self._task: Optional[asyncio.Task[Any]] = None  # That runs the block.
-        self._cancels = 0  # Of the task, before the block.
-        self._cancelled = False
-        self._margin = lock.session.margin
-        link.hold(lock.session, self)
+
+class Block(Holding):
+    """The context manager of Held and HeldAll."""
+
+    _link: Link
+    _task: Optional[asyncio.Task[Any]] = None  # That runs the block.
+    _cancels = 0  # Of the task, before the block.
+    _cancelled_by: Optional[Held] = None
+
+    @property
+    def _members(self) -> Sequence[Held]:
+        raise NotImplementedError
 
     async def release(self) -> None:
-        """Gives the lock back.  Raises LockLost if it was lost meanwhile."""
-        lock = self._leave()
-        if lock is not None:
-            problem = await self._link.run(core.release(lock, self._link.options.timeout))
-            if problem is not None:
-                raise problem
+        """Gives the lock back.
 
-    def _end(self) -> None:
-        self.lost.set()
-        if self._task is None or self._link.loop.is_closed():
+        Raises: LockLost if it was lost meanwhile, and Invalid if its event loop has ended."""
+        locks, problem = self._leave_all()
+        if locks:
+            deadline = core.Deadline(self._link.options.timeout)
+            problem = await self._link.run(acquire.release(locks, deadline)) or problem
+        if problem is not None:
+            raise problem
+
+    def _cancel(self, lost: Held) -> None:
+        if self._task is None or self._cancelled_by is not None or self._link.loop.is_closed():
             return
         if not (self._link.closed and self._task is asyncio.current_task()):
-            self._cancelled = True
+            self._cancelled_by = lost
             self._task.cancel()
 
-    def _report_loss(self) -> None:
-        core.log(logging.WARNING, "the lock %s is lost", self.name)
-        if not self._link.loop.is_closed():  # The program needs that time to stop.
-            self._link.loop.call_later(self._margin, self._give_up_idle)
-
-    def _give_up_idle(self) -> None:
-        if self._task is None:  # The end of a block gives it back.
-            self._give_up()
-
-    async def __aenter__(self: H) -> H:
-        if self.valid_for == 0:
+    async def __aenter__(self: B) -> B:
+        """Raises: LockLost."""
+        ended = self._ended()
+        if ended is not None:
             await self.release()  # Raises LockLost, unless it was released before.
-            raise self._loss()
-        self._adopt()
+            raise ended._loss()
+        for held in self._members:
+            held._block = self
+        self._enter()
         self._task = asyncio.current_task()
         self._cancels = _cancels(self._task)
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                         trace: Optional[TracebackType]) -> None:
+        """Raises: LockLost."""
         task, self._task = self._task, None
-        others = self._cancelled and await _take_back(task, self._cancels, error)
+        cause, self._cancelled_by = self._cancelled_by, None
+        for held in self._members:
+            held._block = None
+        others = cause is not None and await _take_back(task, self._cancels, error)
         # The block may have released the lock after it was cancelled.
-        lost = self._lost_lease() if self._cancelled else None
+        lost = None if cause is None else cause._lost_lease()
         try:
             await self.release()
         except LockLost as problem:
@@ -105,8 +110,45 @@ class Held(Grant):
         if others:  # The program has cancelled the task, too.
             raise asyncio.CancelledError from lost
         if error is None or isinstance(error, Exception) or (
-                self._cancelled and isinstance(error, asyncio.CancelledError)):
+                cause is not None and isinstance(error, asyncio.CancelledError)):
             raise lost from error
+
+
+class Held(Grant, Block):
+    """A lock that this program holds.
+
+    `lost` is set when the program gives it back, or else some seconds before the cell can grant it
+    to another client.  A block that never awaits can't be cancelled, and stops the loop, which
+    sends the KeepAlives.  Run it in a thread that calls check() before each step."""
+
+    lost: asyncio.Event
+    _link: Link
+
+    def __init__(self, link: Link, lock: acquire.Lock, outer: Optional[Held]) -> None:
+        super().__init__(lock, outer)
+        self.lost = Lost(lock.session) if outer is None else outer.lost
+        self._link = link if outer is None else outer._link
+        self._block: Optional[Block] = None  # That runs under this lock.
+        self._margin = lock.session.margin
+
+    @property
+    def _members(self) -> Sequence[Held]:
+        return (self,)
+
+    def _end(self) -> None:
+        self._set_lost()
+        if self._block is not None:
+            self._block._cancel(self)
+
+    def _report_loss(self) -> None:
+        if self._outer is None:
+            core.log(logging.WARNING, "the lock %s is lost", self.name)
+        if not self._link.loop.is_closed():  # The program needs that time to stop.
+            self._link.loop.call_later(self._margin, self._give_up_idle)
+
+    def _give_up_idle(self) -> None:
+        if self._block is None:  # The end of a block gives it back.
+            self._give_up()
 
 
 async def _take_back(task: Any, before: int, error: Optional[BaseException]) -> bool:
@@ -128,52 +170,25 @@ class Term(Held):
     """The time for which this program leads."""
 
     async def proclaim(self, value: Content) -> None:
-        """Publishes a new value."""
+        """Publishes a new value.
+
+        Raises: LockLost, Denied, Unavailable, OutcomeUnknown, Invalid."""
         lock = self._lock
         if lock is None:
             raise self._loss()
-        await self._link.run(core.proclaim(lock, content_of(value), self._link.options.timeout))
+        await self._link.run(acquire.proclaim(lock, content_of(value), self._link.options.timeout))
 
 
-class Request(RequestBase[H]):
-    """What lock() and elect() return: a context manager.  Without a block, acquire() takes the
-    lock, and release() of this object or of the result gives it back."""
+class HeldAll(Grants[Held], Block):
+    """Several locks that this program holds.
 
-    def __init__(self, link: Link, kind: Type[H], options: core.LockOptions,
-                 timeout: Optional[float]) -> None:
-        super().__init__(options, timeout)
-        self._link = link
-        self._kind = kind
+    `held[name]` is the Held of one, and `tokens` has the token of each name.  Iteration gives the
+    Held of each name.  `lost` is set when any of the locks is lost."""
 
-    async def acquire(self) -> H:
-        """Waits for the lock."""
-        self._take()
-        try:
-            return await self._ask()
-        finally:
-            self._free()
+    lost: asyncio.Event
 
-    async def release(self) -> None:
-        """Gives the lock back.  Raises LockLost if it was lost meanwhile."""
-        await self._acquired().release()
-
-    async def __aenter__(self) -> H:
-        self._take()
-        try:
-            return await (await self._ask()).__aenter__()
-        except BaseException:
-            self._free()
-            raise
-
-    async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
-                        trace: Optional[TracebackType]) -> None:
-        try:
-            await self._acquired().__aexit__(kind, error, trace)
-        finally:
-            self._free()
-
-    async def _ask(self) -> H:
-        link = self._link
-        lock = await link.run(core.acquire(link.client, self._options, self._timeout))
-        self._held = self._kind(link, lock)
-        return self._held
+    def __init__(self, names: Sequence[str], locks: Sequence[Held]) -> None:
+        super().__init__(names, locks)
+        self.lost = AnyLost([held.lost for held in locks])
+        self._link = locks[0]._link
+        self._follow()

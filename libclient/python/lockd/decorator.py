@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Functions that run under a lock: what the decorators for threads and asyncio have in common."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+from typing import TYPE_CHECKING, Any, Callable, Dict, Optional, Protocol, Tuple, TypeVar
+
+from lockd.core import Deadline
+from lockd.request import Wanted
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec
+
+    P = ParamSpec("P")
+    H = TypeVar("H", contravariant=True)
+    S = TypeVar("S", contravariant=True)
+    R = TypeVar("R", covariant=True)
+
+    class TakesHeld(Protocol[H, P, R]):
+        def __call__(self, held: H, *arguments: P.args, **named: P.kwargs) -> R: ...
+
+    class MethodTakesHeld(Protocol[S, H, P, R]):
+        def __call__(self, __self: S, held: H, *arguments: P.args, **named: P.kwargs) -> R: ...
+
+# What @contextmanager and @asynccontextmanager make of a generator.
+_MANAGERS = (contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
+
+
+def calls_one(function: object, test: Callable[..., Any]) -> bool:
+    """Whether a function, a partial or a callable object passes a test of `inspect`.  A wrapper
+    counts by itself, since it may run what it wraps to its end."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    return bool(test(function) or test(getattr(type(function), "__call__", None)))
+
+
+class Decorated:
+    """A function that was checked, and that gets the lock if it has a parameter `held`."""
+
+    def __init__(self, function: Callable[..., Any], wanted: Wanted, awaited: bool) -> None:
+        self._function = function
+        self._subject = str(wanted)
+        self._check_kind(awaited)
+        Deadline(wanted.timeout)  # Wrong arguments show at once, not at the first call.
+        wanted.options.to_native()
+        if not any(map(callable, wanted.names)):
+            wanted.locks()
+        self._signature: Optional[inspect.Signature] = None  # Without `held`, if it has that.
+        self._position: Optional[int] = None  # Of `held`, unless it is a keyword.
+        with contextlib.suppress(ValueError):  # Some built-in functions have no signature.
+            self._find_held(inspect.signature(function))
+        self._refuse_template(wanted)
+
+    def wrap(self, wrapper: F) -> F:
+        """Gives the wrapper the function's name, and the signature that callers see."""
+        functools.update_wrapper(wrapper, self._function)
+        if self._signature is not None:
+            setattr(wrapper, "__signature__", self._signature)
+        return wrapper
+
+    def call(self, held: object, arguments: Tuple[object, ...], named: Dict[str, object]) -> Any:
+        at = self._position
+        if self._signature is None:
+            return self._function(*arguments, **named)
+        if at is None or len(arguments) < at:
+            return self._function(*arguments, **named, held=held)
+        return self._function(*arguments[:at], held, *arguments[at:], **named)
+
+    def finished(self, result: Any) -> Any:
+        """The function's result.  Raises TypeError if that is work that has yet to run."""
+        if inspect.iscoroutine(result) or inspect.isgenerator(result):
+            result.close()
+        elif not inspect.isasyncgen(result) and not isinstance(result, _MANAGERS):
+            return result
+        raise self._refusal(f"has returned a {type(result).__name__}",
+                            "finish the work in the function, or take the lock where the work runs")
+
+    def _check_kind(self, awaited: bool) -> None:
+        function = self._function
+        if isinstance(function, (type, staticmethod, classmethod)) or not callable(function):
+            raise TypeError(f"{self._subject}: a lock decorates a function, not a "
+                            f"{type(function).__name__}; write @cell.lock(NAME) right above a def")
+        if calls_one(function, inspect.isgeneratorfunction) or calls_one(
+                function, inspect.isasyncgenfunction):
+            raise self._refusal("is a generator", "use a with statement in the generator")
+        if calls_one(function, inspect.iscoroutinefunction):
+            if not awaited:
+                raise self._refusal("is an async def", "use a cell of lockd.aio")
+        elif awaited and not calls_one(inspect.unwrap(function), inspect.iscoroutinefunction):
+            raise TypeError(f"{self._subject}: a lock of lockd.aio decorates an async def; for "
+                            "other functions, use a cell of lockd.connect()")
+
+    def _find_held(self, signature: inspect.Signature) -> None:
+        held = signature.parameters.get("held")
+        if held is None or held.kind in (held.VAR_POSITIONAL, held.VAR_KEYWORD):
+            return
+        self._signature = signature.replace(
+            parameters=[each for each in signature.parameters.values() if each is not held])
+        if held.kind is not held.KEYWORD_ONLY:
+            self._position = list(signature.parameters).index("held")
+
+    def _refuse_template(self, wanted: Wanted) -> None:
+        """All calls would silently share one lock."""
+        code = getattr(inspect.unwrap(self._function), "__code__", None)
+        parameters = code.co_varnames[:code.co_argcount + code.co_kwonlyargcount] if code else ()
+        for name in wanted.names:
+            if isinstance(name, str) and any("{" + each + end in name
+                                             for each in parameters for end in "}.[:!"):
+                raise TypeError(f"{name}: a name isn't a template; pass a function that returns "
+                                f"the name, such as lambda {', '.join(parameters)}: f{name!r}")
+
+    def _refusal(self, what: str, advice: str) -> TypeError:
+        return TypeError(f"{self._subject}: the function {what}, so its work would run without "
+                         f"the lock; {advice}")
