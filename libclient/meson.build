@@ -11,10 +11,10 @@ wire_sources = files(
 wire_lib = static_library('wire', wire_sources, include_directories: root, dependencies: jansson,
   pic: true, gnu_symbol_visibility: 'hidden')
 
-# What a cell's status means, in words; the daemon and the tools use it.
+# What a cell's status means, in words; the daemon and the tools use it, too.
 health_lib = static_library('health',
   'shared/health/health.c', 'shared/health/no_master.c', 'shared/health/replica.c',
-  include_directories: root, link_with: wire_lib)
+  include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')
 
 # Each thread's reason for LOCKD_E_INVALID.
 invalid_lib = static_library('invalid', 'shared/invalid.c', include_directories: root, pic: true,
@@ -24,7 +24,8 @@ invalid_lib = static_library('invalid', 'shared/invalid.c', include_directories:
 client_engine_sources = files(
   'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c',
   'engine/call.c', 'engine/deletion.c', 'engine/election.c', 'engine/endpoints.c',
-  'engine/engine.c', 'engine/event.c', 'engine/handle.c', 'engine/input.c', 'engine/link.c',
+  'engine/engine.c', 'engine/event.c', 'engine/handle.c', 'engine/health.c', 'engine/input.c',
+  'engine/link.c',
   'engine/lock.c', 'engine/log.c', 'engine/observer.c', 'engine/raw.c', 'engine/reply.c',
   'engine/request.c', 'engine/session.c', 'engine/strings.c', 'engine/timers.c', 'engine/txn.c',
   'engine/watch.c', 'engine/watch_pages.c',
@@ -35,7 +36,7 @@ client_engine_sources = files(
   'group/watch_follow.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,
-  include_directories: root, link_with: [invalid_lib, wire_lib], pic: true,
+  include_directories: root, link_with: [health_lib, invalid_lib, wire_lib], pic: true,
   gnu_symbol_visibility: 'hidden')
 
 # The check of tokens, for the owners of what locks protect; it needs no client.
@@ -69,14 +70,14 @@ tls_lib = static_library('tls',
 client_driver_lib = static_library('client_driver',
   'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/channel.c',
   'driver/client.c', 'driver/connection.c', 'driver/driver.c', 'driver/events.c',
-  'driver/fork_stamp.c', 'driver/handles.c', 'driver/names.c', 'driver/options.c',
+  'driver/fork_stamp.c', 'driver/handles.c', 'driver/health.c', 'driver/names.c', 'driver/options.c',
   'driver/reads.c',
   include_directories: root, link_with: [clock_lib, resolve_lib, tls_lib],
   dependencies: threads, pic: true, gnu_symbol_visibility: 'hidden')
 
 # All of the client library but the protocol, which others link as well.
-client_libs = [client_driver_lib, client_engine_lib, clock_lib, fence_lib, invalid_lib, resolve_lib,
-  tls_lib]
+client_libs = [client_driver_lib, client_engine_lib, clock_lib, fence_lib, health_lib, invalid_lib,
+  resolve_lib, tls_lib]
 
 # The Python package is built if cffi and Python's headers are installed.
 python3 = import('python').find_installation(modules: ['cffi'], required: get_option('wheel'))

@@ -7,7 +7,7 @@ mover_lib = static_library('mover',
   include_directories: root)
 
 # It contains the client library, because commands for operators use its raw clients.
-lockctl_libs = [mover_lib, health_lib, client_libs, wire_lib, store_lib, lease_lib, paxos_lib]
+lockctl_libs = [mover_lib, client_libs, wire_lib, store_lib, lease_lib, paxos_lib]
 lockctl_exe = executable('lockctl',
   'lockctl/cli/commands.c', 'lockctl/cli/global_options.c', 'lockctl/cli/habits.c',
   'lockctl/cli/help.c', 'lockctl/cli/if_lock.c', 'lockctl/cli/main.c', 'lockctl/cli/names.c',

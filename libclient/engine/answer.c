@@ -10,6 +10,7 @@
 
 #include "libclient/engine/block.h"
 #include "libclient/engine/internal.h"
+#include "libclient/shared/health/health.h"
 
 static_assert(offsetof(struct answer, public) == 0, "lockd_answer_free() frees the block");
 
@@ -20,7 +21,7 @@ struct answer *answer_new(lockd_done *done, void *context)
         a->done = done;
         a->context = context;
         a->public.detail = a->detail;
-        a->public.name = a->public.owner = a->public.refused_part = "";
+        a->public.name = a->public.owner = a->public.refused_part = a->public.principal = "";
         a->owners = 1;
         a->event.kind = EVENT_ANSWER;
         list_init(&a->event.at);
@@ -107,6 +108,7 @@ static size_t data_bytes(const struct wire_reply *r)
     size_t size = r->has_content ? r->content.size + 1 : 0;
     size += text_bytes(r->name) + text_bytes(r->owner) + text_bytes(r->refused_part);
     size += quota_bytes(r->quota) + quota_bytes(r->owner_quota) + results_bytes(r);
+    size += text_bytes(r->principal);
     size += r->has_acl ? acl_bytes(r) : 0;
     for (uint32_t i = 0; i < r->children_count; i++) {
         size += sizeof(struct lockd_entry) + r->children[i].name.size + 1;
@@ -215,6 +217,7 @@ static void fill_results(struct answer *a, char **at, const struct wire_reply *r
             .name = text_of(at, result->name),
             .owner = "",
             .refused_part = "",
+            .principal = "",
         };
         if (result->has_stat) {
             answers[i].stat = stat_of(&result->stat);
@@ -323,6 +326,7 @@ struct answer *answer_fill(struct answer *a, enum lockd_rc rc, const struct wire
     grown->public.owner_quota = reply->owner_quota != NULL ? owner_quota : NULL;
     grown->public.name = text_of(&at, reply->name);
     grown->public.owner = text_of(&at, reply->owner);
+    grown->public.principal = text_of(&at, reply->principal);
     grown->public.refused_part = text_of(&at, reply->refused_part);
     if (reply->holder != NULL) {
         *holder = claim_of(&at, reply->holder);
@@ -339,6 +343,38 @@ struct answer *answer_fill(struct answer *a, enum lockd_rc rc, const struct wire
         grown->public.content_size = reply->content.size;
     }
     assert(at == grown->data + size);
+    return grown;
+}
+
+struct answer *answer_fill_health(struct answer *a, const struct health *health)
+{
+    const char **problems = NULL;
+    const size_t size = sizeof(struct lockd_health) + HEALTH_TEXT_MAX +
+                        health->count * (sizeof *problems + HEALTH_LINE_MAX);
+    struct answer *grown = health->failed ? NULL : grow(a, size);
+    if (grown == NULL) {
+        a->public.rc = LOCKD_E_NO_MEMORY;
+        return a;
+    }
+    char *at = grown->data;
+    struct lockd_health *report = block_take(&at, sizeof *report);
+    problems = block_take(&at, health->count * sizeof *problems);
+    for (uint32_t i = 0; i < health->count; i++) {
+        char *line = block_take(&at, HEALTH_LINE_MAX);
+        health_print_finding(&health->findings[i], line);
+        problems[i] = line;
+    }
+    const struct wire_text summary = {.data = health->summary, .size = strlen(health->summary)};
+    *report = (struct lockd_health){
+        .verdict = health->verdict == HEALTH_HEALTHY ? LOCKD_HEALTHY
+                   : health->verdict == HEALTH_WEAK  ? LOCKD_WEAK
+                                                     : LOCKD_WITHHELD,
+        .summary = block_text(&at, summary),
+        .problems = problems,
+        .problems_count = health->count,
+    };
+    grown->public.rc = LOCKD_OK;
+    grown->public.health = report;
     return grown;
 }
 

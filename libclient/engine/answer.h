@@ -47,6 +47,10 @@ void answer_detail(struct answer *a, struct wire_text text);
  * LOCKD_E_NO_MEMORY, or LOCKD_E_UNKNOWN if the cell has executed a write. */
 struct answer *answer_fill(struct answer *a, enum lockd_rc rc, const struct wire_reply *reply);
 
+/* The same for the verdict on a cell. */
+struct health;
+struct answer *answer_fill_health(struct answer *a, const struct health *health);
+
 /* -------------------------------------------------------------- cached answers */
 
 /* A point in the cell's history.  Slot and index order all commands. */

@@ -160,6 +160,7 @@ static inline struct wire_request request_for(enum operation method, const char 
 /* ------------------------------------------------------------------ call.c */
 
 extern const struct call_kind call_plain;
+extern const struct call_kind call_health; /* In health.c. */
 
 /* Creates a call, with a copy of everything that `arguments` points to.  The call takes
  * ownership of `answer`.  Returns NULL, and leaves `answer` to the caller, if there are too

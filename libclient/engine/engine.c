@@ -553,7 +553,9 @@ enum lockd_rc engine_call(struct engine *e, uint64_t now_ms, struct lockd_sessio
     if (e->config.only_given) {
         group_expect(e, now_ms, arguments);
     }
-    const struct call_kind *kind = arguments->method == OP_NODE_TXN ? &call_txn : &call_plain;
+    const struct call_kind *kind = arguments->method == OP_NODE_TXN      ? &call_txn
+                                   : arguments->method == OP_CELL_STATUS ? &call_health
+                                                                         : &call_plain;
     struct answer *answer = answer_new(done, context);
     struct call *c = answer == NULL ? NULL : call_new(e, kind, session, arguments, answer);
     if (c == NULL) {

@@ -76,6 +76,16 @@ void health_free(struct health *h)
     *h = (struct health){.count = 0};
 }
 
+void health_print_finding(const struct health_finding *finding, char ret_line[HEALTH_LINE_MAX])
+{
+    if (finding->replica == 0) {
+        snprintf(ret_line, HEALTH_LINE_MAX, "%s", finding->text);
+    } else {
+        snprintf(ret_line, HEALTH_LINE_MAX, "replica %" PRIu64 " %s", finding->replica,
+                 finding->text);
+    }
+}
+
 const char *health_word(enum health_verdict verdict)
 {
     switch (verdict) {

@@ -75,6 +75,10 @@ void health_judge_replica(struct health *h, const struct wire_status *status);
 
 void health_free(struct health *h);
 
+/* Prints a finding as one line without a newline, with the replica that it is about. */
+enum { HEALTH_LINE_MAX = HEALTH_TEXT_MAX + sizeof "replica 18446744073709551615" };
+void health_print_finding(const struct health_finding *finding, char ret_line[HEALTH_LINE_MAX]);
+
 /* "healthy", "weak", "down", "forming", "follower", "no master" or "unknown". */
 const char *health_word(enum health_verdict verdict);
 
