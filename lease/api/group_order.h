@@ -90,7 +90,11 @@ enum group_step {
     GROUP_THAW,
     /* To the destination: discard the data received for the transfer `ticket`. */
     GROUP_DROP,
-    GROUP_STEP_LAST = GROUP_DROP,
+
+    /* Only a cell's own master issues this order, from PAXOS_LEVEL_EPHEMERAL on.  It has read a
+     * newer map without this cell from another cell, so the cell stops serving for good. */
+    GROUP_GIVE_UP,
+    GROUP_STEP_LAST = GROUP_GIVE_UP,
 };
 
 /* Bits that select a cell's outgoing migration, its incoming one, or both.  If the other cell of a
@@ -176,6 +180,9 @@ struct group_order {
              * cell is known to have ended this migration. */
             bool even_if_full;
         } drop;
+        struct {
+            struct bytes map; /* The text of the other cell's map. */
+        } give_up;
     };
 };
 
@@ -211,6 +218,7 @@ enum group_verdict {
 enum group_membership {
     /* The cell has no map in force.  It may be in the middle of joining a group. */
     GROUP_ALONE = 0,
+    /* The cell is a member, unless its own map lacks it: then the group has given it up. */
     GROUP_MEMBER,
     /* The cell was removed from the group, and only redirects clients to the members. */
     GROUP_FORMER,
@@ -290,7 +298,7 @@ static inline const char *group_step_text(enum group_step step)
     static const char *const texts[GROUP_STEP_LAST + 1] = {
         "",       "look", "maps",     "names",    "probe",  "read",   "seal",
         "assign", "open", "announce", "withdraw", "freeze", "expect", "piece",
-        "full",   "give", "take",     "ack",      "thaw",   "drop"};
+        "full",   "give", "take",     "ack",      "thaw",   "drop", "give-up"};
     return texts[step];
 }
 
@@ -357,6 +365,8 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.data = o->piece.data;
     } else if (o->step == GROUP_DROP) {
         raw.amount = o->drop.even_if_full;
+    } else if (o->step == GROUP_GIVE_UP) {
+        raw.data = o->give_up.map;
     }
     return raw;
 }
@@ -400,6 +410,8 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.piece.data = raw->data;
     } else if (o.step == GROUP_DROP) {
         o.drop.even_if_full = raw->amount != 0;
+    } else if (o.step == GROUP_GIVE_UP) {
+        o.give_up.map = raw->data;
     }
     return o;
 }

@@ -94,6 +94,8 @@ struct wire_member {
           "The cell was restored, and serves no name until the group adds it again.") \
     FIELD(BOOL, group_removed, "group_removed", OPTIONAL, \
           "The cell has left its group, and only redirects clients.") \
+    FIELD(BOOL, group_given_up, "group_given_up", OPTIONAL, \
+          "The group has removed the cell as lost, so it only redirects clients.") \
     FIELD(NUMBER, replica, "replica", REQUIRED, "The id of the answering replica.") \
     FIELD(TEXT, role, "role", REQUIRED, "One of master, follower, candidate and forming.") \
     FIELD(BOOL, serving, "serving", REQUIRED, "This replica serves clients as the master.") \

@@ -28,6 +28,14 @@ bool lease_in_group(const struct lease_state *l);
  * pointer is valid until the state changes. */
 const struct group_map *lease_group_map(const struct lease_state *l);
 
+/* Returns true if the group has removed this cell as lost, and the cell has logged that.  It keeps
+ * its nodes for a backup, but serves no sharded name, and executes no order. */
+bool lease_group_is_given_up(const struct lease_state *l);
+
+/* Returns true if `map`, the text of a map that is in force in another cell, proves that the group
+ * has removed this member as lost.  GROUP_GIVE_UP with that map would then succeed. */
+bool lease_group_is_given_up_by(const struct lease_state *l, struct bytes map);
+
 /* The reasons for which a request gets LEASE_PAUSED. */
 enum lease_pause {
     LEASE_PAUSE_NONE = 0,
@@ -98,8 +106,8 @@ struct lease_migrations {
     /* A top-level name that has left this cell but may not have reached its destination; empty if
      * there is none. */
     struct bytes in_transit;
-    /* The cell was restored from a backup, so the top-level names that it lists may be out of
-     * date. */
+    /* The cell was restored from a backup or given up, so the top-level names that it lists may be
+     * out of date. */
     bool stale;
 };
 

@@ -275,7 +275,7 @@ uint64_t migration_key(const struct group *g, const struct migration *migration)
  * order_seal(). */
 typedef enum group_verdict group_execute(struct lease_state *l, const struct lease_at *at,
                                          const struct group_order *order);
-group_execute order_seal, order_assign, order_open;
+group_execute order_seal, order_assign, order_open, order_give_up;
 group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
 

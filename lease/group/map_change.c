@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * map_change.c -- executes the orders that replace a group's shard map, and takes a cell out of
- * service after a restore from backup.
+ * service after a restore from backup, or when the group has given it up.
  *
  * The mover (the program behind `lockctl group`) changes the map in three phases, by sending
  * commands ("orders") to every cell:
@@ -15,6 +15,7 @@
  */
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
+#include "lease/state/opener.h"
 #include "lease/twophase/internal.h"
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -316,6 +317,51 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
         keep_overrides_of(l, 0);
     }
     unseal(l);
+    return GROUP_DONE;
+}
+
+/* ----------------------------------------------------------------- give up */
+
+bool lease_group_is_given_up_by(const struct lease_state *l, struct bytes text)
+{
+    const struct group *g = l->group;
+    struct group_map map;
+    /* In an orderly removal, the other cells switch to a map without this cell before it does.  By
+     * then it is sealed and empty, so it serves no name, and the mover must be able to finish. */
+    if (g == NULL || g->membership != GROUP_MEMBER || (g->seal != 0 && group_names_count(l) == 0)) {
+        return false;
+    }
+    return group_map_parse(text, &map) && bytes_equal(map.name, g->map.name) &&
+           map.epoch > g->map.epoch && group_cell_by_id(&map, g->cell) == NULL;
+}
+
+/* Ends each session that holds or awaits a lock, or has a node open, as an operator would.  Its
+ * KeepAlives are refused from now on, so its client stops relying on the lock. */
+static void end_holders(struct lease_state *l)
+{
+    for (uint64_t id = 0; (id = lease_session_next(l, id)) != 0;) {
+        struct session *session = session_find(l, id);
+        if (claim_first(session) != NULL || opener_first(session) != NULL) {
+            session->ending = true;
+            record_changed(l, &session->record);
+            binding_on_session_ending(l, session);
+        }
+    }
+}
+
+/* Deletes no node, because the operator may want data that only this cell has. */
+enum group_verdict order_give_up(struct lease_state *l, const struct lease_at *at,
+                                 const struct group_order *order)
+{
+    if (!lease_group_is_given_up_by(l, order->give_up.map)) {
+        return GROUP_OUTDATED;
+    }
+    announcements_withdraw_all(l);
+    end_holders(l);
+    keep_overrides_of(l, 0);
+    unseal(l);
+    group_relocated(l, at, bytes_of(NULL, 0), /* revision= */ 0, /* instances= */ 0);
+    write_map(l, at, order->give_up.map);
     return GROUP_DONE;
 }
 

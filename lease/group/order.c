@@ -25,6 +25,7 @@ static const struct {
     [GROUP_FULL] = {order_full, false},         [GROUP_GIVE] = {order_give, false},
     [GROUP_TAKE] = {order_take, false},         [GROUP_ACK] = {order_ack, false},
     [GROUP_THAW] = {order_thaw, false},         [GROUP_DROP] = {order_drop, false},
+    [GROUP_GIVE_UP] = {order_give_up, true},
 };
 
 static enum group_verdict execute(struct lease_state *l, const struct lease_at *at,
@@ -41,6 +42,9 @@ static enum group_verdict execute(struct lease_state *l, const struct lease_at *
         return GROUP_OTHER_CELL;
     }
     if (l->group == NULL && order.step != GROUP_SEAL) {
+        return GROUP_NO_MEMBER;
+    }
+    if (lease_group_is_given_up(l)) {
         return GROUP_NO_MEMBER;
     }
     return steps[order.step].execute(l, at, &order);

@@ -3,7 +3,7 @@
  * placement.c -- decides whether this cell of a group serves a name or redirects the client, and
  * records which session in another cell inherits a session's locks (its "binding").
  *
- * A cell serves every top-level name that exists in it.  It serves a name that doesn't exist, and
+ * A member serves every top-level name that exists in it.  It serves a name that doesn't exist, and
  * so may create it, only if the name is assigned to this cell and no map change is in progress.
  * The shard map assigns the name, unless the cell has stored an exception (a "placement override").
  * docs/groups-protocol.md shows why two cells never serve the same name at the same time.
@@ -22,6 +22,12 @@ bool lease_in_group(const struct lease_state *l)
 const struct group_map *lease_group_map(const struct lease_state *l)
 {
     return l->group == NULL || l->group->membership == GROUP_ALONE ? NULL : &l->group->map;
+}
+
+bool lease_group_is_given_up(const struct lease_state *l)
+{
+    const struct group *g = l->group;
+    return g != NULL && g->membership == GROUP_MEMBER && group_cell_by_id(&g->map, g->cell) == NULL;
 }
 
 /* ------------------------------------------------------- placement of names */
@@ -68,7 +74,8 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
     struct lease_placement placement = placement_with(g, LEASE_OK, g->cell);
     if (group_is_sharded(top) && g->membership == GROUP_RESTORED) {
         placement = group_paused(g, LEASE_PAUSE_RESTORED);
-    } else if (group_is_sharded(top) && node_child(l->root, top) == NULL && top_valid(top)) {
+    } else if (group_is_sharded(top) &&
+               (node_child(l->root, top) == NULL || lease_group_is_given_up(l)) && top_valid(top)) {
         placement = placement_of_missing(g, top);
     }
     /* Clients must not cache a directory that is migrating away, or the root directory.  A

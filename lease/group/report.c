@@ -49,7 +49,8 @@ struct lease_migrations lease_group_migrations(const struct lease_state *l)
     return (struct lease_migrations){.count = g->relocations,
                                      .in_transit = handed_over ? top_text(&g->outgoing.name)
                                                                : bytes_of(NULL, 0),
-                                     .stale = g->membership == GROUP_RESTORED};
+                                     .stale = g->membership == GROUP_RESTORED ||
+                                              lease_group_is_given_up(l)};
 }
 
 struct lease_group_pending lease_group_pending(const struct lease_state *l)

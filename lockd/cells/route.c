@@ -29,6 +29,8 @@ enum {
 struct route {
     struct ev_loop *ev;
     const char *self;
+    struct route_reader reader;
+    uint64_t cell;
     char name[GROUP_NAME_MAX + 1];
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
     /* This replica's TLS context when the route was created; NULL without TLS. If the current
@@ -116,8 +118,15 @@ static void take_events(struct route *r, uint64_t now_ms)
 {
     bool admitted = true;
     for (struct engine_event event; admitted && engine_event(r->engine, &event);) {
-        r->queued_bytes -= (uintptr_t)event.context;
-        admitted = take_receipt(r, now_ms, event.answer);
+        /* The context of a call is the size of its message, or the round of its read. */
+        const uintptr_t tag = (uintptr_t)event.context;
+        const struct lockd_answer *answer = event.answer;
+        r->queued_bytes -= CALL_BYTES + (r->reader.map_read == NULL ? tag : 0);
+        admitted = take_receipt(r, now_ms, answer);
+        if (r->reader.map_read != NULL && answer->rc == LOCKD_OK) {
+            r->reader.map_read(r->reader.context, r->cell, (uint32_t)tag,
+                               bytes_of(answer->content, answer->content_size));
+        }
         lockd_answer_free(event.answer);
     }
     if (admitted && engine_is_refused(r->engine)) {
@@ -184,7 +193,7 @@ static bool copy_text(const char *text, char **ret_copy)
 }
 
 struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
-                        const struct route_access *access)
+                        const struct route_access *access, struct route_reader reader)
 {
     struct route *r = calloc(1, sizeof *r);
     if (r == NULL) {
@@ -192,6 +201,8 @@ struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
     }
     r->ev = ev;
     r->self = access->self;
+    r->reader = reader;
+    r->cell = cell->id;
     r->obstacle = access->obstacle;
     memcpy(r->name, cell->name.data, cell->name.size);
     memcpy(r->endpoints, cell->endpoints.data, cell->endpoints.size);
@@ -229,16 +240,10 @@ bool route_fits(const struct route *r, const struct group_cell *cell,
 
 /* ------------------------------------------------------------------ messages */
 
-void route_send(struct route *r, uint64_t now_ms, struct bytes message)
+static void call(struct route *r, uint64_t now_ms, const struct wire_request *request,
+                 uintptr_t tag)
 {
-    const size_t bytes = CALL_BYTES + message.size;
-    const struct wire_request request = {
-        .method = OP_GROUP_RELAY,
-        .has_content = true,
-        .content = {.data = (const char *)message.data, .size = message.size},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
-    };
+    const size_t bytes = CALL_BYTES + request->content.size;
     if (r->engine == NULL && now_ms >= r->retry_ms) {
         open_client(r, now_ms);
     }
@@ -247,8 +252,8 @@ void route_send(struct route *r, uint64_t now_ms, struct bytes message)
         return;
     }
     if (r->queued_bytes + bytes > ROUTE_QUEUE_BYTES ||
-        engine_call(r->engine, driver_now_ms(), /* session= */ NULL, &request, ROUTE_MESSAGE_MS,
-                    /* done= */ NULL, (void *)(uintptr_t)bytes) != LOCKD_OK) {
+        engine_call(r->engine, driver_now_ms(), /* session= */ NULL, request, ROUTE_MESSAGE_MS,
+                    /* done= */ NULL, (void *)tag) != LOCKD_OK) {
         trace_event(TRACE_WARN, "relay.dropped", trace_text("cell", r->name),
                     trace_number("queued_bytes", r->queued_bytes));
         return;
@@ -258,11 +263,41 @@ void route_send(struct route *r, uint64_t now_ms, struct bytes message)
     r->unflushed = true;
 }
 
+void route_send(struct route *r, uint64_t now_ms, struct bytes message)
+{
+    const struct wire_request request = {
+        .method = OP_GROUP_RELAY,
+        .has_content = true,
+        .content = {.data = (const char *)message.data, .size = message.size},
+        .if_generation = WIRE_ANY,
+        .if_instance = WIRE_ANY,
+    };
+    call(r, now_ms, &request, message.size);
+}
+
+void route_read_map(struct route *r, uint64_t now_ms, uint32_t round, uint32_t max_age_ms)
+{
+    static const char name[] = "/ls/local/" GROUP_FILE;
+    const struct wire_request request = {
+        .method = OP_NODE_GET,
+        .name = {.data = name, .size = sizeof name - 1},
+        .level = WIRE_STALE,
+        .max_age_ms = max_age_ms,
+        .if_generation = WIRE_ANY,
+        .if_instance = WIRE_ANY,
+    };
+    call(r, now_ms, &request, round);
+}
+
 void route_flush(struct route *r, uint64_t now_ms)
 {
-    if (r->unflushed) {
-        r->unflushed = false;
-        driver_apply(&r->driver, r->engine);
+    if (!r->unflushed) {
+        return;
+    }
+    r->unflushed = false;
+    driver_apply(&r->driver, r->engine);
+    /* The service can't take a map within its turn, so a reader leaves that to route_check(). */
+    if (r->reader.map_read == NULL) {
         take_events(r, now_ms);
     }
 }
@@ -279,6 +314,9 @@ void route_heard(struct route *r)
 
 bool route_check(struct route *r, uint64_t now_ms)
 {
+    if (r->reader.map_read != NULL && r->engine != NULL) {
+        take_events(r, now_ms);
+    }
     if (r->queued_bytes > 0 && now_ms - r->waits_since_ms >= ROUTE_SILENT_MS) {
         const char *error = engine_last_error(r->engine);
         fail(r, now_ms, ROUTE_SILENT, "no master answers (%s); see `lockctl group show`",

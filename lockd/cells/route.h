@@ -6,6 +6,8 @@
  * A route is an ordinary client of that cell.  liblockd's engine finds the master, pipelines the
  * messages in order, and repeats unanswered ones after a fail-over.  liblockd's driver provides the
  * sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies failures.
+ *
+ * A route that has a `struct route_reader` carries no messages, but reads that cell's shard map.
  */
 #ifndef LOCKD_CELLS_ROUTE_H
 #define LOCKD_CELLS_ROUTE_H
@@ -53,12 +55,18 @@ enum route_state {
     ROUTE_LOCKED_OUT,
 };
 
+/* Receives the answers to route_read_map().  `map` is borrowed for the call. */
+struct route_reader {
+    void (*map_read)(void *context, uint64_t cell, uint32_t round, struct bytes map);
+    void *context;
+};
+
 struct route;
 
 /* Creates a route (this master's client connection) to the cell, without connecting yet.  Returns
  * NULL if memory runs out. */
 struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
-                        const struct route_access *access);
+                        const struct route_access *access, struct route_reader reader);
 void route_free(struct route *r);
 
 /* Returns whether the route was created with the other cell's current endpoints and this replica's
@@ -67,6 +75,11 @@ bool route_fits(const struct route *r, const struct group_cell *cell,
                 const struct route_access *access);
 
 void route_send(struct route *r, uint64_t now_ms, struct bytes message);
+
+/* Reads the map at any replica whose state is at most `max_age_ms` old.  The answer comes from the
+ * event loop with the same `round`, or not at all. */
+void route_read_map(struct route *r, uint64_t now_ms, uint32_t round, uint32_t max_age_ms);
+
 void route_flush(struct route *r, uint64_t now_ms);
 
 /* Call when a message arrives from the cell that `r` connects to.  The message proves that the cell

@@ -67,9 +67,25 @@ static void log_state(struct target *t, uint64_t now_ms, bool failed)
     }
 }
 
+static void log_map_reads(struct target *t)
+{
+    const enum route_state state = route_state(t->route);
+    if (state == ROUTE_WORKS && t->logged != ROUTE_WORKS) {
+        trace_event(TRACE_INFO, "map_check.works", trace_text("cell", t->name));
+    } else if (state != t->logged) {
+        trace_event(TRACE_WARN, "map_check.failed", trace_text("cell", t->name),
+                    trace_text("reason", route_why(t->route)));
+    }
+    t->logged = state;
+}
+
 static void check_target(struct routes *all, struct target *t, uint64_t now_ms)
 {
     const bool failed = route_check(t->route, now_ms);
+    if (all->handler.map_read != NULL) {
+        log_map_reads(t);
+        return;
+    }
     log_state(t, now_ms, failed);
     if (failed) {
         all->handler.failed(all->handler.context, t->cell,
@@ -106,8 +122,10 @@ struct routes *routes_new(struct ev_loop *ev, const struct routes_handler *handl
     if (all != NULL) {
         all->ev = ev;
         all->handler = *handler;
-        ev_timer_init(&all->check, on_check, ROUTES_CHECK_MS / 1000.0,
-                      ROUTES_CHECK_MS / 1000.0);
+        /* No client waits for the failure of a read, so an idle master needn't wake as often. */
+        const double every_s =
+            (handler->map_read != NULL ? ROUTE_SILENT_MS : ROUTES_CHECK_MS) / 1000.0;
+        ev_timer_init(&all->check, on_check, every_s, every_s);
         all->check.data = all;
     }
     return all;
@@ -128,8 +146,9 @@ void routes_free(struct routes *all)
 static struct target *add_target(struct routes *all, const struct group_cell *cell)
 {
     const struct route_access access = all->handler.access(all->handler.context);
+    const struct route_reader reader = {all->handler.map_read, all->handler.context};
     struct route *route =
-        all->count < GROUP_CELLS_MAX ? route_new(all->ev, cell, &access) : NULL;
+        all->count < GROUP_CELLS_MAX ? route_new(all->ev, cell, &access, reader) : NULL;
     if (route == NULL) {
         return NULL;
     }
@@ -142,13 +161,30 @@ static struct target *add_target(struct routes *all, const struct group_cell *ce
     return t;
 }
 
-void routes_send(struct routes *all, const struct group_cell *to, struct bytes message)
+static struct target *use_target(struct routes *all, const struct group_cell *cell)
 {
-    const uint32_t i = index_of(all, to->id);
-    struct target *t = i < all->count ? &all->targets[i] : add_target(all, to);
+    const uint32_t i = index_of(all, cell->id);
+    struct target *t = i < all->count ? &all->targets[i] : add_target(all, cell);
     if (t != NULL) {
         t->used_ms = clock_boottime_ms();
+    }
+    return t;
+}
+
+void routes_send(struct routes *all, const struct group_cell *to, struct bytes message)
+{
+    struct target *t = use_target(all, to);
+    if (t != NULL) {
         route_send(t->route, t->used_ms, message);
+    }
+}
+
+void routes_read_map(struct routes *all, const struct group_cell *from, uint32_t round,
+                     uint32_t max_age_ms)
+{
+    struct target *t = use_target(all, from);
+    if (t != NULL) {
+        route_read_map(t->route, t->used_ms, round, max_age_ms);
     }
 }
 

@@ -10,6 +10,9 @@
  * replica stops being master.  Closing a route drops its messages.  A message is also dropped
  * if it times out or finds the queue full.  The service retransmits whatever still matters.
  *
+ * A set whose handler has `map_read` reads the other cells' shard maps instead.  Its failures are
+ * only logged, because cells that use no cross-cell transactions needn't reach each other.
+ *
  * Nothing here blocks.  All functions must be called on the event loop's thread.
  */
 #ifndef LOCKD_CELLS_ROUTES_H
@@ -32,6 +35,8 @@ struct routes_handler {
      * arguments.  Called repeatedly while the failure lasts, and only from the event loop's
      * watchers, never from within a routes_*() call. */
     void (*failed)(void *context, uint64_t cell, bool refused, const char *why);
+    /* NULL for a set that carries messages.  Called only from the event loop's watchers. */
+    void (*map_read)(void *context, uint64_t cell, uint32_t round, struct bytes map);
     void *context;
 };
 
@@ -43,6 +48,10 @@ void routes_free(struct routes *all); /* `all` may be NULL. */
 
 /* Queues a copy of the message for the cell `to`.  routes_flush() sends it. */
 void routes_send(struct routes *all, const struct group_cell *to, struct bytes message);
+
+/* Queues a read of the map of the cell `from`; see route_read_map(). */
+void routes_read_map(struct routes *all, const struct group_cell *from, uint32_t round,
+                     uint32_t max_age_ms);
 
 /* Writes the queued messages to the sockets, for each cell whose master has been found. */
 void routes_flush(struct routes *all);

@@ -76,6 +76,7 @@ struct service {
     bool in_group;                     /* A map is in force, or the cell is sealed. */
     bool may_join;                     /* This replica has queued an order of a mover. */
     bool sealed;                       /* A change of the map is under way. */
+    bool group_given_up;               /* The group has removed this cell as lost. */
     enum group_membership group_membership;
     uint64_t group_epoch;              /* The epoch of the map in force; 0: there is no map. */
     char group_name[SERVICE_CELL_MAX]; /* The group's name; "": there is no map. */
@@ -97,6 +98,7 @@ struct service {
     struct credentials *credentials;
     struct group_names *group;
     struct orders *orders;
+    struct map_check *map_check;
     struct locks *locks;
     struct members *members;
     struct levels *levels;

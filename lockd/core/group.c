@@ -84,6 +84,7 @@ void group_refresh(struct service *s)
     s->group_epoch = map == NULL ? 0 : map->epoch;
     s->sealed = false;
     s->group_membership = GROUP_ALONE;
+    s->group_given_up = lease_group_is_given_up(s->state);
     s->group->next_count = 0;
     if (s->in_group) {
         update_from_report(s);

@@ -84,7 +84,8 @@ static void request_order(struct service *s, const struct service_request *reque
     struct group_order order;
     uint8_t room[SHORT_ORDER_MAX];
     const bool is_query = request->op == OP_GROUP_QUERY;
-    if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query) {
+    if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query ||
+        order.step == GROUP_GIVE_UP) {
         reply_to(s, request, SERVICE_BAD_ORDER);
     } else if (is_query) {
         read_request(s, s->now_ms, request, encode_short(&order, room));
@@ -125,7 +126,8 @@ bool order_grows(const struct service *s, struct bytes order)
 bool order_concerns_caches(struct bytes order)
 {
     const enum group_step step = step_of(order);
-    return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN || step == GROUP_OPEN;
+    return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN ||
+           step == GROUP_OPEN || step == GROUP_GIVE_UP;
 }
 
 /* ------------------------------------------------------------------ replies */

@@ -7,6 +7,7 @@
 
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/locks.h"
+#include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
 #include "lockd/core/read_levels.h"
 #include "lockd/core/tables.h"
@@ -85,6 +86,7 @@ static void report_group(const struct service *s, struct wire_status *r)
     r->group_sealed = s->sealed;
     r->group_restored = s->group_membership == GROUP_RESTORED;
     r->group_removed = s->group_membership == GROUP_FORMER;
+    r->group_given_up = s->group_given_up;
     r->reservations = twophase.reservations;
     r->decisions = twophase.decisions;
     if (lease_reservation_next(s->state, /* after= */ 0, &oldest)) {
@@ -107,7 +109,8 @@ void service_status(const struct service *s, uint64_t now_ms, struct service_sta
         .now_ms = now_ms,
     };
     paxos_status(s->paxos, now_ms, &ret_status->paxos);
-    ret_status->paxos.serving = ret_status->paxos.serving && !s->awaits_lists;
+    ret_status->paxos.serving =
+        ret_status->paxos.serving && !s->awaits_lists && !map_check_holds_back(s);
     report_state(s, ret_status);
     report_replication(s, ret_status);
     report_group(s, &ret_status->report);

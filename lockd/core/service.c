@@ -16,6 +16,7 @@
 #include "lockd/core/first_admin.h"
 #include "lockd/core/group.h"
 #include "lockd/core/locks.h"
+#include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/ownership.h"
@@ -62,12 +63,13 @@ void service_update_mastership(struct service *s)
     s->cell_id = status.cell;
 
     const uint64_t epoch = status.serving ? status.epoch : 0;
-    if (epoch == s->epoch) {
+    const uint64_t old_epoch = s->epoch;
+    s->epoch = epoch;
+    map_check_update(s, &status);
+    if (epoch == old_epoch) {
         return;
     }
-    const bool lost = s->epoch != 0;
-    s->epoch = epoch;
-    if (lost) {
+    if (old_epoch != 0) {
         backlog_lost(s);
         commands_lost(s);
         reads_lost(s);
@@ -227,7 +229,8 @@ static void request_other(struct service *s, uint64_t now_ms,
 void service_request(struct service *s, uint64_t now_ms, const struct service_request *request)
 {
     service_set_time(s, now_ms);
-    if (s->awaits_lists && request->op != OP_CELL_STATUS) {
+    if ((s->awaits_lists && request->op != OP_CELL_STATUS) ||
+        (s->in_group && map_check_refuses(s, request))) {
         reply_to(s, request, SERVICE_NOT_MASTER);
         return;
     }
@@ -460,7 +463,9 @@ static uint64_t wake_at(const struct service *s)
     at_ms = min_of(at_ms, events_wake_ms(s));
     at_ms = min_of(at_ms, caches_wake_ms(s));
     at_ms = min_of(at_ms, levels_wake_ms(s));
-    at_ms = s->in_group ? min_of(at_ms, twophase_wake_ms(s)) : at_ms;
+    if (s->in_group) {
+        at_ms = min_of(at_ms, min_of(twophase_wake_ms(s), map_check_wake_ms(s)));
+    }
     /* An earlier time than now would make the next turn count as late. */
     return at_ms > s->now_ms ? at_ms : s->now_ms;
 }
@@ -545,6 +550,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     s->output.revoked = credentials_revoked(s, &s->output.revoked_count);
     if (s->in_group) {
         s->output.relays = twophase_relays(s, &s->output.relays_count);
+        s->output.map_round = map_check_tick(s);
         s->output.more = s->output.more || twophase_may_begin(s, ready);
     }
     s->wake_at_ms = wake_at(s);

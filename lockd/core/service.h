@@ -556,6 +556,20 @@ enum service_outcome service_relayed(struct service *s, uint64_t now_ms, struct 
 void service_relay_failed(struct service *s, uint64_t now_ms, uint64_t cell, bool refused,
                           const char *why);
 
+enum {
+    /* The interval between reads of another cell's map.  It also limits how long a read may take,
+     * and how old that cell's state may be. */
+    SERVICE_MAP_READ_MS = 2000,
+    /* A cell that had no working master for this long may have been given up.  It is well below
+     * the minute for which `lockctl group` waits before it gives a cell up. */
+    SERVICE_OUTAGE_MS = 20000,
+};
+
+/* Takes the text of another cell's map, which was read for `map_round` of struct service_output.
+ * Reads that fail needn't be reported. */
+void service_map_read(struct service *s, uint64_t now_ms, uint64_t cell, uint32_t round,
+                      struct bytes map);
+
 /* ------------------------------------------------------------- credentials */
 
 /* What identifies a credential: its public id, and the SHA-256 of its secret. */
@@ -698,6 +712,8 @@ struct service_output {
     const char *group;       /* As in a reply. */
     const struct service_relay *relays; /* Send these before the replies. */
     uint32_t relays_count;
+    /* If not 0: read the map of each other cell of the group, for service_map_read(). */
+    uint32_t map_round;
     uint64_t wake_at_ms; /* Call service_turn() no later than this. */
     bool more;           /* Work is left over: call service_turn() again at once. */
 };

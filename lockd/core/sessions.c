@@ -28,6 +28,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
+#include "lockd/core/map_check.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/stretch.h"
 #include "lockd/core/waiting.h"
@@ -508,7 +509,7 @@ void sessions_ask_keeper(struct service *s)
 {
     struct due_commands *due = &s->sessions->due;
     due->blocked = false;
-    if (s->epoch == 0 || s->closing || s->now_ms < due->again_ms) {
+    if (s->epoch == 0 || s->closing || s->now_ms < due->again_ms || map_check_holds_back(s)) {
         return;
     }
     if (judged_ms(s) < due_at_ms(s)) {
@@ -582,7 +583,8 @@ bool keepalives_wait(const struct service *s)
 uint64_t sessions_wake_ms(const struct service *s)
 {
     const struct due_commands *due = &s->sessions->due;
-    const bool asks_keeper = s->epoch != 0 && !s->closing && !due->blocked;
+    const bool asks_keeper =
+        s->epoch != 0 && !s->closing && !due->blocked && !map_check_holds_back(s);
     const uint64_t due_ms = asks_keeper ? due_at_ms(s) : UINT64_MAX;
     const uint64_t unheard_ms = s->now_ms - judged_ms(s);
     const uint64_t at_ms = due_ms < UINT64_MAX - unheard_ms ? due_ms + unheard_ms : UINT64_MAX;

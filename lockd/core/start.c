@@ -14,6 +14,7 @@
 #include "lockd/core/first_admin.h"
 #include "lockd/core/group.h"
 #include "lockd/core/locks.h"
+#include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
 #include "lockd/core/ownership.h"
 #include "lockd/core/overview.h"
@@ -37,7 +38,8 @@ static void (*const inits[])(struct service *s) = {
     access_init,   commands_init, reads_init,   levels_init,    locks_init,
     stretch_init,  sessions_init, waiting_init, members_init,   snapshots_init,
     tables_init,   watchers_init, caches_init,  ownership_init, credentials_init,
-    overview_init, group_init,    orders_init,  twophase_init,     backlog_init,
+    overview_init, group_init,    orders_init,  twophase_init,  backlog_init,
+    map_check_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -77,6 +79,7 @@ void service_free(struct service *s)
     backlog_free(s);
     twophase_free(s);
     txn_free(s);
+    map_check_free(s);
     orders_free(s);
     group_destroy(s);
     overview_free(s);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * cells.c -- connects the event loop to the other cells of a group: sends the service's
- * two-phase commit messages, and passes incoming ones to the service.
+ * two-phase commit messages, passes incoming ones to the service, and reads the other cells' maps.
  *
  * Each direction has its own connection, to the receiver's client port.  The reply to a message is
  * only a receipt; an answer, such as a vote, travels over the opposite connection.  If TLS or
@@ -12,6 +12,7 @@
 
 #include "lockd/audit/twophase.h"
 #include "lockd/os/clock.h"
+#include "lockd/os/trace.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -119,6 +120,36 @@ void loop_send_relays(struct loop *l, const struct service_output *out)
         }
     }
     routes_flush(l->routes);
+}
+
+/* ---------------------------------------------------------------------- maps */
+
+static void on_map_read(void *context, uint64_t cell, uint32_t round, struct bytes map)
+{
+    const struct loop *l = context;
+    if (lease_group_is_given_up_by(service_state(l->service), map)) {
+        trace_event(TRACE_WARN, "group.given_up",
+                    trace_text("reason", "the group has removed this cell as lost, so it serves "
+                                         "no name any more; see `lockctl health`"));
+    }
+    service_map_read(l->service, clock_boottime_ms(), cell, round, map);
+}
+
+void loop_read_maps(struct loop *l, uint32_t round)
+{
+    const struct routes_handler handler = {
+        .map = map_of_master, .access = access_of, .map_read = on_map_read, .context = l};
+    const struct group_map *map = lease_group_map(service_state(l->service));
+    l->map_routes = l->map_routes != NULL ? l->map_routes : routes_new(l->ev, &handler);
+    if (l->map_routes == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        if (!group_is_word(map->cells[i].name, l->config->cell)) {
+            routes_read_map(l->map_routes, &map->cells[i], round, SERVICE_MAP_READ_MS);
+        }
+    }
+    routes_flush(l->map_routes);
 }
 
 /* ----------------------------------------------------------------- receiving */

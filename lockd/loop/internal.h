@@ -69,6 +69,7 @@ struct loop {
     struct listener *peer_listener;
     struct loop_files *files;
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
+    struct routes *map_routes;              /* NULL: it has read no other cell's map. */
     struct warning_list *warnings;          /* Of tls.c. */
     struct loop_limits *limits;             /* NULL: no principal has limits. */
 
@@ -175,6 +176,9 @@ bool loop_port_reaches_cells(const struct loop *l, uint32_t port);
 
 /* Sends `out->relays`, of which there must be some. */
 void loop_send_relays(struct loop *l, const struct service_output *out);
+
+/* Starts the reads that `map_round` of struct service_output asks for. */
+void loop_read_maps(struct loop *l, uint32_t round);
 
 /* Takes and answers a group.relay.  The limits of principals don't apply. */
 void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,

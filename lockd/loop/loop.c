@@ -549,6 +549,7 @@ static bool close_loop(struct loop *l)
     audit_all_disconnected(l->audit);
     peers_free(l->peers);
     routes_free(l->routes);
+    routes_free(l->map_routes);
     gateway_free(l->gateway);
     last_backup_close(l->last_backup);
     loop_close_limits(l);

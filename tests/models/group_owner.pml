@@ -16,6 +16,7 @@
  *     restore or a loss can bring a deleted name back.
  *   - From every state, one undisturbed mover ends with the name served, and `moved` leads
  *     there from every member.
+ *   - No map that was ever in force makes a living member take itself for given up.
  */
 #ifndef MOVES /* FREEZE orders that succeed. */
 #define MOVES 1
@@ -59,6 +60,7 @@
 #define restored_copy_kept 23
 #define restored_copy_wins 24
 #define leaver_opens_first 25
+#define leaver_is_given_up 26
 #include "common.h"
 
 /* The id of cell c is c, and c + 3 after its restore. */
@@ -172,8 +174,16 @@ hidden byte i, c, k, n, hops;
      (cell[c].mark == HERE || cell[c].mark == NOBODY && PLACE(c) == cell[c].id))
 #define SERVES(c) (cell[c].standing == MEMBER && (cell[c].has || MAY_CREATE(c)))
 
+#define GIVEN_UP_BY(c, k)                                                                      \
+    (cell[c].standing == MEMBER && change[k].opened && change[k].epoch > EPOCH(c) &&           \
+     !IN(cell[c].id, change[k].ids) &&                                                         \
+     (!cell[c].sealed || cell[c].has || IS(leaver_is_given_up)))
+
 inline check_owner()
 {
+    for (i : 0 .. LAST) {
+        assert(!GIVEN_UP_BY(0, i) && !GIVEN_UP_BY(1, i) && !GIVEN_UP_BY(2, i))
+    }
     assert(SERVES(0) + SERVES(1) + SERVES(2) <= 1);
     for (c : 0 .. 2) {
         if

@@ -276,6 +276,11 @@ static void add_group(struct health *h, const struct wire_status *master)
                            "the cell was restored, and serves no name until its group adds it "
                            "again: ",
                            "lockctl group add ENDPOINTS");
+    } else if (master->group_given_up) {
+        health_add(h, 0,
+                   "the group %.*s has given this cell up as lost: stop it; to get its data "
+                   "back, first take a backup, and then restore that and add it to the group",
+                   health_width(master->group), master->group.data);
     } else if (master->group_sealed) {
         health_add_command(h,
                            "the group's map is being changed, so top-level names can't be "
@@ -324,10 +329,11 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
     const uint64_t voters = health_count_voters(master);
     const uint64_t allowed = health_allowed_failures(master);
     const bool refuses_growth = master->low_space || master->low_memory;
-    const bool healthy = master->survives >= allowed && !refuses_growth &&
-                         master->closed_ms == 0 && !master->group_restored;
+    const bool serves_names = !master->group_restored && !master->group_given_up;
+    const bool healthy =
+        master->survives >= allowed && !refuses_growth && master->closed_ms == 0 && serves_names;
     char closed[64] = "";
-    if (master->group_restored) {
+    if (!serves_names) {
         snprintf(closed, sizeof closed, "no name is served; ");
     } else if (master->closed_ms > 0) {
         snprintf(closed, sizeof closed, "no lock is granted for another %" PRIu64 " s; ",

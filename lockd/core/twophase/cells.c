@@ -40,7 +40,7 @@ bool cells_has(const struct service *s, uint64_t cell)
 void cells_send_encoded(struct service *s, uint64_t cell, struct bytes message)
 {
     struct twophase *all = s->twophase;
-    if (cell == s->cell_id || !cells_has(s, cell)) {
+    if (cell == s->cell_id || !cells_has(s, cell) || s->group_given_up) {
         return;
     }
     all->relays = table_grow(s, all->relays, all->relays_count, &all->relays_capacity,

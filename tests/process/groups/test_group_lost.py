@@ -5,9 +5,11 @@ clients of the lost cell may still rely on their locks, so they run side by side
 from __future__ import annotations
 
 import contextlib
+import subprocess
 
 from harness.group import Group
 from harness.outcome import fails, ok
+from harness.programs import BUILD
 from harness.protection import HOST, certificate
 from harness.tap import Threads, case, main
 
@@ -43,6 +45,7 @@ def add_again(group: Group, name: str, survivor: str) -> None:
 
 def give_up(group: Group, name: str, survivor: str) -> None:
     other = group[survivor]
+    ok(other.lockctl("mkdir", "-p", f"{group.free_name(group[name], 'top')}/only-here"))
     group.kill(name)
     ok(other.admin("group", "remove", "--lost", name, timeout=90))
     fails(NO_NODE, other.lockctl("get", name))
@@ -51,11 +54,30 @@ def give_up(group: Group, name: str, survivor: str) -> None:
     fails(DENIED, other.lockctl("get", name, principal=HOST))
 
 
-@case("a lost cell is restored and added again, or given up; also the root cell", seconds=120)
+def come_back(group: Group, name: str, survivor: str) -> None:
+    """The cell that was given up redirects from its first answer on, and keeps its data."""
+    cell = group[name]
+    group.restart_killed()
+    assert group.answer(cell, name) == "moved"
+    assert ok(cell.lockctl("get", name)) == "again"
+    assert b"has given this cell up" in cell.lockctl("health").stdout
+    assert "group.given_up" in cell.master().log()
+    assert b"was removed as lost" in group[survivor].admin("group", "add", cell.endpoints).stderr
+
+    group.kill()
+    cell.replicas[0].start()
+    assert group.answer(cell, name) == "moved"
+    ok(cell.master().lockctl("backup", cell.folder / "last"))
+    dump = subprocess.run([BUILD / "tools/lockdump", cell.folder / "last"], capture_output=True,
+                          check=True)
+    assert b"only-here" in dump.stdout
+
+
+@case("a lost cell is restored and added again, or given up; also the root cell", seconds=150)
 def _() -> None:
     certificate("late")  # One thread at a time can make certificates.
     with contextlib.ExitStack() as stack:
-        threads = Threads()
+        threads, given_up = Threads(), []
         for names in (("east", "west"), ("west", "east")):
             restored, lost = (stack.enter_context(Group("east", "west")) for _ in range(2))
             for group in (restored, lost):
@@ -63,7 +85,10 @@ def _() -> None:
             restore(restored, *names)  # A daemon would end with the thread that starts it.
             threads.start(add_again, restored, *names)
             threads.start(give_up, lost, *names)
+            given_up.append((lost, *names))
         threads.join(120)
+        for arguments in given_up:
+            come_back(*arguments)
 
 
 main()

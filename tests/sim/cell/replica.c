@@ -128,6 +128,9 @@ static bool execute_output(struct world *w, struct replica *r, const struct serv
     for (uint32_t i = 0; w->hooks != NULL && i < out->relays_count; i++) {
         w->hooks->relay(w, r, &out->relays[i]);
     }
+    if (w->hooks != NULL && out->map_round != 0) {
+        w->hooks->read_maps(w, r, out->map_round);
+    }
     for (uint32_t i = 0; i < out->events_count; i++) {
         (w->hooks != NULL ? w->hooks->event : links_event)(w, r, &out->events[i]);
     }
@@ -276,6 +279,13 @@ void replica_relay_failed(struct world *w, struct replica *r, uint64_t cell)
 {
     service_relay_failed(service_of(r), replica_now_ms(w, r), cell, /* refused= */ false,
                          "No route to host");
+    schedule_turn(w, r);
+}
+
+void replica_map_read(struct world *w, struct replica *r, uint64_t cell, uint32_t round,
+                      struct bytes map)
+{
+    service_map_read(service_of(r), replica_now_ms(w, r), cell, round, map);
     schedule_turn(w, r);
 }
 

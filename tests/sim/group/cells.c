@@ -99,6 +99,10 @@ static void on_command(void *context, const struct lease_at *at,
     if (c->group->plan.measuring) {
         return;
     }
+    given_up_applied(c, command, result);
+    if (c->fate != CELL_ALIVE) {
+        return;
+    }
     ledger_applied(&(struct applied){.cell = c,
                                      .at = at,
                                      .command = command,
@@ -177,7 +181,12 @@ static void configure(struct world *w, struct service_config *config)
 void cells_init(struct group *g)
 {
     static const struct world_hooks hooks = {
-        .configure = configure, .reply = tcp_reply, .event = tcp_event, .relay = relays_send};
+        .configure = configure,
+        .reply = tcp_reply,
+        .event = tcp_event,
+        .relay = relays_send,
+        .read_maps = given_up_read_maps,
+    };
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         struct cell *c = &g->cells[i];
         world_init(&c->world, rng_next(&g->world.chance), g->world.tracing);

@@ -5,6 +5,7 @@
  *     run.c       the random plan of a seed, and the phases of a run
  *     cells.c     an inner world for each cell, and a copy of the cell's newest state
  *     restore.c   backups, and the loss and restore of cells
+ *     given_up.c  masters read each other's maps; a cell that was given up comes back
  *     tcp.c       connections to the real gateways
  *     relays.c    the messages between the masters of different cells
  *     movers.c    operators, who run the real mover (the code that drives migrations)
@@ -94,6 +95,7 @@ struct cell {
     char addresses[CELL_REPLICAS_MAX][8];
     uint64_t id; /* 0 until the cell is founded. */
     enum cell_fate fate;
+    uint64_t lost_epoch; /* The last mastership before the cell was lost. */
     bool outside;       /* The cell isn't a member in the newest map. */
     uint64_t joined_us; /* When the cell last became a member. */
 
@@ -224,6 +226,21 @@ void restore_slot_done(struct cell *c);
  * later. */
 void restore_lose(struct cell *c);
 
+/* -------------------------------------------------------------- given_up.c */
+
+/* Lets a master read the maps of the other cells. */
+void given_up_read_maps(struct world *w, struct replica *r, uint32_t round);
+
+/* Call after each command that a cell has applied. */
+void given_up_applied(struct cell *c, const struct lease_command *command,
+                      const struct lease_result *result);
+
+/* Restarts the cells that were given up, with the disks that they had.  Call it without faults. */
+void given_up_return(struct group *g);
+
+/* For group_run_until(): a cell that came back hasn't noticed yet, or still has a holder. */
+const char *given_up_unaware(struct group *g);
+
 /* ------------------------------------------------------------------- tcp.c */
 
 /* The callbacks of a connection's client side.  `who` and `what` are numbers that the client
@@ -264,6 +281,9 @@ enum relay_trouble { RELAY_CUT, RELAY_LOSSY, RELAY_SHUFFLED, RELAY_TROUBLES };
 void relays_start(struct group *g);
 void relays_stop(struct group *g);
 void relays_send(struct world *w, struct replica *r, const struct service_relay *relay);
+
+/* Returns whether a message from one cell to another would be lost now. */
+bool relays_lose(const struct cell *from, const struct cell *to);
 
 /* Cuts, degrades or reorders the link from one cell to another for a while, in that direction
  * only. */

@@ -55,11 +55,17 @@ static struct envelope *copy_envelope(const struct envelope *l)
     return memcpy(sim_allocate(sizeof *l + l->size), l, sizeof *l + l->size);
 }
 
-static bool is_troubled(const struct envelope *l, enum relay_trouble trouble)
+static bool is_troubled(const struct cell *from, const struct cell *to, enum relay_trouble trouble)
 {
-    const struct route *route = route_of(l);
-    return route->trouble == trouble && !l->from->world.healed &&
-           route->troubled_until_us > l->from->world.now_us;
+    const struct route *route = &from->group->relays->routes[from->index][to->index];
+    return route->trouble == trouble && !from->world.healed &&
+           route->troubled_until_us > from->world.now_us;
+}
+
+bool relays_lose(const struct cell *from, const struct cell *to)
+{
+    return is_troubled(from, to, RELAY_CUT) ||
+           (is_troubled(from, to, RELAY_LOSSY) && draw_percent(from->group, LOSSY_PERCENT));
 }
 
 static uint64_t any_delay_us(struct group *g)
@@ -214,14 +220,13 @@ static void post(struct envelope *l)
            draw_percent(g, g->plan.copied_percent)) {
         post_copy(l);
     }
-    if (is_troubled(l, RELAY_CUT) ||
-        (is_troubled(l, RELAY_LOSSY) && draw_percent(g, LOSSY_PERCENT))) {
+    if (relays_lose(l->from, l->to)) {
         trace(l, &l->from->world, l->sender, "loses");
         l->is_copy = !draw_percent(g, NOTICED_PERCENT);
         send_back(l, draw_below(g, DIAL_TIMEOUT_US), /* is_cut= */ true);
         return;
     }
-    if (is_troubled(l, RELAY_SHUFFLED)) {
+    if (is_troubled(l->from, l->to, RELAY_SHUFFLED)) {
         at_us += draw_below(g, SHUFFLED_US_MAX >> draw_below(g, 8));
     } else {
         at_us = route->last_at_us = at_us > route->last_at_us ? at_us : route->last_at_us;

@@ -133,6 +133,7 @@ void restore_lose(struct cell *c)
         c->world.replicas[i]->finished = true;
     }
     c->fate = CELL_LOST;
+    c->lost_epoch = lease_position(c->state).epoch;
     ledger_cell_lost(c);
     if (restored) {
         group_after(g, draw_between(g, RESTORE_US_MIN, RESTORE_US_MAX),

@@ -171,12 +171,14 @@ static void recover(struct group *g)
     movers_run_goal(g, MOVER_REBALANCE, /* cell= */ NULL);
     group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
     g->settled = g->repaired = true;
+    given_up_return(g);
     group_run_for(g, SETTLED_S * WORLD_SECOND);
 }
 
 static void conclude(struct group *g)
 {
     g->users->calm = true;
+    group_run_until(g, given_up_unaware, WITHIN_S / 2);
     group_run_until(g, watchers_behind, WITHIN_S / 4);
     group_run_until(g, holds_give_up, WITHIN_S / 2);
     /* A name that didn't exist during the last rebalance may since have been created outside

@@ -42,6 +42,7 @@
     X(cell_readmitted, "a restored cell is readmitted")                                            \
     X(root_restored, "the root cell is lost and restored")                                         \
     X(cell_given_up, "a lost cell is removed")                                                     \
+    X(given_up_cell_returns, "a cell that was removed as lost comes back, and stops serving")      \
     X(restore_loses_writes, "a name comes back in an earlier state")                               \
     X(stale_copy_deleted, "a restored cell deletes its copy of a name that has moved")             \
     X(migration_adopted, "a migration completes although its other cell is lost")                  \

@@ -60,6 +60,7 @@ struct world_hooks {
     void (*reply)(struct world *w, struct replica *r, const struct service_reply *reply);
     void (*event)(struct world *w, struct replica *r, const struct service_event *event);
     void (*relay)(struct world *w, struct replica *r, const struct service_relay *relay);
+    void (*read_maps)(struct world *w, struct replica *r, uint32_t round);
 };
 
 enum { WORLD_FAILURE_MAX = 768 };

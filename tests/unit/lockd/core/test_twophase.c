@@ -364,7 +364,10 @@ static void a_restarted_participant_asks_at_once(void **state)
     intercept(s, TWOPHASE_COMMIT);
     replica_stop(&s->west->replica[0]);
     replica_start(s->west, 0);
-    await_master(s->west);
+    /* It asks as soon as it is master, even while it holds its clients back. */
+    while (status_of(s->west, 0).paxos.role != PAXOS_MASTER) {
+        pass(s->west, 1);
+    }
     carry(s, TWOPHASE_ASK);
     carry(s, TWOPHASE_COMMIT);
     assert_ended(s, "new");

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * map_check.h -- finds out whether the group has given this cell up.
+ *
+ * `lockctl group remove --lost` changes the shard map without the lost cell.  If that cell comes
+ * back, its own map still lists it.  So a member's master regularly reads the maps of all other
+ * members, and logs GROUP_GIVE_UP when it finds a newer map without this cell.
+ *
+ * After a start or a long outage, the master also holds its clients back until all other cells
+ * have answered, or for at most SERVICE_MAP_READ_MS.  An ordinary fail-over doesn't wait.
+ */
+#ifndef LOCKD_CORE_MAP_CHECK_H
+#define LOCKD_CORE_MAP_CHECK_H
+
+#include "lockd/core/core.h"
+
+/* Call after each event that may have changed the mastership. */
+void map_check_update(struct service *s, const struct paxos_status *status);
+
+/* Returns true if this replica is master, but must not serve clients or expire sessions yet. */
+bool map_check_holds_back(const struct service *s);
+
+/* Returns true if the request must be refused, because the master holds its clients back. */
+bool map_check_refuses(const struct service *s, const struct service_request *request);
+
+/* Call once in each turn.  Returns the value for `map_round` of struct service_output. */
+uint32_t map_check_tick(struct service *s);
+uint64_t map_check_wake_ms(const struct service *s);
+
+void map_check_init(struct service *s);
+void map_check_free(struct service *s);
+
+#endif
