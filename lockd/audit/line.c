@@ -176,6 +176,15 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
     if (request->places != 0) {
         PUT_NUMBER(b, "places", request->places);
     }
+    if (request->parents) {
+        WIRE_PUT(b, ",\"parents\":true");
+    }
+    if (request->method == OP_LOCK_ACQUIRE && request->ephemeral) {
+        WIRE_PUT(b, ",\"ephemeral\":true");
+    }
+    if (request->replace) {
+        WIRE_PUT(b, ",\"replace\":true");
+    }
     if (request->method == OP_NODE_SET_ACL) {
         print_acl(b, request->acl);
     } else if (request->method == OP_MEMBER_ADD) {

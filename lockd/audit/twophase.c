@@ -34,7 +34,7 @@ static void write_operation(struct audit *a, uint64_t client, struct audit_entry
 {
     char name[AUDIT_NAME_MAX];
     struct wire_buffer details = {.data = NULL};
-    struct wire_request request = {.method = method_of(operation)};
+    struct wire_request request = {.method = method_of(operation), .parents = operation->parents};
     for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         request.acl[i] = text_of(operation->acl[i]);
     }

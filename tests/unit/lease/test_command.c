@@ -312,7 +312,7 @@ static void test_refused_locks(void **state)
     static const struct {
         size_t at;
         uint8_t value;
-    } wrong[] = {{RANGES, LEASE_ACK_RANGES_MAX + 1}, {MODE, 0}, {MODE, 3}, {FLAGS, 4}};
+    } wrong[] = {{RANGES, LEASE_ACK_RANGES_MAX + 1}, {MODE, 0}, {MODE, 3}, {FLAGS, 16}};
     assert_int_equal(space[MODE], LEASE_SHARED);
     assert_int_equal(space[FLAGS], 1);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -350,7 +350,7 @@ static void test_refused_opens(void **state)
     static const struct {
         size_t at;
         uint8_t value;
-    } wrong[] = {{KIND, 0}, {KIND, LEASE_DIRECTORY}, {KIND, 3}, {FLAGS, 2}};
+    } wrong[] = {{KIND, 0}, {KIND, LEASE_DIRECTORY}, {KIND, 3}, {FLAGS, 4}, {FLAGS, 8}};
     assert_int_equal(space[KIND], LEASE_FILE);
     assert_int_equal(space[FLAGS], 1);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -393,14 +393,14 @@ static void test_refused_acls(void **state)
 static void test_refused_options(void **state)
 {
     (void)state;
-    enum { DIRECTORY = 1, CONTENT = 2, SEQUENTIAL = 4, GUARD = 8, TTL = 16 };
+    enum { DIRECTORY = 1, CONTENT = 2, SEQUENTIAL = 4, GUARD = 8, TTL = 16, PARENTS = 32 };
     static const struct {
         enum lease_command_type type;
         enum lease_kind kind;
         unsigned allowed;
-    } cases[] = {{LEASE_CMD_PUT, LEASE_FILE, DIRECTORY | GUARD | TTL},
-                 {LEASE_CMD_CREATE, LEASE_FILE, SEQUENTIAL | GUARD | TTL},
-                 {LEASE_CMD_CREATE, LEASE_DIRECTORY, SEQUENTIAL | GUARD | CONTENT},
+    } cases[] = {{LEASE_CMD_PUT, LEASE_FILE, DIRECTORY | GUARD | TTL | PARENTS},
+                 {LEASE_CMD_CREATE, LEASE_FILE, SEQUENTIAL | GUARD | TTL | PARENTS},
+                 {LEASE_CMD_CREATE, LEASE_DIRECTORY, SEQUENTIAL | GUARD | CONTENT | PARENTS},
                  {LEASE_CMD_DELETE, LEASE_FILE, GUARD}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (unsigned options = 0; options < 256; options++) {
@@ -509,7 +509,7 @@ static void test_older_versions(void **state)
     uint8_t space[1024];
     struct lease_command command = put("a", "x");
     const size_t size = lease_command_size(&command);
-    command.versions_back = 1;
+    command.versions_back = LEASE_COMMAND_VERSION - LEASE_VERSION_PRINCIPALS;
     assert_int_equal(lease_command_size(&command), size - 1);
     for (size_t i = FIRST_TXN - 3; i < SAMPLES; i++) {
         const size_t encoded = encode(i, space, sizeof space);

@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Ephemeral locks, parents and replace in a whole cell: its level, shortages and clients' caches.
+ * Also the time to live that a STAT reports as left.
+ */
+#include "tests/unit/lockd/core/caching.h"
+
+enum { READER = 71, WRITER = 81, HOLDER = 82, TAG = 100 };
+
+static struct service_request named(enum operation op, uint64_t tag, const char *name)
+{
+    struct service_request request = request_of(op, tag, WRITER);
+    request.name = bytes_of(name, strlen(name));
+    return request;
+}
+
+static struct service_request put_with_parents(uint64_t tag, const char *name)
+{
+    struct service_request request = named(OP_NODE_PUT, tag, name);
+    request.parents = true;
+    return request;
+}
+
+static struct service_request ephemeral_lock(uint64_t tag, uint64_t session, const char *name)
+{
+    struct service_request request = acquire_of(tag, session, name);
+    request.create = request.ephemeral = true;
+    return request;
+}
+
+static struct service_request replacing(uint64_t tag, const char *name)
+{
+    struct service_request request = named(OP_NODE_OPEN, tag, name);
+    request.kind = LEASE_FILE;
+    request.ephemeral = request.replace = true;
+    return request;
+}
+
+static const struct service_reply *run(struct cell *cell, uint32_t m,
+                                       struct service_request request)
+{
+    submit(cell, m, &request);
+    settle(cell);
+    return reply_to(cell, request.tag);
+}
+
+static void older_members_forbid_it(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_new(3);
+    for (uint32_t i = 0; i < 3; i++) {
+        struct paxos_hard *hard = &cell->replica[i].disk.hard;
+        hard->promised = (struct paxos_ballot){.round = 1, .id = 1}; /* All have agreed. */
+        hard->members.level = PAXOS_LEVEL_EPHEMERAL - 1;
+        for (uint32_t j = 0; j < 3; j++) {
+            hard->members.member[j].identity = 1000 + j;
+        }
+    }
+    replica_start(cell, 0); /* What the third member supports isn't known yet. */
+    replica_start(cell, 1);
+    const uint32_t m = await_master(cell);
+    open_session(cell, m, 1, WRITER);
+    const struct service_request operation = put_with_parents(2, "/ls/test/a/f");
+    struct service_request txn = request_of(OP_NODE_TXN, 3, WRITER);
+    txn.txn = &(struct service_txn){.otherwise = &operation, .otherwise_count = 1};
+    const struct service_request requests[] = {
+        operation, txn, ephemeral_lock(4, WRITER, "/ls/test/f"), replacing(5, "/ls/test/f")};
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        const struct service_reply *reply = run(cell, m, requests[i]);
+        assert_int_equal(reply->outcome, SERVICE_NOT_POSSIBLE);
+        assert_int_equal(reply->members_rc, PAXOS_OLD_LEVEL);
+    }
+    cell_free(cell);
+}
+
+static void a_full_disk_refuses_new_locks(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_start(1);
+    const uint32_t m = await_master(cell);
+    open_session(cell, m, 1, WRITER);
+    assert_int_equal(run(cell, m, replacing(2, "/ls/test/old"))->outcome, SERVICE_DONE);
+    service_set_shortages(cell->replica[m].s, PAXOS_DISK_LOW);
+    pass(cell, 1000);
+    struct service_request deep = ephemeral_lock(3, WRITER, "/ls/test/a/b/new");
+    deep.parents = true;
+    assert_int_equal(run(cell, m, deep)->outcome, SERVICE_LOW_SPACE);
+    assert_int_equal(run(cell, m, replacing(4, "/ls/test/old"))->outcome, SERVICE_LOW_SPACE);
+    assert_int_equal(run(cell, m, ephemeral_lock(5, WRITER, "/ls/test/old"))->outcome,
+                     SERVICE_DONE);
+    cell_free(cell);
+}
+
+/* The reader has cached one name, and must drop it before the request is executed. */
+static void caches_drop_every_changed_directory(void **state)
+{
+    (void)state;
+    struct service_request mkdir = named(OP_NODE_CREATE, TAG, "/ls/test/i/j");
+    struct service_request open = named(OP_NODE_OPEN, TAG, "/ls/test/i/j");
+    struct service_request write = named(OP_NODE_PUT, TAG, "/ls/test/i/j");
+    mkdir.kind = open.kind = write.kind = LEASE_DIRECTORY;
+    struct service_request quota = request_of(OP_CELL_CONFIGURE, TAG, /* session= */ 0);
+    quota.name = mkdir.name;
+    quota.sets_quota = true;
+    struct service_request numbered = named(OP_NODE_CREATE, TAG, "/ls/test/a/b/");
+    numbered.kind = LEASE_FILE;
+    numbered.parents = numbered.sequential = true;
+    const struct {
+        struct service_request request;
+        const char *cached, *dropped;
+    } rows[] = {
+        {put_with_parents(TAG, "/ls/test/a/b/c/f"), "/ls/test/a", "a"},
+        {put_with_parents(TAG, "/ls/test/i/j/a/b/f"), "/ls/test/i/j", "i/j"},
+        {numbered, "/ls/test/a", "a"},
+        {named(OP_NODE_PUT, TAG, "/ls/test/i/j/f"), "/ls/test/i", "i"},
+        {named(OP_NODE_SET_ACL, TAG, "/ls/test/i/j"), "/ls/test/i", "i"},
+        {mkdir, "/ls/test/i", "i"},
+        {open, "/ls/test/i", "i"},
+        {write, "/ls/test/i", "i"},
+        {quota, "/ls/test/i", "i"},
+        {request_of(OP_SESSION_CLOSE, TAG, HOLDER), "/ls/test/i", "i"},
+        {replacing(TAG, "/ls/test/service"), "/ls/test/service", "service"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        static struct received_invalidations received;
+        struct cell *cell = record_from(&received, cell_start(1));
+        const uint32_t m = await_master(cell);
+        open_session(cell, m, 1, WRITER);
+        open_session(cell, m, 2, HOLDER);
+        struct service_request lock = ephemeral_lock(3, HOLDER, "/ls/test/i/j/lock");
+        lock.parents = true;
+        run(cell, m, lock);
+        run(cell, m, replacing(4, "/ls/test/service"));
+        open_cache(cell, m, 5, READER);
+        assert_true(may_cache(cell, m, 6, READER, rows[i].cached));
+        submit(cell, m, &rows[i].request);
+        settle(cell);
+        assert_true(is_open(cell, TAG));
+        assert_invalidated(&received, READER, 0, rows[i].dropped);
+        acknowledge_all(cell, m, 7, READER);
+        assert_int_equal(outcome_of(cell, TAG), SERVICE_DONE);
+        cell_free(cell);
+    }
+}
+
+static void a_stat_has_the_time_left(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_start(3);
+    const uint32_t m = await_master(cell);
+    struct service_request write = request_of(OP_NODE_PUT, 1, /* session= */ 0);
+    write.name = bytes_of("/ls/test/f", strlen("/ls/test/f"));
+    write.ttl_ms = 60000;
+    run(cell, m, write);
+    pass(cell, 40000);
+    struct service_request stat = request_of(OP_NODE_STAT, 2, /* session= */ 0);
+    stat.name = write.name;
+    assert_in_range(run(cell, m, stat)->origin.ttl_left_ms, 19900, 20100);
+    stat.tag++;
+    stat.level = SERVICE_STALE;
+    assert_in_range(run(cell, (m + 1) % 3, stat)->origin.ttl_left_ms, 20000,
+                    20000 + 2 * LEASE_CLOCK_STEP_MS);
+    cell_free(cell);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(older_members_forbid_it),
+        cmocka_unit_test(a_full_disk_refuses_new_locks),
+        cmocka_unit_test(caches_drop_every_changed_directory),
+        cmocka_unit_test(a_stat_has_the_time_left),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
