@@ -22,7 +22,7 @@ from lockd.testing import TemporaryCell
 HOLDER = """
 import lockd
 try:
-    with lockd.connect(lease=60).lock("order") as held:
+    with lockd.connect(lease=6).lock("order") as held:
         print("holds", flush=True)
         held.lost.wait()
 except lockd.LockLost:
@@ -32,7 +32,7 @@ except lockd.LockLost:
 
 def python(*arguments: object, **options: Any) -> subprocess.Popen[str]:
     return subprocess.Popen([sys.executable, "-B", *map(str, arguments)], stdout=subprocess.PIPE,
-                            stderr=subprocess.STDOUT, text=True, **options)
+                            text=True, **{"stderr": subprocess.STDOUT, **options})
 
 
 def processes_in(folder: pathlib.Path) -> list[str]:
@@ -76,7 +76,7 @@ def test_sessions_are_chosen_by_holder_or_label_or_all(temporary: TemporaryCell)
 
 @pytest.mark.parametrize("paused", [False, True])
 def test_the_session_of_a_subprocess_expires(temporary: TemporaryCell, paused: bool) -> None:
-    with python("-c", HOLDER) as holder, lockd.connect() as cell:
+    with python("-c", HOLDER, stderr=None) as holder, lockd.connect() as cell:
         assert holder.stdout.readline() == "holds\n"
         if paused:
             holder.send_signal(signal.SIGSTOP)
@@ -85,14 +85,26 @@ def test_the_session_of_a_subprocess_expires(temporary: TemporaryCell, paused: b
             cell.lock("order", timeout=0).acquire()
         finally:
             holder.send_signal(signal.SIGCONT)
-        assert holder.stdout.read().endswith("lost\n")
+        assert holder.stdout.read() == "lost\n"
 
 
-def test_an_expiry_cancels_a_block_of_asyncio(temporary: TemporaryCell) -> None:
+def test_a_holder_that_has_not_noticed_is_fenced(temporary: TemporaryCell) -> None:
+    with lockd.connect(lease=60) as cell:
+        held = cell.lock("order").acquire()
+        temporary.expire_session(held, wait=False)
+        assert not cell.valid(held.sequencer) and not held.lost.is_set()
+        with pytest.raises(lockd.LockLost):
+            cell.put("result", "late", if_lock=held)
+
+
+@pytest.mark.parametrize("on_thread", [False, True])
+def test_an_expiry_ends_a_block_of_asyncio(temporary: TemporaryCell, on_thread: bool) -> None:
     async def main() -> None:
         async with lockd.aio.connect(lease=60) as cell, cell.lock("order"):
-            temporary.expire_session("order")
-            await asyncio.Event().wait()
+            if on_thread:
+                await asyncio.to_thread(temporary.expire_session, "order")
+            else:
+                temporary.expire_session("order")
 
     with pytest.raises(lockd.LockLost):
         asyncio.run(main())

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import json
 import os
@@ -12,17 +11,18 @@ import shutil
 import subprocess
 import sys
 import time
-from typing import Any, Callable, Dict, Iterable, Iterator, List, Optional, Union
+from typing import Any, Callable, Collection, Dict, Iterator, List, Optional, Union
 
 from lockd.cell import Cell
 from lockd.errors import Invalid, NotFound, Unavailable
 from lockd.grant import Grant
 from lockd.names import full_name
-from lockd.testing import redirect
+from lockd.testing import notice, redirect
 from lockd.testing.state import PATIENCE, Connection, Json, State
 
 REPLICAS_MAX = 7
-NOTICE = 3.0  # Seconds in which a running holder learns of its loss.  A paused one doesn't.
+KEEPALIVES_PER_LEASE = 3
+OVERDUE = 2.0  # A client whose KeepAlive is this many seconds late counts as paused.
 POLL = 0.01
 LOG_LINES = 10  # Of each replica, in an error's text.
 UNUSED_REQUEST = 2**53 - 1  # A request number that no client reaches.
@@ -79,25 +79,23 @@ class TemporaryCell:
     # --------------------------------------------------------------- faults
 
     def expire_session(self, lock: Union[str, Grant, None] = None, *,
-                       label: Optional[str] = None) -> None:
+                       label: Optional[str] = None, wait: bool = True) -> None:
         """Ends the sessions that hold a lock, or that have the `label`, or else all sessions.
 
-        Their clients may be in any process.  On return, the cell has passed their locks on, without
-        a lock-delay, and each client that isn't paused has learned of its loss.  A client in the
-        caller's own event loop learns of it at the next `await`.
+        Their clients learn of it first: in this process at once, and in others with their next
+        KeepAlive, unless they are paused.  Then the cell passes the locks on, without a lock-delay.
+        With `wait=False` it does that at once, while the clients still rely on their locks.
 
         Raises: NotFound if no session matches the arguments, Unavailable, Invalid."""
         with self._master() as master:
-            ids = {session["session"] for session in master.listing("session.list", "sessions")
-                   if label is None or session["label"] == label}
-            if lock is not None:
-                ids &= set(_holders(master, lock))
-        if not ids and (lock is not None or label is not None):
+            sessions = _sessions(master, None if lock is None else _holders(master, lock))
+        sessions = [session for session in sessions if label in (None, session["label"])]
+        if not sessions and (lock is not None or label is not None):
             name = lock.name if isinstance(lock, Grant) else lock
             wanted = ([] if name is None else [f"holds the lock {name}"]) + (
                 [] if label is None else [f"has the label {label!r}"])
             raise NotFound(f"no session {' and '.join(wanted)}; wait until the program is ready")
-        self._expire(ids, 0 if _in_event_loop() else NOTICE)
+        self._expire(sessions, wait)
 
     def kill_master(self) -> None:
         """Kills the master with SIGKILL, and returns when another replica has taken over.
@@ -139,7 +137,7 @@ class TemporaryCell:
         finally:
             self.restart()
             with self._master() as master:
-                self._expire(state.new_holders(master), NOTICE)
+                self._expire(_sessions(master, state.new_holders(master)), wait=True)
                 state.restore(master)
 
     def log(self, lines: int = LOG_LINES) -> str:
@@ -217,8 +215,17 @@ class TemporaryCell:
         number = self._serving()["replica"]
         return Connection(str(self._folder / f"{number}.sock"))
 
-    def _expire(self, ids: Iterable[str], notice: float) -> None:
-        keys = self._command("expire", ids=list(ids), seconds=notice)
+    def _expire(self, sessions: List[Json], wait: bool) -> None:
+        ids = [session["session"] for session in sessions]
+        keys = self._command("expire", ids=ids)
+        if wait and keys:
+            clients = notice.Clients(ids)
+            due_ms = max(session["lease_ms"] / KEEPALIVES_PER_LEASE
+                         - session.get("renewed_ms_ago", 0) for session in sessions)
+            deadline = time.monotonic() + max(0, due_ms) / 1000 + OVERDUE
+            while self._command("untold", keys=keys) and time.monotonic() < deadline:
+                time.sleep(POLL)
+                clients.run()
         # Only the principal that opened a session may close it, so this isn't the local socket.
         with Connection(self._ports[self._serving()["replica"] - 1]) as master:
             for key in keys:
@@ -235,17 +242,15 @@ def _find(program: Union[str, os.PathLike[str], None]) -> str:
     return os.path.abspath(found)
 
 
+def _sessions(master: Connection, ids: Optional[Collection[str]]) -> List[Json]:
+    """The sessions with these ids, or all."""
+    return [session for session in master.listing("session.list", "sessions")
+            if ids is None or session["session"] in ids]
+
+
 def _holders(master: Connection, lock: Union[str, Grant]) -> List[str]:
     """The ids of the sessions that hold a lock; for a Held, only under its token."""
     name, token = (lock.name, lock.token) if isinstance(lock, Grant) else (lock, None)
     page = master.call("lock.list", "no_node", name=full_name(name).decode()) or {"locks": []}
     return [claim["session"] for each in page["locks"] for claim in each["claims"]
             if claim["held"] and token in (None, claim["token"])]
-
-
-def _in_event_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True

@@ -88,9 +88,9 @@ class Keeper:
         with contextlib.closing(writer):
             request = json.loads(await reader.readline())
             commands: Dict[str, Any] = {"running": self.running, "start": self.start,
-                                        "kill": self.kill, "expire": self._relay.expire}
+                                        "kill": self.kill, "expire": self._relay.expire,
+                                        "untold": self._relay.untold}
             result = commands[request["method"]](**request["params"])
-            result = await result if asyncio.iscoroutine(result) else result
             writer.write(json.dumps({"result": result}).encode() + b"\n")
 
     def _reserve_port(self) -> int:

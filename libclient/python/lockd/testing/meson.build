@@ -1,5 +1,6 @@
 foreach file : [
-  '__init__.py', 'cell.py', 'keeper.py', 'plugin.py', 'redirect.py', 'relay.py', 'state.py',
+  '__init__.py', 'cell.py', 'keeper.py', 'notice.py', 'plugin.py', 'redirect.py', 'relay.py',
+  'state.py',
 ]
   import('fs').copyfile(file, install: true, install_dir: python_dir / 'testing')
 endforeach

@@ -16,7 +16,6 @@ from typing import Dict, List, Set
 LINE_MAX = 4 << 20  # More than the protocol allows.
 _KEY = re.compile(rb'"session": ?"(([0-9a-f]{16})-[0-9a-f]{32})"')
 _NO_SUCH_KEY = b"f" * 16 + b"-" + b"f" * 32
-_POLL = 0.01
 
 
 class Relay:
@@ -40,27 +39,24 @@ class Relay:
                 answering = asyncio.ensure_future(self._pass_replies(replies, client, told))
                 with contextlib.closing(replica), contextlib.suppress(OSError):
                     await self._pass_requests(requests, client, replica)
-                if not answering.done() and not self._carried[client] & self._expired:
+                if not answering.done():
                     self._abandoned |= self._carried[client]
                 answering.cancel()
             finally:
                 del self._carried[client]
                 self._untold -= told
 
-    async def expire(self, ids: List[str], seconds: float) -> List[str]:
-        """From now on, the cell answers the sessions' clients with `session_expired`.  Waits up to
-        `seconds` until each has processed that.  Returns the keys, which close the sessions."""
+    def expire(self, ids: List[str]) -> List[str]:
+        """From now on, the cell answers the sessions' clients with `session_expired`.  Returns the
+        keys, which close the sessions."""
         keys = {self._keys[each.encode()] for each in ids if each.encode() in self._keys}
         self._expired |= keys
-        self._untold |= keys - self._abandoned
-        for client, carried in self._carried.items():
-            if carried & keys:
-                client.close()  # A client that reconnects sends a KeepAlive at once.
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + seconds
-        while self._untold & keys and loop.time() < deadline:
-            await asyncio.sleep(_POLL)
+        self._untold |= keys
         return [key.decode() for key in keys]
+
+    def untold(self, keys: List[str]) -> bool:
+        """Whether a client that may be alive has yet to process the expiry of its session."""
+        return bool({key.encode() for key in keys} & self._untold - self._abandoned)
 
     async def _pass_requests(self, requests: asyncio.StreamReader, client: asyncio.StreamWriter,
                              replica: asyncio.StreamWriter) -> None:

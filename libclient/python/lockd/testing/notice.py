@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Lets the clients of this process learn of an expiry without waiting for their next KeepAlive."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+from typing import Any, Collection, List
+
+from lockd import threads
+from lockd._native import ffi, lib
+from lockd.aio import loop
+from lockd.errors import text_of
+from lockd.names import LOCAL
+
+
+class Clients:
+    """Sends a request in each of these sessions, which the cell refuses."""
+
+    def __init__(self, ids: Collection[str]) -> None:
+        self._stalled: List[loop.Link] = []  # Their event loop can't run while the caller waits.
+        for link in [each for each in gc.get_objects() if type(each) in (threads.Link, loop.Link)]:
+            session = getattr(link, "_session", None)
+            if (session is None or link.pid != os.getpid()
+                    or text_of(lib.lockd_session_id(session.owned.pointer)) not in ids):
+                continue
+            if isinstance(link, threads.Link):
+                _request(link)
+            elif link.loop.is_running() and link.loop is not asyncio._get_running_loop():
+                link.loop.call_soon_threadsafe(_request, link)
+            elif not link.loop.is_closed():
+                _request(link)
+                self._stalled.append(link)
+
+    def run(self) -> None:
+        """Call it while waiting for the refusals."""
+        for link in self._stalled:
+            link._turn()
+
+
+def _request(link: Any) -> None:
+    client, session = link._client, link._session
+    if client is not None and session is not None:  # The root exists, so this never changes it.
+        lib.lockd_create_async(client.pointer, session.owned.pointer, LOCAL.encode(),
+                               lib.LOCKD_DIRECTORY, lib.LOCKD_FOR_EVER, ffi.NULL, ffi.NULL)
