@@ -11,11 +11,11 @@ import shutil
 import subprocess
 import sys
 import time
-from typing import Any, Callable, Collection, Dict, Iterator, List, Optional, Union
+from typing import Any, Callable, Collection, Dict, Iterator, List, Optional, Union, cast
 
 from lockd.cell import Cell
 from lockd.errors import Invalid, NotFound, Unavailable
-from lockd.grant import Grant
+from lockd.grant import Holding
 from lockd.names import full_name
 from lockd.testing import notice, redirect
 from lockd.testing.state import PATIENCE, Connection, Json, State
@@ -78,7 +78,7 @@ class TemporaryCell:
 
     # --------------------------------------------------------------- faults
 
-    def expire_session(self, lock: Union[str, Grant, None] = None, *,
+    def expire_session(self, lock: Union[str, Holding, None] = None, *,
                        label: Optional[str] = None, wait: bool = True) -> None:
         """Ends the sessions that hold a lock, or that have the `label`, or else all sessions.
 
@@ -91,7 +91,7 @@ class TemporaryCell:
             sessions = _sessions(master, None if lock is None else _holders(master, lock))
         sessions = [session for session in sessions if label in (None, session["label"])]
         if not sessions and (lock is not None or label is not None):
-            name = lock.name if isinstance(lock, Grant) else lock
+            name = lock._members[0].name if isinstance(lock, Holding) else lock
             wanted = ([] if name is None else [f"holds the lock {name}"]) + (
                 [] if label is None else [f"has the label {label!r}"])
             raise NotFound(f"no session {' and '.join(wanted)}; wait until the program is ready")
@@ -223,9 +223,10 @@ class TemporaryCell:
             due_ms = max(session["lease_ms"] / KEEPALIVES_PER_LEASE
                          - session.get("renewed_ms_ago", 0) for session in sessions)
             deadline = time.monotonic() + max(0, due_ms) / 1000 + OVERDUE
-            while self._command("untold", keys=keys) and time.monotonic() < deadline:
+            others = list(set(ids) - set(clients.sessions))
+            while time.monotonic() < deadline and (clients.untold()
+                                                   or self._command("untold", ids=others)):
                 time.sleep(POLL)
-                clients.run()
         # Only the principal that opened a session may close it, so this isn't the local socket.
         with Connection(self._ports[self._serving()["replica"] - 1]) as master:
             for key in keys:
@@ -248,9 +249,10 @@ def _sessions(master: Connection, ids: Optional[Collection[str]]) -> List[Json]:
             if ids is None or session["session"] in ids]
 
 
-def _holders(master: Connection, lock: Union[str, Grant]) -> List[str]:
+def _holders(master: Connection, lock: Union[str, Holding]) -> List[str]:
     """The ids of the sessions that hold a lock; for a Held, only under its token."""
-    name, token = (lock.name, lock.token) if isinstance(lock, Grant) else (lock, None)
-    page = master.call("lock.list", "no_node", name=full_name(name).decode()) or {"locks": []}
+    held = lock._members[0] if isinstance(lock, Holding) else None
+    name = full_name(held.name if held is not None else cast(str, lock)).decode()
+    page = master.call("lock.list", "no_node", name=name) or {"locks": []}
     return [claim["session"] for each in page["locks"] for claim in each["claims"]
-            if claim["held"] and token in (None, claim["token"])]
+            if claim["held"] and (held is None or claim["token"] == held.token)]

@@ -6,11 +6,12 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
-from typing import Any, Collection, List
+from typing import Any, Collection, Dict, List
 
 from lockd import threads
 from lockd._native import ffi, lib
 from lockd.aio import loop
+from lockd.core import Session
 from lockd.errors import text_of
 from lockd.names import LOCAL
 
@@ -19,24 +20,32 @@ class Clients:
     """Sends a request in each of these sessions, which the cell refuses."""
 
     def __init__(self, ids: Collection[str]) -> None:
+        self.sessions: Dict[str, Session] = {}  # By id: the ones that this process has.
         self._stalled: List[loop.Link] = []  # Their event loop can't run while the caller waits.
         for link in [each for each in gc.get_objects() if type(each) in (threads.Link, loop.Link)]:
             session = getattr(link, "_session", None)
-            if (session is None or link.pid != os.getpid()
-                    or text_of(lib.lockd_session_id(session.owned.pointer)) not in ids):
+            if session is None or link.pid != os.getpid():
                 continue
+            found = text_of(lib.lockd_session_id(session.owned.pointer))
+            if found not in ids:
+                continue
+            if not isinstance(link, threads.Link) and link.loop.is_closed():
+                continue
+            self.sessions[found] = session
             if isinstance(link, threads.Link):
                 _request(link)
             elif link.loop.is_running() and link.loop is not asyncio._get_running_loop():
                 link.loop.call_soon_threadsafe(_request, link)
-            elif not link.loop.is_closed():
+            else:
                 _request(link)
                 self._stalled.append(link)
 
-    def run(self) -> None:
-        """Call it while waiting for the refusals."""
+    def untold(self) -> bool:
+        """Whether a client has yet to process the refusal."""
         for link in self._stalled:
-            link._turn()
+            if not link.closed:
+                link._turn()
+        return any(session.alive for session in self.sessions.values())
 
 
 def _request(link: Any) -> None:

@@ -54,9 +54,10 @@ class Relay:
         self._untold |= keys
         return [key.decode() for key in keys]
 
-    def untold(self, keys: List[str]) -> bool:
+    def untold(self, ids: List[str]) -> bool:
         """Whether a client that may be alive has yet to process the expiry of its session."""
-        return bool({key.encode() for key in keys} & self._untold - self._abandoned)
+        keys = {self._keys.get(each.encode()) for each in ids}
+        return bool(keys & (self._untold - self._abandoned))
 
     async def _pass_requests(self, requests: asyncio.StreamReader, client: asyncio.StreamWriter,
                              replica: asyncio.StreamWriter) -> None:
