@@ -94,16 +94,18 @@ static inline const char *last_events(const struct cell *cell)
     return listing;
 }
 
-/* A cell outside a group, with the sessions 1 to 3.  It is reloaded before each command. */
+/* A cell outside a group, with the sessions 1 to 3.  It is reloaded before each command, unless
+ * that would replace its limits by the default ones. */
 static inline struct cell *lone_cell(struct lease_limits limits)
 {
     struct cell *cell = calloc(1, sizeof *cell);
     assert_non_null(cell);
     cell_begin(cell, /* id= */ 1, limits);
-    cell->reloads = true;
     for (uint64_t session = 1; session <= 3; session++) {
         assert_ok(cell, open_session(session));
     }
+    cell->reloads =
+        limits.nodes == LEASE_LIMITS_DEFAULT.nodes && limits.claims == LEASE_LIMITS_DEFAULT.claims;
     return cell;
 }
 

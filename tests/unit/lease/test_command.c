@@ -85,8 +85,8 @@ static struct lease_command sample(size_t i)
     samples[2].session = UINT64_C(0x5f5f5f5f5f5f5f5f);
     samples[2].request = 12;
     samples[4].principal = text("alice");
-    samples[5].versions_back = 1;
-    samples[6].versions_back = 2;
+    samples[5].versions_back = LEASE_COMMAND_VERSION - LEASE_VERSION_PRINCIPALS;
+    samples[6].versions_back = LEASE_COMMAND_VERSION - LEASE_VERSION_SHARED_OLD_CONTENT;
     samples[17].content = text("x");
     samples[17].if_instance = 0;
     samples[32].ttl_ms = LEASE_TTL_MS_MIN;

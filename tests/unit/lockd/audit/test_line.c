@@ -149,6 +149,9 @@ static const struct {
     {{.method = OP_NODE_DELETE, .guard = {.name = NAME("/ls/local/l")}},
      ",\"if_lock\":\"/ls/a/l\""},
     {{.method = OP_LOCK_ACQUIRE, .places = 3}, ",\"places\":3"},
+    {{.method = OP_LOCK_ACQUIRE, .parents = true, .ephemeral = true},
+     ",\"parents\":true,\"ephemeral\":true"},
+    {{.method = OP_NODE_OPEN, .ephemeral = true, .replace = true}, ",\"replace\":true"},
 };
 
 /* The longest line is that of a guarded set_acl with two long names and three of ACLs. */

@@ -81,7 +81,7 @@ static void a_full_disk_refuses_new_locks(void **state)
     open_session(cell, m, 1, WRITER);
     assert_int_equal(run(cell, m, replacing(2, "/ls/test/old"))->outcome, SERVICE_DONE);
     service_set_shortages(cell->replica[m].s, PAXOS_DISK_LOW);
-    pass(cell, 1000);
+    pass(cell, 100);
     struct service_request deep = ephemeral_lock(3, WRITER, "/ls/test/a/b/new");
     deep.parents = true;
     assert_int_equal(run(cell, m, deep)->outcome, SERVICE_LOW_SPACE);
@@ -107,19 +107,19 @@ static void caches_drop_every_changed_directory(void **state)
     numbered.parents = numbered.sequential = true;
     const struct {
         struct service_request request;
-        const char *cached, *dropped;
+        const char *cached;
     } rows[] = {
-        {put_with_parents(TAG, "/ls/test/a/b/c/f"), "/ls/test/a", "a"},
-        {put_with_parents(TAG, "/ls/test/i/j/a/b/f"), "/ls/test/i/j", "i/j"},
-        {numbered, "/ls/test/a", "a"},
-        {named(OP_NODE_PUT, TAG, "/ls/test/i/j/f"), "/ls/test/i", "i"},
-        {named(OP_NODE_SET_ACL, TAG, "/ls/test/i/j"), "/ls/test/i", "i"},
-        {mkdir, "/ls/test/i", "i"},
-        {open, "/ls/test/i", "i"},
-        {write, "/ls/test/i", "i"},
-        {quota, "/ls/test/i", "i"},
-        {request_of(OP_SESSION_CLOSE, TAG, HOLDER), "/ls/test/i", "i"},
-        {replacing(TAG, "/ls/test/service"), "/ls/test/service", "service"},
+        {put_with_parents(TAG, "/ls/test/a/b/c/f"), "/ls/test/a"},
+        {put_with_parents(TAG, "/ls/test/i/j/a/b/f"), "/ls/test/i/j"},
+        {numbered, "/ls/test/a"},
+        {named(OP_NODE_PUT, TAG, "/ls/test/i/j/f"), "/ls/test/i"},
+        {named(OP_NODE_SET_ACL, TAG, "/ls/test/i/j"), "/ls/test/i"},
+        {mkdir, "/ls/test/i"},
+        {open, "/ls/test/i"},
+        {write, "/ls/test/i"},
+        {quota, "/ls/test/i"},
+        {request_of(OP_SESSION_CLOSE, TAG, HOLDER), "/ls/test/i"},
+        {replacing(TAG, "/ls/test/service"), "/ls/test/service"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         static struct received_invalidations received;
@@ -136,7 +136,7 @@ static void caches_drop_every_changed_directory(void **state)
         submit(cell, m, &rows[i].request);
         settle(cell);
         assert_true(is_open(cell, TAG));
-        assert_invalidated(&received, READER, 0, rows[i].dropped);
+        assert_invalidated(&received, READER, 0, rows[i].cached + strlen("/ls/test"));
         acknowledge_all(cell, m, 7, READER);
         assert_int_equal(outcome_of(cell, TAG), SERVICE_DONE);
         cell_free(cell);
