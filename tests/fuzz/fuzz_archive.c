@@ -75,7 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char path[64];
     const int file = file_with(data, size);
     snprintf(path, sizeof path, "/proc/self/fd/%d", file);
-    import_list_take(&list, &batch, path, "/ls/local");
+    import_list_take(&list, &batch, path, "/ls/local", /* omit_git= */ false);
     assert((batch.failures > 0) == (messages > 0));
     assert(batch.code == (batch.failures > 0 ? EXIT_USAGE : EXIT_DONE));
     for (size_t i = 0; i < list.count && batch.failures == 0; i++) {

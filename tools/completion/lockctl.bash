@@ -142,6 +142,8 @@ _lockctl_offer_operand() {
         'acl get' | 'acl set') _lockctl_offer_names any "${@:2}" ;;
         acl\ grant\ * | acl\ revoke\ *) ;;
         ls | mkdir | quota | 'acl grant' | 'acl revoke') _lockctl_offer_names directory "${@:2}" ;;
+        mkdir\ *) _lockctl_offer_names directory "${@:2}" ;;
+        rm\ * | cp\ * | mv\ *) _lockctl_offer_names any "${@:2}" ;;
         setup | setup\ *) ;;
         import\ *\ *) ;;
         import\ *) _lockctl_offer_names any "${@:2}" ;;

@@ -8,8 +8,8 @@
  *       member.c    member, transfer
  *       hold/       lock, elect and open, which hold something while a command runs; check, observe
  *       locks/      locks, history
- *       tree/       ls, rm, export and import, which work on whole directories
- *       write/      put, create, mkdir, txn
+ *       tree/       ls, rm, get -r, export and import, which work on whole directories
+ *       write/      put, create, mkdir, cp, mv, txn
  *     client/     sends requests to the cell, and waits for the answers
  *     output/     prints results and errors, as text or JSON
  *     mover/      the protocol that migrates directories between the cells of a group
@@ -114,6 +114,15 @@ char *full_new_name(const struct lockctl *ctl, const char *text, bool sequential
  * message. */
 char *take_name(const struct lockctl *ctl, int argc, char **argv);
 
+/* The full names for all arguments after the options, followed by NULL.  NULL: there is none, or
+ * one is refused, with a message. */
+char **take_full_names(const struct lockctl *ctl, int argc, char **argv);
+void free_names(char **names);
+
+/* For a command with several names: keeps the first failure in `*code`.  Returns false if the
+ * other names would fail like this one, whose outcome is `outcome`. */
+bool take_exit_code(enum exit_code *code, enum exit_code outcome);
+
 /* Parses NAME [VALUE] [-- CMD ARG...] after the options.  `ret_name` is the full name,
  * malloc'ed.  The other two are NULL if they are missing on the command line.  False: refused
  * with a message. */
@@ -175,6 +184,9 @@ void print_row(const struct lockd_stat *stat, const char *name);
 /* The row of a node that the client may not read. */
 void print_denied_row(enum lockd_kind kind, const char *name);
 
+/* How long the file of this stat has left if it isn't written again. */
+uint64_t ttl_left_ms(const struct lockd_answer *answer);
+
 /* All metadata of a node, one line each. */
 void print_stat(const struct lockd_answer *answer, const char *name);
 /* "7 of 100 nodes, 12 of 4096 bytes" */
@@ -219,6 +231,8 @@ enum result {
     RESULT_SET_ACL,
 };
 void print_json_result(const struct lockd_answer *answer, enum result result);
+/* The same with the member `name`, unless that is NULL. */
+void print_json_named(const struct lockd_answer *answer, enum result result, const char *name);
 
 /* A limit and how much of it is used.  `cell` "": left out.  `more`: other cells of the group
  * may have quotas that aren't listed. */

@@ -41,6 +41,37 @@ def _():
     assert len(below(states[-1], "conf")) == 2, states[-1]
 
 
+@case("a configuration in git is previewed, and then replaces the directory")
+def _():
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
+        ok(cell.lockctl("put", "-p", "settings/removed", "x"))
+        ok(stage.shell("mkdir conf && printf 80 >conf/port"))
+        assert "delete /ls/local/settings/removed" in stage.run("preview")
+        stage.run("deploy")
+        assert ok(cell.lockctl("get", "-r", "settings")) == "port\t80\n"
+
+
+@case("an order is shipped by one host at a time, and its lock leaves nothing")
+def _():
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
+        stage.command("ship-order", 'echo "+ $1" >>"$LOG"; sleep 0.05; echo "- $1" >>"$LOG"')
+        stage.start("ship", "$((N / 2))")
+        stage.play()
+        wait_for("the directory to go", lambda: cell.lockctl("stat", "shipping").returncode == 66)
+    for order in {line[2:] for line in stage.lines}:
+        signs = "".join(line[0] for line in stage.lines if line[2:] == order)
+        assert signs == "+-" * (len(signs) // 2), (order, stage.lines)
+
+
+@case("a service is registered while it runs")
+def _():
+    with shared_cell(**STEADY) as cell, Stage(cell) as stage:
+        stage.command("hostname", 'echo "$HOST"')
+        stage.command("serve", "lockctl get -r web")
+        assert stage.run("service", "a:80") == "admin\ta:80\n"
+        assert ok(cell.lockctl("ls", "web")) == ""
+
+
 @case("a service moves only from the owner that was expected")
 def _():
     with shared_cell(**STEADY) as cell, Stage(cell) as stage:

@@ -6,11 +6,11 @@
 
 const struct command *const commands[] = {
     &get_command, &put_command, &create_command, &mkdir_command, &ls_command, &stat_command,
-    &rm_command, &export_command, &import_command, &txn_command, &acl_command, &lock_command,
-    &locks_command, &sessions_command, &check_command, &fence_command, &open_command,
-    &elect_command, &observe_command, &watch_command, &history_command, &status_command,
-    &health_command, &top_command, &member_command, &transfer_command, &group_command,
-    &settings_command, &quota_command, &backup_command, &setup_command, &cert_command,
-    &credential_command, &whoami_command};
+    &cp_command, &mv_command, &rm_command, &export_command, &import_command, &txn_command,
+    &acl_command, &lock_command, &locks_command, &sessions_command, &check_command,
+    &fence_command, &open_command, &elect_command, &observe_command, &watch_command,
+    &history_command, &status_command, &health_command, &top_command, &member_command,
+    &transfer_command, &group_command, &settings_command, &quota_command, &backup_command,
+    &setup_command, &cert_command, &credential_command, &whoami_command};
 
 const size_t commands_count = sizeof commands / sizeof commands[0];

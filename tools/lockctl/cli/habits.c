@@ -13,6 +13,7 @@
 
 #define USE_EPHEMERAL "lockctl open --ephemeral keeps a node for as long as the lease lasts"
 #define READS_DIRECTORY "lockctl ls -r lists a directory, and lockctl export copies it"
+#define COPIES_DIRECTORY "lockctl export SOURCE - | lockctl import - DEST copies a directory"
 #define GETS_CONTENT "lockctl get prints nothing but the content"
 #define IS_EXCLUSIVE "a lock is exclusive unless -s is given"
 #define IS_RELEASED "a lock is released when CMD ends or, without CMD, when lockctl exits"
@@ -32,6 +33,7 @@ static const struct {
     {"compact", NULL, "the cell does that automatically"},
     {"compaction", NULL, "the cell does that automatically"},
     {"config", "settings, or member for the replicas", NULL},
+    {"copy", "cp", NULL},
     {"defrag", NULL, "the cell does that automatically"},
     {"del", "rm", NULL},
     {"delete", "rm", NULL},
@@ -57,12 +59,14 @@ static const struct {
     {"make-mirror", "export, and import into the other cell", NULL},
     {"members", "member list", NULL},
     {"monitor", "watch", NULL},
+    {"move", "mv", NULL},
     {"move-leader", "transfer", NULL},
     {"multi", "txn", NULL},
     {"operator", "member or transfer", NULL},
     {"ping", "health", NULL},
     {"reconfig", "member", NULL},
     {"recover", "lockd recover", NULL},
+    {"rename", "mv", NULL},
     {"restore", "lockd restore", NULL},
     {"rmr", "rm -r", NULL},
     {"role", "acl", NULL},
@@ -73,6 +77,7 @@ static const struct {
     {"setnx", "put --if-generation 0", NULL},
     {"snapshot", "backup FILE", NULL},
     {"subscribe", "watch", NULL},
+    {"sync", "import --delete", NULL},
     {"tls", "cert", NULL},
     {"touch", "put", NULL},
     {"tree", "ls -r", NULL},
@@ -82,6 +87,7 @@ static const struct {
 };
 
 static const struct option_habit options_elsewhere[] = {
+    {"R", NULL, COPIES_DIRECTORY, "cp"},
     {"R", "recursive", READS_DIRECTORY, NULL},
     {"a", NULL, LISTS_ALL, "ls"},
     {"all", NULL, LISTS_ALL, "ls"},
@@ -104,8 +110,10 @@ static const struct option_habit options_elsewhere[] = {
     {"nonblock", "try", NULL, NULL},
     {"prefix", "recursive", READS_DIRECTORY, NULL},
     {"print-value-only", NULL, GETS_CONTENT, "get"},
+    {"r", NULL, COPIES_DIRECTORY, "cp"},
     {"raw", NULL, GETS_CONTENT, "get"},
     {"recurse", "recursive", READS_DIRECTORY, NULL},
+    {"recursive", NULL, COPIES_DIRECTORY, "cp"},
     {"rev", "from", "a cell keeps only the newest content", NULL},
     {"s", NULL, "lockctl stat prints the metadata", "get"},
     {"server", "endpoints", NULL, NULL},

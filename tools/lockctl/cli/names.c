@@ -129,6 +129,38 @@ char *take_name(const struct lockctl *ctl, int argc, char **argv)
     return full_name(ctl, argv[optind]);
 }
 
+char **take_full_names(const struct lockctl *ctl, int argc, char **argv)
+{
+    const size_t count = (size_t)(argc - optind);
+    char **names = count > 0 ? calloc(count + 1, sizeof *names) : NULL;
+    if (names == NULL) {
+        usage_error(ctl, count == 0 ? "missing NAME" : "out of memory");
+        return NULL;
+    }
+    for (size_t i = 0; i < count; i++) {
+        names[i] = full_name(ctl, argv[(size_t)optind + i]);
+        if (names[i] == NULL) {
+            free_names(names);
+            return NULL;
+        }
+    }
+    return names;
+}
+
+void free_names(char **names)
+{
+    for (char **name = names; *name != NULL; name++) {
+        free(*name);
+    }
+    free((void *)names);
+}
+
+bool take_exit_code(enum exit_code *code, enum exit_code outcome)
+{
+    *code = *code == EXIT_DONE ? outcome : *code;
+    return outcome != EXIT_UNAVAILABLE && outcome != EXIT_UNKNOWN && outcome != EXIT_LOST;
+}
+
 bool take_arguments(const struct lockctl *ctl, int argc, char **argv, char **ret_name,
                     char **ret_value, char ***ret_command)
 {

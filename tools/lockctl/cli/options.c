@@ -84,6 +84,18 @@ static const struct option_row *find_named(const struct syntax *s, const char *n
     return NULL;
 }
 
+bool has_unused_option(const struct lockctl *ctl, const char *name)
+{
+    const struct syntax s = syntax_of(ctl);
+    const struct option_row *row = find_named(&s, name, strlen(name));
+    for (size_t i = 0; i < s.own_count; i++) {
+        if (s.all.rows[i] == row) {
+            return (ctl->given_options & UINT32_C(1) << i) == 0;
+        }
+    }
+    return false;
+}
+
 /* What a word such as --le stands for. */
 struct meaning {
     const struct option_row *row;   /* NULL: there is no such option. */

@@ -54,6 +54,10 @@ static const struct option_row stat_options[] = {
     OPTIONS_END};
 
 static const struct option_row get_options[] = {
+    {"recursive", .letters = "rR", SETS_FLAG(struct reading, recursive), .rank = 1,
+     .excludes = {"--instance", "--every", "--cache", "--count"},
+     .help = "print all files below the directory NAME, one per line: the relative name, a tab, "
+             "and the content with unprintable bytes escaped"},
     {.shared = stat_options},
     {"every", .argument = "D", SETS_DURATION(struct reading, every_ms), .min = 1,
      .excludes = {"--instance"},
@@ -150,7 +154,11 @@ static enum exit_code cmd_get(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     enum exit_code code;
-    if (r.every_ms == 0) {
+    if (r.recursive && (r.every_ms > 0 || r.instance != LOCKD_ANY)) {
+        code = usage_error(ctl, "--recursive can't be combined with --instance or repeated reads");
+    } else if (r.recursive) {
+        code = get_tree(&r);
+    } else if (r.every_ms == 0) {
         code = get_once(&r);
     } else if (r.instance == LOCKD_ANY) {
         code = read_repeatedly(&r);

@@ -12,6 +12,7 @@ struct reading {
     char *name; /* In full; malloc'ed. */
     struct lockd_read_options options;
     uint64_t instance; /* LOCKD_ANY: whichever has the name now. */
+    bool recursive;    /* Read all files below the directory. */
     bool cache;        /* Read through a session with a cache. */
     uint64_t every_ms; /* The pause between two reads; 0: read once. */
     uint64_t count;    /* How many reads; 0: no limit. */
@@ -38,6 +39,9 @@ typedef enum exit_code read_entry(void *context, const struct lockd_entry *entry
 enum exit_code read_directory(const struct lockctl *ctl, const char *name,
                               const struct lockd_read_options *options, const char *if_missing,
                               read_entry *each, void *context);
+
+/* Prints all files below the directory, in the order of ls -r.  Starts the client's thread. */
+enum exit_code get_tree(const struct reading *r);
 
 /* Reads repeatedly, and prints a line each time, until a signal comes or `count` is reached. */
 enum exit_code read_repeatedly(struct reading *r);

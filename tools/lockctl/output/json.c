@@ -235,6 +235,7 @@ static void set_more_stat(json_t *object, const struct lockd_answer *answer)
     }
     if (answer->ttl_ms > 0) {
         set_number(object, "ttl_ms", answer->ttl_ms);
+        set_number(object, "ttl_left_ms", ttl_left_ms(answer));
     }
     if (answer->quota != NULL) {
         json_object_set_new(object, "quota", quota_of(answer->quota));
@@ -272,6 +273,16 @@ static json_t *result_of(const struct lockd_answer *answer, enum result result)
 void print_json_result(const struct lockd_answer *answer, enum result result)
 {
     print_line(result_of(answer, result));
+}
+
+void print_json_named(const struct lockd_answer *answer, enum result result, const char *name)
+{
+    json_t *object = json_object();
+    if (name != NULL) {
+        set_text(object, "name", name);
+    }
+    json_object_update_new(object, result_of(answer, result));
+    print_line(object);
 }
 
 /* The members that an operation would have by itself, as far as node.txn returns them. */

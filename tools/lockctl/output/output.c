@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * output.c -- prints results and errors.
+ * output.c -- prints errors, and escapes users' bytes.
  *
  * Results go to standard output, everything else to standard error.  A message names the
  * subcommand, the node, what is wrong, and what to do about it.
@@ -9,6 +9,7 @@
 
 #include "lease/api/group_map.h"
 #include "libclient/driver/raw.h"
+#include "tools/lockctl/cli/commands.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -16,7 +17,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { TROUBLE_SIZE = 512 };
@@ -280,6 +280,15 @@ static bool is_group_file(const char *name)
     return path != NULL && strcmp(path + 1, GROUP_FILE) == 0;
 }
 
+/* Returns the advice to let the running command create missing directories, if it can. */
+static const char *parents_advice(const struct lockctl *ctl)
+{
+    if (ctl->command == &txn_command) {
+        return "add \"parents\": true to the operation, or ";
+    }
+    return has_unused_option(ctl, "parents") ? "give -p, or " : "";
+}
+
 /* Prints why a call failed, and adds what the user can do. */
 static void put_refusal(const struct lockctl *ctl, const char *name, enum lockd_rc rc,
                         const struct lockd_answer *answer, bool creates)
@@ -288,7 +297,7 @@ static void put_refusal(const struct lockctl *ctl, const char *name, enum lockd_
     put_clean(has_detail ? answer->detail : lockd_strerror(rc));
     if (rc == LOCKD_E_NO_NODE && creates) {
         const char *slash = strrchr(name, '/');
-        fputs("; create the directory with: lockctl mkdir -p ", stderr);
+        fprintf(stderr, "; %screate the directory with: lockctl mkdir -p ", parents_advice(ctl));
         put_quoted(name, slash != NULL ? (size_t)(slash - name) : 0);
     } else if (rc == LOCKD_E_CONFLICT && answer != NULL && answer->has_stat) {
         fprintf(stderr, ": it is %llu, at revision %llu",
@@ -359,41 +368,6 @@ enum exit_code report_failure(const struct lockctl *ctl, const char *name, enum 
     return exit_code_of(rc);
 }
 
-/* ------------------------------------------------------------------ results */
-
-void time_text(uint64_t unix_ms, char ret_text[32])
-{
-    const time_t seconds = (time_t)(unix_ms / 1000);
-    struct tm utc;
-    if (gmtime_r(&seconds, &utc) == NULL || strftime(ret_text, 32, "%FT%TZ", &utc) == 0) {
-        snprintf(ret_text, 32, "-");
-    }
-}
-
-void print_row_header(void)
-{
-    printf("%-9s %-9s %10s %8s %10s  %-20s  %10s  %s\n", "KIND", "LIFE", "GENERATION", "SIZE",
-           "REVISION", "MODIFIED", "LOCK", "NAME");
-}
-
-void print_row(const struct lockd_stat *stat, const char *name)
-{
-    char modified[32], token[24];
-    time_text(stat->modified_ms, modified);
-    snprintf(token, sizeof token, stat->lock_token > 0 ? "%llu" : "-",
-             (unsigned long long)stat->lock_token);
-    printf("%-9s %-9s %10llu %8llu %10llu  %-20s  %10s  %s\n", kind_text(stat->kind),
-           stat->ephemeral ? "ephemeral" : "permanent", (unsigned long long)stat->generation,
-           (unsigned long long)stat->size, (unsigned long long)stat->revision, modified, token,
-           name);
-}
-
-void print_denied_row(enum lockd_kind kind, const char *name)
-{
-    printf("%-9s %-9s %10s %8s %10s  %-20s  %10s  %s\n", kind_text(kind), "denied", "-", "-",
-           "-", "-", "-", name);
-}
-
 void print_escaped(const char *bytes, size_t size)
 {
     const bool utf8 = is_utf8(bytes, size);
@@ -408,99 +382,5 @@ void print_escaped(const char *bytes, size_t size)
         } else {
             putchar(c);
         }
-    }
-}
-
-static void put_limit(uint64_t used, uint64_t limit, const char *what)
-{
-    printf("%llu ", (unsigned long long)used);
-    if (limit != LOCKD_ANY) {
-        printf("of %llu ", (unsigned long long)limit);
-    }
-    fputs(what, stdout);
-}
-
-void print_quota(const struct lockd_quota *quota)
-{
-    put_limit(quota->used_nodes, quota->nodes, "nodes");
-    fputs(", ", stdout);
-    put_limit(quota->used_bytes, quota->bytes, "bytes");
-}
-
-/* As an option takes it, in the largest unit that fits. */
-static void duration_text(uint64_t ms, char ret_text[32])
-{
-    static const struct {
-        const char *unit;
-        uint64_t ms;
-    } units[] = {
-        {"d", UINT64_C(24) * 3600000}, {"h", 3600000}, {"m", 60000}, {"s", 1000}, {"ms", 1}};
-    size_t i = 0;
-    while (ms % units[i].ms != 0) {
-        i++;
-    }
-    snprintf(ret_text, 32, "%llu%s", (unsigned long long)(ms / units[i].ms), units[i].unit);
-}
-
-/* What only some nodes have. */
-static void print_more_stat(const struct lockd_answer *answer)
-{
-    if (answer->owner[0] != 0) {
-        printf("owner            %s\n", answer->owner);
-    }
-    if (answer->owner_quota != NULL) {
-        printf("owner_quota      ");
-        print_quota(answer->owner_quota);
-        putchar('\n');
-    }
-    if (answer->quota != NULL) {
-        printf("quota            ");
-        print_quota(answer->quota);
-        putchar('\n');
-    }
-    if (answer->ttl_ms > 0) {
-        char text[32];
-        duration_text(answer->ttl_ms, text);
-        printf("ttl              %s after the last write\n", text);
-    }
-}
-
-void print_stat(const struct lockd_answer *answer, const char *name)
-{
-    const struct lockd_stat *stat = &answer->stat;
-    char modified[32];
-    time_text(stat->modified_ms, modified);
-    printf("name             %s\nkind             %s%s\n", name,
-           stat->ephemeral ? "ephemeral " : "", kind_text(stat->kind));
-    if (stat->kind == LOCKD_DIRECTORY) {
-        printf("children         %llu\n", (unsigned long long)stat->children);
-    }
-    if (stat->kind == LOCKD_FILE || stat->size > 0) {
-        printf("size             %llu\n", (unsigned long long)stat->size);
-        printf("checksum         %016llx\n", (unsigned long long)stat->checksum);
-    }
-    printf("generation       %llu\ninstance         %llu\nlock_generation  %llu\n"
-           "acl_generation   %llu\nrevision         %llu\nmodified         %s\n",
-           (unsigned long long)stat->generation, (unsigned long long)stat->instance,
-           (unsigned long long)stat->lock_generation, (unsigned long long)stat->acl_generation,
-           (unsigned long long)stat->revision, modified);
-    if (stat->lock_token > 0) {
-        printf("lock_token       %llu\n", (unsigned long long)stat->lock_token);
-    }
-    print_more_stat(answer);
-}
-
-void print_change(const struct lockctl *ctl, const struct lockd_answer *answer,
-                  const char *name)
-{
-    if (ctl->output == OUTPUT_TABLE && answer->has_stat) {
-        print_row_header();
-        print_row(&answer->stat, name);
-    } else if (answer->has_stat) {
-        printf("%s generation %llu revision %llu\n", name,
-               (unsigned long long)answer->stat.generation,
-               (unsigned long long)answer->stat.revision);
-    } else {
-        printf("%s deleted revision %llu\n", name, (unsigned long long)answer->revision);
     }
 }

@@ -22,6 +22,11 @@ static void on_opened(void *context, const struct lockd_answer *answer)
     if (answer->rc == LOCKD_OK) {
         o->created = answer->created;
         hold_acquired(h);
+    } else if (h->phase == HOLD_WAITING && answer->rc == LOCKD_E_EXISTS && o->options.replace) {
+        print_error(h->ctl, h->name,
+                    "it is a permanent file, and --replace takes over only ephemeral ones; delete "
+                    "it with lockctl rm, or choose another name");
+        hold_not_acquired(h, EXIT_CONFLICT);
     } else if (h->phase == HOLD_WAITING) {
         hold_not_acquired(
             h, (int)report_failure(h->ctl, h->name, answer->rc, answer, /* creates= */ true));
@@ -51,7 +56,9 @@ static void print_opened(const struct hold *h)
     } else {
         printf("%s instance %llu %s\n", h->name,
                (unsigned long long)lockd_handle_instance(h->handle),
-               o->created ? "created" : "opened");
+               o->created           ? "created"
+               : o->options.replace ? "replaced"
+                                    : "opened");
     }
 }
 
@@ -65,11 +72,31 @@ static bool take_directory(const struct option_input *in)
 static const struct option_row open_options[] = {
     {"ephemeral", SETS_FLAG(struct opening, options.ephemeral),
      .help = "create an ephemeral node, which is deleted once no session has it open"},
+    {"replace", SETS_FLAG(struct opening, options.replace), .rank = 1,
+     .excludes = {"--directory", "--exclusive"},
+     .help = "with --ephemeral, take over the ephemeral file if it exists: write VALUE to it, and "
+             "keep it only for this session; use it to register the address of a service"},
+    {"parents", .letters = "p", SETS_FLAG(struct opening, options.parents), .rank = 1,
+     .help = "also create the missing directories above NAME, in the same step"},
     {"directory", .take = take_directory, .help = "create a directory instead of a file"},
     {"exclusive", SETS_FLAG(struct opening, options.exclusive),
      .help = "exit 65 if the node exists"},
     {.shared = hold_session_options},
     OPTIONS_END};
+
+static bool check_replace(const struct opening *o)
+{
+    const struct lockd_open_options *options = &o->options;
+    if (options->replace && !options->ephemeral) {
+        usage_error(o->hold.ctl,
+                    "--replace needs --ephemeral; lockctl put replaces a permanent file");
+    } else if (options->replace && (options->exclusive || options->create == LOCKD_DIRECTORY)) {
+        usage_error(o->hold.ctl, "--replace can't be combined with --exclusive or --directory");
+    } else {
+        return true;
+    }
+    return false;
+}
 
 static enum exit_code open_node(struct opening *o, const char *value)
 {
@@ -101,7 +128,7 @@ static enum exit_code cmd_open(struct lockctl *ctl, int argc, char **argv)
     struct opening o = {.options = {.size = sizeof o.options, .create = LOCKD_FILE}};
     char *value = NULL;
     hold_init(&o.hold, ctl, &kind, &o);
-    if (!parse_options(ctl, argc, argv, &o)) {
+    if (!parse_options(ctl, argc, argv, &o) || !check_replace(&o)) {
         return EXIT_USAGE;
     }
     if (!take_arguments(ctl, argc, argv, &o.hold.name, &value, &o.hold.command)) {

@@ -74,6 +74,11 @@ static bool take_shell_line(const struct option_input *in)
 }
 
 const struct option_row hold_queue_options[] = {
+    {"ephemeral", SETS_FLAG(struct hold, lock_options.ephemeral), .rank = 1,
+     .help = "if the file is missing, create one that is deleted when its last holder, waiter and "
+             "lock-delay are gone; use it for a lock per order, user or job"},
+    {"parents", .letters = "p", SETS_FLAG(struct hold, lock_options.parents), .rank = 1,
+     .help = "also create the missing directories above the file, in the same step"},
     {"try", .take = take_try, .help = "don't wait: exit 75 if the lock isn't free"},
     {"timeout", .letters = "w", .argument = "D", .take = take_wait, .excludes = {"--try"},
      .help = "wait at most D for the lock, then exit 75"},

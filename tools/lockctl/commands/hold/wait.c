@@ -157,6 +157,17 @@ static bool try_again(struct hold *h)
     return h->kind->acquire(h, /* wait_ms= */ 0) == LOCKD_OK;
 }
 
+/* If a quota or a limit of the cell has refused the lock, files of earlier locks may be why. */
+static void advise_ephemeral(const struct hold *h, const struct lockd_answer *answer)
+{
+    const bool is_full = answer->quota != NULL || strstr(answer->detail, "limit") != NULL;
+    if (answer->rc == LOCKD_E_OVERLOADED && is_full && !h->lock_options.ephemeral) {
+        print_error(h->ctl, awaited(h),
+                    "each name that was ever locked keeps its file; for a lock per order, user or "
+                    "job give --ephemeral, and delete the old files with lockctl rm");
+    }
+}
+
 void hold_on_lock(void *context, const struct lockd_answer *answer)
 {
     struct hold *h = context;
@@ -193,6 +204,7 @@ void hold_on_lock(void *context, const struct lockd_answer *answer)
             !(h->tried_again || (h->interrupted && time_left_ms(h) == 0))) {
             const enum exit_code code =
                 report_failure(h->ctl, awaited(h), answer->rc, answer, /* creates= */ true);
+            advise_ephemeral(h, answer);
             hold_not_acquired(h, (int)code);
             return;
         }

@@ -9,6 +9,7 @@
  */
 #include "tools/lockctl/commands/tree/archive_file.h"
 
+#include "lease/command.h"
 #include "tools/lockctl/commands/tree/batch.h"
 #include "tools/lockctl/commands/tree/tar_seal.h"
 #include "tools/lockctl/commands/tree/unpack.h"
@@ -177,6 +178,27 @@ static const char *other_text(struct archive_entry *entry)
     }
 }
 
+/* Sets the time to live of an entry that has one. */
+static void read_ttl(struct archive_entry *entry, struct archived *ret_entry)
+{
+    const char *name;
+    const void *value;
+    size_t size;
+    lib.archive_entry_xattr_reset(entry);
+    while (lib.archive_entry_xattr_next(entry, &name, &value, &size) == ARCHIVE_OK) {
+        if (strcmp(name, ARCHIVE_TTL_ATTRIBUTE) != 0) {
+            continue;
+        }
+        char *text = batch_require(strndup(size > 0 ? value : "", size));
+        if (!parse_number(text, &ret_entry->ttl_ms) || ret_entry->ttl_ms < LEASE_TTL_MS_MIN ||
+            ret_entry->ttl_ms > LEASE_TTL_MS_MAX) {
+            ret_entry->other = "its attribute " ARCHIVE_TTL_ATTRIBUTE " isn't a number of "
+                               "milliseconds from 1 s to 10 years; correct or remove it";
+        }
+        free(text);
+    }
+}
+
 /* Whether libarchive's result lets the import continue.  Most warnings are about details that
  * can't be decoded, such as an owner's name.  But a pax header that libarchive ignores as
  * malformed may have the entry's name.  libarchive has no error code of its own for that case, so
@@ -215,6 +237,7 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
         .has_size = lib.archive_entry_size_is_set(entry) != 0,
         .size = (uint64_t)lib.archive_entry_size(entry),
     };
+    read_ttl(entry, ret_entry);
     if (f->seal == NULL) {
         *(ret_entry->directory ? &f->expected.directories : &f->expected.files) -= 1;
     }

@@ -12,6 +12,9 @@
 
 #include <sys/types.h>
 
+/* The extended attribute with a file's time to live, as decimal milliseconds. */
+#define ARCHIVE_TTL_ATTRIBUTE "user.lockd.ttl_ms"
+
 struct archive_file;
 
 /* An entry of an archive. */
@@ -20,10 +23,11 @@ struct archived {
      * decoded. */
     const char *name;
     bool directory;    /* Else it is a file, unless `other` is set. */
-    const char *other; /* What else the entry is, and what to do about it. */
+    const char *other; /* Why the entry can't be imported, and what to do about it. */
     bool has_size;
     uint64_t size;
     int64_t modified_ms; /* Unix time. */
+    uint64_t ttl_ms;     /* A file's time to live; 0: none. */
 };
 
 /* Opens an archive, or returns NULL on failure.  Call archive_library_load() first.  A zip

@@ -45,6 +45,7 @@ enum {
     X(archive_write_open)                                                                      \
     X(archive_write_header)                                                                    \
     X(archive_write_data)                                                                      \
+    X(archive_write_finish_entry)                                                              \
     X(archive_write_close)                                                                     \
     X(archive_entry_new)                                                                       \
     X(archive_entry_free)                                                                      \
@@ -57,6 +58,8 @@ enum {
     X(archive_entry_size)                                                                      \
     X(archive_entry_size_is_set)                                                               \
     X(archive_entry_set_size)                                                                  \
+    X(archive_entry_xattr_reset)                                                               \
+    X(archive_entry_xattr_next)                                                                \
     X(archive_entry_set_mtime)
 
 /* The functions of zlib and liblzma, which libarchive loads. */

@@ -13,6 +13,8 @@
 #include <assert.h>
 #include <endian.h>
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -22,6 +24,9 @@
 
 /* RFC 8878, 3.1.1: a bit in the header of a zstd frame announces a checksum after its end. */
 enum { ZSTD_FLAGS_AT = 4, ZSTD_HAS_CHECKSUM = 1 << 2 };
+
+/* Fields of a POSIX tar header. */
+enum { TAR_MODE_AT = 100, TAR_SIZE_AT = 124, TAR_SIZE_SIZE = 12, TAR_TYPE_AT = 156 };
 
 struct archive_target {
     struct archive *tar;
@@ -156,6 +161,28 @@ static bool write_header(const struct archive_target *t, struct archive *archive
     return ok || fail_library(t, archive);
 }
 
+/* Writes a pax header with the time to live of the next entry.  Readers that don't know the
+ * attribute skip it.  libarchive writes such headers only in its pax format, which would convert
+ * the names. */
+static bool write_ttl(struct archive_target *t, uint64_t ttl_ms)
+{
+    static const char magic[] = {'u', 's', 't', 'a', 'r', 0, '0', '0'};
+    char header[TAR_BLOCK] = "PaxHeader/ttl", record[TAR_BLOCK] = "";
+    /* A record begins with its own length, which always has two digits here. */
+    const int size = snprintf(record, sizeof record,
+                              "00 SCHILY.xattr." ARCHIVE_TTL_ATTRIBUTE "=%" PRIu64 "\n", ttl_ms);
+    record[0] = (char)('0' + size / 10);
+    record[1] = (char)('0' + size % 10);
+    strcpy(header + TAR_MODE_AT, "0000644");
+    snprintf(header + TAR_SIZE_AT, TAR_SIZE_SIZE, "%011o", (unsigned)size);
+    header[TAR_TYPE_AT] = 'x';
+    memcpy(header + TAR_MAGIC_AT, magic, sizeof magic);
+    tar_set_header_sum((uint8_t *)header);
+    return (lib.archive_write_finish_entry(t->tar) == ARCHIVE_OK || fail_library(t, t->tar)) &&
+           take_block(t->tar, t, header, TAR_BLOCK) == TAR_BLOCK &&
+           take_block(t->tar, t, record, TAR_BLOCK) == TAR_BLOCK;
+}
+
 static bool open_writer(struct archive_target *t, struct archive *archive, int block_size,
                         archive_write_callback *take)
 {
@@ -216,7 +243,7 @@ struct archive_target *archive_target_begin(const char *path, char why[ARCHIVE_W
 bool archive_target_add(struct archive_target *t, const struct archived *entry,
                         const void *content)
 {
-    return write_header(t, t->tar, entry) &&
+    return (entry->ttl_ms == 0 || write_ttl(t, entry->ttl_ms)) && write_header(t, t->tar, entry) &&
            (entry->size == 0 ||
             lib.archive_write_data(t->tar, content, entry->size) == (ssize_t)entry->size ||
             fail_library(t, t->tar));

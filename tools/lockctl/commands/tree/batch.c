@@ -62,7 +62,7 @@ void batch_begin(struct node_batch *b, const struct lockctl *ctl)
                              .code = EXIT_DONE};
 }
 
-static void clear_line(struct node_batch *b)
+void batch_clear_progress(struct node_batch *b)
 {
     if (b->width > 0) {
         fprintf(stderr, "\r%*s\r", b->width, "");
@@ -77,7 +77,7 @@ void batch_progress(struct node_batch *b, uint64_t done, uint64_t found)
         return;
     }
     b->next_ms = clock_now_ms() + PROGRESS_MS;
-    clear_line(b);
+    batch_clear_progress(b);
     /* In the background, it would overwrite what the user types. */
     if (tcgetpgrp(STDERR_FILENO) != getpgrp()) {
         return;
@@ -98,7 +98,7 @@ void batch_progress(struct node_batch *b, uint64_t done, uint64_t found)
 /* Counts a failure.  Returns whether it should be reported by name. */
 static bool count_failure(struct node_batch *b, enum exit_code code)
 {
-    clear_line(b);
+    batch_clear_progress(b);
     if (b->code == EXIT_DONE) {
         b->code = code;
     }
@@ -131,7 +131,7 @@ void batch_failed(struct node_batch *b, const char *name, enum lockd_rc rc,
     if (b->stopped) {
         return; /* The calls that were under way fail for the same reason. */
     }
-    clear_line(b);
+    batch_clear_progress(b);
     b->stopped = !is_of_node(rc);
     if (b->failures < BATCH_NAMED_MAX || b->ctl->verbose || b->stopped) {
         count_failure(b, report_failure(b->ctl, name, rc, answer, creates));
@@ -187,7 +187,7 @@ void batch_refuse(struct node_batch *b, const char *name, enum exit_code code, c
 
 enum exit_code batch_end(struct node_batch *b, bool repeat)
 {
-    clear_line(b);
+    batch_clear_progress(b);
     if (b->failures > BATCH_NAMED_MAX && !b->ctl->verbose) {
         print_error(b->ctl, /* name= */ NULL,
                     "%" PRIu64 " more failed; lockctl --verbose names them all",

@@ -25,6 +25,8 @@ void batch_begin(struct node_batch *b, const struct lockctl *ctl);
 
 /* On a terminal, shows how many of the nodes that were found are done. */
 void batch_progress(struct node_batch *b, uint64_t done, uint64_t found);
+/* Call it before other output. */
+void batch_clear_progress(struct node_batch *b);
 
 /* Reports that the call for a node has failed, and sets `stopped` if others would, too.  The
  * rest is as for report_failure(). */

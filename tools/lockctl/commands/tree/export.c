@@ -21,7 +21,10 @@
 /* A node on its way to the folder or archive. */
 struct export_item {
     struct list at;
-    struct tree_call call; /* Only for a file. */
+    /* Only for a file: its content unless it is `unchanged`, and its time to live, which neither a
+     * listing nor a get returns. */
+    struct tree_call call, stat_call;
+    bool unchanged; /* The folder has the file already. */
     struct lockd_stat stat;
     size_t size; /* The content's size when it was requested. */
     char *name;  /* The node's full name. */
@@ -41,6 +44,7 @@ struct export_run {
     size_t waiting;
     size_t bytes; /* Content in flight from the cell. */
     uint64_t found, written, unchanged, directories, ephemeral;
+    uint64_t with_ttl; /* Files that have a time to live. */
 };
 
 /* ---------------------------------------------------------------------- target */
@@ -98,7 +102,7 @@ static bool open_target(struct export_run *e)
 }
 
 static void write_item(struct export_run *e, const struct export_item *p, const void *content,
-                       size_t size)
+                       size_t size, uint64_t ttl_ms)
 {
     const bool directory = p->stat.kind == LOCKD_DIRECTORY;
     bool written;
@@ -106,7 +110,8 @@ static void write_item(struct export_run *e, const struct export_item *p, const 
         const struct archived entry = {.name = p->path,
                                        .directory = directory,
                                        .size = size,
-                                       .modified_ms = (int64_t)p->stat.modified_ms};
+                                       .modified_ms = (int64_t)p->stat.modified_ms,
+                                       .ttl_ms = ttl_ms};
         written = archive_target_add(e->archive, &entry, content);
         if (!written) {
             fail_target(e, "", e->why);
@@ -130,6 +135,7 @@ static void free_item(struct export_item *p)
 {
     list_remove(&p->at);
     call_clear(&p->call);
+    call_clear(&p->stat_call);
     free(p->path);
     free(p->name);
     free(p);
@@ -147,24 +153,21 @@ static void add_item(struct export_run *e, const char *node, const char *path,
     p->path = batch_join("", path);
     list_push_back(&e->items, &p->at);
     e->waiting++;
-    p->size = (size_t)p->stat.size;
-    e->bytes += p->size;
-    if (kind == LOCKD_FILE) {
+    if (kind != LOCKD_FILE) {
+        return;
+    }
+    const int timeout_ms = (int)e->ctl->timeout_ms;
+    p->unchanged = e->folder >= 0 && folder_has(e->folder, path, stat->size, stat->checksum);
+    if (!p->unchanged) {
+        p->size = (size_t)p->stat.size;
+        e->bytes += p->size;
         call_init(&p->call, &e->calls);
         call_begun(&p->call, lockd_get_async(e->ctl->client, p->name, /* options= */ NULL,
-                                             (int)e->ctl->timeout_ms, call_done, &p->call));
+                                             timeout_ms, call_done, &p->call));
     }
-}
-
-/* Adds a file, or the content of a directory, unless the folder has it already. */
-static void add_file(struct export_run *e, const char *node, const char *path,
-                     const struct lockd_stat *stat)
-{
-    if (e->folder >= 0 && folder_has(e->folder, path, stat->size, stat->checksum)) {
-        e->unchanged++;
-    } else {
-        add_item(e, node, path, stat, LOCKD_FILE);
-    }
+    call_init(&p->stat_call, &e->calls);
+    call_begun(&p->stat_call, lockd_stat_node_async(e->ctl->client, p->name, /* options= */ NULL,
+                                                    timeout_ms, call_done, &p->stat_call));
 }
 
 static void add_directory_content(struct export_run *e, const char *node,
@@ -172,9 +175,35 @@ static void add_directory_content(struct export_run *e, const char *node,
 {
     if (stat->kind == LOCKD_DIRECTORY && stat->size > 0) {
         char *path = batch_join(node, FOLDER_CONTENT);
-        add_file(e, node, path, stat);
+        add_item(e, node, path, stat, LOCKD_FILE);
         free(path);
     }
+}
+
+static void take_file(struct export_run *e, struct export_item *p)
+{
+    if (!p->unchanged) {
+        call_wait(&p->call);
+    }
+    call_wait(&p->stat_call);
+    const struct tree_call *last = p->call.rc != LOCKD_OK ? &p->call : &p->stat_call;
+    if (last->rc != LOCKD_OK) {
+        if (last->rc != LOCKD_E_NO_NODE && last->rc != LOCKD_E_WRONG_KIND) {
+            /* Otherwise the file was deleted meanwhile. */
+            batch_failed(&e->batch, p->name, last->rc, last->answer, /* creates= */ false);
+        }
+        return;
+    }
+    const uint64_t ttl_ms = p->stat_call.answer->ttl_ms;
+    e->with_ttl += ttl_ms > 0;
+    if (p->unchanged) {
+        e->unchanged++;
+        return;
+    }
+    const struct lockd_answer *answer = p->call.answer;
+    p->stat = answer->stat;
+    p->stat.kind = LOCKD_FILE;
+    write_item(e, p, answer->content, answer->content_size, ttl_ms);
 }
 
 /* Waits for the oldest node, and writes it. */
@@ -182,18 +211,9 @@ static void take_item(struct export_run *e)
 {
     struct export_item *p = LIST_ELEMENT(e->items.next, struct export_item, at);
     if (p->stat.kind == LOCKD_DIRECTORY) {
-        write_item(e, p, /* content= */ NULL, /* size= */ 0);
+        write_item(e, p, /* content= */ NULL, /* size= */ 0, /* ttl_ms= */ 0);
     } else {
-        call_wait(&p->call);
-        const struct lockd_answer *answer = p->call.answer;
-        if (p->call.rc == LOCKD_OK) {
-            p->stat = answer->stat;
-            p->stat.kind = LOCKD_FILE;
-            write_item(e, p, answer->content, answer->content_size);
-        } else if (p->call.rc != LOCKD_E_NO_NODE && p->call.rc != LOCKD_E_WRONG_KIND) {
-            /* Otherwise the file was deleted meanwhile. */
-            batch_failed(&e->batch, p->name, p->call.rc, answer, /* creates= */ false);
-        }
+        take_file(e, p);
     }
     batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
     e->waiting--;
@@ -224,7 +244,7 @@ static void add_node(struct export_run *e, const struct walk_item *item)
             &e->batch, item->path, EXIT_CONFLICT,
             "lockctl export uses this name for unfinished files; export to an archive");
     } else if (stat->kind == LOCKD_FILE) {
-        add_file(e, item->path, item->path, stat);
+        add_item(e, item->path, item->path, stat, LOCKD_FILE);
     } else {
         add_item(e, item->path, item->path, stat, LOCKD_DIRECTORY);
         add_directory_content(e, item->path, stat);
@@ -267,11 +287,21 @@ static void print_counts(const struct export_run *e)
 {
     /* An archive on standard output must stay intact. */
     FILE *out = strcmp(e->target, "-") == 0 && e->folder < 0 ? stderr : stdout;
+    const bool drops_ttl = e->folder >= 0 && e->with_ttl > 0;
+    if (drops_ttl) {
+        print_error(e->ctl, e->walk.root,
+                    "a folder can't keep a time to live (TTL), so an import would make %" PRIu64
+                    " of these files permanent; a tar archive keeps it", e->with_ttl);
+    }
     if (e->ctl->output == OUTPUT_JSON) {
         fprintf(out,
                 "{\"written\":%" PRIu64 ",\"unchanged\":%" PRIu64 ",\"directories\":%" PRIu64
-                ",\"ephemeral\":%" PRIu64 ",\"failed\":%" PRIu64 "}\n",
+                ",\"ephemeral\":%" PRIu64 ",\"failed\":%" PRIu64,
                 e->written, e->unchanged, e->directories, e->ephemeral, e->batch.failures);
+        if (drops_ttl) {
+            fprintf(out, ",\"ttl_dropped\":%" PRIu64, e->with_ttl);
+        }
+        fputs("}\n", out);
         return;
     }
     fprintf(out, "%s: files: %" PRIu64 " written, %" PRIu64 " unchanged; directories: %" PRIu64,
@@ -355,4 +385,5 @@ const struct command export_command = {
             "interrupted export. FILE.tar, .tar.gz, .tar.bz2, .tar.xz or .tar.zst appears\n"
             "only when it is complete; - writes a tar archive to standard output. Ephemeral\n"
             "nodes are skipped. A directory's own content becomes the file\n"
-            ".lockctl-directory in it.\n"};
+            ".lockctl-directory in it. An archive keeps each file's time to live (TTL); a\n"
+            "folder doesn't, and a message counts such files.\n"};

@@ -2,20 +2,15 @@
  *
  * import.c -- lockctl import: writes a local folder or archive to a directory of the cell.
  *
- *     list and check the source --> compare with the cell --> directories --> files
+ *     list and check the source --> compare with the cell --> directories --> files --> deletions
  *
  * Nothing is written before the first two steps have passed.  If little is to be written, one
  * transaction does it.  Otherwise many requests are sent at a time.
  * Writes belong to a session, so a fail-over doesn't interrupt them.
  */
-#include "paxos/base/hash.h"
-#include "paxos/base/list.h"
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/acl_list.h"
-#include "tools/lockctl/commands/tree/calls.h"
-#include "tools/lockctl/commands/tree/folder.h"
-#include "tools/lockctl/commands/tree/import_list.h"
-#include "tools/lockctl/commands/tree/walk.h"
+#include "tools/lockctl/commands/tree/import_run.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,417 +18,66 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { TXN_BYTES_MAX = 384 * 1024 /* Bytes of content, which grows in JSON. */ };
+/* --------------------------------------------------------------------- dry run */
 
-/* A request for an entry. */
-struct import_step {
-    struct list at;
-    struct tree_call call;
-    struct import_entry *entry;
-    size_t size; /* The bytes of content that the request sends. */
-    char *name;  /* The node's full name. */
-};
-
-struct import_run {
-    struct lockctl *ctl;
-    struct calls calls;
-    struct node_batch batch;
-    struct import_list list;
-    struct lockd_session *session;
-    const char *target;
-    struct list steps;
-    size_t running;
-    size_t bytes; /* Content in flight to the cell. */
-    /* The result of a stat of the target.  With LOCKD_E_DENIED, the target may or may not
-     * exist. */
-    enum lockd_rc found;
-    uint64_t done, written, unchanged, directories;
-    bool atomic; /* Write everything in one transaction, or nothing. */
-};
-
-/* Takes the outcome of a request. */
-typedef void step_taken(struct import_run *i, struct import_step *step);
-
-/* ----------------------------------------------------------------------- steps */
-
-/* Whether this file has the content of its directory. */
-static bool is_content(const struct import_entry *entry)
+/* Prints a change that the import would make.  `changes` is the JSON array that collects them, or
+ * NULL for text. */
+static void show_change(json_t *changes, const char *action, const char *name,
+                        enum lockd_kind kind)
 {
-    return entry->kind == LOCKD_FILE && folder_is_named(entry->path, FOLDER_CONTENT);
-}
-
-/* Returns the full name of the entry's node, which the caller frees. */
-static char *node_name(const struct import_run *i, const struct import_entry *entry)
-{
-    char *name = batch_join(i->target, entry->path);
-    if (is_content(entry)) {
-        *strrchr(name, '/') = 0;
+    if (changes == NULL) {
+        printf("%-6s %s%s\n", action, name, kind == LOCKD_DIRECTORY ? "/" : "");
+        return;
     }
-    return name;
+    json_t *change = batch_require(json_object());
+    set_text(change, "action", action);
+    set_text(change, "name", name);
+    set_text(change, "kind", kind_text(kind));
+    json_array_append_new(changes, change);
 }
 
-static struct import_step *begin_step(struct import_run *i, struct import_entry *entry)
+static void show_entry(struct import_run *i, json_t *changes, const struct import_entry *entry,
+                       void *content)
 {
-    struct import_step *s = batch_allocate(sizeof *s);
-    s->entry = entry;
-    s->name = node_name(i, entry);
-    list_push_back(&i->steps, &s->at);
-    i->running++;
-    call_init(&s->call, &i->calls);
-    return s;
-}
-
-static void free_step(struct import_step *s)
-{
-    list_remove(&s->at);
-    call_clear(&s->call);
-    free(s->name);
-    free(s);
-}
-
-/* Waits for the oldest request. */
-static void take_step(struct import_run *i, step_taken *taken)
-{
-    struct import_step *s = LIST_ELEMENT(i->steps.next, struct import_step, at);
-    call_wait(&s->call);
-    taken(i, s);
-    i->running--;
-    i->bytes -= s->size;
-    free_step(s);
-    batch_progress(&i->batch, i->done, i->list.count);
-}
-
-/* Waits until another request may be sent. */
-static void make_room(struct import_run *i, step_taken *taken)
-{
-    while ((i->running >= CALLS_MAX || i->bytes >= CALLS_BYTES_MAX) && !i->batch.stopped) {
-        take_step(i, taken);
+    const bool is_file = entry->kind == LOCKD_FILE;
+    size_t size = 0;
+    if (is_file && !import_list_read(&i->list, entry, content, &size)) {
+        return;
     }
-}
-
-static void take_all(struct import_run *i, step_taken *taken)
-{
-    while (!list_empty(&i->steps) && !i->batch.stopped) {
-        take_step(i, taken);
+    if (is_file ? import_is_unchanged(i, entry, content, size) : entry->exists) {
+        i->counts.unchanged += is_file;
+        return;
     }
-}
-
-/* --------------------------------------------------------------------- compare */
-
-static void take_stat(struct import_run *i, struct import_step *s)
-{
-    struct import_entry *entry = s->entry;
-    if (s->call.rc == LOCKD_OK) {
-        const struct lockd_stat *stat = &s->call.answer->stat;
-        entry->exists = true;
-        entry->cell_size = stat->size;
-        entry->cell_checksum = stat->checksum;
-        if (stat->kind != (is_content(entry) ? LOCKD_DIRECTORY : entry->kind)) {
-            batch_refuse(&i->batch, s->name, EXIT_CONFLICT,
-                         entry->kind == LOCKD_FILE
-                             ? "it is a directory in the cell, and a file in the import"
-                             : "it is a file in the cell, and a directory in the import");
-        } else if (stat->ephemeral && stat->kind == LOCKD_FILE) {
-            batch_refuse(&i->batch, s->name, EXIT_CONFLICT,
-                         "it is ephemeral in the cell, so the import would vanish with it");
-        }
-    } else if (s->call.rc != LOCKD_E_NO_NODE && s->call.rc != LOCKD_E_DENIED) {
-        /* A node that may not be read can perhaps be written. */
-        batch_failed(&i->batch, s->name, s->call.rc, s->call.answer, /* creates= */ false);
-    }
-}
-
-/* Finds out which of the nodes exist. */
-static void compare(struct import_run *i)
-{
-    struct lockd_answer *answer = NULL;
-    const int timeout_ms = (int)i->ctl->timeout_ms;
-    const enum lockd_rc rc =
-        lockd_stat_node(i->ctl->client, i->target, /* options= */ NULL, timeout_ms, &answer);
-    i->found = rc;
-    if (rc == LOCKD_OK && answer->stat.kind != LOCKD_DIRECTORY) {
-        batch_refuse(&i->batch, i->target, EXIT_CONFLICT,
-                     "it is a file, not a directory");
-    } else if (rc != LOCKD_OK && rc != LOCKD_E_NO_NODE && rc != LOCKD_E_DENIED) {
-        batch_failed(&i->batch, i->target, rc, answer, /* creates= */ false);
-    }
-    lockd_answer_free(answer);
-    for (size_t n = 0; rc != LOCKD_E_NO_NODE && n < i->list.count && !i->batch.stopped; n++) {
-        struct import_step *s = begin_step(i, &i->list.entries[n]);
-        call_begun(&s->call, lockd_stat_node_async(i->ctl->client, s->name, /* options= */ NULL,
-                                                   timeout_ms, call_done, &s->call));
-        make_room(i, take_stat);
-    }
-    take_all(i, take_stat);
-}
-
-/* ----------------------------------------------------------------- directories */
-
-/* Creates the directory `target` and its missing parents. */
-static void create_target(struct import_run *i)
-{
-    char *name = batch_join(i->target, "");
-    size_t size = strcspn(name + strlen("/ls/"), "/") + strlen("/ls/");
-    while (name[size] != 0 && !i->batch.stopped && i->batch.failures == 0) {
-        struct lockd_answer *answer = NULL;
-        size += 1 + strcspn(name + size + 1, "/");
-        const char end = name[size];
-        name[size] = 0;
-        const enum lockd_rc rc = lockd_create(i->ctl->client, i->session, name, LOCKD_DIRECTORY,
-                                              (int)i->ctl->timeout_ms, &answer);
-        /* The directory may exist although this user can't create it. */
-        const bool may_exist =
-            rc == LOCKD_E_EXISTS ||
-            (rc == LOCKD_E_DENIED && (end != 0 || i->found == LOCKD_E_DENIED));
-        if (rc != LOCKD_OK && !may_exist) {
-            batch_failed(&i->batch, name, rc, answer, /* creates= */ true);
-        }
-        lockd_answer_free(answer);
-        name[size] = end;
-    }
+    char *name = import_node_name(i, entry);
+    const bool is_content = import_is_content(entry);
+    show_change(changes, entry->exists || is_content ? "write" : "create", name,
+                is_content ? LOCKD_DIRECTORY : entry->kind);
+    *(is_file ? &i->counts.written : &i->counts.directories) += 1;
     free(name);
 }
 
-static void take_created(struct import_run *i, struct import_step *s)
-{
-    i->done++;
-    if (s->call.rc == LOCKD_OK) {
-        i->directories++;
-    } else if (s->call.rc != LOCKD_E_EXISTS) {
-        batch_failed(&i->batch, s->name, s->call.rc, s->call.answer, /* creates= */ true);
-    }
-}
-
-static size_t depth_of(const char *path)
-{
-    size_t depth = 0;
-    while ((path = strchr(path, '/')) != NULL) {
-        depth++;
-        path++;
-    }
-    return depth;
-}
-
-/* Creates the directories of one depth, and returns whether there may be deeper ones.  A
- * directory isn't sent together with its children: an overloaded cell could refuse only the
- * directory for now, and the children would fail. */
-static bool create_directories(struct import_run *i, size_t depth)
-{
-    bool deeper = false;
-    for (size_t n = 0; n < i->list.count && !i->batch.stopped; n++) {
-        struct import_entry *entry = &i->list.entries[n];
-        if (entry->kind != LOCKD_DIRECTORY || depth_of(entry->path) != depth) {
-            deeper = deeper || depth_of(entry->path) > depth;
-            continue;
-        }
-        if (entry->exists) {
-            i->done++;
-            continue;
-        }
-        struct import_step *s = begin_step(i, entry);
-        call_begun(&s->call,
-                   lockd_create_async(i->ctl->client, i->session, s->name, LOCKD_DIRECTORY,
-                                      (int)i->ctl->timeout_ms, call_done, &s->call));
-        make_room(i, take_created);
-    }
-    take_all(i, take_created);
-    return deeper && !i->batch.stopped;
-}
-
-/* ----------------------------------------------------------------------- files */
-
-static void take_written(struct import_run *i, struct import_step *s)
-{
-    i->done++;
-    if (s->call.rc == LOCKD_OK) {
-        i->written++;
-    } else {
-        batch_failed(&i->batch, s->name, s->call.rc, s->call.answer, /* creates= */ true);
-    }
-}
-
-static bool is_unchanged(const struct import_entry *entry, const void *content, size_t size)
-{
-    return entry->exists && entry->cell_size == size &&
-           entry->cell_checksum == hash64(content, size);
-}
-
-static struct lockd_op put_of(const struct import_entry *entry, const char *name,
-                              const void *content, size_t size)
-{
-    return (struct lockd_op){.size = sizeof(struct lockd_op),
-                             .type = LOCKD_PUT,
-                             .name = name,
-                             .kind = is_content(entry) ? LOCKD_DIRECTORY : 0,
-                             .content = content,
-                             .content_size = size};
-}
-
-static void write_file(struct import_run *i, struct import_entry *entry, void *content)
-{
-    size_t size;
-    if (!import_list_read(&i->list, entry, content, &size)) {
-        return;
-    }
-    if (is_unchanged(entry, content, size)) {
-        i->unchanged++;
-        i->done++;
-        return;
-    }
-    struct import_step *s = begin_step(i, entry);
-    s->size = size;
-    i->bytes += size;
-    acl_warn_of_content(i->ctl, s->name, content, size);
-    const struct lockd_op op = put_of(entry, s->name, content, size);
-    call_begun(&s->call, lockd_write_async(i->ctl->client, i->session, &op,
-                                           (int)i->ctl->timeout_ms, call_done, &s->call));
-}
-
-static void write_files(struct import_run *i)
+static void show_changes(struct import_run *i, json_t *changes)
 {
     void *content = batch_allocate(IMPORT_FILE_MAX + 1);
-    for (size_t n = 0; n < i->list.count && !i->batch.stopped; n++) {
-        if (i->list.entries[n].kind == LOCKD_FILE) {
-            write_file(i, &i->list.entries[n], content);
-            make_room(i, take_written);
+    LIST_FOR_EACH(s, &i->surplus, struct surplus, at) {
+        if (s->state == SURPLUS_DUE) {
+            show_change(changes, s->content_only ? "empty" : "delete", s->name, s->stat.kind);
+            i->counts.deleted++;
         }
     }
-    take_all(i, take_written);
+    if (i->found == LOCKD_E_NO_NODE) {
+        show_change(changes, "create", i->target, LOCKD_DIRECTORY);
+    }
+    for (size_t n = 0; n < i->list.count; n++) {
+        show_entry(i, changes, &i->list.entries[n], content);
+    }
     free(content);
 }
 
-/* --------------------------------------------------------------------- at once */
+/* --------------------------------------------------------------------- command */
 
-struct at_once {
-    struct lockd_op operations[TXN_MAX];
-    size_t count, bytes;
-    uint64_t directories, written, unchanged;
-};
-
-static void add_creation(struct at_once *a, char *name)
-{
-    a->operations[a->count++] = (struct lockd_op){.size = sizeof(struct lockd_op),
-                                                  .type = LOCKD_CREATE,
-                                                  .name = name,
-                                                  .kind = LOCKD_DIRECTORY};
-}
-
-/* Adds the creation of the directory `target` and its missing parents. */
-static void add_target(const struct import_run *i, struct at_once *a)
-{
-    const char *name = i->target;
-    size_t size = strcspn(name + strlen("/ls/"), "/") + strlen("/ls/");
-    while (name[size] != 0 && a->count < TXN_MAX) {
-        size += 1 + strcspn(name + size + 1, "/");
-        char *path = batch_allocate(size + 1);
-        memcpy(path, name, size);
-        if (lockd_stat_node(i->ctl->client, path, /* options= */ NULL, (int)i->ctl->timeout_ms,
-                            /* ret_answer= */ NULL) == LOCKD_E_NO_NODE) {
-            add_creation(a, path);
-        } else {
-            free(path);
-        }
-    }
-}
-
-/* Adds the operation that an entry needs, if any.  Returns false if the entry doesn't fit into
- * a transaction, or can't be read. */
-static bool add_operation(struct import_run *i, struct at_once *a, struct import_entry *entry,
-                          void *content)
-{
-    size_t size = 0;
-    if (entry->kind == LOCKD_FILE && !import_list_read(&i->list, entry, content, &size)) {
-        return false;
-    }
-    if (entry->kind == LOCKD_DIRECTORY ? entry->exists : is_unchanged(entry, content, size)) {
-        a->unchanged += entry->kind == LOCKD_FILE;
-        return true;
-    }
-    a->bytes += size;
-    if (a->count == TXN_MAX || a->bytes > TXN_BYTES_MAX) {
-        return false;
-    }
-    char *name = node_name(i, entry);
-    if (entry->kind == LOCKD_DIRECTORY) {
-        add_creation(a, name);
-        a->directories++;
-        return true;
-    }
-    char *copy = batch_allocate(size + 1);
-    memcpy(copy, content, size);
-    a->operations[a->count++] = put_of(entry, name, copy, size);
-    a->written++;
-    return true;
-}
-
-static enum lockd_rc commit(struct import_run *i, const struct at_once *a)
-{
-    const struct lockd_txn txn = {
-        .size = sizeof txn, .then = a->operations, .then_count = a->count};
-    struct lockd_answer *answer = NULL;
-    for (size_t n = 0; n < a->count; n++) {
-        if (a->operations[n].type == LOCKD_PUT) {
-            acl_warn_of_content(i->ctl, a->operations[n].name, a->operations[n].content,
-                                a->operations[n].content_size);
-        }
-    }
-    const enum lockd_rc rc = a->count == 0 ? LOCKD_OK
-                                           : lockd_commit(i->ctl->client, i->session, &txn,
-                                                          (int)i->ctl->timeout_ms, &answer);
-    if (rc != LOCKD_OK && i->atomic) {
-        i->batch.code = report_refused(i->ctl, &txn, rc, answer);
-        i->batch.failures++;
-    }
-    lockd_answer_free(answer);
-    return rc;
-}
-
-/* Writes everything in one transaction.  Returns false if that fails or isn't possible. */
-static bool write_at_once(struct import_run *i)
-{
-    struct at_once *a = batch_allocate(sizeof *a);
-    void *content = batch_allocate(IMPORT_FILE_MAX + 1);
-    bool fits = true;
-    if (i->found != LOCKD_OK) {
-        add_target(i, a);
-    }
-    for (size_t n = 0; n < i->list.count && fits; n++) {
-        fits = add_operation(i, a, &i->list.entries[n], content);
-    }
-    if (!fits && i->atomic && i->batch.failures == 0) {
-        batch_refuse(&i->batch, i->target, EXIT_USAGE,
-                     "too large to be written atomically: the limit is %d nodes and %d KiB",
-                     TXN_MAX, TXN_BYTES_MAX / 1024);
-    }
-    const bool written = fits && commit(i, a) == LOCKD_OK;
-    if (written) {
-        i->directories += a->directories;
-        i->written += a->written;
-        i->unchanged += a->unchanged;
-        i->done = i->list.count;
-    }
-    for (size_t n = 0; n < a->count; n++) {
-        free((char *)a->operations[n].name);
-        free((void *)a->operations[n].content);
-    }
-    free(content);
-    free(a);
-    return written;
-}
-
-static void write_one_by_one(struct import_run *i)
-{
-    if (i->found != LOCKD_OK) {
-        create_target(i);
-    }
-    if (i->batch.failures == 0) {
-        for (size_t depth = 0; create_directories(i, depth); depth++) {
-        }
-        write_files(i);
-    }
-}
-
-static void write_all(struct import_run *i)
+/* Returns false if the import was refused as a whole. */
+static bool write_all(struct import_run *i)
 {
     const int timeout_ms = (int)i->ctl->timeout_ms;
     const enum lockd_rc rc =
@@ -441,64 +85,135 @@ static void write_all(struct import_run *i)
     if (rc != LOCKD_OK) {
         batch_failed(&i->batch, i->target, opening_result(rc), /* answer= */ NULL,
                      /* creates= */ false);
-        return;
+        return !i->atomic && !i->deletes;
     }
-    if (!write_at_once(i) && !i->atomic && i->batch.failures == 0) {
-        write_one_by_one(i);
+    const enum import_outcome outcome = import_write_at_once(i);
+    if (outcome == IMPORT_ONE_BY_ONE) {
+        import_write_one_by_one(i);
     }
     if (!i->batch.stopped) {
         lockd_session_close(i->session, timeout_ms);
     }
+    return outcome != IMPORT_REFUSED || (!i->atomic && !i->deletes);
 }
 
-/* --------------------------------------------------------------------- command */
+/* Takes ownership of `changes`, which may be NULL. */
+static void print_json_counts(const struct import_run *i, json_t *changes)
+{
+    json_t *object = json_object();
+    set_number(object, "written", i->counts.written);
+    set_number(object, "unchanged", i->counts.unchanged);
+    set_number(object, "directories", i->counts.directories);
+    if (i->deletes) {
+        set_number(object, "deleted", i->counts.deleted);
+        set_number(object, "ephemeral", i->ephemeral);
+    }
+    set_number(object, "failed", i->batch.failures);
+    if (changes != NULL) {
+        json_object_set_new(object, "changes", changes);
+    }
+    print_line(object);
+}
 
 static void print_counts(const struct import_run *i)
 {
-    if (i->ctl->output == OUTPUT_JSON) {
-        printf("{\"written\":%" PRIu64 ",\"unchanged\":%" PRIu64 ",\"directories\":%" PRIu64
-               ",\"failed\":%" PRIu64 "}\n",
-               i->written, i->unchanged, i->directories, i->batch.failures);
-    } else {
-        printf("%s: files: %" PRIu64 " written, %" PRIu64 " unchanged; directories: %" PRIu64
-               " created\n",
-               i->target, i->written, i->unchanged, i->directories);
+    printf("%s: %sfiles: %" PRIu64 " written, %" PRIu64 " unchanged; directories: %" PRIu64
+           " created",
+           i->target, i->dry_run ? "dry run, nothing was changed; " : "", i->counts.written,
+           i->counts.unchanged, i->counts.directories);
+    if (i->deletes) {
+        printf("; nodes: %" PRIu64 " deleted", i->counts.deleted);
     }
+    if (i->ephemeral > 0) {
+        printf("; ephemeral, kept: %" PRIu64, i->ephemeral);
+    }
+    if (i->list.omits_git && i->list.has_git) {
+        fputs("; not imported: " IMPORT_GIT, stdout);
+    }
+    putchar('\n');
+}
+
+/* Reads the source and the cell.  Returns false, after a report, if nothing may be written. */
+static bool prepare(struct import_run *i, const char *source)
+{
+    import_list_take(&i->list, &i->batch, source, i->target, /* omit_git= */ i->deletes);
+    if (!i->batch.stopped) {
+        import_compare(i);
+    }
+    if (i->deletes && i->batch.failures == 0 && i->found != LOCKD_E_NO_NODE) {
+        surplus_find(i);
+    }
+    if (i->list.has_git && !i->list.omits_git) {
+        print_error(i->ctl, /* name= */ NULL,
+                    "the import includes " IMPORT_GIT "; to leave it out, import a folder with "
+                    "--delete, or the output of git archive");
+    }
+    if (i->batch.failures > 0) {
+        return false;
+    }
+    surplus_keep_protected(i);
+    return !i->atomic || (i->batch.failures == 0 && (!i->dry_run || import_fits(i)));
 }
 
 static enum exit_code run(struct import_run *i, const char *source)
 {
     list_init(&i->steps);
+    list_init(&i->surplus);
     batch_begin(&i->batch, i->ctl);
     calls_begin(&i->calls, i->ctl);
-    import_list_take(&i->list, &i->batch, source, i->target);
-    if (!i->batch.stopped) {
-        compare(i);
-    }
-    bool refused = i->batch.failures > 0;
-    if (!refused) {
-        write_all(i);
-        refused = i->atomic && i->batch.failures > 0;
+    const bool refused = !prepare(i, source) || (!i->dry_run && !write_all(i));
+    const bool is_json = i->ctl->output == OUTPUT_JSON;
+    json_t *changes = NULL;
+    if (!refused && i->dry_run) {
+        changes = is_json ? batch_require(json_array()) : NULL;
+        batch_clear_progress(&i->batch);
+        show_changes(i, changes);
     }
     const enum exit_code code = batch_end(&i->batch, !refused);
     if (refused) {
-        print_error(i->ctl, /* name= */ NULL, "nothing was written");
+        print_error(i->ctl, /* name= */ NULL, "%s",
+                    code == EXIT_UNKNOWN ? "all or nothing was written; repeat the command"
+                                         : "nothing was written");
+    } else if (is_json) {
+        print_json_counts(i, changes);
     } else {
         print_counts(i);
     }
     calls_end(&i->calls);
-    LIST_FOR_EACH(s, &i->steps, struct import_step, at) {
-        free_step(s);
-    }
+    walk_end(&i->walk);
+    import_free_steps(i);
+    surplus_free(i);
     import_list_free(&i->list);
     return code;
 }
 
 static const struct option_row import_options[] = {
     {"atomic", SETS_FLAG(struct import_run, atomic),
-     .help = "write everything in one transaction or not at all, which allows up to 128 new or "
-             "changed nodes and 384 KiB"},
+     .help = "write everything in one transaction or not at all, which allows up to 128 new, "
+             "changed or deleted nodes and 384 KiB"},
+    {"delete", SETS_FLAG(struct import_run, deletes), .rank = 1,
+     .help = "make NAME equal to the source: also delete what the source lacks, except ephemeral "
+             "and locked nodes, and leave out a folder's .git"},
+    {"allow-empty", SETS_FLAG(struct import_run, allow_empty), .rank = 1,
+     .help = "with --delete, accept an empty source, and delete everything in NAME"},
+    {"dry-run", .letters = "n", SETS_FLAG(struct import_run, dry_run), .rank = 1,
+     .help = "print what would be created, written and deleted, and change nothing"},
     OPTIONS_END};
+
+/* Refuses, with a message, to delete from the cell's root or its access lists. */
+static bool check_target(const struct import_run *i)
+{
+    if (i->deletes && name_is_root(i->target)) {
+        usage_error(i->ctl, "--delete refuses the root of the cell, which has the files of all "
+                            "its users; import each directory by its name");
+    } else if (i->deletes && name_is_acl(i->target)) {
+        usage_error(i->ctl, "--delete refuses acl, which contains the cell's access lists and "
+                            "credentials; import without --delete, and delete lists with rm");
+    } else {
+        return true;
+    }
+    return false;
+}
 
 static enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
 {
@@ -509,6 +224,9 @@ static enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
     if (argc - optind != 2) {
         return usage_error(ctl, "expected a FOLDER or FILE.tar, then NAME");
     }
+    if (i.allow_empty && !i.deletes) {
+        return usage_error(ctl, "--allow-empty needs --delete");
+    }
     const char *source = argv[optind];
     if (strcmp(source, "-") == 0 && isatty(STDIN_FILENO)) {
         return usage_error(ctl, "can't read an archive from a terminal: name a file or use a pipe");
@@ -518,7 +236,7 @@ static enum exit_code cmd_import(struct lockctl *ctl, int argc, char **argv)
         return EXIT_USAGE;
     }
     i.target = name;
-    const enum exit_code code = run(&i, source);
+    const enum exit_code code = check_target(&i) ? run(&i, source) : EXIT_USAGE;
     free(name);
     return code;
 }
@@ -531,6 +249,7 @@ const struct command import_command = {
     .forms = {{.operands = "{FOLDER | FILE.tar | -} NAME"}},
     .summary = "Copy a local folder, or a tar or zip archive, into the cell.",
     .text = "Copies everything in FOLDER to the directory NAME, which is created if it is\n"
-            "missing. Files of the same name are replaced, and others are kept. If any file\n"
-            "can't be imported, for example because it is larger than 256 KiB, nothing is\n"
-            "written. You can repeat an interrupted import.\n"};
+            "missing. Files of the same name are replaced, and others are kept unless you\n"
+            "give --delete. Unchanged files aren't written. If any file can't be imported,\n"
+            "for example because it is larger than 256 KiB, nothing is written. You can\n"
+            "repeat an interrupted import. FOLDER may be a mounted Kubernetes ConfigMap.\n"};

@@ -10,9 +10,9 @@
 #include "lease/command.h"
 #include "tools/lockctl/commands/tree/archive_file.h"
 #include "tools/lockctl/commands/tree/folder.h"
+#include "tools/lockctl/commands/tree/import_folder.h"
 #include "tools/lockctl/commands/tree/walk.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -67,7 +67,7 @@ static const char *check_name(const struct import_list *list, const char *path)
     return fits ? NULL : "a path in a cell has at most 1,024 bytes and 64 names";
 }
 
-static void refuse(struct import_list *list, const char *path, const char *why)
+void import_list_refuse(struct import_list *list, const char *path, const char *why)
 {
     char *name = batch_join(list->source, path);
     batch_refuse(list->batch, name, EXIT_USAGE, "%s", why);
@@ -89,9 +89,9 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
     const bool foreign = name_is_root(list->target) && name_is_acl(full);
     free(full);
     if (foreign && !list->has_acl) {
-        refuse(list, "acl",
-               "these would be the cell's access lists; import them separately, to acl, or delete "
-               "them");
+        import_list_refuse(list, "acl",
+                           "these would be the cell's access lists; import them separately, to "
+                           "acl, or delete them");
         list->has_acl = true; /* One message is enough. */
     }
     return foreign;
@@ -113,22 +113,21 @@ static const char *check_limits(const struct import_list *list)
     return NULL;
 }
 
-/* Adds a file or directory to the list.  Returns NULL, after a report, if it can't be
- * imported. */
-static struct import_entry *add_entry(struct import_list *list, const char *path,
-                                      enum lockd_kind kind, uint64_t size)
+struct import_entry *import_list_add(struct import_list *list, const char *path,
+                                     enum lockd_kind kind, uint64_t size)
 {
     const char *why = check_name(list, path);
     if (why == NULL && kind == LOCKD_FILE && size > IMPORT_FILE_MAX) {
         why = "a file in a cell has at most 256 KiB";
     }
     if (why != NULL) {
-        refuse(list, path, why);
+        import_list_refuse(list, path, why);
         return NULL;
     }
     if (is_foreign_acl(list, path)) {
         return NULL;
     }
+    list->has_git |= folder_is_named(path, IMPORT_GIT);
     list->bytes += size;
     list->path_bytes += strlen(path);
     why = check_limits(list);
@@ -149,67 +148,6 @@ static struct import_entry *add_entry(struct import_list *list, const char *path
     *entry = (struct import_entry){.path = batch_join("", path), .kind = kind, .size = size};
     batch_progress(list->batch, 0, list->count);
     return entry;
-}
-
-/* ---------------------------------------------------------------------- folder */
-
-static void add_local_file(struct import_list *list, const char *path, const char *local,
-                           uint64_t size)
-{
-    if (strcmp(strrchr(local, '/') + 1, FOLDER_UNFINISHED) == 0) {
-        refuse(list, path,
-               "an export to this folder was interrupted; repeat it, or delete this");
-    } else if (access(local, R_OK) != 0) {
-        refuse(list, path, strerror(errno));
-    } else {
-        add_entry(list, path, LOCKD_FILE, size);
-    }
-}
-
-/* Adds a local file or folder to the list.  Returns whether it is a folder. */
-static bool add_local(struct import_list *list, const char *path)
-{
-    char *local = batch_join(list->source, path);
-    struct stat found = {.st_mode = 0};
-    if (lstat(local, &found) != 0) {
-        refuse(list, path, strerror(errno));
-    } else if (S_ISDIR(found.st_mode)) {
-        add_entry(list, path, LOCKD_DIRECTORY, 0);
-    } else if (S_ISREG(found.st_mode)) {
-        add_local_file(list, path, local, (uint64_t)found.st_size);
-    } else if (S_ISLNK(found.st_mode)) {
-        refuse(list, path, "a symbolic link; replace it with its target, as cp -rL does");
-    } else {
-        refuse(list, path, "a device, pipe or socket; leave it out");
-    }
-    free(local);
-    return S_ISDIR(found.st_mode);
-}
-
-static int is_child(const struct dirent *entry)
-{
-    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
-}
-
-/* PATH_MAX limits the depth of the recursion.  fts(3) would do, but musl lacks it. */
-static void list_folder(struct import_list *list, const char *path)
-{
-    struct dirent **children = NULL;
-    char *local = batch_join(list->source, path);
-    const int count = scandir(local, &children, is_child, /* compare= */ NULL);
-    if (count < 0) {
-        refuse(list, path, strerror(errno));
-    }
-    free(local);
-    for (int i = 0; i < count; i++) {
-        char *child = batch_join(path, children[i]->d_name);
-        if (!list->batch->stopped && add_local(list, child)) {
-            list_folder(list, child);
-        }
-        free(child);
-        free(children[i]);
-    }
-    free((void *)children);
 }
 
 /* --------------------------------------------------------------------- archive */
@@ -266,9 +204,10 @@ static void add_archived_file(struct import_list *list, struct archive_file *arc
     if ((!entry->has_size || size <= IMPORT_FILE_MAX) && !spool_content(list, archive, &size)) {
         return;
     }
-    struct import_entry *added = add_entry(list, path, LOCKD_FILE, size);
+    struct import_entry *added = import_list_add(list, path, LOCKD_FILE, size);
     if (added != NULL) {
         added->offset = offset;
+        added->ttl_ms = entry->ttl_ms;
         return;
     }
     list->spool.size = offset;
@@ -283,19 +222,24 @@ static void add_archived(struct import_list *list, struct archive_file *archive,
                          const struct archived *entry)
 {
     if (entry->name == NULL) {
-        refuse(list, "",
-               "a name in it can't be decoded; unpack the archive, and import the folder");
+        import_list_refuse(
+            list, "", "a name in it can't be decoded; unpack the archive, and import the folder");
         return;
     }
     char *path = clean_name(entry->name);
     if (entry->name[0] == '/') {
-        refuse(list, path, "the name is absolute; unpack the archive, and import the folder");
+        import_list_refuse(list, path,
+                           "the name is absolute; unpack the archive, and import the folder");
+    } else if (entry->other != NULL && folder_is_named(path, VOLUME_LINK)) {
+        import_list_refuse(list, path,
+                           "the link of a Kubernetes volume; unpack the archive, and import the "
+                           "folder");
     } else if (entry->other != NULL) {
-        refuse(list, path, entry->other);
+        import_list_refuse(list, path, entry->other);
     } else if (!entry->directory) {
         add_archived_file(list, archive, entry, path);
     } else if (path[0] != 0) {
-        add_entry(list, path, LOCKD_DIRECTORY, 0);
+        import_list_add(list, path, LOCKD_DIRECTORY, 0);
     }
     free(path);
 }
@@ -359,7 +303,7 @@ static void add_directories(struct import_list *list)
         for (char *slash = strchr(path + shared, '/'); slash != NULL;
              slash = strchr(slash + 1, '/')) {
             *slash = 0;
-            add_entry(list, path, LOCKD_DIRECTORY, 0);
+            import_list_add(list, path, LOCKD_DIRECTORY, 0);
             *slash = '/';
         }
         free(path);
@@ -369,6 +313,7 @@ static void add_directories(struct import_list *list)
 static void free_entry(struct import_entry *entry)
 {
     free(entry->path);
+    free(entry->local);
 }
 
 /* Removes repeated directories, and reports other names that occur twice. */
@@ -382,8 +327,9 @@ static void remove_repeated(struct import_list *list)
             continue;
         }
         if (last->kind != LOCKD_DIRECTORY || list->entries[i].kind != LOCKD_DIRECTORY) {
-            refuse(list, last->path,
-                   "it occurs more than once; unpack the archive, and import the folder");
+            import_list_refuse(
+                list, last->path,
+                "it occurs more than once; unpack the archive, and import the folder");
         }
         free_entry(&list->entries[i]);
     }
@@ -391,7 +337,7 @@ static void remove_repeated(struct import_list *list)
 }
 
 void import_list_take(struct import_list *list, struct node_batch *batch, const char *source,
-                      const char *target)
+                      const char *target, bool omit_git)
 {
     struct stat found;
     *list = (struct import_list){.batch = batch,
@@ -407,7 +353,8 @@ void import_list_take(struct import_list *list, struct node_batch *batch, const 
                  ? "No such file or directory; the local name comes first, then NAME"
                  : strerror(errno));
     } else if (!is_stdin && S_ISDIR(found.st_mode)) {
-        list_folder(list, /* path= */ "");
+        list->omits_git = omit_git;
+        import_folder_list(list);
     } else {
         list_archive(list, fd);
         sort(list); /* Fewer directories are then added more than once. */
@@ -418,6 +365,12 @@ void import_list_take(struct import_list *list, struct node_batch *batch, const 
     }
     sort(list);
     remove_repeated(list);
+}
+
+const struct import_entry *import_list_find(const struct import_list *list, const char *path)
+{
+    const struct import_entry key = {.path = (char *)path};
+    return list->count > 0 ? bsearch(&key, list->entries, list->count, sizeof key, compare) : NULL;
 }
 
 void import_list_free(struct import_list *list)
@@ -451,7 +404,7 @@ bool import_list_read(const struct import_list *list, const struct import_entry 
     char *name = batch_join(list->source, entry->path);
     const ssize_t size = list->spool.fd >= 0
                              ? pread(list->spool.fd, content, entry->size, (off_t)entry->offset)
-                             : read_file(name, content, IMPORT_FILE_MAX + 1);
+                             : read_file(entry->local, content, IMPORT_FILE_MAX + 1);
     const bool ok = size >= 0 && size <= IMPORT_FILE_MAX;
     if (!ok) {
         batch_refuse(list->batch, name, EXIT_OTHER, "%s",

@@ -11,11 +11,17 @@
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/once.h"
 #include "tools/lockctl/commands/tree/walk.h"
+#include "tools/lockctl/output/json_members.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+struct rm_line {
+    bool recursive, force;
+    bool several;           /* There is more than one NAME, so each object of JSON has its name. */
+    uint64_t if_generation; /* LOCKD_ANY: no condition. */
+};
 
 struct directory {
     struct list at;
@@ -36,7 +42,8 @@ struct node_deletion {
 
 struct removal {
     struct lockctl *ctl;
-    bool force; /* A missing node is not an error. */
+    bool force;   /* A missing node is not an error. */
+    bool several; /* The command has other names too. */
     struct calls calls;
     struct node_batch batch;
     struct tree_walk walk;
@@ -289,8 +296,14 @@ static void delete_node(struct removal *r, const char *name)
 static void print_removal(const struct removal *r, const char *name)
 {
     if (r->ctl->output == OUTPUT_JSON) {
-        printf("{\"deleted\":%" PRIu64 ",\"failed\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n",
-               r->deleted, r->batch.failures, r->revision);
+        json_t *object = json_object();
+        if (r->several) {
+            set_text(object, "name", name);
+        }
+        set_number(object, "deleted", r->deleted);
+        set_number(object, "failed", r->batch.failures);
+        set_number(object, "revision", r->revision);
+        print_line(object);
     } else if (r->batch.failures == 0 && r->deleted > 0) {
         printf("%s deleted revision %" PRIu64 ", nodes: %" PRIu64 "\n", name, r->revision,
                r->deleted);
@@ -299,9 +312,10 @@ static void print_removal(const struct removal *r, const char *name)
     }
 }
 
-static enum exit_code remove_tree(struct lockctl *ctl, const char *name, bool force)
+static enum exit_code remove_tree(struct lockctl *ctl, const char *name,
+                                  const struct rm_line *line)
 {
-    struct removal r = {.ctl = ctl, .force = force};
+    struct removal r = {.ctl = ctl, .force = line->force, .several = line->several};
     list_init(&r.directories);
     list_init(&r.deletions);
     calls_begin(&r.calls, ctl);
@@ -340,21 +354,21 @@ static bool may_remove_tree(const struct lockctl *ctl, const char *name)
     return false;
 }
 
-static enum exit_code remove_node(struct lockctl *ctl, const char *name, uint64_t if_generation,
-                                  bool force)
+static enum exit_code remove_node(struct lockctl *ctl, const char *name,
+                                  const struct rm_line *line)
 {
     struct lockd_answer *answer = NULL;
     enum exit_code code = EXIT_DONE;
     struct lockd_op op = deletion_of(ctl, name);
-    op.generation_given = if_generation != LOCKD_ANY;
-    op.if_generation = op.generation_given ? if_generation : 0;
+    op.generation_given = line->if_generation != LOCKD_ANY;
+    op.if_generation = op.generation_given ? line->if_generation : 0;
     const enum lockd_rc rc = once_write(ctl, &op, &answer);
-    if (rc == LOCKD_E_NO_NODE && force) {
+    if (rc == LOCKD_E_NO_NODE && line->force) {
         /* There is nothing to delete. */
     } else if (rc != LOCKD_OK) {
         code = report_failure(ctl, name, rc, answer, /* creates= */ false);
     } else if (ctl->output == OUTPUT_JSON) {
-        print_json_result(answer, RESULT_DELETE);
+        print_json_named(answer, RESULT_DELETE, line->several ? name : NULL);
     } else {
         print_change(ctl, answer, name);
     }
@@ -362,21 +376,36 @@ static enum exit_code remove_node(struct lockctl *ctl, const char *name, uint64_
     return code;
 }
 
-struct rm_line {
-    bool recursive, force;
-    uint64_t if_generation; /* LOCKD_ANY: no condition. */
-};
-
 static const struct option_row rm_options[] = {
     {"recursive", .letters = "rR", SETS_FLAG(struct rm_line, recursive),
      .help = "delete a directory and everything in it; nodes that can't be deleted, such as "
              "files whose lock is held, are reported and kept"},
     {"force", .letters = "f", SETS_FLAG(struct rm_line, force),
-     .help = "succeed if the node is missing"},
+     .help = "succeed if a node is missing"},
     {"if-generation", .argument = "N", SETS_NUMBER(struct rm_line, if_generation),
      .excludes = {"--recursive"}, .help = "delete only if the node's generation is N"},
     {.shared = if_lock_options},
     OPTIONS_END};
+
+static enum exit_code remove_all(struct lockctl *ctl, char *const *names,
+                                 const struct rm_line *line)
+{
+    for (char *const *name = names; *name != NULL && line->recursive; name++) {
+        if (!may_remove_tree(ctl, *name)) {
+            return EXIT_USAGE;
+        }
+    }
+    enum exit_code code = EXIT_DONE;
+    /* A tree that was stopped may have freed the client. */
+    for (char *const *name = names; *name != NULL && ctl->client != NULL; name++) {
+        const enum exit_code outcome =
+            line->recursive ? remove_tree(ctl, *name, line) : remove_node(ctl, *name, line);
+        if (!take_exit_code(&code, outcome)) {
+            break;
+        }
+    }
+    return code;
+}
 
 static enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
 {
@@ -387,17 +416,17 @@ static enum exit_code cmd_rm(struct lockctl *ctl, int argc, char **argv)
     if (line.recursive && line.if_generation != LOCKD_ANY) {
         return usage_error(ctl, "--recursive and --if-generation are mutually exclusive");
     }
-    char *name = take_name(ctl, argc, argv);
-    if (name == NULL) {
+    line.several = argc - optind > 1;
+    if (line.several && line.if_generation != LOCKD_ANY) {
+        return usage_error(ctl, "--if-generation is for one NAME; lockctl txn has conditions for "
+                                "several");
+    }
+    char **names = take_full_names(ctl, argc, argv);
+    if (names == NULL) {
         return EXIT_USAGE;
     }
-    enum exit_code code = EXIT_USAGE;
-    if (!line.recursive) {
-        code = remove_node(ctl, name, line.if_generation, line.force);
-    } else if (may_remove_tree(ctl, name)) {
-        code = remove_tree(ctl, name, line.force);
-    }
-    free(name);
+    const enum exit_code code = remove_all(ctl, names, &line);
+    free_names(names);
     return code;
 }
 
@@ -406,5 +435,7 @@ const struct command rm_command = {
     .run = cmd_rm,
     .driver = DRIVER_THREAD,
     .options = rm_options,
-    .forms = {{.operands = "NAME"}},
-    .summary = "Delete a file or an empty directory."};
+    .forms = {{.operands = "NAME..."}},
+    .summary = "Delete files or empty directories.",
+    .text = "Several names are deleted one after the other, also after one has failed. The\n"
+            "exit status is then the status of the first failure.\n"};

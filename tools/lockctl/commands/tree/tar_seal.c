@@ -88,8 +88,13 @@ void tar_seal_announce(uint8_t header[TAR_BLOCK])
     if (header[0] == 0) {
         return; /* The archive is empty, and this is its end. */
     }
-    unsigned sum = 0;
     memcpy(header + FLAG_AT, FLAG, sizeof FLAG);
+    tar_set_header_sum(header);
+}
+
+void tar_set_header_sum(uint8_t header[TAR_BLOCK])
+{
+    unsigned sum = 0;
     memset(header + HEADER_SUM_AT, ' ', HEADER_SUM_SIZE);
     for (size_t i = 0; i < TAR_BLOCK; i++) {
         sum += header[i];

@@ -38,6 +38,9 @@ void tar_seal_add(struct tar_seal *s, const uint8_t *data, size_t size);
  * tar_seal_add(). */
 void tar_seal_announce(uint8_t header[TAR_BLOCK]);
 
+/* Sets the checksum that the tar format has in each header. */
+void tar_set_header_sum(uint8_t header[TAR_BLOCK]);
+
 /* Produces the blocks to write after the archive's end, and returns their size. */
 size_t tar_seal_finish(struct tar_seal *s, uint8_t ret_blocks[TAR_SEAL_MAX]);
 

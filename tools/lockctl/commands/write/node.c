@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node.c -- lockctl put, create and mkdir.
+ * node.c -- lockctl put and create.
  */
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/acl_list.h"
@@ -58,6 +58,8 @@ static bool take_directory(const struct option_input *in)
 }
 
 static const struct option_row put_options[] = {
+    {"parents", .letters = "p", SETS_FLAG(struct writing, op.parents), .rank = 1,
+     .help = "also create the missing directories above NAME, in the same step"},
     {"if-generation", .argument = "N", .take = take_generation,
      .help = "write only if the file's generation is N; 0 means only if the file doesn't exist"},
     {.shared = if_lock_options},
@@ -69,6 +71,8 @@ static const struct option_row put_options[] = {
     OPTIONS_END};
 
 static const struct option_row create_options[] = {
+    {"parents", .letters = "p", SETS_FLAG(struct writing, op.parents), .rank = 1,
+     .help = "also create the missing directories above NAME, in the same step"},
     {"sequential", .letters = "s", SETS_FLAG(struct writing, op.sequential),
      .help = "append 16 digits to NAME, which may end with /, and print the full name; later "
              "nodes get higher numbers, and no number is used twice"},
@@ -400,108 +404,3 @@ const struct command create_command = {
     .takes_value = true,
     .forms = {{.operands = "NAME [VALUE | @FILE | -]"}},
     .summary = "Create a file, and fail if the node exists (exit 65)."};
-
-/* ---------------------------------------------------------------------- mkdir */
-
-static enum lockd_rc create_directory(struct lockctl *ctl, const char *name,
-                                      struct lockd_answer **ret_answer)
-{
-    const struct lockd_op op = {.size = sizeof op,
-                                .type = LOCKD_CREATE,
-                                .name = name,
-                                .kind = LOCKD_DIRECTORY,
-                                .if_held = ctl->if_held};
-    *ret_answer = NULL;
-    return once_write(ctl, &op, ret_answer);
-}
-
-/* Whether a node of this name exists, as far as this user may know. */
-static bool has_node(const struct lockctl *ctl, const char *name)
-{
-    struct lockd_answer *answer = NULL;
-    const enum lockd_rc rc =
-        lockd_stat_node(ctl->client, name, /* options= */ NULL, (int)ctl->timeout_ms, &answer);
-    lockd_answer_free(answer);
-    return rc == LOCKD_OK || rc == LOCKD_E_DENIED;
-}
-
-/* Creates one directory of a path unless a node exists there, which may even be a file. */
-static enum exit_code create_component(struct lockctl *ctl, const char *path)
-{
-    struct lockd_answer *answer;
-    enum exit_code code = EXIT_DONE;
-    const enum lockd_rc rc = create_directory(ctl, path, &answer);
-    /* The directory may exist although this user can't create it. */
-    const bool exists = rc == LOCKD_E_EXISTS || (rc == LOCKD_E_DENIED && has_node(ctl, path));
-    if (rc != LOCKD_OK && !exists) {
-        code = report_failure(ctl, path, rc, answer, /* creates= */ true);
-    }
-    lockd_answer_free(answer);
-    return code;
-}
-
-/* Creates the missing directories from the top down.  The stat at the end shows whether `name`
- * is a directory or an older file. */
-static enum exit_code create_path(struct lockctl *ctl, char *name)
-{
-    size_t size = strcspn(name + strlen("/ls/"), "/") + strlen("/ls/");
-    while (name[size] != 0) {
-        size += 1 + strcspn(name + size + 1, "/");
-        const char end = name[size];
-        name[size] = 0;
-        const enum exit_code code = create_component(ctl, name);
-        name[size] = end;
-        if (code != EXIT_DONE) {
-            return code;
-        }
-    }
-    struct lockd_answer *answer = NULL;
-    const enum lockd_rc rc =
-        lockd_stat_node(ctl->client, name, /* options= */ NULL, (int)ctl->timeout_ms, &answer);
-    if (rc == LOCKD_OK && answer->stat.kind != LOCKD_DIRECTORY) {
-        print_error(ctl, name, "a file of that name exists");
-        lockd_answer_free(answer);
-        return EXIT_CONFLICT;
-    }
-    return print_outcome(ctl, name, rc, answer, RESULT_STAT, /* creates= */ false);
-}
-
-struct mkdir_line {
-    bool parents;
-};
-
-static const struct option_row mkdir_options[] = {
-    {"parents", .letters = "p", SETS_FLAG(struct mkdir_line, parents),
-     .help = "also create missing parents, and succeed if the directory exists"},
-    {.shared = if_lock_options},
-    OPTIONS_END};
-
-static enum exit_code cmd_mkdir(struct lockctl *ctl, int argc, char **argv)
-{
-    struct mkdir_line line = {.parents = false};
-    if (!parse_options(ctl, argc, argv, &line)) {
-        return EXIT_USAGE;
-    }
-    char *name = take_name(ctl, argc, argv);
-    if (name == NULL) {
-        return EXIT_USAGE;
-    }
-    enum exit_code code;
-    if (line.parents) {
-        code = create_path(ctl, name);
-    } else {
-        struct lockd_answer *answer;
-        const enum lockd_rc rc = create_directory(ctl, name, &answer);
-        code = print_outcome(ctl, name, rc, answer, RESULT_CREATE, /* creates= */ true);
-    }
-    free(name);
-    return code;
-}
-
-const struct command mkdir_command = {
-    .name = "mkdir",
-    .run = cmd_mkdir,
-    .driver = DRIVER_THREAD,
-    .options = mkdir_options,
-    .forms = {{.operands = "NAME"}},
-    .summary = "Create a directory."};

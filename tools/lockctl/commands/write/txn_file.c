@@ -265,7 +265,8 @@ static struct lockd_op operation_of(struct txn_file *file, const struct wire_req
                           .if_held = keep_sequencer(file, &r->guard),
                           .ttl_ms =
                               r->ttl_ms == WIRE_NO_TTL ? LOCKD_FOR_EVER : (int64_t)r->ttl_ms,
-                          .sequential = r->sequential};
+                          .sequential = r->sequential,
+                          .parents = r->parents};
     if (r->method == OP_NODE_PUT || r->method == OP_NODE_CREATE) {
         op.kind = r->kind == WIRE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE;
     }

@@ -1,0 +1,286 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Configuration in git: import --delete and --dry-run, Kubernetes volumes, and times to live."""
+
+import contextlib
+import io
+import json
+import pathlib
+import shutil
+import tarfile
+import tempfile
+
+from harness.cell import LOCKCTL, run, shared_cell
+from harness.line_proxy import Meddler
+from harness.outcome import fails, ok
+from harness.program import Program
+from harness.tap import case, main
+
+USAGE, CONFLICT, NO_NODE, DENIED = 64, 65, 66, 77
+
+
+@contextlib.contextmanager
+def setting():
+    """A cell, and the name of a local folder that doesn't exist yet."""
+    with shared_cell(count=1) as cell, tempfile.TemporaryDirectory(prefix="lockd-test-") as name:
+        yield cell, pathlib.Path(name) / "source"
+
+
+def fill(source, files):
+    """Makes the folder contain only these files."""
+    shutil.rmtree(source, ignore_errors=True)
+    source.mkdir()
+    for name, content in files.items():
+        (source / name).parent.mkdir(parents=True, exist_ok=True)
+        (source / name).write_text(content)
+
+
+def lines_of(cell, *arguments):
+    return [json.loads(line) for line in ok(cell.lockctl("-o", "json", *arguments)).splitlines()]
+
+
+def files_in(cell, name):
+    return {file["name"]: file["content"] for file in lines_of(cell, "get", "-r", name)}
+
+
+def revision(cell):
+    return lines_of(cell, "stat", "/")[0]["revision"]
+
+
+def changes_since(cell, name, before):
+    return [event for event in lines_of(cell, "history", "-r", name) if event["revision"] > before]
+
+
+def holding(cell, *arguments):
+    return Program(LOCKCTL, "--endpoints", cell.endpoints, *arguments)
+
+
+OLD = {"same": "1", "changed": "1", "gone": "1", "old/deep/f": "1", "was-file": "1",
+       "was-dir/a/b": "1"}
+NEW = {"same": "1", "changed": "2", "new/f": "2", "was-file/x/y": "2", "was-dir": "2"}
+
+
+@case("import --delete makes the directory equal in one revision, and leaves unchanged files alone")
+def _():
+    with setting() as (cell, source):
+        fill(source, OLD)
+        ok(cell.lockctl("import", "--delete", source, "equal"))
+        ok(cell.lockctl("put", "--dir", "equal", "content of the directory"))
+        fill(source, NEW)
+        fails(CONFLICT, cell.lockctl("import", source, "equal"), "--delete replaces it")
+        before = revision(cell)
+        assert lines_of(cell, "import", "--delete", source, "equal") == [
+            {"written": 4, "unchanged": 1, "directories": 3, "deleted": 9, "ephemeral": 0,
+             "failed": 0}]
+        assert files_in(cell, "equal") == NEW
+        assert "old" not in ok(cell.lockctl("ls", "equal")).split()
+        assert lines_of(cell, "stat", "equal")[0]["stat"]["size"] == 0
+        changes = changes_since(cell, "equal", before)
+        assert len({event["revision"] for event in changes}) == 1, changes
+        assert not [event for event in changes if event["name"].endswith("/same")]
+        before = revision(cell)
+        ok(cell.lockctl("import", "--delete", source, "equal"))
+        assert changes_since(cell, "equal", before) == []
+
+
+@case("a large import --delete writes before it deletes, except for what is in the way")
+def _():
+    with setting() as (cell, source):
+        fill(source, {**OLD, **{f"before/{i}": "x" for i in range(150)}})
+        ok(cell.lockctl("import", source, "large"))
+        wanted = {**NEW, **{f"after/{i}": "x" for i in range(150)}}
+        fill(source, wanted)
+        before = revision(cell)
+        for options in ((), ("--dry-run",)):
+            fails(USAGE, cell.lockctl("import", "--delete", "--atomic", *options, source, "large"),
+                  "128 nodes", "nothing was written")
+        assert changes_since(cell, "large", before) == []
+        ok(cell.lockctl("import", "--delete", source, "large"))
+        assert files_in(cell, "large") == wanted
+        assert ok(cell.lockctl("ls", "large")).split() == sorted({n.split("/")[0] for n in wanted})
+        order = [event["kind"] == "deleted" for event in changes_since(cell, "large", before)
+                 if "/was-" not in event["name"]]
+        assert order == sorted(order) and order[-1] and not order[0], order
+
+
+@case("--dry-run names each change, counts as the import does, and writes nothing")
+def _():
+    with setting() as (cell, source):
+        fill(source, OLD)
+        assert "create /ls/local/dry/\n" in ok(cell.lockctl("import", "--dry-run", source, "dry"))
+        fails(NO_NODE, cell.lockctl("stat", "dry"))
+        ok(cell.lockctl("import", source, "dry"))
+        fill(source, {"same": "1", "changed": "2", "was-file/x": "2", "was-dir/a/b": "1"})
+        before = revision(cell)
+        lines = ok(cell.lockctl("import", "--delete", "--dry-run", source, "dry")).splitlines()
+        assert [line.replace("/ls/local/dry/", "") for line in lines[:-1]] == [
+            "delete was-file", "delete old/deep/f", "delete old/deep/", "delete old/",
+            "delete gone", "write  changed", "create was-file/", "create was-file/x"], lines
+        assert "dry run" in lines[-1]
+        [planned] = lines_of(cell, "import", "--delete", "--dry-run", source, "dry")
+        assert planned.pop("changes")[0] == {
+            "action": "delete", "name": "/ls/local/dry/was-file", "kind": "file"}
+        assert changes_since(cell, "dry", before) == []
+        assert lines_of(cell, "import", "--delete", source, "dry") == [planned]
+
+
+@case("import --delete refuses a missing or empty source, the root and the access lists")
+def _():
+    with setting() as (cell, source):
+        ok(cell.lockctl("put", "-p", "careful/f", "x"))
+        fails(USAGE, cell.lockctl("import", "--delete", source, "careful"), "No such file")
+        fill(source, {".git/HEAD": "x"})
+        fails(USAGE, cell.lockctl("import", "--delete", source, "careful"), "--allow-empty")
+        fails(USAGE, cell.lockctl("import", "--delete", "-", "careful", stdin=bytes(10240)),
+              "--allow-empty")
+        fails(USAGE, cell.lockctl("import", "--allow-empty", source, "careful"), "--delete")
+        for name, word in (("/", "root"), ("/ls/test", "root"), ("acl", "access lists")):
+            fails(USAGE, cell.admin("import", "--delete", "--allow-empty", source, name), word)
+        assert files_in(cell, "careful") == {"f": "x"}
+        ok(cell.lockctl("import", "--delete", "--allow-empty", source, "careful"))
+        assert ok(cell.lockctl("ls", "careful")) == ""
+
+
+@case("import --delete leaves out .git, and a plain import says that it doesn't")
+def _():
+    with setting() as (cell, source):
+        files = {".git/HEAD": "x", "module/.git": "gitdir: x", "module/f": "1", ".gitignore": "2"}
+        fill(source, files)
+        done = cell.lockctl("import", source, "git")
+        assert b".git" in done.stderr and ok(done) and files_in(cell, "git") == files
+        assert "not imported: .git" in ok(cell.lockctl("import", "--delete", source, "git"))
+        assert files_in(cell, "git") == {"module/f": "1", ".gitignore": "2"}
+
+
+@case("import --delete keeps ephemeral nodes and held locks, with their directories")
+def _():
+    with setting() as (cell, source), \
+            holding(cell, "open", "--ephemeral", "-p", "busy/up/web", "x") as opened:
+        opened.line()
+        ok(cell.lockctl("put", "busy/up/old", "x"))
+        fill(source, {"f": "1"})
+        assert lines_of(cell, "import", "--delete", source, "busy")[0]["ephemeral"] == 1
+        assert files_in(cell, "busy") == {"f": "1", "up/web": "x"}
+        with holding(cell, "lock", "-p", "busy/locks/l") as lock:
+            lock.line()
+            for name in ("up", "locks"):
+                fill(source, {"f": "2", name: "a file"})
+                fails(CONFLICT, cell.lockctl("import", "--delete", source, "busy"),
+                      f"busy/{name}/", "nothing was written")
+            fill(source, {"g": "2"})
+            fails(CONFLICT, cell.lockctl("import", "--delete", "--atomic", source, "busy"),
+                  "nothing was written")
+            assert files_in(cell, "busy")["f"] == "1"
+            fails(CONFLICT, cell.lockctl("import", "--delete", source, "busy"), "locks/l:", "held")
+            assert files_in(cell, "busy") == {"g": "2", "locks/l": "", "up/web": "x"}
+
+
+@case("import --delete stays atomic when nodes come and go meanwhile, and spares the new ones")
+def _():
+    with setting() as (cell, source):
+        fill(source, {"a": "1", "vanishes": "1", "reborn": "1", "d/f": "1"})
+        ok(cell.lockctl("import", source, "race"))
+        before = []
+
+        def meddle():
+            ok(cell.lockctl("rm", "race/vanishes", "race/reborn"))
+            ok(cell.lockctl("put", "/ls/local/race/reborn", "2", "/ls/local/race/d/late", "2"))
+            before.append(revision(cell))
+
+        fill(source, {"b": "1", "c": "1"})
+        with Meddler(cell.master(), b"node.txn", meddle) as proxy:
+            fails(CONFLICT, cell.lockctl("import", "--delete", source, "race",
+                                         endpoints=proxy.address), "race/d:", "repeat")
+        assert files_in(cell, "race") == {"b": "1", "c": "1", "d/late": "2", "reborn": "2"}
+        assert len({event["revision"] for event in changes_since(cell, "race", before[0])}) == 1
+
+
+@case("import --delete writes nothing if a right is missing")
+def _():
+    with setting() as (cell, source):
+        fill(source, {"a": "1", "closed/f": "1"})
+        ok(cell.lockctl("import", source, "rights"))
+        fill(source, {"a": "2"})
+        for right in ("--write", "--read"):
+            ok(cell.admin("acl", "set", "-r", right, "admins", "rights/closed"))
+            fails(DENIED, cell.lockctl("import", "--delete", source, "rights"), "rights/closed",
+                  "nothing was written")
+            assert ok(cell.lockctl("get", "rights/a")) == "1"
+
+
+def mount(volume, version, files):
+    """Lays out a volume as the kubelet does."""
+    volume.mkdir(parents=True, exist_ok=True)
+    fill(volume / version, files)
+    for name in {name.split("/")[0] for name in files} | {"..data"}:
+        (volume / name).unlink(missing_ok=True)
+        (volume / name).symlink_to(version if name == "..data" else f"..data/{name}")
+
+
+@case("each file of a mounted ConfigMap is imported once, from its current version")
+def _():
+    with setting() as (cell, source):
+        mount(source / "app", "..1", {"port": "1", "removed": "1"})
+        files = {"port": "2", ".env": "2", "tls/ca": "2"}
+        mount(source / "app", "..2", files)
+        ok(cell.lockctl("import", source / "app", "map"))
+        assert files_in(cell, "map") == files
+        ok(cell.lockctl("import", "--delete", source, "map"))
+        assert files_in(cell, "map") == {f"app/{name}": "2" for name in files}
+        assert ok(cell.lockctl("ls", "map/app")).split() == [".env", "port", "tls"]
+
+
+@case("links that lead out of a volume stay refused")
+def _():
+    for link, target in (("port", "../..other/port"), ("..data", "../..other"),
+                         ("..1/port", "../../..other/port"), ("x", "..data/../../..other/port")):
+        with setting() as (cell, source):
+            fill(source, {"..other/port": "not in the volume"})
+            mount(source / "app", "..1", {"port": "1"})
+            (source / "app" / link).unlink(missing_ok=True)
+            (source / "app" / link).symlink_to(target)
+            fails(USAGE, cell.lockctl("import", source / "app", "outside"), "symbolic link")
+            fails(NO_NODE, cell.lockctl("stat", "outside"))
+
+
+def ttls_in(cell, name):
+    return {file: lines_of(cell, "stat", f"{name}/{file}")[0].get("ttl_ms")
+            for file in files_in(cell, name)}
+
+
+@case("an archive keeps times to live and suits other readers; a folder says that it doesn't")
+def _():
+    with setting() as (cell, source):
+        ttls = {"a": 3_600_000, "b": None, "e\u0301" + 150 * "n": 315_360_000_000}
+        for name, ttl in ttls.items():
+            ok(cell.lockctl("put", "-p", "--ttl", f"{ttl}ms" if ttl else "none", f"ttl/{name}",
+                            "x"))
+        archive = source.with_name("x.tar")
+        done = cell.lockctl("export", "ttl", archive)
+        assert ok(done) and not done.stderr, done
+        with tarfile.open(archive) as tar:
+            assert tar.getnames() == list(ttls)
+        assert not run("tar", "-tf", archive).stderr
+        ok(cell.lockctl("import", archive, "ttl2"))
+        assert ttls_in(cell, "ttl2") == ttls
+        ok(cell.lockctl("put", "--ttl", "1d", "/ls/local/ttl2/a", "x", "/ls/local/ttl2/b", "x"))
+        assert lines_of(cell, "import", archive, "ttl2")[0]["written"] == 1
+        assert ttls_in(cell, "ttl2") == {**ttls, "b": 86_400_000}
+        assert lines_of(cell, "import", "--delete", archive, "ttl2")[0]["written"] == 1
+        assert ttls_in(cell, "ttl2") == ttls
+        for _ in ("written", "unchanged"):
+            done = cell.lockctl("-o", "json", "export", "ttl", source)
+            assert json.loads(ok(done))["ttl_dropped"] == 2 and b"TTL" in done.stderr, done
+
+
+@case("a time to live that isn't valid refuses the archive")
+def _():
+    with shared_cell(count=1) as cell:
+        for value in ("999", "1h", "-1", "315360000001"):
+            data, header = io.BytesIO(), tarfile.TarInfo("f")
+            header.pax_headers = {"SCHILY.xattr.user.lockd.ttl_ms": value}
+            with tarfile.open(fileobj=data, mode="w", format=tarfile.PAX_FORMAT) as tar:
+                tar.addfile(header)
+            fails(USAGE, cell.lockctl("import", "-", "invalid", stdin=data.getvalue()), "ttl_ms")
+
+
+main()

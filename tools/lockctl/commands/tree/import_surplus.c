@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * import_surplus.c -- the nodes that import --delete deletes, and the ones that it keeps.
+ *
+ * Ephemeral nodes belong to running programs, and no source has them, so keeping them is no
+ * failure.  A node that is locked or may not be read is kept and reported, as by rm -r.
+ */
+#include "tools/lockctl/commands/tree/folder.h"
+#include "tools/lockctl/commands/tree/import_run.h"
+
+#include <stdlib.h>
+
+/* --------------------------------------------------------------------- finding */
+
+static struct surplus *add_surplus(struct import_run *i, const char *path)
+{
+    struct surplus *s = batch_allocate(sizeof *s);
+    s->name = batch_join(i->target, path);
+    list_push_front(&i->surplus, &s->at);
+    return s;
+}
+
+/* Adds the content of a directory that stays, unless the source has one too. */
+static void add_content(struct import_run *i, const char *path, uint64_t size)
+{
+    char *file = batch_join(path, FOLDER_CONTENT);
+    const struct import_entry *entry = import_list_find(&i->list, file);
+    if (size > 0 && (entry == NULL || !import_is_content(entry))) {
+        struct surplus *s = add_surplus(i, path);
+        s->stat.kind = LOCKD_DIRECTORY;
+        s->content_only = true;
+    }
+    free(file);
+}
+
+static void keep(struct surplus *s)
+{
+    for (; s != NULL && s->state != SURPLUS_KEPT; s = s->parent) {
+        s->state = SURPLUS_KEPT;
+    }
+}
+
+/* Returns why the node must not be deleted, or NULL. */
+static const char *find_protection(const struct surplus *s)
+{
+    return s->denied                ? "you may not read it"
+           : s->stat.ephemeral      ? "it is ephemeral"
+           : s->stat.lock_token > 0 ? "its lock is held"
+                                    : NULL;
+}
+
+/* Takes a node of the cell, and returns it if it is surplus.  `parent` is its directory if that
+ * is surplus. */
+static struct surplus *take_node(struct import_run *i, const struct walk_item *item,
+                                 struct surplus *parent)
+{
+    const struct lockd_stat *stat = &item->entry.stat;
+    const struct import_entry *entry = import_list_find(&i->list, item->path);
+    const bool in_source = entry != NULL && !import_is_content(entry);
+    if (in_source && entry->kind == stat->kind) {
+        if (stat->kind == LOCKD_DIRECTORY && !stat->ephemeral) {
+            add_content(i, item->path, stat->size);
+        }
+        return NULL;
+    }
+    struct surplus *s = add_surplus(i, item->path);
+    s->parent = parent;
+    s->depth = parent != NULL ? parent->depth + 1 : 0;
+    s->stat = *stat;
+    s->denied = item->entry.denied;
+    s->in_the_way = in_source || (parent != NULL && parent->in_the_way);
+    if (s->in_the_way && find_protection(s) != NULL) {
+        batch_refuse(&i->batch, s->name, s->denied ? EXIT_DENIED : EXIT_CONFLICT,
+                     "the import must delete it to replace a file by a directory or the reverse, "
+                     "but %s", find_protection(s));
+    } else if (stat->ephemeral) {
+        i->ephemeral++;
+        keep(s);
+    }
+    return s;
+}
+
+static bool has_due(const struct import_run *i)
+{
+    LIST_FOR_EACH(s, &i->surplus, struct surplus, at) {
+        if (s->state == SURPLUS_DUE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void surplus_find(struct import_run *i)
+{
+    struct surplus *directory = NULL; /* Where the walk is, if that directory is surplus. */
+    add_content(i, "", i->target_size);
+    walk_begin(&i->walk, &i->calls, &i->batch, i->target, /* options= */ NULL);
+    for (const struct walk_item *item; (item = walk_next(&i->walk)) != NULL;) {
+        if (item->kind == WALK_END) {
+            directory = directory != NULL ? directory->parent : NULL;
+            continue;
+        }
+        struct surplus *s = take_node(i, item, directory);
+        if (item->entry.stat.kind == LOCKD_DIRECTORY) {
+            directory = s;
+        }
+    }
+    if (i->list.count == 0 && !i->allow_empty && has_due(i)) {
+        batch_refuse(&i->batch, i->list.source, EXIT_USAGE,
+                     "it is empty, so --delete would delete everything in the directory; check "
+                     "the name, or give --allow-empty");
+    }
+}
+
+void surplus_keep_protected(struct import_run *i)
+{
+    LIST_FOR_EACH(s, &i->surplus, struct surplus, at) {
+        if (!s->stat.ephemeral && find_protection(s) != NULL) {
+            batch_refuse(&i->batch, s->name, s->denied ? EXIT_DENIED : EXIT_CONFLICT,
+                         "the source lacks it, but it is kept because %s", find_protection(s));
+            keep(s);
+        }
+    }
+}
+
+/* -------------------------------------------------------------------- deleting */
+
+struct lockd_op surplus_op(const struct surplus *s)
+{
+    struct lockd_op op = {.size = sizeof op, .name = s->name};
+    if (s->content_only) {
+        op.type = LOCKD_PUT;
+        op.kind = LOCKD_DIRECTORY;
+        op.content = "";
+    } else {
+        op.type = LOCKD_DELETE;
+        op.if_instance = s->stat.instance; /* A successor may be ephemeral. */
+    }
+    return op;
+}
+
+void surplus_take(struct import_run *i, struct surplus *s, enum lockd_rc rc,
+                  const struct lockd_answer *answer)
+{
+    if (rc == LOCKD_OK || rc == LOCKD_E_NO_NODE || rc == LOCKD_E_STALE) {
+        s->state = SURPLUS_GONE;
+        i->counts.deleted += rc == LOCKD_OK;
+        return;
+    }
+    keep(s);
+    if (rc == LOCKD_E_NOT_EMPTY) {
+        batch_refuse(&i->batch, s->name, EXIT_CONFLICT,
+                     "a node was created in it meanwhile; repeat the command");
+    } else {
+        batch_failed(&i->batch, s->name, rc, answer, /* creates= */ false);
+    }
+}
+
+void surplus_free(struct import_run *i)
+{
+    LIST_FOR_EACH(s, &i->surplus, struct surplus, at) {
+        free(s->name);
+        free(s);
+    }
+}
