@@ -228,7 +228,8 @@ static enum lockd_rc check_call(const struct lockd_client *client,
     if (session != NULL && client_of_session(session) != client) {
         return invalid("session belongs to a different client");
     }
-    const bool needs_name = request->method != OP_NODE_TXN && request->method != OP_LOCK_LIST;
+    const bool needs_name = request->method != OP_NODE_TXN && request->method != OP_LOCK_LIST &&
+                            !operation_is(request->method, OP_IS_ADMIN);
     return needs_name && request->name.data == NULL ? INVALID_NULL(name) : LOCKD_OK;
 }
 

@@ -13,25 +13,36 @@ lockd.aio has the same names for asyncio.
 
 import logging
 
+from lockd import _native
+from lockd.acl import Acl
 from lockd.cell import Cell, connect
+from lockd.claims import Claim, Claims
 from lockd.errors import (Conflict, Denied, Error, Exists, Invalid, LockLost, NotAcquired, NotFound,
                           OutcomeUnknown, QuotaReached, RegistrationLost, SelfDeadlock,
                           SessionEnded, Unavailable, Unsupported, WaitEnded)
+from lockd.fence import Fence
 from lockd.files import Snapshot
+from lockd.grant import Guard
+from lockd.health import Health, Verdict
 from lockd.held import Held, HeldAll, Term
 from lockd.jobs import once
 from lockd.mirror import Mirror
+from lockd.operations import Committed, Create, Delete, Get, If, Operation, Put, Result, SetAcl
+from lockd.registration import Registration
 from lockd.session import SessionState, SessionStatus
 from lockd.streams import Observer, Watch
-from lockd.values import Change, ChangeKind, Entry, File, Leader, Quota, Stat
-from lockd.writes import Committed, Create, Delete, Get, If, Put
+from lockd.values import Change, ChangeKind, Entry, File, Leader, Level, Quota, Stat, WatchKind
 
-__all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
-           "Entry", "Error", "Exists", "File", "Get", "Held", "HeldAll", "If", "Invalid", "Leader",
-           "LockLost", "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put",
-           "Quota", "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded",
-           "SessionState", "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable",
-           "Unsupported", "WaitEnded", "Watch", "connect", "once"]
+__all__ = ["Acl", "Cell", "Change", "ChangeKind", "Claim", "Claims", "Committed", "Conflict",
+           "Create", "Delete", "Denied", "Entry", "Error", "Exists", "Fence", "File", "Get",
+           "Guard", "Health", "Held", "HeldAll", "If", "Invalid", "Leader", "Level", "LockLost",
+           "Mirror", "NotAcquired", "NotFound", "Observer", "Operation", "OutcomeUnknown", "Put",
+           "Quota", "QuotaReached", "Registration", "RegistrationLost", "Result", "SelfDeadlock",
+           "SessionEnded", "SessionState", "SessionStatus", "SetAcl", "Snapshot", "Stat", "Term",
+           "Unavailable", "Unsupported", "Verdict", "WaitEnded", "Watch", "WatchKind", "connect",
+           "once"]
+
+__version__: str = _native.ffi.string(_native.lib.lockd_version()).decode()
 
 # Otherwise Python prints warnings on standard error if the program hasn't configured logging.
 logging.getLogger("lockd").addHandler(logging.NullHandler())

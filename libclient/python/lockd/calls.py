@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The calls on files and directories.  Each returns its steps; see core.py."""
+"""The reads of files and directories.  Each returns its steps; see core.py."""
 
 from __future__ import annotations
 
+import operator
 from typing import Any, Iterable, List, Optional
 
 from lockd._native import ffi, lib
-from lockd.core import ANSWERED, Deadline, Owned, Steps, make_directory, make_parents, read
-from lockd.errors import Exists, Invalid, NotFound, answer_error
+from lockd.core import ANSWERED, Deadline, NeedSession, Owned, Session, Steps, read
+from lockd.errors import Invalid, NotFound, SessionEnded, answer_error
 from lockd.names import LOCAL, encode, full_name
 from lockd.options import milliseconds
+from lockd.session import SessionStatus, status_of
 from lockd.values import Entry, File, Stat, bytes_of, entry_of, more_of, stat_of
+
+PAGE_MAX = 1000  # Entries of a directory in one answer.
 
 KINDS = {"content": lib.LOCKD_WATCH_CONTENT, "child": lib.LOCKD_WATCH_CHILD,
          "acl": lib.LOCKD_WATCH_ACL, "lock": lib.LOCKD_WATCH_LOCK,
@@ -43,11 +47,26 @@ def read_options(level: str, max_age: Optional[float]) -> Any:
 
 def get(client: Owned, name: str, level: str, max_age: Optional[float],
         timeout: Optional[float]) -> Steps[File]:
-    path, options = full_name(name), read_options(level, max_age)
-    answer = yield from read(client, name, lambda native, _, ms, note: lib.lockd_get_async(
+    return _get(client, name, full_name(name), read_options(level, max_age), timeout)
+
+
+def get_cached(client: Owned, name: str, timeout: Optional[float]) -> Steps[File]:
+    """A linearizable read that the session's cache may answer."""
+    path, options, deadline = full_name(name), read_options("linearizable", None), Deadline(timeout)
+    session: Session = yield NeedSession(deadline)
+    options.session = session.owned.pointer
+    try:
+        return (yield from _get(client, name, path, options, deadline.left))
+    except SessionEnded:  # Meanwhile.
+        return (yield from get(client, name, "linearizable", None, deadline.left))
+
+
+def _get(client: Owned, name: str, path: bytes, options: Any, timeout: Optional[float]
+         ) -> Steps[File]:
+    answer = yield from read(client, name or LOCAL, lambda native, _, ms, note: lib.lockd_get_async(
         native, path, options, ms, ANSWERED, note), timeout)
     return File(name, bytes_of(answer.content, answer.content_size), stat_of(answer.stat),
-                answer.revision)
+                answer.revision, bool(answer.cached))
 
 
 def stat(client: Owned, name: str, timeout: Optional[float]) -> Steps[Stat]:
@@ -66,30 +85,25 @@ def exists(client: Owned, name: str, timeout: Optional[float]) -> Steps[bool]:
     return True
 
 
-def list_directory(client: Owned, name: str, timeout: Optional[float]) -> Steps[List[Entry]]:
-    path, deadline = full_name(name), Deadline(timeout)
+def list_directory(client: Owned, name: str, timeout: Optional[float], after: str = "",
+                   limit: Optional[int] = None) -> Steps[List[Entry]]:
+    path, deadline, last = full_name(name), Deadline(timeout), encode(after)
+    if limit is not None and operator.index(limit) < 1:
+        raise Invalid(f"limit={limit}; pass 1 or more, or None for all nodes")
     entries: List[Entry] = []
-    more = True
-    while more:
-        after = entries[-1].name.encode() if entries else ffi.NULL
-
-        def start(native: Any, _: Any, ms: int, note: Any, last: Any = after) -> Any:
-            return lib.lockd_list_async(native, path, last, 0, ffi.NULL, ms, ANSWERED, note)
-
-        answer = yield from read(client, name or LOCAL, start, deadline.left)
+    while True:
+        wanted = 0 if limit is None else min(PAGE_MAX, limit - len(entries))
+        answer = yield from read(client, name or LOCAL, lambda native, _, ms, note:
+                                 lib.lockd_list_async(native, path, last or ffi.NULL, wanted,
+                                                      ffi.NULL, ms, ANSWERED, note), deadline.left)
         entries += [entry_of(answer.entries[i]) for i in range(answer.entries_count)]
-        more = answer.more
-    return entries
+        if not answer.more or len(entries) == limit:
+            return entries
+        last = entries[-1].name.encode()
 
 
-def mkdir(client: Owned, name: str, exist_ok: bool, timeout: Optional[float]) -> Steps[None]:
-    path, deadline = full_name(name), Deadline(timeout)
-    yield from make_parents(client, path, deadline)
-    try:
-        yield from make_directory(client, path, deadline)
-    except Exists:
-        if not exist_ok or not (yield from stat(client, name, deadline.left)).directory:
-            raise
+def open_session(client: Owned, timeout: Optional[float]) -> Steps[SessionStatus]:
+    return status_of((yield NeedSession(Deadline(timeout).or_try())))
 
 
 def valid(client: Owned, sequencer: str, timeout: Optional[float]) -> Steps[bool]:
@@ -97,5 +111,7 @@ def valid(client: Owned, sequencer: str, timeout: Optional[float]) -> Steps[bool
     answer = yield lambda note: lib.lockd_check_async(
         client.pointer, text, ms, ANSWERED, note)
     if answer.rc != lib.LOCKD_OK:
-        raise answer_error(answer, sequencer)
+        raise answer_error(answer, sequencer, advice={
+            lib.LOCKD_E_DENIED: "the check requires the right to read the lock's node",
+            lib.LOCKD_E_INVALID: "pass held.sequencer"})
     return bool(answer.valid)

@@ -18,7 +18,7 @@ from typing import (Any, Callable, ContextManager, Generator, List, Optional, Se
                     Union)
 
 from lockd._native import ffi, lib
-from lockd.errors import Denied, Exists, answer_error, error_of, text_of
+from lockd.errors import answer_error, error_of, text_of
 from lockd.names import LOCAL, full_name
 from lockd.options import milliseconds
 from lockd.written import Written
@@ -252,47 +252,32 @@ def read(client: Owned, subject: str, starter: Starter, timeout: Optional[float]
     return answer
 
 
-def write(client: Owned, error: Callable[[Any], Exception], starter: Starter,
-          timeout: Optional[float],
-          missing: Callable[[Any], Optional[bytes]] = lambda answer: None,
-          around: Callable[[Session], ContextManager[object]] = contextlib.nullcontext
-          ) -> Steps[Any]:
-    """A call that the cell executes at most once, for a session.  `error` makes the exception of an
-    unsuccessful answer.  If a node is missing, `missing` returns the path whose directories
-    are to be created before the call is repeated.  Each attempt runs in the context `around`."""
-    deadline = Deadline(timeout)
-    made: Set[bytes] = set()
+def command(client: Owned, starter: Starter, deadline: Deadline,
+            around: Callable[[Session], ContextManager[object]] = contextlib.nullcontext
+            ) -> Steps[Any]:
+    """A call that the cell executes at most once, for a session.  Returns its answer, even after a
+    failure.  Each attempt runs in the context `around`."""
     while True:
         session: Session = yield NeedSession(deadline)
         pointer = session.owned.pointer
         with around(session):
             answer = yield lambda note: starter(client.pointer, pointer, deadline.left_ms, note)
-        path = missing(answer) if answer.rc == lib.LOCKD_E_NO_NODE else None
-        if path is not None and path not in made:
-            yield from make_parents(client, path, deadline)
-            made.add(path)
-        elif answer.rc != lib.LOCKD_E_EXPIRED or deadline.left == 0:
-            break  # After an idle session has ended, the next one repeats the call.
-    if answer.rc != lib.LOCKD_OK:
-        raise error(answer)
-    return answer
-
-
-def make_directory(client: Owned, path: bytes, deadline: Deadline) -> Steps[Any]:
-    return (yield from write(client, lambda answer: answer_error(answer, path.decode()),
-                             lambda native, session, ms, note:
-                             lib.lockd_create_async(native, session, path, lib.LOCKD_DIRECTORY, ms,
-                                                    ANSWERED, note), deadline.left))
+        if answer.rc != lib.LOCKD_E_EXPIRED or deadline.left == 0:
+            return answer  # After an idle session has ended, the next one repeats the call.
 
 
 def make_parents(client: Owned, path: bytes, deadline: Deadline) -> Steps[None]:
     """Creates the directories above a node, as far as they are missing."""
     parts = path.split(b"/")
     for end in range(4, len(parts)):  # "", "ls" and the cell come first.
-        try:
-            yield from make_directory(client, b"/".join(parts[:end]), deadline)
-        except (Exists, Denied):
-            pass  # It may exist where this client has no right.  If not, the caller's write fails.
+        directory = b"/".join(parts[:end])
+        answer = yield from command(client, lambda native, session, ms, note:
+                                    lib.lockd_create_async(native, session, directory,
+                                                           lib.LOCKD_DIRECTORY, ms, ANSWERED, note),
+                                    deadline)
+        # It may exist where this client has no right.  If not, the caller's write fails.
+        if answer.rc not in (lib.LOCKD_OK, lib.LOCKD_E_EXISTS, lib.LOCKD_E_DENIED):
+            raise answer_error(answer, directory.decode())
 
 
 # ------------------------------------------------------------------ watching

@@ -23,6 +23,8 @@ def full_name(name: str) -> bytes:
 
 def encode(name: str) -> bytes:
     """For the library."""
+    if not isinstance(name, str):
+        raise TypeError(f"a name or sequencer must be a str, not {type(name).__name__}")
     try:
         encoded = name.encode()
     except UnicodeEncodeError as error:

@@ -7,13 +7,15 @@ import dataclasses
 import datetime
 import enum
 from dataclasses import dataclass, field
-from typing import Any, Optional, Union
+from typing import Any, Literal, Optional, Union
 
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of, text_of
 from lockd.names import shown_name
 
 Content = Union[str, bytes, bytearray, memoryview]
+Level = Literal["linearizable", "lease", "sequential", "stale"]
+WatchKind = Literal["content", "child", "acl", "lock", "delete", "conflict"]
 
 
 @dataclass(frozen=True)
@@ -46,6 +48,9 @@ class Stat:
     ttl: Optional[float] = field(default=None, compare=False)  # Deleted this long after a write.
     quota: Optional[Quota] = field(default=None, compare=False)  # Of the directory.
     owner_quota: Optional[Quota] = field(default=None, compare=False)
+    ttl_left: Optional[float] = field(default=None, compare=False)  # None: no ttl, or an old cell.
+    # For if_generation of set_acl().  A mirror doesn't have it.
+    acl_generation: int = field(default=0, compare=False)
 
 
 @dataclass(frozen=True)
@@ -56,10 +61,13 @@ class File:
     content: bytes
     stat: Stat
     revision: int  # watch(since=revision) reports all later changes.
+    cached: bool = field(default=False, compare=False)  # From the cache, so `stat.token` is 0.
 
     @property
     def text(self) -> str:
-        """The content as text, which is UTF-8."""
+        """The content as text.
+
+        Raises: Invalid if it isn't UTF-8."""
         return text(self.content, self.name)
 
     @property
@@ -71,7 +79,7 @@ class File:
 class Entry:
     """A node in a directory."""
 
-    name: str  # Without the directory's.
+    name: str  # Relative to the directory that was listed.
     stat: Optional[Stat]  # None: you may not read this node.
     directory: bool
 
@@ -85,7 +93,9 @@ class Leader:
 
     @property
     def value(self) -> str:
-        """What the leader has published, as text."""
+        """What the leader has published, as text.
+
+        Raises: Invalid if it isn't UTF-8."""
         return text(self.content, "the leader's value")
 
 
@@ -125,7 +135,9 @@ class Change:
 
     @property
     def text(self) -> Optional[str]:
-        """The content as text, which is UTF-8."""
+        """The content as text.
+
+        Raises: Invalid if it isn't UTF-8."""
         return None if self.content is None else text(self.content, self.name)
 
 
@@ -161,7 +173,7 @@ def stat_of(stat: Any) -> Stat:
     return Stat(directory=stat.kind == lib.LOCKD_DIRECTORY, generation=stat.generation,
                 instance=stat.instance, revision=stat.revision,
                 modified=time_of(stat.modified_ms), size=stat.size, children=stat.children,
-                token=stat.lock_token, ephemeral=stat.ephemeral)
+                token=stat.lock_token, ephemeral=stat.ephemeral, acl_generation=stat.acl_generation)
 
 
 def quota_of(quota: Any) -> Optional[Quota]:
@@ -178,7 +190,8 @@ def more_of(answer: Any) -> Stat:
     return dataclasses.replace(
         stat_of(answer.stat), owner=text_of(answer.owner),
         ttl=answer.ttl_ms / 1000 if answer.ttl_ms else None, quota=quota_of(answer.quota),
-        owner_quota=quota_of(answer.owner_quota))
+        owner_quota=quota_of(answer.owner_quota),
+        ttl_left=answer.ttl_left_ms / 1000 if answer.ttl_left_ms else None)
 
 
 def bytes_of(data: Any, size: int) -> bytes:

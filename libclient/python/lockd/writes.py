@@ -1,241 +1,126 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes and transactions.  Each call returns its steps; see core.py."""
+"""Writes and transactions.  Each call returns its steps; see core.py.
+
+A write is first sent without the option `parents`, which older cells refuse.  If a directory is
+missing, it is sent again with that option.  For an older cell, it becomes a transaction that also
+creates the directories.  Either way, a refused write leaves no directory behind.
+"""
 
 from __future__ import annotations
 
-import contextlib
-import math
+import dataclasses
 from dataclasses import dataclass
-from typing import (Any, Callable, ContextManager, Iterable, Iterator, List, Optional, Sequence,
-                    Tuple, Union)
+from typing import Any, Dict, Iterable, List, Optional, Sequence, Set, Tuple, Union
 
+from lockd import calls, core
 from lockd._native import ffi, lib
-from lockd.core import ANSWERED, Owned, Session, Steps, write
-from lockd.errors import Invalid, NotAcquired, answer_error, text_of
-from lockd.grant import Grant, deleting
-from lockd.names import encode, full_name, shown_name
-from lockd.values import Content, File, Stat, bytes_of, content_of, stat_of
+from lockd.core import ANSWERED, Deadline, Owned, Steps, make_parents
+from lockd.errors import (Denied, Exists, Invalid, NotAcquired, answer_error, error_of,
+                          is_unsupported, text_of)
+from lockd.names import LOCAL, path_in_cell, shown_name
+from lockd.operations import (OPERATIONS, Committed, Create, Get, If, Native, Operation, Otherwise,
+                              Put, Result, SetAcl, When, may_create, more_guards, path_of)
+from lockd.values import File, bytes_of, stat_of
+from lockd.written import Written
 
-Guard = Union[Grant, str, None]
-
-TTL_MAX = 3650 * 24 * 3600
-
-
-# --------------------------------------------------------------- operations
+TXN_MAX = 128  # Conditions and operations.
 
 
-@dataclass(frozen=True)
-class Put:
-    """Writes a file, and creates it if it is missing.  Its result is the new Stat."""
-
-    name: str
-    content: Content
-    if_generation: Optional[int] = None  # 0: only if there is no such file.
-    if_lock: Guard = None  # A lock that this program holds, or the `sequencer` of any lock.
-    ttl: Optional[float] = None  # Seconds without a write until it is deleted; math.inf: never.
-    directory: bool = False  # Writes the content of a directory.
+class _Parent(Create):
+    """Creates a missing directory on an older cell.  The program doesn't see its result."""
 
 
 @dataclass(frozen=True)
-class Create:
-    """Makes a node that must not exist yet.  Its result is the name."""
+class Command:
+    """A single write or a transaction, as it is sent."""
 
-    name: str
-    content: Content = b""
-    sequential: bool = False  # Adds a number to the name, which the cell gives only once.
-    if_lock: Guard = None
-    ttl: Optional[float] = None
-    directory: bool = False
+    then: Sequence[Operation]
+    when: Sequence[If] = ()
+    otherwise: Sequence[Operation] = ()
+    single: bool = False
+    parents: bool = False
 
-
-@dataclass(frozen=True)
-class Delete:
-    """Deletes a file or an empty directory.  Its result is None."""
-
-    name: str
-    if_generation: Optional[int] = None
-    if_lock: Guard = None
+    @property
+    def size(self) -> int:
+        return len(self.then) + len(self.when) + len(self.otherwise)
 
 
 @dataclass(frozen=True)
-class Get:
-    """Reads a file.  Its result is a File, or None if there is no such node."""
+class Outcome:
+    """A command and its answer."""
 
-    name: str
+    command: Command
+    answer: Any
 
+    @property
+    def rc(self) -> int:
+        return int(self.answer.rc)
 
-Operation = Union[Put, Create, Delete, Get]
+    @property
+    def unsupported(self) -> bool:
+        """Whether the cell is too old for the command."""
+        return is_unsupported(self.answer)
 
+    @property
+    def refused(self) -> Optional[Operation]:
+        """The operation that the cell has refused, if it is known."""
+        command, place = self.command, self.answer.refused_place
+        if command.single:
+            return command.then[0]
+        part = {"then": command.then, "else": command.otherwise}.get(
+            text_of(self.answer.refused_part), ())
+        return part[place] if place < len(part) else None
 
-@dataclass(frozen=True)
-class If:
-    """A condition of a transaction: a name with one of the next four arguments, or only `held`."""
+    @property
+    def lacks_directory(self) -> bool:
+        return self.rc == lib.LOCKD_E_NO_NODE and may_create(self.refused)
 
-    name: str = ""
-    exists: Optional[bool] = None
-    generation: Optional[int] = None  # 0: there is no such node.
-    content: Optional[Content] = None
-    locked: Optional[bool] = None
-    held: Guard = None  # This program's lock, or a `sequencer`, is held still.
+    @property
+    def succeeded(self) -> bool:
+        return self.command.single or bool(self.answer.succeeded)
 
+    @property
+    def executed(self) -> List[Tuple[Operation, Any]]:
+        """The program's operations that were executed, each with its answer."""
+        command, answer = self.command, self.answer
+        operations = command.then if self.succeeded else command.otherwise
+        return [(operation, answer if command.single else answer.results[place])
+                for place, operation in enumerate(operations) if not isinstance(operation, _Parent)]
 
-@dataclass(frozen=True)
-class Committed:
-    """What a transaction has done.  True if its conditions held."""
+    def error(self) -> Exception:
+        operation, answer = self.refused, self.answer
+        subject = "transaction" if operation is None else operation.name or LOCAL
+        if self.rc == lib.LOCKD_E_LOCKED:  # Only a delete is refused so.
+            return not_deleted(subject, text_of(answer.detail) or "it is locked")
+        return answer_error(answer, subject, advice=_advice(operation))
 
-    succeeded: bool
-    results: Tuple[Any, ...]  # Of the operations that were executed.
-    revision: int  # In a group: the revision in one of the transaction's cells.
-
-    def __bool__(self) -> bool:
-        return self.succeeded
-
-
-# --------------------------------------------------------------------- to C
-
-
-def generation_of(generation: Optional[int]) -> Any:
-    if generation is None:
-        return lib.LOCKD_ANY
-    if not isinstance(generation, int):
-        raise TypeError(f"if_generation must be an int, not {type(generation).__name__}")
-    if generation < 0:
-        raise Invalid(f"if_generation={generation}; pass 0 for a file that must not exist, or "
-                      "the generation that get() returned")
-    return generation
-
-
-def _ttl_ms(ttl: Optional[float]) -> int:
-    if ttl is None:
-        return 0
-    if not isinstance(ttl, (int, float)):
-        raise TypeError(f"ttl must be a number of seconds, not {type(ttl).__name__}")
-    if ttl == math.inf:
-        return int(lib.LOCKD_FOR_EVER)
-    if not 1 <= ttl <= TTL_MAX:
-        raise Invalid(f"ttl={ttl}; it must be 1 second to 10 years ({TTL_MAX} s), or math.inf for "
-                      "no expiry")
-    return math.ceil(ttl * 1000)
+    def committed(self) -> Committed:
+        """Raises the reason if the command was refused."""
+        if self.rc != lib.LOCKD_OK:
+            raise self.error()
+        executed = self.executed
+        return Committed(self.succeeded, tuple(_result(*each) for each in executed),
+                         self.answer.revision, tuple(operation for operation, _ in executed))
 
 
-def _sequencer(guard: Union[Grant, str]) -> bytes:
-    if isinstance(guard, Grant):
-        guard.check()  # Raises LockLost.
-        return encode(guard.sequencer)
-    if not isinstance(guard, str):
-        raise TypeError("if_lock must be a lock that this program holds, or the sequencer of one, "
-                        f"not {type(guard).__name__}")
-    return encode(guard)
+def _advice(operation: Optional[Operation]) -> Dict[int, str]:
+    if operation is None:
+        return {lib.LOCKD_E_DENIED: "`lockctl whoami` shows your principal, which needs the rights "
+                                    "for all conditions and operations"}
+    if isinstance(operation, SetAcl):
+        return {lib.LOCKD_E_NO_ACL: 'create the list with add_principals(), or pass "" to allow '
+                                    "everyone"}
+    return {lib.LOCKD_E_NOT_EMPTY: "delete its children first, or use delete(recursive=True)",
+            lib.LOCKD_E_WRONG_KIND: "stat() shows the kind of the node, and of those above it"}
 
 
-class Native:
-    """Structs of the library.  They are valid as long as this object is."""
-
-    def __init__(self) -> None:
-        self._keep: List[Any] = []
-        self._deletes: List[Tuple[Delete, Any]] = []
-
-    def around(self, session: Session) -> ContextManager[object]:
-        """The context in which to send the operations."""
-        return self._deleting(session) if self._deletes else contextlib.nullcontext()
-
-    @contextlib.contextmanager
-    def _deleting(self, session: Session) -> Iterator[None]:
-        with contextlib.ExitStack() as stack:
-            for operation, native in self._deletes:
-                stack.enter_context(deleting(session, operation.name, operation.if_lock, native))
-            yield
-
-    def text(self, data: bytes) -> Any:
-        self._keep.append(ffi.new("char[]", data))
-        return self._keep[-1]
-
-    def array(self, kind: str, elements: Sequence[Any], fill: Callable[[Any, Any], None]) -> Any:
-        array = ffi.new(f"{kind}[]", len(elements))
-        self._keep.append(array)
-        for native, element in zip(array, elements):
-            native.size = ffi.sizeof(kind)
-            fill(native, element)
-        return array
-
-    def operations(self, operations: Sequence[Operation]) -> Any:
-        return self.array("struct lockd_op", operations, self._operation)
-
-    def conditions(self, conditions: Sequence[If]) -> Any:
-        return self.array("struct lockd_condition", conditions, self._condition)
-
-    def _operation(self, native: Any, operation: Operation) -> None:
-        native.name = self.text(path_of(operation))
-        if isinstance(operation, Get):
-            native.type = lib.LOCKD_GET
-            return
-        if operation.if_lock is not None:
-            native.if_held = self.text(_sequencer(operation.if_lock))
-        if isinstance(operation, (Put, Delete)) and operation.if_generation is not None:
-            native.generation_given = True
-            native.if_generation = generation_of(operation.if_generation)
-        if isinstance(operation, Delete):
-            native.type = lib.LOCKD_DELETE
-            self._deletes.append((operation, native))
-            return
-        data = content_of(operation.content)
-        native.content, native.content_size = self.text(data), len(data)
-        native.kind = lib.LOCKD_DIRECTORY if operation.directory else lib.LOCKD_FILE
-        native.ttl_ms = _ttl_ms(operation.ttl)
-        if operation.directory and operation.ttl is not None:
-            raise Invalid(f"{operation.name}: only files have a ttl")
-        native.type = lib.LOCKD_PUT
-        if isinstance(operation, Create):
-            native.type = lib.LOCKD_CREATE
-            native.sequential = operation.sequential
-            if not data:  # The first release can do that, too.
-                native.content = ffi.NULL
-
-    def _condition(self, native: Any, condition: If) -> None:
-        tests = {"exists": condition.exists, "generation": condition.generation,
-                 "content": condition.content, "locked": condition.locked,
-                 "held": condition.held}
-        given = [name for name, value in tests.items() if value is not None]
-        if len(given) != 1 or (condition.held is not None) != (condition.name == ""):
-            raise Invalid(f"a condition on {condition.name!r} with "
-                          f"{' and '.join(given) or 'none'}; it has a name with exists, "
-                          "generation, content or locked, or only held")
-        if condition.held is not None:
-            native.test, native.name = lib.LOCKD_IF_HELD, self.text(_sequencer(condition.held))
-            return
-        native.name = self.text(full_name(condition.name))
-        if condition.exists is not None:
-            native.test = lib.LOCKD_IF_EXISTS if condition.exists else lib.LOCKD_IF_MISSING
-        elif condition.locked is not None:
-            native.test = lib.LOCKD_IF_LOCKED if condition.locked else lib.LOCKD_IF_FREE
-        elif condition.content is not None:
-            data = content_of(condition.content)
-            native.test = lib.LOCKD_IF_CONTENT
-            native.content, native.content_size = self.text(data), len(data)
-        else:
-            native.test = lib.LOCKD_IF_GENERATION
-            native.number = generation_of(condition.generation)
+def not_deleted(name: str, why: str) -> NotAcquired:
+    return NotAcquired(f"{name}: not deleted ({why}); leave the file to the lock's last holder, or "
+                       "pass if_lock=held")
 
 
-def path_of(operation: Operation) -> bytes:
-    """A numbered name may end with a slash."""
-    path = full_name(operation.name)
-    numbered = isinstance(operation, Create) and operation.sequential
-    return path + b"/" if numbered and operation.name.endswith("/") else path
-
-
-def _parents(operation: Optional[Operation]) -> Optional[bytes]:
-    """The path whose directories an operation creates if they are missing."""
-    creates = isinstance(operation, Create) or (
-        isinstance(operation, Put) and not operation.if_generation)
-    return path_of(operation) if operation is not None and creates else None
-
-
-# ------------------------------------------------------------------- from C
-
-
-def _result(operation: Operation, answer: Any) -> Any:
-    if isinstance(operation, Put):
+def _result(operation: Operation, answer: Any) -> Result:
+    if isinstance(operation, (Put, SetAcl)):
         return stat_of(answer.stat)
     if isinstance(operation, Create):
         name = text_of(answer.name)
@@ -246,38 +131,34 @@ def _result(operation: Operation, answer: Any) -> Any:
     return None
 
 
-def _error(answer: Any, subject: str) -> Exception:
-    if answer.rc == lib.LOCKD_E_LOCKED:  # Only a delete is refused so.
-        return NotAcquired(f"{subject}: not deleted ({text_of(answer.detail) or 'it is locked'}); "
-                           "leave the file to the lock's last holder, or pass if_lock=held")
-    return answer_error(answer, subject)
-
-
 # -------------------------------------------------------------------- calls
 
 
-def _execute(client: Owned, operation: Operation, timeout: Optional[float]) -> Steps[Any]:
-    native = Native()
-    op = native.operations([operation])
-    answer = yield from write(client, lambda answer: _error(answer, operation.name),
-                              lambda cell, session, ms, note: lib.lockd_write_async(
-                                  cell, session, op, ms, ANSWERED, note),
-                              timeout, missing=lambda _: _parents(operation), around=native.around)
-    return _result(operation, answer)
+def write(client: Owned, operation: Operation, timeout: Optional[float]) -> Steps[Any]:
+    """Returns the operation's result."""
+    outcome = yield from execute(client, Command([operation], single=True), Deadline(timeout))
+    return outcome.committed().results[0]
 
 
-def put(client: Owned, operation: Put, timeout: Optional[float]) -> Steps[Stat]:
-    stat: Stat = yield from _execute(client, operation, timeout)
-    return stat
+def txn(client: Owned, then: Iterable[Operation], when: When, otherwise: Otherwise,
+        timeout: Optional[float]) -> Steps[Committed]:
+    command = Command(listed(then, OPERATIONS, "an operation is one of"),
+                      listed(when, (If,), "a condition is made with"),
+                      listed(otherwise, OPERATIONS, "an operation is one of"))
+    count = command.size - len(command.when)
+    if count == 0 or command.size > TXN_MAX:
+        raise Invalid(f"a transaction with {count} operations and {len(command.when)} conditions; "
+                      f"it has at least one operation, and at most {TXN_MAX} of both")
+    return (yield from execute(client, command, Deadline(timeout))).committed()
 
 
-def create(client: Owned, operation: Create, timeout: Optional[float]) -> Steps[str]:
-    name: str = yield from _execute(client, operation, timeout)
-    return name
-
-
-def delete(client: Owned, operation: Delete, timeout: Optional[float]) -> Steps[None]:
-    yield from _execute(client, operation, timeout)
+def mkdir(client: Owned, name: str, exist_ok: bool, timeout: Optional[float]) -> Steps[None]:
+    deadline = Deadline(timeout)
+    try:
+        yield from write(client, Create(name, directory=True), deadline.left)
+    except Exists:
+        if not exist_ok or not (yield from calls.stat(client, name, deadline.left)).directory:
+            raise
 
 
 def listed(given: Union[Any, Iterable[Any]], kinds: Tuple[type, ...], what: str) -> List[Any]:
@@ -290,36 +171,113 @@ def listed(given: Union[Any, Iterable[Any]], kinds: Tuple[type, ...], what: str)
     return values
 
 
-def txn(client: Owned, then: Iterable[Operation], when: Union[If, Iterable[If]],
-        otherwise: Union[Operation, Iterable[Operation]], timeout: Optional[float]
-        ) -> Steps[Committed]:
-    operations = (Put, Create, Delete, Get)
-    conditions = listed(when, (If,), "a condition is made with")
-    lists = {"then": listed(then, operations, "an operation is one of"),
-             "else": listed(otherwise, operations, "an operation is one of")}
-    count = sum(map(len, lists.values()))
-    if not 1 <= count <= 128 - len(conditions):
-        raise Invalid(f"a transaction with {count} operations and {len(conditions)} conditions; it "
-                      "has at least one operation, and at most 128 of both")
-    native, txn = Native(), ffi.new("struct lockd_txn *")
-    txn.size = ffi.sizeof("struct lockd_txn")
-    txn.conditions, txn.conditions_count = native.conditions(conditions), len(conditions)
-    txn.then, txn.then_count = native.operations(lists["then"]), len(lists["then"])
-    txn.otherwise, txn.otherwise_count = native.operations(lists["else"]), len(lists["else"])
+# ------------------------------------------------------------------ sending
 
-    def refused(answer: Any) -> Optional[Operation]:
-        section = lists.get(text_of(answer.refused_part), [])
-        return section[answer.refused_place] if answer.refused_place < len(section) else None
 
-    def error(answer: Any) -> Exception:
-        operation = refused(answer)
-        return _error(answer, "transaction" if operation is None else operation.name)
+def execute(client: Owned, command: Command, deadline: Deadline) -> Steps[Outcome]:
+    """Sends a command, with all its guards and missing directories.  Returns when the client's
+    mirrors show its changes."""
+    guards = _guards_of(command)
+    when = [*command.when, *(more for each in command.when for more in more_guards(each.held))]
+    if guards or len(when) > len(command.when):
+        command = Command(command.then, when + guards, command.otherwise)
+        if command.size > TXN_MAX:
+            raise Invalid(f"each lock of lock_all() counts as a condition, and a transaction has "
+                          f"at most {TXN_MAX} conditions and operations; pass fewer of the locks")
+    outcome = yield from _send_with_parents(client, command, deadline)
+    if outcome.rc != lib.LOCKD_OK:
+        return outcome
+    for guard in () if outcome.succeeded else guards:  # A lock that is held now was held then.
+        if not when or not (yield from calls.valid(client, str(guard.held), deadline.left)):
+            raise error_of(lib.LOCKD_E_NOT_HELD, "if_lock")
+    yield Written([text_of(answer.name).encode() or path_of(operation)
+                   for operation, answer in outcome.executed if not isinstance(operation, Get)],
+                  deadline)
+    return outcome
 
-    answer = yield from write(client, error, lambda cell, session, ms, note:
-                              lib.lockd_commit_async(cell, session, txn, ms, ANSWERED, note),
-                              timeout, missing=lambda answer: _parents(refused(answer)),
-                              around=native.around)
-    executed = lists["then" if answer.succeeded else "else"]
-    return Committed(bool(answer.succeeded),
-                     tuple(_result(operation, answer.results[i])
-                           for i, operation in enumerate(executed)), answer.revision)
+
+def _guards_of(command: Command) -> List[If]:
+    """The conditions for operations whose `if_lock` stands for several locks."""
+    guards = list(dict.fromkeys(
+        more for operation in (*command.then, *command.otherwise)
+        if not isinstance(operation, Get) for more in more_guards(operation.if_lock)))
+    if guards and command.otherwise:
+        raise Invalid("in a transaction with `otherwise`, if_lock takes only one lock; pass the "
+                      "result of lock_all() as If(held=...)")
+    return guards
+
+
+def _send_with_parents(client: Owned, command: Command, deadline: Deadline) -> Steps[Outcome]:
+    outcome = yield from _send(client, command, deadline)
+    if not outcome.lacks_directory:
+        return outcome
+    second = yield from _send(client, dataclasses.replace(command, parents=True), deadline)
+    if not second.unsupported:
+        return second
+    return (yield from _execute_on_older_cell(client, outcome, deadline))
+
+
+def _send(client: Owned, command: Command, deadline: Deadline) -> Steps[Outcome]:
+    native = Native(command.parents)
+    request, start = native.operations(command.then), lib.lockd_write_async
+    if not command.single:
+        request, start = ffi.new("struct lockd_txn *", {
+            "size": ffi.sizeof("struct lockd_txn"),
+            "conditions": native.conditions(command.when), "conditions_count": len(command.when),
+            "then": request, "then_count": len(command.then),
+            "otherwise": native.operations(command.otherwise),
+            "otherwise_count": len(command.otherwise)}), lib.lockd_commit_async
+    answer = yield from core.command(client, lambda cell, session, ms, note: start(
+        cell, session, request, ms, ANSWERED, note), deadline, native.around)
+    return Outcome(command, answer)
+
+
+# -------------------------------------------------------------- older cells
+
+
+def _execute_on_older_cell(client: Owned, outcome: Outcome, deadline: Deadline) -> Steps[Outcome]:
+    """Repeats a command that lacks a directory, with operations that create the directories."""
+    repaired: Set[bytes] = set()
+    while True:
+        command, refused = outcome.command, outcome.refused
+        if isinstance(refused, _Parent) and outcome.rc == lib.LOCKD_E_EXISTS:  # Made meanwhile.
+            outcome = yield from _send(client, _replaced(command, refused, []), deadline)
+            continue
+        if refused is None or not outcome.lacks_directory or path_of(refused) in repaired:
+            return outcome
+        repaired.add(path_of(refused))
+        parents = yield from _missing_parents(client, command, refused, deadline)
+        extended = _replaced(command, refused, [*parents, refused])
+        if extended.size <= TXN_MAX:
+            outcome = yield from _send(client, extended, deadline)
+        if extended.size > TXN_MAX or outcome.unsupported:  # Or the cell has no transactions.
+            yield from make_parents(client, path_of(refused), deadline)
+            outcome = yield from _send(client, command, deadline)
+
+
+def _replaced(command: Command, old: Operation, new: List[Operation]) -> Command:
+    """A transaction with `new` in place of the first `old` of each list."""
+    def replace(operations: Sequence[Operation]) -> Sequence[Operation]:
+        for place, operation in enumerate(operations):
+            if operation is old:
+                return [*operations[:place], *new, *operations[place + 1:]]
+        return operations
+
+    return Command(replace(command.then), command.when, replace(command.otherwise))
+
+
+def _missing_parents(client: Owned, command: Command, refused: Operation, deadline: Deadline
+                     ) -> Steps[List[Operation]]:
+    """The operations that create the directories which `refused` lacks, from the top down.  If an
+    earlier operation of the command creates one too, the cell refuses it, and it is dropped."""
+    parents: List[Operation] = []
+    path = path_of(refused).rpartition(b"/")[0]
+    while path_in_cell(path):
+        try:
+            if (yield from calls.exists(client, path.decode(), deadline.left)):
+                break
+        except Denied:
+            pass
+        parents.insert(0, _Parent(path.decode(), directory=True))
+        path = path.rpartition(b"/")[0]
+    return parents

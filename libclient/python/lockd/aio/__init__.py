@@ -9,22 +9,30 @@ The event loop drives the library, without threads.  So a function that blocks t
 than the lease loses the locks; run it with asyncio.to_thread().
 """
 
+from lockd.acl import Acl
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held, HeldAll, Term
 from lockd.aio.jobs import once
 from lockd.aio.mirror import Mirror
+from lockd.aio.registration import Registration
 from lockd.aio.streams import Observer, Watch
+from lockd.claims import Claim, Claims
 from lockd.errors import (Conflict, Denied, Error, Exists, Invalid, LockLost, NotAcquired, NotFound,
                           OutcomeUnknown, QuotaReached, RegistrationLost, SelfDeadlock,
                           SessionEnded, Unavailable, Unsupported, WaitEnded)
+from lockd.fence import Fence
 from lockd.files import Snapshot
+from lockd.grant import Guard
+from lockd.health import Health, Verdict
+from lockd.operations import Committed, Create, Delete, Get, If, Operation, Put, Result, SetAcl
 from lockd.session import SessionState, SessionStatus
-from lockd.values import Change, ChangeKind, Entry, File, Leader, Quota, Stat
-from lockd.writes import Committed, Create, Delete, Get, If, Put
+from lockd.values import Change, ChangeKind, Entry, File, Leader, Level, Quota, Stat, WatchKind
 
-__all__ = ["Cell", "Change", "ChangeKind", "Committed", "Conflict", "Create", "Delete", "Denied",
-           "Entry", "Error", "Exists", "File", "Get", "Held", "HeldAll", "If", "Invalid", "Leader",
-           "LockLost", "Mirror", "NotAcquired", "NotFound", "Observer", "OutcomeUnknown", "Put",
-           "Quota", "QuotaReached", "RegistrationLost", "SelfDeadlock", "SessionEnded",
-           "SessionState", "SessionStatus", "Snapshot", "Stat", "Term", "Unavailable",
-           "Unsupported", "WaitEnded", "Watch", "connect", "once"]
+__all__ = ["Acl", "Cell", "Change", "ChangeKind", "Claim", "Claims", "Committed", "Conflict",
+           "Create", "Delete", "Denied", "Entry", "Error", "Exists", "Fence", "File", "Get",
+           "Guard", "Health", "Held", "HeldAll", "If", "Invalid", "Leader", "Level", "LockLost",
+           "Mirror", "NotAcquired", "NotFound", "Observer", "Operation", "OutcomeUnknown", "Put",
+           "Quota", "QuotaReached", "Registration", "RegistrationLost", "Result", "SelfDeadlock",
+           "SessionEnded", "SessionState", "SessionStatus", "SetAcl", "Snapshot", "Stat", "Term",
+           "Unavailable", "Unsupported", "Verdict", "WaitEnded", "Watch", "WatchKind", "connect",
+           "once"]
