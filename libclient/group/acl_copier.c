@@ -66,6 +66,9 @@ struct copier {
     char cell[ENGINE_CELL_MAX];
     enum step next, running;
     uint32_t passes, refusals;
+    /* Create missing directories.  It is set only when one is found missing, because a target cell
+     * with an older build refuses the option. */
+    bool parents;
     /* The highest epoch of the group's map that has been reported by either cell: the one that is
      * copied from, or the one that is copied to. */
     uint64_t epoch;
@@ -266,7 +269,9 @@ static void fill(struct copier *k, struct transaction *t)
     for (uint32_t i = 0; i < k->task->count; i++) {
         k->nodes[i].in_transaction = false;
         if (needs_content(&k->nodes[i], &changes[i])) {
-            add(t, &k->nodes[i], content_operation(&k->nodes[i], &changes[i]));
+            struct wire_request write = content_operation(&k->nodes[i], &changes[i]);
+            write.parents = k->parents;
+            add(t, &k->nodes[i], write);
         }
     }
     for (uint32_t i = 0; i < k->task->count; i++) {
@@ -341,6 +346,8 @@ static void take_written(struct copier *k, const struct wire_reply *reply)
         for (uint32_t i = 0; i < k->task->count; i++) {
             k->nodes[i].written |= k->nodes[i].in_transaction;
         }
+    } else if (reply->error == WIRE_NO_NODE && k->task->parents && !k->parents) {
+        k->parents = true;
     } else if (!is_race && ++k->refusals == REFUSALS_MAX) {
         fanout_fail_with_reply(&k->fanout, 0, reply);
     } else if (!is_race) {

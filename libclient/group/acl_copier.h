@@ -36,6 +36,7 @@ struct copier_task {
     struct engine *origin;         /* The engine of the cell that executed the command. */
     struct copied_change *changes; /* One change for each node, sorted bytewise by name. */
     uint32_t count;
+    bool parents; /* The command may also have created directories above these nodes. */
     uint64_t deadline_ms;
     copier_ended *ended;
     void *context;

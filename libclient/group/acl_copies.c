@@ -149,6 +149,7 @@ static void note_changes(struct copies *all, const struct wire_reply *reply)
             return;
         }
         note_operation(change, r, &result->stat);
+        all->task.parents |= r->parents;
     }
 }
 
