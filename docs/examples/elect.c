@@ -29,7 +29,8 @@ enum {
 
 static int fail(const char *what, enum lockd_rc rc)
 {
-    fprintf(stderr, "elect: %s: %s\n", what, lockd_strerror(rc));
+    fprintf(stderr, "elect: %s: %s\n", what,
+            rc == LOCKD_E_INVALID ? lockd_invalid_reason() : lockd_strerror(rc));
     return EXIT_FAILURE;
 }
 
@@ -126,18 +127,10 @@ int main(int argc, char **argv)
         return 2;
     }
     const struct lockd_client_options options = {
-        .size = sizeof options,
-        .endpoints = argv[1],
-        .ca = getenv("LOCKD_CA"), /* These four are for a protected cell. */
-        .cert = getenv("LOCKD_CERT"),
-        .key = getenv("LOCKD_KEY"),
-        .credential = getenv("LOCKD_CREDENTIAL_FILE"),
-    };
+        .size = sizeof options, .endpoints = argv[1], .environment = true};
     enum lockd_rc rc = lockd_client_new(&options, &client);
     if (rc != LOCKD_OK) {
-        char cause[256];
-        lockd_client_check(&options, cause, sizeof cause);
-        return fail(cause[0] != 0 ? cause : "client", rc);
+        return fail("client", rc);
     }
     rc = lockd_client_start(client);
     if (rc == LOCKD_OK) {

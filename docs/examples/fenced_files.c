@@ -345,7 +345,8 @@ int main(int argc, char **argv)
     }
     const enum lockd_rc rc = unfenced ? LOCKD_OK : lockd_fence_open(path, NULL, &s.fence);
     if (rc != LOCKD_OK) {
-        fprintf(stderr, "fenced_files: %s: %s\n", path, lockd_strerror(rc));
+        fprintf(stderr, "fenced_files: %s: %s\n", path,
+                rc == LOCKD_E_INVALID ? lockd_invalid_reason() : lockd_strerror(rc));
         return EXIT_FAILURE;
     }
     if (!listen_on(&s, atoi(argv[2 + unfenced]))) {

@@ -106,18 +106,11 @@ bool app_init(struct app *app, int argc, char **argv)
         return false;
     }
     const struct lockd_client_options options = {
-        .size = sizeof options,
-        .endpoints = argv[1],
-        .ca = getenv("LOCKD_CA"), /* These four are for a protected cell. */
-        .cert = getenv("LOCKD_CERT"),
-        .key = getenv("LOCKD_KEY"),
-        .credential = getenv("LOCKD_CREDENTIAL_FILE"),
-    };
+        .size = sizeof options, .endpoints = argv[1], .environment = true};
     const enum lockd_rc rc = lockd_client_new(&options, &app->client);
     if (rc != LOCKD_OK) {
-        char cause[256];
-        lockd_client_check(&options, cause, sizeof cause);
-        fprintf(stderr, "%s: %s\n", cause[0] != 0 ? cause : "client", lockd_strerror(rc));
+        fprintf(stderr, "client: %s\n",
+                rc == LOCKD_E_INVALID ? lockd_invalid_reason() : lockd_strerror(rc));
         return false;
     }
     app->lock_name = argv[2];

@@ -19,7 +19,8 @@ enum { PATIENCE_MS = 10000 };
 
 static int fail(const char *what, enum lockd_rc rc)
 {
-    fprintf(stderr, "watch: %s: %s\n", what, lockd_strerror(rc));
+    fprintf(stderr, "watch: %s: %s\n", what,
+            rc == LOCKD_E_INVALID ? lockd_invalid_reason() : lockd_strerror(rc));
     return EXIT_FAILURE;
 }
 
@@ -85,13 +86,7 @@ int main(int argc, char **argv)
         return 2;
     }
     const struct lockd_client_options options = {
-        .size = sizeof options,
-        .endpoints = argv[1],
-        .ca = getenv("LOCKD_CA"), /* These four are for a protected cell. */
-        .cert = getenv("LOCKD_CERT"),
-        .key = getenv("LOCKD_KEY"),
-        .credential = getenv("LOCKD_CREDENTIAL_FILE"),
-    };
+        .size = sizeof options, .endpoints = argv[1], .environment = true};
     const struct lockd_watch_options of_watch = {
         .size = sizeof of_watch,
         .scope = LOCKD_SCOPE_SUBTREE,
@@ -100,9 +95,7 @@ int main(int argc, char **argv)
     };
     enum lockd_rc rc = lockd_client_new(&options, &client);
     if (rc != LOCKD_OK) {
-        char cause[256];
-        lockd_client_check(&options, cause, sizeof cause);
-        return fail(cause[0] != 0 ? cause : "client", rc);
+        return fail("client", rc);
     }
     rc = lockd_client_start(client);
     if (rc == LOCKD_OK) {

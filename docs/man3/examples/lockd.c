@@ -9,12 +9,7 @@
 int main(void)
 {
     const struct lockd_client_options options = {
-        .size = sizeof options,
-        .endpoints = "10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400",
-        .ca = getenv("LOCKD_CA"),
-        .cert = getenv("LOCKD_CERT"),
-        .key = getenv("LOCKD_KEY"),
-        .credential = getenv("LOCKD_CREDENTIAL_FILE")};
+        .size = sizeof options, .environment = true};
     struct lockd_client *client = NULL;
     struct lockd_answer *answer = NULL;
 
@@ -23,10 +18,12 @@ int main(void)
         rc = lockd_client_start(client);
     }
     if (rc == LOCKD_OK) {
-        rc = lockd_get(client, "/ls/local/motd", NULL, 5000, &answer);
+        rc = lockd_get(client, "motd", NULL, 5000, &answer);
     }
     if (rc == LOCKD_OK) {
         fwrite(answer->content, 1, answer->content_size, stdout);
+    } else if (rc == LOCKD_E_INVALID) {
+        fprintf(stderr, "motd: %s\n", lockd_invalid_reason());
     } else {
         fprintf(stderr, "motd: %s\n", lockd_strerror(rc));
     }

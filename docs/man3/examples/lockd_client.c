@@ -4,7 +4,6 @@
  */
 #include <lockd.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 static void logged(void *context, enum lockd_severity severity,
                    const char *text)
@@ -22,17 +21,16 @@ static struct lockd_client *connect_to(const char *endpoints)
         .endpoints = endpoints,
         .label = "billing",
         .log = logged,
-        .ca = getenv("LOCKD_CA"),
-        .cert = getenv("LOCKD_CERT"),
-        .key = getenv("LOCKD_KEY"),
-        .credential = getenv("LOCKD_CREDENTIAL_FILE")};
+        .environment = true};
     struct lockd_client *client = NULL;
     enum lockd_rc rc = lockd_client_new(&options, &client);
     if (rc == LOCKD_OK) {
         rc = lockd_client_start(client);
     }
     if (rc != LOCKD_OK) {
-        fprintf(stderr, "%s: %s\n", endpoints, lockd_strerror(rc));
+        fprintf(stderr, "%s: %s\n", endpoints,
+                rc == LOCKD_E_INVALID ? lockd_invalid_reason()
+                                      : lockd_strerror(rc));
         lockd_client_free(client);
         return NULL;
     }
