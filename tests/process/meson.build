@@ -15,6 +15,7 @@ lockd_next_exe = executable('lockd-next', '../../lockd/main.c', 'shims/next_leve
   include_directories: root, link_with: shell_lib)
 change_state_exe = executable('change_state', 'shims/change_state.c', include_directories: root,
   link_with: shell_lib)
+ephemeral_exe = executable('ephemeral', 'libraries/ephemeral.c', dependencies: [lockd_dep, threads])
 # For LD_PRELOAD: they must not need a sanitizer's library.
 faulty_disk_lib = shared_module('faulty_disk', 'shims/faulty_disk.c', name_prefix: '',
   override_options: ['b_sanitize=none', 'b_lundef=false'])
@@ -39,7 +40,7 @@ slow_process_tests = [
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
 ]
 process_tests = slow_process_tests + [
-  'ending', 'rollout', 'signals',
+  'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
   'config', 'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http',
@@ -47,7 +48,7 @@ process_tests = slow_process_tests + [
 ]
 process_needs = [
   lockctl_completion, lockctl_page,
-  callers_exe, lockd_install,
+  callers_exe, ephemeral_exe, lockd_install,
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,

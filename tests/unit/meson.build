@@ -45,8 +45,9 @@ foreach unit : [
     'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/group', engine_libs, ['route', 'session', 'twophase', 'all_cells', 'watch']],
   ['libclient/engine', wire_lib, ['cache_table']], # It includes the sources that it tests.
-  ['libclient/driver', [client_driver_lib, engine_libs],
-   ['cached', 'callbacks', 'driver', 'fork', 'fork_stamp', 'group', 'paused', 'txn']],
+  ['libclient/driver', [client_driver_lib, engine_libs, fence_lib],
+   ['cached', 'callbacks', 'driver', 'environment', 'fork', 'fork_stamp', 'group', 'invalid',
+    'paused', 'txn']],
   ['libclient/fence', fence_lib, ['damage', 'fence', 'file']],
   ['tools', [check_lib, lease_lib, paxos_lib],
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',
