@@ -201,6 +201,10 @@ static struct lease_command pick_valid(const struct pair *p, struct reader *r)
     c.cache = (flags & 32) != 0;
     c.delay_ms = (flags & 64) != 0 ? 1000 : 0;
     c.handle = flags >> 7;
+    if (c.type == LEASE_CMD_ACQUIRE || c.type == LEASE_CMD_OPEN) {
+        c.parents = (flags & 32) != 0;
+    }
+    c.replace = c.type == LEASE_CMD_OPEN && c.kind == LEASE_FILE && c.ephemeral && c.wait;
     if (by_session(c.type)) {
         c.session = session;
         c.request = p->requests[session] + 1;
@@ -247,6 +251,7 @@ static struct lease_command pick_write(const struct pair *p, struct reader *r, b
         c.kind = (flags & 1) == 0 ? LEASE_FILE : LEASE_DIRECTORY;
         c.content = PICK_TEXT(r, contents);
         c.sequential = c.type == LEASE_CMD_CREATE && (flags & 2) != 0;
+        c.parents = (flags & 48) == 16;
     }
     if (writes && c.kind == LEASE_FILE && (flags & 4) != 0) {
         c.ttl_ms = (flags & 8) != 0 ? LEASE_TTL_NONE : LEASE_TTL_MS_MIN + flags;
@@ -373,6 +378,10 @@ static struct lease_command pick_command(struct pair *p, struct reader *r)
     struct lease_command c = pick_valid(p, r);
     for (uint32_t changes = pick(r, 8); changes > 5; changes--) {
         change_field(&c, r);
+    }
+    if (lease_command_version(&c) < LEASE_VERSION_EPHEMERAL) {
+        c.parents = c.replace = false;
+        c.ephemeral &= c.type == LEASE_CMD_OPEN;
     }
     if (c.type == LEASE_CMD_CLOSE && c.if_instance == LEASE_ANY) {
         c.if_instance = 2 + pick(r, 8);

@@ -120,6 +120,7 @@ static struct lease_command pick_operation(struct scene *s, bool as_path)
         c.kind = (flags & 1) == 0 ? LEASE_FILE : LEASE_DIRECTORY;
         c.content = PICK_WORD(s, contents);
         c.sequential = c.type == LEASE_CMD_CREATE && (flags & 2) != 0;
+        c.parents = (flags & 8) != 0;
         c.ttl_ms = (flags & 5) == 4 ? LEASE_TTL_MS_MIN : 0;
     }
     if (c.type == LEASE_CMD_SET_ACL) {
@@ -150,6 +151,7 @@ static struct service_request pick_write(struct scene *s)
     request.kind = c.kind;
     request.content = c.content;
     request.sequential = c.sequential;
+    request.parents = c.parents;
     request.ttl_ms = c.ttl_ms;
     request.guard = c.guard;
     memcpy(request.acl, c.acl, sizeof c.acl);
@@ -198,7 +200,9 @@ static void send_lock_request(struct scene *s)
     const uint32_t flags = pick(s->input, 256);
     request.mode = LEASE_EXCLUSIVE;
     request.kind = (flags & 1) == 0 ? LEASE_FILE : LEASE_DIRECTORY;
-    request.ephemeral = true;
+    request.ephemeral = request.op == OP_NODE_OPEN || (flags & 4) != 0;
+    request.parents = (flags & 8) != 0;
+    request.replace = request.op == OP_NODE_OPEN && request.kind == LEASE_FILE && (flags & 4) != 0;
     request.create = true;
     request.wait = true;
     request.delay_ms = (flags & 2) == 0 ? 0 : 500;

@@ -18,6 +18,7 @@ foreach unit : [
     'ephemeral', 'parents', 'salvage',
     'session', 'twophase', 'twophase_bounds', 'twophase_model', 'twophase_orders',
     'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
+  ['lease', [check_lib, lease_lib, paxos_lib], ['ephemeral_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
   ['lockd/config', shell_lib, ['config', 'other_cells']],
   ['lockd/os', shell_lib, ['channel', 'headroom', 'large_pages', 'polling', 'shell', 'sockets']],

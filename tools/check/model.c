@@ -202,6 +202,9 @@ struct model_node *model_make_node(struct model_step *step, struct bytes path,
     struct lease_event event = {.change = LEASE_CREATED};
     struct model_node *parent = model_find(m, model_parent_path(path));
     assert(parent != NULL); /* Otherwise the command was refused. */
+    if (!ephemeral) {
+        model_make_permanent(m, parent);
+    }
     parent->children++;
     event.parent = parent->instance;
     struct model_node new = {.path = path,
@@ -220,9 +223,19 @@ struct model_node *model_make_node(struct model_step *step, struct bytes path,
     return node;
 }
 
-static void write_node(struct model_step *step, struct model_node *node, struct bytes content)
+static uint64_t ttl_of(const struct model_step *step)
 {
+    return step->command != NULL ? step->command->ttl_ms : 0;
+}
+
+enum lease_rc model_write(struct model_step *step, struct model_node *node, struct bytes content)
+{
+    const enum lease_rc rc = model_allow_growth(step->m, node, content.size);
+    if (rc != LEASE_OK) {
+        return rc;
+    }
     struct lease_event event = {.change = LEASE_WRITTEN};
+    model_make_permanent(step->m, node);
     add_old_content(&event, node);
     node->content = content;
     node->content_generation++;
@@ -230,6 +243,8 @@ static void write_node(struct model_step *step, struct model_node *node, struct 
     node->modified_wall_ms = step->wall_ms;
     add_new_content(&event, node);
     model_add_event(step, node, &event);
+    model_renew(node, ttl_of(step));
+    return LEASE_OK;
 }
 
 void model_remove_node(struct model_step *step, const struct model_node *node)
@@ -251,11 +266,6 @@ void model_remove_node(struct model_step *step, const struct model_node *node)
 
 /* ----------------------------------------------------------------- commands */
 
-static uint64_t ttl_of(const struct model_step *step)
-{
-    return step->command != NULL ? step->command->ttl_ms : 0;
-}
-
 static enum lease_rc make(struct model_step *step, const struct history_request *request,
                           enum lease_kind kind, struct history_result *result)
 {
@@ -263,6 +273,7 @@ static enum lease_rc make(struct model_step *step, const struct history_request 
     if (rc != LEASE_OK) {
         return rc;
     }
+    model_make_parents(step, request->path, /* implicit= */ false);
     struct model_node *node =
         model_make_node(step, request->path, kind, request->content, /* ephemeral= */ false);
     model_renew(node, ttl_of(step));
@@ -306,7 +317,7 @@ static enum lease_rc put(struct model_step *step, const struct history_request *
                          struct history_result *result)
 {
     struct model *m = step->m;
-    const enum lease_rc parents = model_check_parents(m, request->path);
+    const enum lease_rc parents = model_check_way(step, request->path);
     if (parents != LEASE_OK) {
         return parents;
     }
@@ -324,10 +335,8 @@ static enum lease_rc put(struct model_step *step, const struct history_request *
         return node->kind == LEASE_DIRECTORY ? LEASE_NOT_A_FILE : LEASE_NOT_A_DIRECTORY;
     }
     enum lease_rc rc = check_generation(m, node, request, result);
-    rc = rc == LEASE_OK ? model_allow_growth(m, node, request->content.size) : rc;
+    rc = rc == LEASE_OK ? model_write(step, node, request->content) : rc;
     if (rc == LEASE_OK) {
-        write_node(step, node, request->content);
-        model_renew(node, ttl_of(step));
         result->stat = model_stat(m, node);
     }
     return rc;
@@ -357,16 +366,32 @@ static enum lease_rc create_numbered(struct model_step *step,
                                      struct history_result *result)
 {
     struct model *m = step->m;
-    const uint64_t instances = m->instances;
-    const enum lease_rc parents = model_check_parents(m, request->path);
+    enum lease_rc parents = model_check_way(step, request->path);
+    if (parents == LEASE_OK && model_missing_parents(m, request->path) > 0) {
+        parents = model_allow_new(step, request->path, request->content.size);
+    }
     if (parents != LEASE_OK) {
         return parents;
     }
+    model_make_parents(step, request->path, /* implicit= */ false); /* They take numbers first. */
+    const uint64_t instances = m->instances;
     struct history_request numbered = *request;
     numbered.path = take_number(m, request->path);
     const enum lease_rc rc = make(step, &numbered, request->kind, result);
     if (rc != LEASE_OK) {
         m->instances = instances;
+    }
+    return rc;
+}
+
+/* Creating a directory where an implicit one is succeeds, and keeps that one. */
+static enum lease_rc adopt(struct model_step *step, struct model_node *node, struct bytes content,
+                           struct history_result *result)
+{
+    const enum lease_rc rc = content.size > 0 ? model_write(step, node, content) : LEASE_OK;
+    if (rc == LEASE_OK) {
+        model_make_permanent(step->m, node);
+        result->stat = model_stat(step->m, node);
     }
     return rc;
 }
@@ -381,14 +406,17 @@ static enum lease_rc create(struct model_step *step, const struct history_reques
     if (request->path.size == 0) {
         return LEASE_IS_ROOT;
     }
-    const enum lease_rc parents = model_check_parents(m, request->path);
+    const enum lease_rc parents = model_check_way(step, request->path);
     if (parents != LEASE_OK) {
         return parents;
     }
-    if (model_find(m, request->path) != NULL) {
-        return LEASE_EXISTS;
+    struct model_node *node = model_find(m, request->path);
+    if (node == NULL) {
+        return make(step, request, request->kind, result);
     }
-    return make(step, request, request->kind, result);
+    return node->implicit && request->kind == LEASE_DIRECTORY
+               ? adopt(step, node, request->content, result)
+               : LEASE_EXISTS;
 }
 
 static enum lease_rc delete_node(struct model_step *step, const struct history_request *request,

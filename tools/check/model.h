@@ -10,6 +10,7 @@
  *     model_acl.c      access rights
  *     model_lock.c     locks, waiters and lock-delays
  *     model_open.c     openers of ephemeral nodes
+ *     model_parents.c  directories that a command creates above its node
  *     model_quota.c    quotas, files that expire, and the cell's clock
  *     model_txn.c      transactions, and writes that depend on a lock
  *     model_session.c  sessions and their outcomes; calls the function for a command
@@ -33,6 +34,7 @@ struct model_node {
     uint64_t lock_generation;
     uint64_t token; /* Of the last grant. */
     bool ephemeral;
+    bool implicit; /* An ephemeral directory that the acquire of a lock has created. */
     struct bytes acl[LEASE_RIGHTS];
     uint64_t acl_generation;
     struct bytes owner; /* The principal that created it; empty: not known. */
@@ -108,6 +110,7 @@ struct model {
     uint32_t ended_waiting;   /* Waiters that were refused because their session was ending. */
     uint32_t denied_waiting;  /* Waiters that were refused because they had lost the right to
                                * the lock. */
+    uint32_t made_permanent;  /* Implicit directories that became permanent. */
     struct model_open *opens; /* In the order of opening. */
     uint32_t opens_count, opens_capacity;
     struct model_quota *quotas;
@@ -208,7 +211,8 @@ enum lease_rc model_txn(struct model_step *step, struct model_outcome *outcome);
 enum lease_rc model_execute_file(struct model_step *step, struct lease_stat *ret_stat,
                                  bool *ret_created);
 
-/* LEASE_OK if the step may create a node with so many bytes at the path, or let one grow. */
+/* LEASE_OK if the step may create a node of this size at the path, with the directories that
+ * are missing above it, or let a node grow. */
 enum lease_rc model_allow_new(const struct model_step *step, struct bytes path, uint64_t bytes);
 enum lease_rc model_allow_growth(const struct model *m, const struct model_node *node,
                                  uint64_t new_size);
@@ -231,6 +235,15 @@ struct bytes model_parent_path(struct bytes path);
  * a file decides. */
 enum lease_rc model_check_parents(const struct model *m, struct bytes path);
 
+/* The same, but missing directories are no error if the step's command creates them. */
+enum lease_rc model_check_way(const struct model_step *step, struct bytes path);
+uint32_t model_missing_parents(const struct model *m, struct bytes path);
+void model_make_parents(struct model_step *step, struct bytes path, bool implicit);
+
+/* Makes an implicit directory permanent, and the implicit ones directly above it.  Does nothing
+ * to other nodes. */
+void model_make_permanent(struct model *m, struct model_node *node);
+
 /* The error for a node that doesn't exist. */
 enum lease_rc model_explain_missing(const struct model *m, struct bytes path);
 
@@ -246,6 +259,9 @@ void model_add_event(struct model_step *step, const struct model_node *node,
                      const struct lease_event *event);
 struct model_node *model_make_node(struct model_step *step, struct bytes path,
                                    enum lease_kind kind, struct bytes content, bool ephemeral);
+
+/* Writes the content, unless that exceeds a quota. */
+enum lease_rc model_write(struct model_step *step, struct model_node *node, struct bytes content);
 
 /* Also ends the node's claims and openers, and removes its parent if that is now unused. */
 void model_remove_node(struct model_step *step, const struct model_node *node);

@@ -211,8 +211,9 @@ static bool has_right(const struct model *m, const struct lease_command *c)
         return model_may(m, c->path, c->principal, LEASE_READ);
     case LEASE_CMD_OPEN:
         return model_may(m, c->path, c->principal,
-                         (node == NULL ? c->kind != 0 : node->ephemeral) ? LEASE_WRITE
-                                                                         : LEASE_READ);
+                         c->replace || (node == NULL ? c->kind != 0 : node->ephemeral)
+                             ? LEASE_WRITE
+                             : LEASE_READ);
     case LEASE_CMD_SET_ACL:
         return model_may(m, c->path, c->principal, LEASE_CHANGE);
     case LEASE_CMD_SESSION_OPEN:
@@ -285,6 +286,9 @@ enum lease_rc model_set_acl(struct model_step *step)
         const bool given = c->acl[right].data != NULL;
         changes |= given && !bytes_equal(c->acl[right], node->acl[right]);
         node->acl[right] = given ? c->acl[right] : node->acl[right];
+    }
+    if (rc == LEASE_OK) {
+        model_make_permanent(step->m, node);
     }
     if (changes) {
         node->acl_generation++;

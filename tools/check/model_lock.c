@@ -243,9 +243,9 @@ static enum lease_rc acquire_missing(struct model_step *step, struct model_outco
     if (!(q.closed ? may_add_waiter(m, q, c->session) : may_add_claim(m))) {
         return LEASE_LIMIT;
     }
+    model_make_parents(step, c->path, /* implicit= */ c->ephemeral);
     const struct model_node *node =
-        model_make_node(step, c->path, LEASE_FILE, bytes_of(NULL, 0),
-                        /* ephemeral= */ false);
+        model_make_node(step, c->path, LEASE_FILE, bytes_of(NULL, 0), c->ephemeral);
     return q.closed ? start_waiting(step, node->instance)
                     : acquire_now(step, node->instance, outcome);
 }
@@ -254,7 +254,7 @@ enum lease_rc model_acquire(struct model_step *step, struct model_outcome *outco
 {
     struct model *m = step->m;
     const struct lease_command *c = step->command;
-    const enum lease_rc parents = model_check_parents(m, c->path);
+    const enum lease_rc parents = model_check_way(step, c->path);
     if (parents != LEASE_OK) {
         return c->if_instance != LEASE_ANY                ? LEASE_STALE_INSTANCE
                : parents == LEASE_NO_PARENT && !c->create ? LEASE_NO_NODE

@@ -63,6 +63,7 @@ static enum lease_rc open_missing(struct model_step *step)
     if (c->ephemeral && m->opens_count >= m->limits.opens) {
         return LEASE_LIMIT;
     }
+    model_make_parents(step, c->path, /* implicit= */ false);
     const struct model_node *node =
         model_make_node(step, c->path, c->kind, content, c->ephemeral);
     if (node->ephemeral) {
@@ -85,22 +86,51 @@ static enum lease_rc check_open(const struct lease_command *c, const struct mode
     return LEASE_OK;
 }
 
+/* Writes an ephemeral file, and takes it over from all its openers. */
+static enum lease_rc replace(struct model_step *step, struct model_node *node)
+{
+    struct model *m = step->m;
+    const struct lease_command *c = step->command;
+    if (!node->ephemeral) {
+        return LEASE_EXISTS;
+    }
+    if (model_claimed_by_others(m, node->instance, c->session)) {
+        return LEASE_LOCKED;
+    }
+    enum lease_rc rc = model_allow_growth(m, node, c->content.size);
+    if (rc == LEASE_OK && !model_is_open(m, node->instance) && m->opens_count >= m->limits.opens) {
+        rc = LEASE_LIMIT;
+    }
+    rc = rc == LEASE_OK ? model_write(step, node, c->content) : rc;
+    if (rc == LEASE_OK) {
+        model_close_node(m, node->instance);
+        add_opener(step, node->instance);
+    }
+    return rc;
+}
+
 enum lease_rc model_open(struct model_step *step)
 {
-    const struct model *m = step->m;
+    struct model *m = step->m;
     const struct lease_command *c = step->command;
-    const enum lease_rc parents = model_check_parents(m, c->path);
+    const enum lease_rc parents = model_check_way(step, c->path);
     if (parents != LEASE_OK) {
         const bool pinned = c->if_instance != LEASE_ANY && c->if_instance != 0;
         return pinned                                       ? LEASE_STALE_INSTANCE
                : parents == LEASE_NO_PARENT && c->kind == 0 ? LEASE_NO_NODE
                                                             : parents;
     }
-    const struct model_node *node = model_find(m, c->path);
+    struct model_node *node = model_find(m, c->path);
     if (node == NULL) {
         return open_missing(step);
     }
     const enum lease_rc rc = check_open(c, node);
+    if (rc == LEASE_OK && c->replace) {
+        return replace(step, node);
+    }
+    if (rc == LEASE_OK && c->kind == LEASE_DIRECTORY && !c->ephemeral) {
+        model_make_permanent(m, node);
+    }
     if (rc != LEASE_OK || !node->ephemeral ||
         find_opener(m, node->instance, c->session, c->handle) < m->opens_count) {
         return rc;

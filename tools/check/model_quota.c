@@ -61,9 +61,10 @@ static enum lease_rc check_quotas(const struct model *m, struct bytes path, stru
 enum lease_rc model_allow_new(const struct model_step *step, struct bytes path, uint64_t bytes)
 {
     const struct model *m = step->m;
-    return m->count >= m->limits.nodes
+    const uint64_t nodes = 1 + model_missing_parents(m, path);
+    return m->count + nodes > m->limits.nodes
                ? LEASE_LIMIT
-               : check_quotas(m, path, model_owner(step), /* nodes= */ 1, bytes);
+               : check_quotas(m, path, model_owner(step), nodes, bytes);
 }
 
 enum lease_rc model_allow_growth(const struct model *m, const struct model_node *node,
@@ -122,7 +123,7 @@ enum lease_rc model_set_quota(struct model_step *step)
     if (c->owner.data != NULL) {
         quota.principal = c->owner;
     } else {
-        const struct model_node *node = model_find(m, c->path);
+        struct model_node *node = model_find(m, c->path);
         if (node == NULL) {
             return model_explain_missing(m, c->path);
         }
@@ -130,6 +131,9 @@ enum lease_rc model_set_quota(struct model_step *step)
             return LEASE_NOT_A_DIRECTORY;
         }
         quota.instance = node->instance;
+        if (quota.nodes != LEASE_QUOTA_NONE || quota.bytes != LEASE_QUOTA_NONE) {
+            model_make_permanent(m, node);
+        }
     }
     replace_quota(m, &quota);
     return LEASE_OK;
