@@ -20,6 +20,7 @@
  *     watches.c    watches and observers
  *     reads.c    reads at all levels, and session caches
  *     writes.c   writes with options, and transactions
+ *     orders.c   ephemeral locks, `parents` and `replace`
  *     acls.c   ACLs
  *     tool.c   an operator's tool
  *     resource.c a fenced resource that the locks protect
@@ -39,6 +40,9 @@ enum {
     AGENT_WATCHES = 3,
     AGENT_OBSERVERS = 2
 };
+
+/* A directory in which agents only ever acquire an ephemeral lock. */
+#define AGENTS_UNTOUCHED "u"
 
 struct agents;
 

@@ -9,16 +9,19 @@
 #include "tests/sim/checks/stream.h"
 
 /* The names that all agents share: locks, then elections, then nodes opened through handles,
- * then a lock with places.
- * Of the latter the first three are ephemeral (a directory, a file in it, another file) and
- * two are permanent.  "a" and "b" are also files of the clients in workload.c. */
+ * then a lock with places, then the ephemeral locks of orders.c.
+ * Of the nodes with handles, the first three are ephemeral (a directory, a file in it, another
+ * file) and two are permanent.  "a" and "b" are also files of the clients in workload.c. */
 enum {
     NAME_LOCKS = 0,
     NAME_ELECTIONS = 3,
     NAME_HANDLES = 5,
     NAME_HANDLES_END = 10,
     NAME_PLACES = 10,
-    NAMES = 11,
+    NAME_ORDERS = 11,
+    NAME_UNTOUCHED = NAME_ORDERS, /* Below AGENTS_UNTOUCHED. */
+    NAME_ORDERS_DIRECTORY = 15,   /* Only opened. */
+    NAMES = 16,
     NAME_DIRECTORY = NAME_HANDLES,
     NAME_EPHEMERALS_END = NAME_HANDLES + 3,
 };
@@ -300,6 +303,27 @@ void write_use(struct world *w, uint32_t agent, uint32_t seat);
 
 /* Compares the answer to a transaction with the results of the model. */
 void agent_committed(struct world *w, uint32_t number, const struct lockd_answer *answer);
+
+/* ---------------------------------------------------------------- orders.c */
+
+/* In a plan with `orders`, these functions sometimes change a call that an agent is about to
+ * make.  In other plans they draw no random number. */
+
+/* Returns the index of the name to lock, which may be `name`. */
+uint32_t orders_vary_lock(struct world *w, uint32_t name, struct lockd_lock_options *options);
+
+/* The same for the name to open. */
+uint32_t orders_vary_open(struct world *w, uint32_t name, struct lockd_open_options *options);
+
+/* Returns a path among the ephemeral locks to write or read, or NULL. */
+const char *orders_any_path(struct world *w);
+
+/* Returns whether a write should create missing directories. */
+bool orders_want_parents(struct world *w);
+
+/* Returns a permanent node without children among the ephemeral locks, or NULL.  Deleting it
+ * lets directories become implicit again. */
+const struct model_node *orders_any_litter(struct world *w);
 
 /* ---------------------------------------------------------------- acls.c */
 

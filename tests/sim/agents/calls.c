@@ -478,6 +478,7 @@ void agent_call_done(void *context, const struct lockd_answer *answer)
                     number, agent_call_name(c->kind), lockd_strerror(answer->rc), answer->slot,
                     answer->position, answer->detail);
     }
+    sometimes_if(answer->unsupported && w->plan.orders, level_refuses);
     count_call(w, c);
     check_order(w, number, answer);
     end(w, number, answer);

@@ -17,10 +17,9 @@ static void open_handle(struct world *w, uint32_t agent, uint32_t seat, uint32_t
     struct agent *a = &w->agents->all[agent];
     struct seat_handle *seat_handle = &a->seats[seat].handles[index];
     struct rng *rng = &w->agents->rng;
-    const uint32_t name =
-        NAME_HANDLES + (uint32_t)rng_below(rng, NAME_HANDLES_END - NAME_HANDLES);
+    uint32_t name = NAME_HANDLES + (uint32_t)rng_below(rng, NAME_HANDLES_END - NAME_HANDLES);
     const bool creates = chance_percent(rng, 80);
-    const struct lockd_open_options options = {
+    struct lockd_open_options options = {
         .size = sizeof options,
         .create = !creates                 ? 0
                   : name == NAME_DIRECTORY ? LOCKD_DIRECTORY
@@ -29,6 +28,7 @@ static void open_handle(struct world *w, uint32_t agent, uint32_t seat, uint32_t
         .exclusive = creates && chance_percent(rng, 10),
     };
     char text[AGENT_NAME_MAX];
+    name = orders_vary_open(w, name, &options);
     *seat_handle = (struct seat_handle){.name = name, .opening = true};
     void *context = agent_call_begin(w, agent, seat, index, CALL_OPEN_HANDLE);
     agent_call_newest(w)->name = name;

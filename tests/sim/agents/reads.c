@@ -27,10 +27,14 @@ enum {
 
 /* The first three are the files of CALL_GET and CALL_PUT.  Others come and go; "never" never
  * exists. */
-static const char *const names[] = {"s0",    "s1", "s2",    "q/a",   "q", "a",
-                                    "b",     "t",  "t/e",   "p",     "h", "d/x",
-                                    "never", "",   "acl/x", "acl/y", "d", "d/y"};
-enum { READ_NAMES = sizeof names / sizeof *names };
+static const char *const names[] = {"s0",    "s1",  "s2",    "q/a",   "q",   "a",
+                                    "b",     "t",   "t/e",   "p",     "h",   "d/x",
+                                    "never", "",    "acl/x", "acl/y", "d",   "d/y",
+                                    "o",     "o/d", "o/d/l", "o/l",   "q/d", "u"};
+enum {
+    ORDER_NAMES = 6, /* The last ones, which are read only in a plan with `orders`. */
+    READ_NAMES = sizeof names / sizeof *names - ORDER_NAMES,
+};
 
 static struct bytes text(const char *text)
 {
@@ -180,7 +184,7 @@ void reads_check_cached(struct world *w)
             if (session == NULL || engine_cache_until_ms(session) <= agent_now_ms(w, a)) {
                 continue;
             }
-            for (uint32_t k = 0; k < READ_NAMES; k++) {
+            for (uint32_t k = 0; k < READ_NAMES + (w->plan.orders ? ORDER_NAMES : 0U); k++) {
                 check_name(w, i, session, k);
             }
         }
@@ -242,10 +246,14 @@ void read_file(struct world *w, uint32_t agent, uint32_t seat, uint32_t file, in
 }
 
 /* Mostly one of a few names, and often the last one again while it may still be cached. */
-static uint32_t any_read(struct rng *rng, const struct seat *s)
+static uint32_t any_read(struct world *w, const struct seat *s)
 {
+    struct rng *rng = &w->agents->rng;
     if (s->last_read != 0 && chance_percent(rng, 50)) {
         return s->last_read;
+    }
+    if (w->plan.orders && chance_percent(rng, 60)) {
+        return 1 + READ_NAMES + (uint32_t)rng_below(rng, ORDER_NAMES);
     }
     return 1 + (uint32_t)rng_below(rng, chance_percent(rng, 75) ? HOT_NAMES : READ_NAMES);
 }
@@ -256,7 +264,7 @@ static void read_any(struct world *w, uint32_t agent, uint32_t seat)
                                              WIRE_STALE};
     struct rng *rng = &w->agents->rng;
     struct seat *s = &w->agents->all[agent].seats[seat];
-    const uint32_t read = any_read(rng, s);
+    const uint32_t read = any_read(w, s);
     char name[AGENT_NAME_MAX];
     agents_name_in(chance_percent(rng, 20) ? "sim" : "local", names[read - 1], name);
     s->last_read = read;

@@ -11,8 +11,10 @@
 
 enum { PLACES = 2 };
 
-const char *const agent_names[NAMES] = {"l1",  "l2", "a", "boss", "chief", "t",
-                                        "t/e", "p",  "b", "h",    "pool"};
+const char *const agent_names[NAMES] = {
+    "l1", "l2", "a", "boss", "chief", "t", "t/e", "p", "b", "h", "pool",
+    /* From NAME_ORDERS on. */
+    "u/v/l", "o/d/l", "o/l", "q/d/x", "o/d"};
 
 const char *agent_name(const char *path, char text[AGENT_NAME_MAX])
 {
@@ -157,6 +159,9 @@ static void acquire(struct world *w, uint32_t agent, uint32_t seat, uint32_t ind
         seat_lock->name = NAME_PLACES;
         options.mode = 0;
         options.places = chance_percent(rng, 95) ? PLACES : PLACES + 1;
+    }
+    if (seat_handle == NULL) {
+        seat_lock->name = orders_vary_lock(w, seat_lock->name, &options);
     }
     seat_lock->asking = true;
     char name[AGENT_NAME_MAX];

@@ -2,7 +2,8 @@
  *
  * Agents' writes with options, and transactions.
  *
- * All of them concern "q", nodes below it and a semaphore, which no other client writes.
+ * All of them concern "q", nodes below it, a semaphore and the nodes of orders.c, which no other
+ * client writes.
  * Many depend on a lock that the agent or another one has held. Each content names the call
  * that writes it, so the audit finds out where a call took effect. It also compares every
  * result with that of the model.
@@ -56,6 +57,10 @@ static struct wire_text any_name(struct world *w, struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
     const struct model *m = audit_model(w);
+    const char *order = orders_any_path(w);
+    if (order != NULL) {
+        return name_of(t, bytes_of_text(order));
+    }
     const struct model_node *node = &m->nodes[rng_below(rng, m->count)];
     if (node->path.size > LEASE_SEQUENCE_DIGITS && chance_percent(rng, 60)) {
         return name_of(t, node->path);
@@ -126,6 +131,7 @@ static void set_options(struct world *w, struct texts *t, struct wire_request *r
     if (!is_directory && chance_percent(rng, 50)) {
         r->ttl_ms = any_ttl_ms(w);
     }
+    r->parents = orders_want_parents(w);
 }
 
 static struct wire_request any_operation(struct world *w, uint32_t agent, uint32_t seat,
@@ -241,18 +247,32 @@ static void commit(struct world *w, uint32_t agent, uint32_t seat)
     begin(w, agent, seat, &request, texts.sessionless);
 }
 
+/* Creates a directory without content, or deletes a node. */
+static void change_name(struct world *w, uint32_t agent, uint32_t seat, enum operation method,
+                        struct bytes path)
+{
+    struct texts texts = {.count = 0};
+    (void)agent_call_begin(w, agent, seat, 0, CALL_FILE);
+    const struct wire_request request = {
+        .method = method,
+        .name = name_of(&texts, path),
+        .kind = method == OP_NODE_CREATE ? WIRE_DIRECTORY : WIRE_KIND_NONE,
+        .if_generation = WIRE_ANY,
+        .if_instance = WIRE_ANY};
+    begin(w, agent, seat, &request, /* sessionless= */ false);
+}
+
 void write_use(struct world *w, uint32_t agent, uint32_t seat)
 {
     const struct model *m = audit_model(w);
+    const struct model_node *litter = orders_any_litter(w);
+    const struct model_node *directory = model_find(m, agent_path(NAME_ORDERS_DIRECTORY));
     if (model_find(m, bytes_of_text("q")) == NULL) {
-        struct texts texts = {.count = 0};
-        (void)agent_call_begin(w, agent, seat, 0, CALL_FILE);
-        const struct wire_request request = {.method = OP_NODE_CREATE,
-                                             .name = name_of(&texts, bytes_of_text("q")),
-                                             .kind = WIRE_DIRECTORY,
-                                             .if_generation = WIRE_ANY,
-                                             .if_instance = WIRE_ANY};
-        begin(w, agent, seat, &request, /* sessionless= */ false);
+        change_name(w, agent, seat, OP_NODE_CREATE, bytes_of_text("q"));
+    } else if (litter != NULL) {
+        change_name(w, agent, seat, OP_NODE_DELETE, litter->path);
+    } else if (directory != NULL && directory->implicit && chance_percent(&w->agents->rng, 5)) {
+        change_name(w, agent, seat, OP_NODE_CREATE, directory->path);
     } else if (chance_percent(&w->agents->rng, 45)) {
         write_node(w, agent, seat);
     } else {

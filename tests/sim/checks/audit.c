@@ -400,15 +400,17 @@ static bool is_plain(const struct lease_command *c)
     const bool of_file =
         c->type == LEASE_CMD_PUT || c->type == LEASE_CMD_CREATE || c->type == LEASE_CMD_DELETE;
     return of_file && c->session == 0 && c->guard.path.data == NULL && c->ttl_ms == 0 &&
-           !c->sequential;
+           !c->sequential && !c->parents;
 }
 
 /* No member may get a command that its build may not support. */
 static void check_version(struct world *w, paxos_slot slot, const struct lease_command *c)
 {
     const unsigned version = lease_command_version(c);
-    if (version >= LEASE_VERSION_TRANSACTIONS &&
-        audit_members(w)->level < PAXOS_LEVEL_TRANSACTIONS) {
+    const uint32_t needed = version >= LEASE_VERSION_EPHEMERAL      ? PAXOS_LEVEL_EPHEMERAL
+                            : version >= LEASE_VERSION_TRANSACTIONS ? PAXOS_LEVEL_TRANSACTIONS
+                                                                    : 0;
+    if (audit_members(w)->level < needed) {
         world_fail(w, "level", "slot %" PRIu64 " has a command of version %u at level %u", slot,
                    version, audit_members(w)->level);
     }

@@ -53,6 +53,8 @@
  *     fence        a fenced resource accepts no token below an earlier one,
  *                  even after crashes of its host                           (G8)
  *     nodes        the nodes and their openers are those of the model
+ *     ephemeral    an ephemeral node has a claim, an opener or a child, and no ephemeral
+ *                  lock or its directory is permanent unless a client made it so
  *     history      the events in the replicated history are those of the model
  *     lock-delay   no lock is granted before its lock-delay has ended      (G10)
  *     places       a lock never has more holders than places, and a failed one

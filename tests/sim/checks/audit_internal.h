@@ -112,6 +112,20 @@ void audit_events_applied(struct world *w, const struct history_entry *entry, ui
 /* Compares the replicated history with the model's events. */
 void audit_compare_history(struct world *w, const struct lease_state *l);
 
+/* Checks whether the node is ephemeral, and whether it may still exist. */
+void audit_compare_ephemeral(struct world *w, const struct lease_state *l,
+                             const struct model_node *node);
+
+/* Counts of the model before a command. */
+struct audit_before {
+    uint32_t events, opens, made_permanent;
+};
+
+/* Call the first before the model executes a command, and the second afterwards. */
+struct audit_before audit_orders_before(const struct model *m);
+void audit_orders_applied(const struct model *m, const struct audit_before *before,
+                          const struct lease_command *c, enum lease_rc rc);
+
 /* A file that may expire was created or written. */
 void audit_file_written(struct world *w, const struct lease_event *event);
 

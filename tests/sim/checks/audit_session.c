@@ -198,6 +198,7 @@ static void compare_state(struct world *w, const struct replica *r)
     for (uint32_t i = 0; i < m->count; i++) {
         compared += compare_node(w, l, &m->nodes[i]);
         compare_more(w, l, &m->nodes[i]);
+        audit_compare_ephemeral(w, l, &m->nodes[i]);
     }
     compare_quotas(w, l);
     compare_counts(w, l, compared);
@@ -242,8 +243,12 @@ static void execute(struct world *w, const struct history_entry *entry)
     const bool known = model_outcome(m, c->session, c->request) != NULL;
     const uint32_t denied = m->denied_waiting;
     const uint32_t passed_over = m->ended_waiting;
+    const struct audit_before before = audit_orders_before(m);
     struct model_outcome outcome;
     model_command(m, entry, &outcome);
+    if (!known) {
+        audit_orders_applied(m, &before, c, outcome.rc);
+    }
     sometimes_if(m->ended_waiting > passed_over, ending_waiter);
     for (uint32_t i = 0; c->type == LEASE_CMD_SESSION_END && i < m->claims_count; i++) {
         sometimes_if(m->claims[i].session == c->target.session && m->claims[i].held, ending_holder);

@@ -187,7 +187,9 @@ void blind_judge(struct world *w)
     for (uint32_t file = 1; file <= SEAT_FILES; file++) {
         judge_name(w, file, step_file, is_of_file);
     }
-    for (uint32_t name = 0; name < NAME_PLACES; name++) {
-        judge_name(w, name, step_lock, is_of_lock);
+    for (uint32_t name = 0; name < (w->plan.orders ? NAMES : NAME_PLACES); name++) {
+        if (name != NAME_PLACES) {
+            judge_name(w, name, step_lock, is_of_lock);
+        }
     }
 }

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "tests/sim/agents/agents.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/checks/backup.h"
@@ -267,15 +268,27 @@ static void check_numbers(struct world *w, const struct lease_result *granted,
     }
 }
 
+static bool exists(const struct lease_state *l, struct bytes path)
+{
+    struct lease_stat stat;
+    struct bytes content;
+    return lease_get(l, path, &stat, &content) == LEASE_OK;
+}
+
 static void play_restore(struct world *w, struct lease_state *l)
 {
     const uint64_t known = audit_epoch(w) | UINT16_MAX;
+    const struct bytes untouched = bytes_of(AGENTS_UNTOUCHED, strlen(AGENTS_UNTOUCHED));
+    sometimes_if(exists(l, untouched), order_in_backup);
     lease_convert_to_new_cell(l, w->now_us / WORLD_SECOND << REVISION_BITS, known, CLOSED_MS);
     lease_check(l);
     const struct lease_counts counts = lease_counts(l);
     if (counts.sessions + counts.opens + counts.held + counts.waiting + counts.delayed != 0 ||
         lease_closed_ms(l) != CLOSED_MS || lease_in_force(l, known)) {
         world_fail(w, "restore", "a restored cell has sessions or locks of the old one");
+    }
+    if (exists(l, untouched)) {
+        world_fail(w, "restore", "a restored cell has the directory of an ephemeral lock");
     }
     const uint64_t slot = lease_position(l).slot + 1;
     lease_begin_epoch(l, slot, known + 1);

@@ -163,7 +163,8 @@ static void check_cache(const struct user *u, struct lockd_session *session,
         return;
     }
     if (engine_cache_until_ms(session) > user_now_ms(u) &&
-        (node_now(n)->superseded_us != 0 || !matches(node_now(n), answer))) {
+        (node_now(n)->superseded_us != 0 || !matches(node_now(n), answer) ||
+         answer->stat.ephemeral != node_now(n)->stat.ephemeral)) {
         world_fail(&u->group->world, "cache", "client %u would answer with an old `%s'",
                    u->index, n->path);
     }

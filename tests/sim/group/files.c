@@ -29,6 +29,11 @@ struct node *files_node(struct group *g, const char *name)
                     name);
 }
 
+struct node *files_any_directory(struct group *g)
+{
+    return draw_percent(g, 60) ? g->ledger->tops[TOP_SMALL].nodes[0] : files_node(g, "sub");
+}
+
 struct node *files_any(struct group *g)
 {
     static const char *const names[] = {"a", "a", "b", "counter", "sub/a"};
@@ -102,6 +107,7 @@ static void put(struct user *u, struct seat *seat, struct node *n, uint64_t ttl_
     struct op *op = new_write(u, draw_percent(g, 85) ? seat : NULL, "put", n);
     struct wire_request request = request_of(op, OP_NODE_PUT, n, name);
     request.ttl_ms = ttl_ms;
+    request.parents = draw_order(g, 20);
     if (strstr(n->path, "counter") != NULL) {
         op->if_generation = request.if_generation = node_now(n)->stat.content_generation;
     }
@@ -180,7 +186,11 @@ static void change_names(struct user *u, struct seat *seat)
     const struct top *t = &tops[draw_below(g, TOP_DIRECTORIES)];
     struct node *any = t->nodes[draw_below(g, t->nodes_count)];
     const uint64_t kind = draw_below(g, 10);
-    if (kind < 2 && t->nodes_count < NUMBERED_MAX) {
+    if (draw_order(g, 40)) { /* Makes room for an implicit directory. */
+        struct node *directory = files_any_directory(g);
+        delete_node(u, seat, files_child(g, directory, "a"));
+        delete_node(u, seat, directory);
+    } else if (kind < 2 && t->nodes_count < NUMBERED_MAX) {
         create_numbered(u, seat);
     } else if (kind < 3) {
         files_make_directory(u, seat, child_of(g, t, "sub"));

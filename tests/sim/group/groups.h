@@ -24,6 +24,7 @@
  *     exclusion    no two holders conflict, in the cells or as the clients assume, and no
  *                  reserved lock is granted
  *     belief       a lock or ephemeral node exists while its client relies on it
+ *     ephemeral    no ephemeral lock or its directory outlives its claims
  *     lock-delay   no lock is granted before its lock-delay has ended
  *     healthy      without faults of cells and clients, no session or lock is lost
  *     timer        no file expires early

@@ -175,6 +175,16 @@ static int any_wait_ms(struct group *g)
     return kind < 2 ? 0 : kind < 4 ? LOCKD_FOR_EVER : (int)draw_between(g, 100, 7000);
 }
 
+/* Turns an acquire into one of an ephemeral lock, often in a directory that may be missing. */
+static void make_ephemeral(struct group *g, struct hold *h, struct lockd_lock_options *options)
+{
+    options->ephemeral = true;
+    if (options->places == 0 && draw_percent(g, 70)) {
+        h->node = files_child(g, files_any_directory(g), "lock");
+        options->parents = true;
+    }
+}
+
 static void acquire(struct user *u, struct seat *seat, struct hold *h, bool elects)
 {
     struct group *g = u->group;
@@ -193,6 +203,9 @@ static void acquire(struct user *u, struct seat *seat, struct hold *h, bool elec
     } else {
         h->node = kind < 4 ? g->ledger->tops[TOP_LOCK].nodes[0] : files_node(g, "lock");
         options.mode = draw_percent(g, 30) ? LOCKD_SHARED : LOCKD_EXCLUSIVE;
+    }
+    if (!elects && draw_order(g, 70)) {
+        make_ephemeral(g, h, &options);
     }
     h->elects = elects;
     h->exclusive = options.places == 0 && options.mode != LOCKD_SHARED;
@@ -213,12 +226,19 @@ static void open_handle(struct user *u, struct seat *seat, struct hold *h)
     struct group *g = u->group;
     char name[NAME_SIZE];
     const uint64_t kind = draw_below(g, 10);
-    const struct lockd_open_options options = {
+    struct lockd_open_options options = {
         .size = sizeof options, .create = kind < 8 ? LOCKD_FILE : 0, .ephemeral = kind < 7};
     h->node = kind < 2   ? g->ledger->tops[TOP_EPHEMERAL].nodes[0]
               : kind < 7 ? files_node(g, "ephemeral")
                          : files_node(g, "b");
     struct op *op = new_hold_call(u, seat, h, "open");
+    h->opened = op;
+    if (options.ephemeral && draw_order(g, 50)) {
+        options.replace = true;
+        options.content = op->content;
+        options.content_size = strlen(op->content);
+        op->writes = 1;
+    }
     user_name(u, h->node, name);
     hold_call_begun(op, engine_open(seat->session, user_now_ms(u), name, &options,
                                     op->timeout_ms, op_done, op, &h->handle));
@@ -339,8 +359,10 @@ void holds_act(struct user *u, struct seat *seat, enum work workload)
 static void check_ephemeral(const struct user *u, const struct seat *seat, const struct hold *h)
 {
     const uint64_t instance = engine_handle_instance(h->handle);
+    const bool taken_over =
+        h->node->replaced_us >= h->opened->begun_us && h->node->replaced_by != h->opened->id;
     if (instance != 0 && engine_session_valid_until_ms(seat->session) > user_now_ms(u) &&
-        node_now(h->node)->stat.instance != instance) {
+        !taken_over && node_now(h->node)->stat.instance != instance) {
         world_fail(&u->group->world, "belief", "`%s' is gone while client %u has it open",
                    h->node->path, u->index);
     }

@@ -127,9 +127,15 @@ static const char *difference(const struct version *old, const struct version *n
                                                         : NULL;
 }
 
+static bool is_above(const struct node *n, struct bytes path)
+{
+    return path.size > strlen(n->path) && lease_is_at_or_below(path, bytes_of_string(n->path));
+}
+
 static bool may_change(const struct lease_command *c, const struct node *n)
 {
     return (c->type == LEASE_CMD_CREATE && c->sequential) ||
+           (c->parents && !node_now(n)->exists && is_above(n, c->path)) ||
            (c->type != LEASE_CMD_GROUP && c->type != LEASE_CMD_TWOPHASE_START &&
             group_is_word(c->path, n->path));
 }
@@ -168,6 +174,11 @@ static void check_written(const struct applied *a, struct node *n, const struct 
     }
     if (now->content.size > 0) {
         op_took_effect(a->cell, now->content, n);
+    }
+    if (a->command->replace && old->exists) {
+        sometimes_if(n->top->moved_us > old->at_us, replaced_after_move);
+        n->replaced_by = op_of_content(a->cell->group, now->content)->id;
+        n->replaced_us = a->cell->world.now_us;
     }
 }
 
@@ -232,6 +243,34 @@ static void compare_rights(const struct applied *a, struct node *n, const struct
     }
 }
 
+/* An implicit directory becomes permanent without a new version, because no event reports that.
+ * A command must have named it, or a node below it.  Transactions have their own model. */
+static void compare_permanence(const struct applied *a, struct node *n, const struct version *now)
+{
+    struct lease_stat *stat = &n->versions[n->versions_count - 1].stat;
+    const struct lease_command *c = a->command;
+    if (stat->kind == LEASE_DIRECTORY && stat->ephemeral && stat->instance == now->stat.instance &&
+        !now->stat.ephemeral && c->type != LEASE_CMD_TWOPHASE_START && a->order == NULL &&
+        !(c->type == LEASE_CMD_ACQUIRE && c->ephemeral) &&
+        lease_is_at_or_below(c->path, bytes_of_string(n->path))) {
+        sometimes_if(n->top->moved_us > node_now(n)->at_us, implicit_kept_after_move);
+        stat->ephemeral = false;
+        answers_check_caches(a->cell->group, n);
+    }
+}
+
+/* No client opens a lock or a directory, so only a claim, a child or a reservation keeps an
+ * ephemeral one. */
+static void check_used(const struct applied *a, const struct node *n, const struct version *now)
+{
+    const bool only_locked = now->stat.kind == LEASE_DIRECTORY || strstr(n->path, "lock") != NULL ||
+                             n->top == &a->cell->group->ledger->tops[TOP_LOCK];
+    if (now->stat.ephemeral && only_locked && now->stat.children == 0 && !n->locked &&
+        n->waiters == 0 && lease_twophase_counts(a->cell->state).reservations == 0) {
+        fail_node(a, "ephemeral", n, "is ephemeral and unused");
+    }
+}
+
 static void compare_node(const struct applied *a, struct node *n, bool restored)
 {
     const struct bytes path = bytes_of_string(n->path);
@@ -245,6 +284,7 @@ static void compare_node(const struct applied *a, struct node *n, bool restored)
         now = (struct version){.exists = false};
     }
     compare_rights(a, n, &now);
+    compare_permanence(a, n, &now);
     const char *what = difference(node_now(n), &now);
     if (what != NULL) {
         if (node_now(n)->superseded_us != 0) {
@@ -262,6 +302,7 @@ static void compare_node(const struct applied *a, struct node *n, bool restored)
     }
     compare_rest(a, n, &now, &more, restored);
     ledger_compare_lock(a, n, restored);
+    check_used(a, n, &now);
     n->seen = true;
 }
 

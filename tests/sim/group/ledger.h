@@ -73,6 +73,8 @@ struct node {
     uint64_t lock_generation, quota_nodes, used_nodes;
     uint64_t quota_us; /* When the quota last changed. */
     uint32_t waiters;
+    /* The latest open that has replaced the file, and when. */
+    uint64_t replaced_by, replaced_us;
     bool lost_write; /* The loss of a cell has destroyed a committed write to this node. */
     /* `locked`: the lock is held or in its lock-delay.  `denied`: clients may not write the
      * node. */

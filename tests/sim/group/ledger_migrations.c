@@ -46,6 +46,8 @@ static void count_arrival(struct cell *c, struct top *t)
     for (uint32_t i = 0; i < t->nodes_count; i++) {
         struct node *n = t->nodes[i];
         sometimes_if(node_now(n)->stat.ephemeral, ephemeral_moved);
+        sometimes_if(node_now(n)->stat.ephemeral && node_now(n)->stat.kind == LEASE_DIRECTORY,
+                     implicit_moved);
         sometimes_if(node_now(n)->ttl_ms != 0, timer_moved);
         sometimes_if(n->quota_nodes != 0, quota_moved);
         sometimes_if(n->waiters > 0, waiter_moved);

@@ -33,14 +33,46 @@ static const struct version *version_after(const struct txn *t, uint32_t count,
     return node_now(n);
 }
 
-static bool lacks_directory(const struct txn *t, uint32_t count, const struct node *n)
+/* Returns NULL for a top-level node. */
+static struct node *directory_of(const struct txn *t, const struct node *n)
 {
     const char *slash = strrchr(n->path, '/');
-    return slash != NULL &&
-           !version_after(
-                t, count,
-                ledger_node(t->op->user->group, bytes_of(n->path, (size_t)(slash - n->path))))
-                ->exists;
+    return slash == NULL
+               ? NULL
+               : ledger_node(t->op->user->group, bytes_of(n->path, (size_t)(slash - n->path)));
+}
+
+static bool lacks_directory(const struct txn *t, uint32_t count, const struct node *n)
+{
+    const struct node *directory = directory_of(t, n);
+    for (const struct txn_result *r = t->results; r < t->results + count; r++) {
+        for (uint32_t i = 0; i < r->parents_count; i++) {
+            if (r->parents[i] == directory) {
+                return false;
+            }
+        }
+    }
+    return directory != NULL && !version_after(t, count, directory)->exists;
+}
+
+/* Returns whether the node is an implicit directory after the first `count` operations.  Clients
+ * of a group open no directories, so every ephemeral one is implicit. */
+static bool is_implicit(const struct txn *t, uint32_t count, const struct node *n)
+{
+    const struct lease_stat *stat = &version_after(t, count, n)->stat;
+    bool implicit = stat->kind == LEASE_DIRECTORY && stat->ephemeral;
+    for (const struct txn_result *r = t->results; r < t->results + count; r++) {
+        implicit &=
+            !r->created || !lease_is_at_or_below(bytes_of_string(r->node->path),
+                                                 bytes_of_string(n->path));
+    }
+    return implicit;
+}
+
+/* Returns whether operation `at` makes a new version of its node. */
+static bool makes_version(const struct txn *t, uint32_t at)
+{
+    return writes(&txn_executed(t)->steps[at]) && !t->results[at].adopted;
 }
 
 /* -------------------------------------------------------------- conditions */
@@ -133,9 +165,12 @@ static enum lease_rc refusal_of(const struct txn *t, uint32_t at, const struct t
     }
     const struct version *v = version_after(t, at, s->node);
     if (s->method == OP_NODE_DELETE) {
+        struct group *g = t->op->user->group;
         const bool is_full =
             v->stat.kind == LEASE_DIRECTORY &&
-            version_after(t, at, files_child(t->op->user->group, s->node, "a"))->exists;
+            (version_after(t, at, files_child(g, s->node, "a"))->exists ||
+             (group_has_orders(g) &&
+              version_after(t, at, files_child(g, s->node, "lock"))->exists));
         return !v->exists ? LEASE_NO_NODE : is_full ? LEASE_NOT_EMPTY : LEASE_OK;
     }
     if (s->conditional && v->stat.content_generation != s->if_generation) {
@@ -143,9 +178,11 @@ static enum lease_rc refusal_of(const struct txn *t, uint32_t at, const struct t
                : s->if_generation == 0 ? LEASE_EXISTS
                                        : LEASE_CONFLICT;
     }
-    return lacks_directory(t, at, s->node)            ? LEASE_NO_NODE
-           : s->method == OP_NODE_CREATE && v->exists ? LEASE_EXISTS
-                                                      : LEASE_OK;
+    if (!s->parents && lacks_directory(t, at, s->node)) {
+        return LEASE_NO_NODE;
+    }
+    return s->method == OP_NODE_CREATE && v->exists && !is_implicit(t, at, s->node) ? LEASE_EXISTS
+                                                                                    : LEASE_OK;
 }
 
 static bool may_end_with(const struct txn *t, uint32_t at, enum lease_rc rc, uint64_t since_us)
@@ -193,6 +230,17 @@ static struct node *numbered_node(const struct txn *t, const struct node *n, uin
     return ledger_node(t->op->user->group, bytes_of_string(path));
 }
 
+/* Records the directories that operation `at` creates above the node. */
+static void take_parents(struct txn *t, uint32_t at, const struct node *n)
+{
+    struct txn_result *r = &t->results[at];
+    for (const struct node *below = n; lacks_directory(t, at, below); below = r->parents[0]) {
+        assert(r->parents_count < TXN_PARENTS_MAX);
+        memmove(r->parents + 1, r->parents, r->parents_count++ * sizeof(struct node *));
+        r->parents[0] = directory_of(t, below);
+    }
+}
+
 /* Records the model's result of operation `at`.  Only the cell can choose a new instance, so
  * that comes from the cell's result, `given`. */
 static void take_step(struct txn *t, uint32_t at, const struct lease_stat *given)
@@ -210,6 +258,15 @@ static void take_step(struct txn *t, uint32_t at, const struct lease_stat *given
     r->after = *version_after(t, at, r->node);
     if (!writes(s)) {
         return;
+    }
+    if (s->directory && r->after.exists) {
+        r->adopted = r->created = true;
+        r->version--;
+        r->after.stat.ephemeral = false;
+        return;
+    }
+    if (s->parents && t->lost_tops == 0) {
+        take_parents(t, at, r->node);
     }
     r->created = !r->after.exists;
     r->after.exists = true;
@@ -239,6 +296,18 @@ static void judge_result(const struct txn *t, uint32_t at, const struct lease_op
 
 /* ---------------------------------------------------------------- outcomes */
 
+/* Marks the current versions of the result's node and of its new directories. */
+static void set_superseded(struct group *g, const struct txn_result *r, uint64_t at_us)
+{
+    for (uint32_t i = 0; i <= r->parents_count; i++) {
+        struct node *n = i < r->parents_count ? r->parents[i] : r->node;
+        n->versions[n->versions_count - 1].superseded_us = at_us;
+        if (at_us != 0) {
+            answers_check_caches(g, n);
+        }
+    }
+}
+
 static void supersede(struct txn *t)
 {
     struct group *g = t->op->user->group;
@@ -246,10 +315,9 @@ static void supersede(struct txn *t)
     uint32_t written = 0;
     for (uint32_t i = 0; i < list->count; i++) {
         struct node *n = t->results[i].node;
-        if (writes(&list->steps[i]) && (ledger_top_bit(g, n) & t->lost_tops) == 0) {
-            n->versions[n->versions_count - 1].superseded_us = g->world.now_us;
+        if (makes_version(t, i) && (ledger_top_bit(g, n) & t->lost_tops) == 0) {
+            set_superseded(g, &t->results[i], g->world.now_us);
             written |= ledger_top_bit(g, n);
-            answers_check_caches(g, n);
         }
     }
     t->total = g->ledger->total;
@@ -307,7 +375,7 @@ static bool is_written_again(const struct txn *t, uint32_t at)
     const struct txn_list *list = txn_executed(t);
     bool found = false;
     for (uint32_t i = at + 1; i < list->count; i++) {
-        found |= writes(&list->steps[i]) && t->results[i].node == t->results[at].node;
+        found |= makes_version(t, i) && t->results[i].node == t->results[at].node;
     }
     return found;
 }
@@ -338,6 +406,29 @@ static void check_executed(const struct applied *a, const struct txn *t, const s
     v->stat = exists ? stat : v->stat;
 }
 
+/* Adds the directories that an operation has created, and makes the implicit ones permanent that
+ * it has created a node in, or has created again. */
+static void change_directories(const struct applied *a, const struct txn *t,
+                               const struct txn_result *r)
+{
+    for (uint32_t i = 0; i < r->parents_count; i++) {
+        struct version v = {.exists = true};
+        if (lease_get(a->cell->state, bytes_of_string(r->parents[i]->path), &v.stat, &v.content) !=
+                LEASE_OK ||
+            v.stat.ephemeral || v.stat.instance <= r->parents[i]->highest_instance) {
+            op_fail(t->op, "atomic", "is committed, but makes no new permanent directory");
+        }
+        sometimes_if(a->step != NULL, twophase_makes_parents);
+        ledger_add_version(a, r->parents[i], v);
+    }
+    for (struct node *n = r->adopted ? r->node : directory_of(t, r->node); n != NULL && r->created;
+         n = directory_of(t, n)) {
+        struct lease_stat *stat = &n->versions[n->versions_count - 1].stat;
+        sometimes_if(stat->ephemeral && a->step != NULL, twophase_keeps_implicit);
+        stat->ephemeral = false;
+    }
+}
+
 void txn_take_effect(const struct applied *a, struct txn *t, uint32_t tops)
 {
     const struct txn_list *list = txn_executed(t);
@@ -346,6 +437,10 @@ void txn_take_effect(const struct applied *a, struct txn *t, uint32_t tops)
         struct node *n = t->results[i].node;
         struct version v = t->results[i].after;
         if (!writes(&list->steps[i]) || (ledger_top_bit(a->cell->group, n) & tops) == 0) {
+            continue;
+        }
+        change_directories(a, t, &t->results[i]);
+        if (t->results[i].adopted) {
             continue;
         }
         if (t->results[i].created && v.stat.instance <= n->highest_instance) {
@@ -381,12 +476,12 @@ void txn_drop(struct txn *t, uint32_t tops)
     const struct txn_list *list = txn_executed(t);
     for (uint32_t i = 0; i < list->count; i++) {
         struct node *n = t->results[i].node;
-        if (writes(&list->steps[i]) && (ledger_top_bit(g, n) & tops) != 0) {
+        if (makes_version(t, i) && (ledger_top_bit(g, n) & tops) != 0) {
             sometimes(restore_loses_share);
             n->lost_write = true;
             g->ledger->total -= list->steps[i].amount;
             if ((ledger_top_bit(g, n) & t->lost_tops) == 0) {
-                n->versions[n->versions_count - 1].superseded_us = 0;
+                set_superseded(g, &t->results[i], /* at_us= */ 0);
             }
         }
     }

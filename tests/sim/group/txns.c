@@ -227,6 +227,7 @@ static void fill_list(const struct txn *t, struct txn_list *list, struct names *
             .handle = (uintptr_t)t->op->hold, /* The owner of a delete. */
             .ttl_ms = s->ttl_ms,
             .sequential = s->numbered,
+            .parents = s->parents,
             .if_generation = s->conditional ? s->if_generation : WIRE_ANY,
             .if_instance = WIRE_ANY};
     }
@@ -352,10 +353,9 @@ static void add_any_test(struct txn *t)
 static void add_directory(struct txn *t, struct txn_list *list)
 {
     struct group *g = t->op->user->group;
-    struct node *directory =
-        draw_percent(g, 60) ? g->ledger->tops[TOP_SMALL].nodes[0] : files_node(g, "sub");
+    struct node *directory = files_any_directory(g);
     struct node *file = files_child(g, directory, "a");
-    if (!node_now(directory)->exists) {
+    if (!node_now(directory)->exists || node_now(directory)->stat.ephemeral) {
         struct txn_step *step = txn_add_step(t, list, OP_NODE_CREATE, directory);
         step->directory = true;
         step->content[0] = '\0';
@@ -424,6 +424,22 @@ static void put_guarded(struct txn *t)
     txn_begin(t);
 }
 
+/* Starts writes that create their missing directories, or find implicit ones. */
+static void put_with_parents(struct txn *t)
+{
+    struct group *g = t->op->user->group;
+    for (uint64_t i = draw_between(g, 1, RANDOM_STEPS_MAX); i > 0; i--) {
+        struct node *n =
+            draw_percent(g, 60) ? files_child(g, files_any_directory(g), "a") : files_any(g);
+        struct txn_step *step = txn_add_step(t, &t->then, OP_NODE_PUT, n);
+        step->parents = draw_percent(g, 80);
+        step->conditional = draw_percent(g, 20);
+        step->if_generation = node_now(n)->stat.content_generation;
+    }
+    txn_add_lock(t);
+    txn_begin(t);
+}
+
 void txns_act(struct user *u, struct seat *seat)
 {
     struct group *g = u->group;
@@ -431,6 +447,10 @@ void txns_act(struct user *u, struct seat *seat)
     struct txn *t = txn_new(u, draw_percent(g, 80) ? seat : NULL, "commit");
     if (draw_percent(g, 10)) {
         put_guarded(t);
+        return;
+    }
+    if (draw_order(g, 20)) {
+        put_with_parents(t);
         return;
     }
     if (focus == NULL && draw_percent(g, 20)) {

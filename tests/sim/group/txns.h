@@ -18,7 +18,7 @@
 
 #include "tests/sim/group/users.h"
 
-enum { TXN_TESTS_MAX = 8, TXN_STEPS_MAX = 8 };
+enum { TXN_TESTS_MAX = 8, TXN_STEPS_MAX = 8, TXN_PARENTS_MAX = 2 };
 
 /* A condition of a transaction, or the guard of one of its operations. */
 struct txn_test {
@@ -37,6 +37,7 @@ struct txn_step {
     struct node *node;
     bool directory, numbered;
     bool conditional;
+    bool parents; /* Only in a transaction that deletes nothing. */
     /* The session had locked or opened the node, so the library may make a delete fail. */
     bool claimed;
     uint64_t if_generation;
@@ -56,6 +57,10 @@ struct txn_result {
     /* The node after the operation.  The content is borrowed from a version or an operation. */
     struct version after;
     bool created;
+    bool adopted; /* It has created a directory where an implicit one was, and so no version. */
+    /* The missing directories that the operation creates, from the top. */
+    struct node *parents[TXN_PARENTS_MAX];
+    uint32_t parents_count;
     uint32_t version; /* The index of the version that the operation reads or creates. */
 };
 

@@ -63,6 +63,7 @@ struct hold {
     struct op *op; /* The pending acquire, open, release or close. */
     bool exclusive, elects, ephemeral;
     bool ending;
+    const struct op *opened; /* The call that has opened the handle. */
     uint64_t keep_until_us;
     uint64_t token,
         /* The lock's token, and the latest end of its validity that the program has read. */
@@ -185,6 +186,19 @@ static inline bool group_works(const struct group *g, enum work workload)
     return (g->plan.workloads >> workload & 1) != 0;
 }
 
+/* Returns whether clients use ephemeral locks, `parents` and `replace`.  If not, these draw no
+ * random number. */
+static inline bool group_has_orders(const struct group *g)
+{
+    enum { ONE_IN = 3 };
+    return g->world.seed % ONE_IN == 0;
+}
+
+static inline bool draw_order(struct group *g, uint32_t percent)
+{
+    return group_has_orders(g) && draw_percent(g, percent);
+}
+
 /* ----------------------------------------------------------------- users.c */
 
 void users_start(struct group *g);
@@ -251,6 +265,9 @@ void files_act(struct user *u, struct seat *seat, enum work workload);
 /* Returns the node with this name in a random permanent directory. */
 struct node *files_node(struct group *g, const char *name);
 struct node *files_child(struct group *g, const struct node *directory, const char *name);
+
+/* Returns a random directory that clients create and delete. */
+struct node *files_any_directory(struct group *g);
 
 /* Returns a random file that any client may write and delete. */
 struct node *files_any(struct group *g);

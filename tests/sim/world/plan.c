@@ -13,6 +13,9 @@ enum { CALM_OPERATOR_PERCENT = 15 };
 
 enum { SLOW_DISK_PERCENT = 10, OLD_PERCENT = 25, FIRST_ADMIN_ONE_IN = 13 };
 
+/* Agents use ephemeral locks in two seeds of seven. */
+enum { ORDERS_OF = 7, ORDERS_FROM = 5 };
+
 /* How often an operator's tool runs.  Few cells have a first administrator, and other cells
  * seldom have a valid list of operators. */
 enum { TOOL_PERCENT = 25, TOOL_WITH_FIRST_ADMIN_PERCENT = 60 };
@@ -209,6 +212,12 @@ void plan_draw_upgrade(struct plan *plan, uint64_t seed)
     }
 }
 
+/* The seeds that cases.c names for a single scenario are not among these. */
+void plan_choose_orders(struct plan *plan, uint64_t seed)
+{
+    plan->orders = seed % ORDERS_OF >= ORDERS_FROM;
+}
+
 void plan_draw(struct plan *plan, struct rng *rng, enum plan_profile profile)
 {
     *plan = (struct plan){.firm = percent(rng, 50)};
@@ -256,7 +265,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
     snprintf(text, size,
              "%u replicas%s, %s leases%s, %u clients; %s; delay %u-%u us, loss %u ppm, "
              "duplicates %u ppm%s%s%s; sync %u-%u us; turn %u us%s%s%s%s%s; cache leases of "
-             "%u ms%s%s%s%s%s%s; every %u ms:",
+             "%u ms%s%s%s%s%s%s%s; every %u ms:",
              plan->founders, plan->operate_every_us > 0 ? " and an operator" : "",
              plan->firm ? "firm" : "soft", plan->wild ? ", wild clocks" : "", plan->clients,
              plan->unbounded ? "unbounded: safety only"
@@ -274,6 +283,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
              plan->few_cached ? ", few cached names" : "",
              plan->rights ? ", changing ACLs" : "", plan->quotas ? ", quotas" : "",
              plan->ends_sessions ? ", ended sessions" : "",
+             plan->orders ? ", ephemeral locks" : "",
              plan->operators != NULL ? ", an operator's tool" : "",
              plan->old_level > 0 ? ", upgraded"
              : plan->first_admin ? ", a first administrator"

@@ -135,6 +135,7 @@ struct plan {
     bool quotas;              /* An operator sets quotas. */
     bool first_admin;         /* The cell makes access lists before it serves. */
     bool ends_sessions;       /* An operator ends sessions. */
+    bool orders;              /* Agents use ephemeral locks, `parents` and `replace`. */
     const char *operators;    /* Their ACL.  NULL: there is none, and no operator's tool runs. */
 
     /* The level of the founders' builds, and when each gets the newest one; 0: from the start.
@@ -177,6 +178,9 @@ void plan_draw_slow_disk(struct plan *plan, uint64_t seed);
 /* Lets some cells begin with an older build or a first administrator, and have quotas.  The same.
  */
 void plan_draw_upgrade(struct plan *plan, uint64_t seed);
+
+/* Lets agents of some seeds use what needs PAXOS_LEVEL_EPHEMERAL.  Draws nothing. */
+void plan_choose_orders(struct plan *plan, uint64_t seed);
 
 struct lease_limits plan_limits(const struct plan *plan);
 

@@ -51,6 +51,21 @@
     X(ephemeral_shared, "two sessions have an ephemeral node open")                            \
     X(ephemeral_claimed, "only a lock or a waiter keeps an ephemeral node")                    \
     X(ephemeral_cascade, "an ephemeral directory is deleted with its last child")              \
+    X(order_released, "an ephemeral lock and its directories are deleted with its release")    \
+    X(order_expires, "... with its holder's session")                                          \
+    X(order_after_delay, "... at the end of a lock-delay")                                     \
+    X(order_handed_over, "an ephemeral lock passes to a waiter")                               \
+    X(order_on_permanent, "an ephemeral acquire finds a permanent file")                       \
+    X(order_in_backup, "a backup with an ephemeral lock is restored")                          \
+    X(implicit_kept, "a command makes an implicit directory permanent")                        \
+    X(implicit_kept_silently, "... and the one above it, without an event")                    \
+    X(implicit_kept_by_txn, "a transaction makes an implicit directory permanent")             \
+    X(parents_made, "a write creates several directories")                                     \
+    X(parents_made_by_txn, "a transaction creates a directory above its node")                 \
+    X(parents_over_quota, "a quota refuses a node with its directories")                       \
+    X(replace_takes_over, "an open replaces another opener's file")                            \
+    X(replace_locked, "a lock forbids replacing a file")                                       \
+    X(level_refuses, "a cell refuses an option that its level doesn't have")                   \
     X(watch_over_failover, "a watch continues at another master")                              \
     X(watch_after_trim, "a watch resumes from a revision that history no longer has")          \
     X(watch_ahead, "a watch starts at a revision that does not exist yet")                     \

@@ -20,8 +20,11 @@
     X(waiter_moved, "... while a session waits for a lock")                                        \
     X(delay_moved, "... while a lock-delay runs")                                                  \
     X(ephemeral_moved, "... with an ephemeral node")                                               \
+    X(implicit_moved, "... with the directory of an ephemeral lock")                               \
     X(timer_moved, "... with a file that expires")                                                 \
     X(quota_moved, "... with a quota")                                                             \
+    X(implicit_kept_after_move, "an implicit directory becomes permanent after it has moved")      \
+    X(replaced_after_move, "an ephemeral file is replaced after it has moved")                     \
     X(ticket_by_client, "a client delivers the ticket of a migration")                             \
     X(thaw_by_master, "the master thaws a directory")                                              \
     X(thaw_by_mover, "a mover thaws a directory")                                                  \
@@ -61,6 +64,8 @@
     X(twophase_outlives_client, "... and executed after its client has died")                      \
     X(twophase_outlives_holder, "... after the holder of its lock has gone")                       \
     X(twophase_keeps_ephemeral, "... and writes an ephemeral node that was abandoned meanwhile")   \
+    X(twophase_makes_parents, "... and creates a missing directory")                               \
+    X(twophase_keeps_implicit, "... and makes an implicit directory permanent")                    \
     X(twophase_committed_by_restored, "... and executed after the coordinator was restored")       \
     X(twophase_prepared_again, "... and reserved again by a late message")                         \
     X(twophase_refused, "a cross-cell transaction is refused by an operation")                     \
