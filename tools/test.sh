@@ -120,6 +120,8 @@ compute_little() {
     meson_tests build-test process $((jobs + 4)) --suite process --suite python
     named_case "benchmarks: all that may grow can be made to" \
         env LOCKD_BUILD=build tools/dev/bench-growth.sh --quick
+    named_case "benchmarks: ephemeral locks with different names leave nothing behind" \
+        env LOCKD_BUILD=build tools/dev/bench-growth.sh --quick --cycles 6000
     named_case "chaos: 20 injections into a cell of real processes" \
         env LOCKD_BUILD=build tools/dev/chaos.sh --steps 20 --seed 28 --gentle
     named_case "chaos: directories move between three real cells while masters are killed" \

@@ -17,6 +17,7 @@ struct state {
     size_t size;
     uint32_t puts;
     uint64_t request;
+    struct bytes lock; /* The path of the next lock. */
     uint64_t rows_bytes;
 };
 
@@ -142,7 +143,7 @@ static struct lease_command of_session(struct state *s, enum lease_command_type 
                                   .request = s->request,
                                   .ack_floor = s->request - 1,
                                   .principal = bytes_of("p", 1),
-                                  .path = bytes_of("lock", 4),
+                                  .path = s->lock,
                                   .if_instance = LEASE_ANY,
                                   .mode = LEASE_EXCLUSIVE};
 }
@@ -152,6 +153,28 @@ static void log_acquire(void *context)
     struct lease_command command = of_session(context, LEASE_CMD_ACQUIRE);
     command.create = true;
     log_command(context, &command);
+}
+
+/* Logs the acquire of an ephemeral lock with a new name, which ends with `suffix`. */
+static void log_ephemeral(struct state *s, const char *suffix)
+{
+    static char path[32];
+    const int size = snprintf(path, sizeof path, "d/%u%s", (unsigned)s->request, suffix);
+    s->lock = bytes_of(path, (size_t)size);
+    struct lease_command command = of_session(s, LEASE_CMD_ACQUIRE);
+    command.create = command.ephemeral = true;
+    command.parents = suffix[0] == '/';
+    log_command(s, &command);
+}
+
+static void log_new_file(void *context)
+{
+    log_ephemeral(context, "");
+}
+
+static void log_new_directory(void *context)
+{
+    log_ephemeral(context, "/lock");
 }
 
 /* Applies an acquire and its release.  The release is encoded here because it needs the token.
@@ -252,6 +275,7 @@ static void make_deep_directories(struct state *s)
 static void begin(struct state *s)
 {
     const struct lease_allocator allocator = {allocate, release, exhausted, NULL};
+    s->lock = bytes_of("lock", 4);
     s->lease = lease_new(&allocator, &LEASE_LIMITS_DEFAULT);
     lease_begin_epoch(s->lease, 1, EPOCH);
     lease_slot_done(s->lease, 1, 0);
@@ -293,6 +317,16 @@ int main(void)
                           .count = 50,
                           .prepare = log_txn,
                           .run = put,
+                          .context = &state});
+    bench(&(struct bench){.name = "lease-ephemeral-lock",
+                          .count = 5000,
+                          .prepare = log_new_file,
+                          .run = lock,
+                          .context = &state});
+    bench(&(struct bench){.name = "lease-ephemeral-parents",
+                          .count = 5000,
+                          .prepare = log_new_directory,
+                          .run = lock,
                           .context = &state});
     hold_many(&state);
     bench(&(struct bench){

@@ -47,6 +47,7 @@ static bool set_up(struct load *l, const char *endpoints)
     const struct settings *s = l->settings;
     l->workers_count = s->workload == WORKLOAD_WATCH ? 1 + s->watchers : s->clients;
     l->workers = calloc(l->workers_count, sizeof *l->workers);
+    l->fresh_name = bench_now_us(); /* So that successive runs use different names. */
     l->value = sizes_value(&s->value_bytes);
     if (l->workers == NULL || l->value == NULL) {
         return bench_fail("not enough memory for %u clients", l->workers_count);

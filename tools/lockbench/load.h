@@ -59,6 +59,7 @@ struct load {
      * until their next operation is due. */
     uint32_t ready, busy, sessions, waiting;
 
+    uint64_t fresh_name;  /* With --fresh: the number in the newest name. */
     uint64_t released_us; /* WORKLOAD_HANDOFF: when the lock was last released. */
 
     /* WORKLOAD_WATCH. */

@@ -80,6 +80,9 @@ enum workload {
 /* The signal that is sent to the master. */
 enum loss { LOSS_KILL, LOSS_STOP, LOSS_TERM, LOSSES_COUNT };
 
+/* What is new in the name of each lock.  A lock with a new name is ephemeral. */
+enum fresh { FRESH_NONE, FRESH_FILE, FRESH_DIRECTORY };
+
 enum { SIZES_MAX = 16 };
 
 /* Sizes of values.  Each is chosen with the probability share / sum of all shares. */
@@ -96,6 +99,7 @@ struct settings {
     enum workload workload;
     uint32_t clients, connections, rate, watchers;
     enum lockd_level level;
+    enum fresh fresh;
     struct sizes value_bytes;
     uint32_t reads, names, hot, hot_names, seed;
     double seconds, warmup;

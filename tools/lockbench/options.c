@@ -39,6 +39,8 @@ static const char *const level_names[] = {[LOCKD_LINEARIZABLE] = "linearizable",
                                           NULL};
 static const char *const loss_names[] = {
     [LOSS_KILL] = "kill", [LOSS_STOP] = "stop", [LOSS_TERM] = "term", NULL};
+static const char *const fresh_names[] = {
+    [FRESH_NONE] = "none", [FRESH_FILE] = "file", [FRESH_DIRECTORY] = "directory", NULL};
 static const char *const tls_names[] = {"no", "yes", NULL};
 static const char *const output_names[] = {"simple", "json", NULL};
 
@@ -56,6 +58,7 @@ static const struct option_type
     workload_type = {option_parse_word, option_word_to_json, workload_names},
     level_type = {option_parse_word, option_word_to_json, level_names},
     loss_type = {option_parse_word, option_word_to_json, loss_names},
+    fresh_type = {option_parse_word, option_word_to_json, fresh_names},
     output_type = {option_parse_word, option_word_to_json, output_names},
     tls_type = {option_parse_word, option_word_to_json, tls_names},
     json_flag_type = {option_parse_second_word, option_no_json, output_names};
@@ -112,6 +115,9 @@ static const struct option_row {
      "random in proportion to their shares"},
     {"level", 0, "LEVEL", 2, &level_type, FIELD(level), 0, 0, BIT(GET) | BIT(MIXED),
      "Consistency of reads: linearizable (default), lease, sequential or stale"},
+    {"fresh", 0, "none|file|directory", 2, &fresh_type, FIELD(fresh), 0, 0, BIT(LOCK),
+     "lock: each acquire creates an ephemeral file with a new name, or also its directory "
+     "(default none)"},
     {"reads", 0, "PERCENT", 2, &number_type, FIELD(reads), 0, 100, BIT(MIXED),
      "mixed: share of reads among all operations (default 90)"},
     {"names", 0, "N", 2, &number_type, FIELD(names), 1, ITEMS_MAX, BIT(MIXED),

@@ -9,6 +9,7 @@
 #include "tools/lockbench/load.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 
 enum {
@@ -176,15 +177,28 @@ static enum lockd_rc begin_get(struct worker *w)
     return lockd_get_async(w->client, w->name, &options, OP_MS, on_done, w);
 }
 
+static enum lockd_rc begin_acquire(struct worker *w)
+{
+    const enum fresh fresh = w->load->settings->fresh;
+    const struct lockd_lock_options options = {.size = sizeof options,
+                                               .create = true,
+                                               .ephemeral = fresh != FRESH_NONE,
+                                               .parents = fresh == FRESH_DIRECTORY};
+    if (fresh != FRESH_NONE) {
+        snprintf(w->name, sizeof w->name, BENCH_FOLDER "/%" PRIx64 "%s", ++w->load->fresh_name,
+                 fresh == FRESH_DIRECTORY ? "/lock" : "");
+    }
+    return lockd_acquire_async(w->session, w->name, &options, OP_MS, on_acquired, w,
+                               /* ret_lock= */ NULL);
+}
+
 static enum lockd_rc begin_call(struct worker *w)
 {
-    static const struct lockd_lock_options options = {.size = sizeof options, .create = true};
     struct load *l = w->load;
     switch (l->settings->workload) {
     case WORKLOAD_LOCK:
     case WORKLOAD_HANDOFF:
-        return lockd_acquire_async(w->session, w->name, &options, OP_MS, on_acquired, w,
-                                   /* ret_lock= */ NULL);
+        return begin_acquire(w);
     case WORKLOAD_PUT:
         return begin_put(w, on_done);
     case WORKLOAD_GET:

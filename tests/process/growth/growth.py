@@ -19,6 +19,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.argv[1:1] = [str(LOCKD), str(LOCKCTL)]  # The harness reads them when it is imported.
 from harness.cell import Cell
+from cycles import measure_cycles
 from listings import measure_listings
 from panels import Axis, Panel, draw as draw_panels, short
 from steady import steady
@@ -50,6 +51,8 @@ def arguments():
         a constant load for so long, and measure whether the memory of the replicas grows""")
     parser.add_argument("--listings", type=int, metavar="N", help="""instead, measure what
         each listing of lockctl costs with N elements, and with ten times as many""")
+    parser.add_argument("--cycles", type=int, metavar="N", help="""instead, acquire and release
+        N ephemeral locks with different names, and compare them with locks on existing files""")
     parser.add_argument("dimensions", nargs="*", metavar="DIMENSION[=SIZE]",
                         help="only these: " + ", ".join(DIMENSIONS))
     options = parser.parse_args()
@@ -161,6 +164,8 @@ def main():
         return
     if options.listings:
         sys.exit(0 if measure_listings(options.listings) else 1)
+    if options.cycles:
+        sys.exit(0 if measure_cycles(LOCKBENCH, options.cycles, options.quick) else 1)
     with tempfile.TemporaryDirectory() as temporary:
         folder = pathlib.Path(temporary) if options.quick else PLOTS
         path = folder / "growth.tsv"

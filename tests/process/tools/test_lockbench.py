@@ -103,6 +103,24 @@ def _():
         assert len(sizes) > 1 and sizes <= {100, 5000, 262144}, sizes
 
 
+@case("--fresh creates a lock or also its directory for each cycle, and leaves none", seconds=60)
+def _():
+    with Cell(count=1) as cell, cell.client() as client:
+        cell.start()
+
+        def next_instance():
+            return client.call("node.create", name="/ls/local/probe", kind="file",
+                               sequential=True)["stat"]["instance"]
+
+        for fresh, nodes_each in (("file", 1), ("directory", 2)):
+            before = next_instance()
+            result = bench_until(lambda result: result["ops"] >= 10, "lock", "--fresh", fresh,
+                                 *target(cell))
+            assert result["errors"] == 0, result
+            assert next_instance() - before > nodes_each * result["ops"], result
+            assert not client.call("node.list", name="/ls/local/lockbench")["entries"]
+
+
 @case("idle keeps its sessions alive over the requested number of connections", seconds=60)
 def _():
     with shared_cell(**LEASES) as cell:
