@@ -11,6 +11,8 @@ lockd_previous_exe = executable('lockd-previous', '../../lockd/main.c', 'shims/p
   include_directories: root, link_with: shell_lib)
 lockd_before_twophase_exe = executable('lockd-before-twophase', '../../lockd/main.c',
   'shims/before_twophase.c', include_directories: root, link_with: shell_lib)
+lockd_before_ending_exe = executable('lockd-before-ending', '../../lockd/main.c',
+  'shims/before_ending.c', include_directories: root, link_with: shell_lib)
 lockd_next_exe = executable('lockd-next', '../../lockd/main.c', 'shims/next_level.c',
   include_directories: root, link_with: shell_lib)
 change_state_exe = executable('change_state', 'shims/change_state.c', include_directories: root,
@@ -38,6 +40,7 @@ slow_process_tests = [
   'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
+  'mixed_group',
 ]
 process_tests = slow_process_tests + [
   'ending', 'rollout', 'signals', 'ephemeral_library',
@@ -52,7 +55,7 @@ process_needs = [
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
-  fairness_noisy_exe, gate_lib, lockd_before_twophase_exe,
+  fairness_noisy_exe, gate_lib, lockd_before_twophase_exe, lockd_before_ending_exe,
 ]
 rank = process_tests.length()
 foreach name : process_tests

@@ -9,6 +9,7 @@ were killed; a backup; and answers.json, what the release itself answered about 
 tests/process/releases/test_released.py compares these answers with those of today's build.
 """
 
+import copy
 import json
 import pathlib
 import sys
@@ -27,6 +28,7 @@ SETTINGS = {"name": "released", "principals": ("team",)}
 ROOT = "/ls/released"
 LEVEL_TRANSACTIONS = 6  # From here on the cell has what use_transactions() needs.
 LEVEL_ENDING = 9  # And from here on what end_session() needs.
+LEVEL_EPHEMERAL = 10  # And from here on what take_orders() needs.
 DAY_MS = 24 * 3600 * 1000
 
 
@@ -224,6 +226,40 @@ def take_locks(cell):
     return clients
 
 
+def take_orders(cell):
+    """Ephemeral locks in implicit directories, which are held, awaited and in a lock-delay; a
+    directory that was implicit; and an ephemeral file that was replaced.  Returns the sessions."""
+    holder, waiter, old, new = (Client(cell, f"orders {role}")
+                                for role in ("holder", "waiter", "old", "new"))
+    asks = {"create": True, "ephemeral": True, "parents": True}
+    holder.call("lock.acquire", "orders/17/lock", **asks)
+    waiter.send("lock.acquire", "orders/17/lock", **asks)
+    holder.call("lock.acquire", "orders-kept/18/lock", **asks)
+    holder.call("node.put", "orders-kept/paid/18", content="yes", parents=True)
+    for service, address in ((old, "10.0.0.7:80"), (new, "10.0.0.8:80")):
+        service.call("node.open", "orders-service", create="file", ephemeral=True, replace=True,
+                     content=address)
+    failing = Client(cell, "orders failing", lease_ms=1000)
+    failing.call("lock.acquire", "orders-closed/19/lock", lock_delay_ms=60000, **asks)
+    wait_for("the lock-delay of an order",
+             lambda: read_locks(cell)[f"{ROOT}/orders-closed/19/lock"][0].get("delayed"))
+    return {"orders holder": holder, "orders waiter": waiter, "orders old": old, "orders new": new}
+
+
+def without_ephemerals(files):
+    """The answers about files, as a restored cell gives them.  It has no ephemeral node."""
+    gone = [key.removeprefix("node.stat ") for key, answer in files.items()
+            if key.startswith("node.stat ") and answer["stat"].get("ephemeral")]
+    kept = {key: answer for key, answer in copy.deepcopy(files).items()
+            if key.partition(" ")[2] not in gone}
+    for name in gone:
+        for method in ("node.get", "node.stat"):
+            stat = kept.get(f"{method} {name.rpartition('/')[0]}", {}).get("stat")
+            if stat is not None:
+                stat["children"] -= 1
+    return kept
+
+
 def end_session(client, cell, lock=None):
     """Returns the key of a session that an operator has ended, and that may hold a lock."""
     hung = Client(cell, "ending")
@@ -257,10 +293,11 @@ def fill(cell, backup):
             replica.status()["log_first"] > 100 for replica in cell.replicas), 30)
         settings = change_settings(cell)
         ending = [end_session(client, cell)] if level >= LEVEL_ENDING else []
-        in_backup = read_files(cell)
+        orders = take_orders(cell) if level >= LEVEL_EPHEMERAL else {}
+        in_backup = without_ephemerals(read_files(cell))
         done = cell.lockctl("backup", backup, endpoints=cell.master().local)
         assert done.returncode == 0, done
-        clients = take_locks(cell)
+        clients = {**take_locks(cell), **orders}
         if transactions:
             clients.update(take_places(cell))
         if ending:

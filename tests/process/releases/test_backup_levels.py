@@ -25,6 +25,7 @@ from harness.tap import case, main, wait_for
 from harness.writers import Writers
 from wrapper_sample import facts, query
 
+AT_LEVEL_8 = PREVIOUS.with_name("lockd-before-ending")
 NEXT = PREVIOUS.with_name("lockd-next")
 XXH3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
 XXH3.argtypes, XXH3.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
@@ -147,7 +148,7 @@ def greet_as_old_build(sender, receiver):
 @case("while a member runs an old build, every client receives the true state")
 def _():
     with Cell() as cell:
-        master = cell.start(binary=PREVIOUS)  # No old build supports a level above 8.
+        master = cell.start(binary=AT_LEVEL_8)  # No old build supports a level above 8.
         wait_for("the level", lambda: master.status()["level"] == 8)
         old = cell.followers()[0]
         assert first_piece(master)["wrapped"]
@@ -155,13 +156,13 @@ def _():
         assert first_piece(master)["wrapped"]
         greet_as_old_build(old, master)
         master.kill()
-        master.start(binary=PREVIOUS)
+        master.start(binary=AT_LEVEL_8)
         assert "wrapped" not in first_piece(master), "the restart has forgotten the old build"
-        old.start(binary=PREVIOUS)
+        old.start(binary=AT_LEVEL_8)
         wait_for("a wrapper", lambda: "wrapped" in first_piece(master))
         old.kill()
         master.kill()
-        master.start(binary=PREVIOUS)
+        master.start(binary=AT_LEVEL_8)
         assert first_piece(master)["wrapped"]
 
 

@@ -127,6 +127,33 @@ def check_sessions(archive):
         assert sample.ask(client, "node.get", f"{sample.ROOT}/alive") == {"error": "no_node"}
 
 
+def check_orders(archive):
+    """Each ephemeral node goes with its last user.  For samples of level 10 or higher."""
+    with Cell(**sample.SETTINGS, **AS_LOCAL) as cell, cell.client() as client:
+        sessions = open_stores(cell, archive)["sessions"]
+
+        def close(label):
+            client.read("session.close", session=sessions[label]["session"],
+                        request=sessions[label]["requests"] + 1)
+
+        def exists(name):
+            return "stat" in sample.ask(client, "node.stat", f"{sample.ROOT}/{name}")
+
+        close("orders holder")
+        close("orders old")
+        assert exists("orders/17/lock") and exists("orders-service")
+        assert exists("orders-kept/paid/18") and not exists("orders-kept/18")
+        close("orders waiter")
+        close("orders new")
+        assert not exists("orders") and not exists("orders-service")
+        assert exists("orders-closed/19/lock")
+
+
+def has_orders(archive):
+    with tarfile.open(archive) as packed:
+        return "orders holder" in json.load(packed.extractfile("answers.json"))["sessions"]
+
+
 def check_backup(archive):
     with Cell(count=1, **sample.SETTINGS, **AS_LOCAL) as cell:
         answers = unpack(archive, cell.folder)
@@ -202,7 +229,9 @@ for _path in SAMPLES:
     for _what, _check in (
             ("files, access lists, locks and history are whole", check_whole),
             ("sessions go on, and their locks pass to waiters", check_sessions),
-            ("the backup can be restored", check_backup)):
+            ("the backup can be restored", check_backup),
+            *([("ephemeral locks go with their last claim", check_orders)]
+              if has_orders(_path) else [])):
         case(f"data of release {_release}: {_what}", seconds=90)(
             lambda archive=_path, check=_check: check(archive))
 

@@ -27,7 +27,8 @@ from harness.writers import Writers
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 FIRST_RELEASE, PROTECTED_RELEASE = "c09988a", "96b7ea5e"
-NEWEST = 9
+NEWEST = 10
+LEVEL_EPHEMERAL = 10
 LEVEL_ENDING = 9
 LEVEL_GROUPS = 7
 LEVEL_TRANSACTIONS = 6
@@ -132,6 +133,39 @@ def check_ending(cell: Cell, possible: bool) -> None:
             assert expected in str(error), error
 
 
+def check_ephemeral(cell: Cell, possible: bool) -> None:
+    """Below LEVEL_EPHEMERAL the options are refused.  None is ignored, so no node is left."""
+    top = "/ls/local/orders"
+    lock = {"name": f"{top}-1", "create": True, "ephemeral": True}
+    opened = {"name": f"{top}-2", "create": "file", "ephemeral": True, "content": "new"}
+    put = {"content": "x", "parents": True}
+    requests: tuple[tuple[str, dict[str, object]], ...] = (
+        ("lock.acquire", lock),
+        ("lock.acquire", {**lock, "name": f"{top}-3/17/lock", "parents": True}),
+        ("node.open", {**opened, "replace": True}),
+        ("node.open", {**opened, "name": f"{top}/open/file", "parents": True}),
+        ("node.put", {**put, "name": f"{top}/put/file"}),
+        ("node.create", {**put, "name": f"{top}/create/file", "kind": "file"}),
+        ("node.txn", {"then": [{**put, "op": "put", "name": f"{top}/txn/file"}]}),
+    )
+    session = Session(cell.addresses, lease_ms=60000)
+    session.call("node.open", **{**opened, "content": "old"})
+    for method, params in requests:
+        try:
+            session.call(method, **params)
+            assert possible, f"{method} {params} was executed"
+        except RpcError as error:
+            assert not possible and error.name == "not_possible", (method, params, error)
+            assert "older build; upgrade them first" in str(error), error
+    with cell.client() as client:
+        content = client.read("node.get", name=opened["name"])["content"]
+        assert content == ("new" if possible else "old"), content
+        session.close()
+        left = [entry["name"] for entry in client.read("node.list", name="/ls/local")["entries"]
+                if entry["name"].startswith("orders")]
+    assert left == (["orders"] if possible else []), left
+
+
 def check_features(cell, expected_level):
     """What a cell at this level can do, with a new build as its master."""
     assert level(cell) == expected_level
@@ -144,6 +178,7 @@ def check_features(cell, expected_level):
     check_transactions(cell, expected_level >= LEVEL_TRANSACTIONS)
     check_groups(cell, expected_level >= LEVEL_GROUPS)
     check_ending(cell, expected_level >= LEVEL_ENDING)
+    check_ephemeral(cell, expected_level >= LEVEL_EPHEMERAL)
     principals = expected_level >= LEVEL_PRINCIPALS
     user = "local" if cell.plain else USER
     with Watcher(cell.addresses, {"name": "/ls/local/plan"}) as watcher:
