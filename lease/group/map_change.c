@@ -357,7 +357,8 @@ enum group_verdict order_give_up(struct lease_state *l, const struct lease_at *a
         return GROUP_OUTDATED;
     }
     announcements_withdraw_all(l);
-    end_holders(l);
+    end_holders(l); /* First, so that the end of a reservation grants no lock. */
+    twophase_abort_all(l, at);
     keep_overrides_of(l, 0);
     unseal(l);
     group_relocated(l, at, bytes_of(NULL, 0), /* revision= */ 0, /* instances= */ 0);

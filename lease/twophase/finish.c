@@ -243,6 +243,15 @@ bool twophase_free_missing_tops(struct lease_state *l, const struct lease_at *at
     return all_free;
 }
 
+void twophase_abort_all(struct lease_state *l, const struct lease_at *at)
+{
+    struct reservation *r;
+    while ((r = reservation_after(l, 0)) != NULL) {
+        end_reservation(l, at, r, /* commits= */ false, /* succeeded= */ false,
+                        /* ret_result= */ NULL);
+    }
+}
+
 /* Aborts all prepared transactions after a restore from a backup.  The restore changes the state
  * against which they were checked, and their nodes may have migrated to other cells since the
  * backup.  Commit decisions are kept, because participants may still be waiting for them. */

@@ -135,6 +135,9 @@ struct reservation *reservation_of_request(const struct lease_state *l, uint64_t
  * Subtract them before creating a quota, and add them again afterwards. */
 void growth_count_all(struct lease_state *l, int sign);
 
+/* Aborts all prepared transactions, because the group has given this cell up. */
+void twophase_abort_all(struct lease_state *l, const struct lease_at *at);
+
 /* Aborts all prepared transactions.  Call when a backup is restored as a new cell, during the
  * period in which that cell grants no locks. */
 void twophase_restored(struct lease_state *l);

@@ -289,7 +289,8 @@ static void note_position(struct engine *e, const struct wire_reply *reply)
 void call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
-    if ((e->group != NULL || reply_shows_group(reply, e->config.only_given)) &&
+    if ((e->group != NULL ||
+         (reply_shows_group(reply, e->config.only_given) && e->config.only_cell == NULL)) &&
         group_answered(c, now_ms, reply)) {
         return;
     }

@@ -11,7 +11,7 @@ from harness.group import Group
 from harness.outcome import fails, ok
 from harness.programs import BUILD
 from harness.protection import HOST, certificate
-from harness.tap import Threads, case, main
+from harness.tap import Threads, case, main, wait_for
 
 NO_NODE, DENIED = 66, 77
 
@@ -89,6 +89,21 @@ def _() -> None:
         threads.join(120)
         for arguments in given_up:
             come_back(*arguments)
+
+
+@case("each master keeps reading the maps of the other cells, and logs when it can't")
+def _() -> None:
+    with Group("east", "west", "north") as group:
+        group.form()
+        group.kill("north")
+        for name in ("east", "west"):
+            master = group[name].master()
+            wait_for(f"{name} to miss north", lambda m=master: "map_check.failed cell=north"
+                     in m.log(), 20)
+            assert group[name].lockctl("health").returncode == 0
+        group.restart_killed()
+        wait_for("east to read north's map again",
+                 lambda: "map_check.works cell=north" in group["east"].master().log(), 20)
 
 
 main()

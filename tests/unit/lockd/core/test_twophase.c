@@ -374,6 +374,24 @@ static void a_restarted_participant_asks_at_once(void **state)
     scene_free(s);
 }
 
+static void a_coordinator_that_was_given_up_commits_nothing(void **state)
+{
+    (void)state;
+    struct scene *s = scene_start(1);
+    const uint64_t tag = prepare_both(s, 0);
+    char map[128];
+    snprintf(map, sizeof map, "group g\nepoch 9\ncell west %016llx 1 w:1\n",
+             (unsigned long long)id_of(s->west));
+    service_map_read(s->east->replica[0].s, s->east->now_ms, id_of(s->west), 1, word(map));
+    s->east->replica[0].more = true;
+    settle(s->east);
+    assert_int_equal(reserved_in(s->east), 0);
+    carry(s, TWOPHASE_VOTE);
+    assert_int_equal(reply_to(s->east, tag)->rc, LEASE_PAUSED);
+    assert_file(s->east, "d/f", "old");
+    scene_free(s);
+}
+
 /* The next master finds the old master's DECIDE only if a follower has stored it. */
 static void a_deposed_coordinator_reports_what_it_knows(void **state)
 {
@@ -418,6 +436,7 @@ int main(void)
         cmocka_unit_test(a_new_coordinator_aborts_what_is_undecided),
         cmocka_unit_test(a_new_coordinator_repeats_its_decisions),
         cmocka_unit_test(a_restarted_participant_asks_at_once),
+        cmocka_unit_test(a_coordinator_that_was_given_up_commits_nothing),
         cmocka_unit_test(a_deposed_coordinator_reports_what_it_knows),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
