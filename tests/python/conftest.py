@@ -36,6 +36,7 @@ sys.argv[1:] = [str(BUILD / "lockd" / "lockd"), str(BUILD / "tools" / "lockctl")
 from harness.cell import ENVIRONMENT, Cell, Replica, shared_cell
 from harness.group import Group
 from harness.tap import PATIENCE
+from shells import connect, top  # noqa: F401
 from lockd.testing import TemporaryCell
 
 ENVIRONMENT.pop("LD_PRELOAD", None)  # The sanitizer's library is for Python; lockd has its own.

@@ -1,12 +1,11 @@
 # The Python package.  conftest.py gives the tests cells, and prints TAP.
 python_tests = [
-  'chaos', 'conformance', 'delete', 'files', 'fork', 'group', 'locks', 'loss', 'native', 'once',
-  'parsers', 'properties', 'testing',
-  'watch', 'writes',
+  'chaos', 'conformance', 'delete', 'files', 'fork', 'group', 'inspect', 'locks', 'loss', 'native',
+  'once', 'parsers', 'properties', 'register', 'testing', 'tree', 'types', 'watch', 'writes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
-python_fork_tests = ['testing', 'fork']
+python_fork_tests = ['register', 'testing', 'fork']
 # Left to `tools/test.sh --all`.
 python_slow_tests = ['testing', 'chaos', 'conformance', 'group', 'loss', 'native', 'properties']
 

@@ -16,7 +16,6 @@ import pytest
 from harness.cell import Replica
 from harness.group import Group
 from harness.tap import wait_for
-from shells import connect, top  # noqa: F401
 
 import lockd
 import lockd.aio
@@ -125,7 +124,8 @@ def test_unique_names_and_shared_directories(connect: Any, endpoints: str, top: 
 def test_threads_may_update_at_once(endpoints: str, top: str) -> None:
     with lockd.connect(endpoints) as cell, cell.register(top) as registration, \
             concurrent.futures.ThreadPoolExecutor(4) as pool:
-        assert len({stat.generation for stat in pool.map(registration.update, "abcdefgh" * 5)}) == 40
+        stats = list(pool.map(registration.update, "abcdefgh" * 5))
+        assert len({stat.generation for stat in stats}) == len(stats)
         assert registration.registered and registration.content == cell.get(top).content
 
 
@@ -141,13 +141,15 @@ def test_its_own_late_update_is_no_replacement(connect: Any, endpoints: str, rep
     assert registration.registered and cell.get(top).text == "last"
 
 
-def test_it_registers_again_after_an_expiry(temporary: TemporaryCell, connect: Any) -> None:
+@pytest.mark.parametrize("noticed", [True, False])
+def test_it_registers_again_after_an_expiry(temporary: TemporaryCell, connect: Any, noticed: bool
+                                            ) -> None:
     cell = connect()
     kept, once = cell.register("web/kept", "1"), cell.register("web/once", renew=False)
     directory = cell.register("shared", directory=True)
     kept.update("2")
     instances = kept.instance, directory.instance
-    temporary.expire_session()
+    temporary.expire_session(wait=noticed)
     await_renewal(kept, instances[0])
     await_renewal(directory, instances[1])
     await_loss(once)

@@ -69,10 +69,16 @@ def _get(client: Owned, name: str, path: bytes, options: Any, timeout: Optional[
                 answer.revision, bool(answer.cached))
 
 
-def stat(client: Owned, name: str, timeout: Optional[float]) -> Steps[Stat]:
+def stat_at(client: Owned, name: str, level: str, max_age: Optional[float],
+            timeout: Optional[float]) -> Steps[Stat]:
+    return stat(client, name, timeout, read_options(level, max_age))
+
+
+def stat(client: Owned, name: str, timeout: Optional[float], options: Any = ffi.NULL
+         ) -> Steps[Stat]:
     path = full_name(name)
     answer = yield from read(client, name or LOCAL, lambda native, _, ms, note:
-                             lib.lockd_stat_node_async(native, path, ffi.NULL, ms, ANSWERED, note),
+                             lib.lockd_stat_node_async(native, path, options, ms, ANSWERED, note),
                              timeout)
     return more_of(answer)
 
@@ -86,7 +92,7 @@ def exists(client: Owned, name: str, timeout: Optional[float]) -> Steps[bool]:
 
 
 def list_directory(client: Owned, name: str, timeout: Optional[float], after: str = "",
-                   limit: Optional[int] = None) -> Steps[List[Entry]]:
+                   limit: Optional[int] = None, options: Any = ffi.NULL) -> Steps[List[Entry]]:
     path, deadline, last = full_name(name), Deadline(timeout), encode(after)
     if limit is not None and operator.index(limit) < 1:
         raise Invalid(f"limit={limit}; pass 1 or more, or None for all nodes")
@@ -95,7 +101,7 @@ def list_directory(client: Owned, name: str, timeout: Optional[float], after: st
         wanted = 0 if limit is None else min(PAGE_MAX, limit - len(entries))
         answer = yield from read(client, name or LOCAL, lambda native, _, ms, note:
                                  lib.lockd_list_async(native, path, last or ffi.NULL, wanted,
-                                                      ffi.NULL, ms, ANSWERED, note), deadline.left)
+                                                      options, ms, ANSWERED, note), deadline.left)
         entries += [entry_of(answer.entries[i]) for i in range(answer.entries_count)]
         if not answer.more or len(entries) == limit:
             return entries

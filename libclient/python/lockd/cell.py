@@ -213,7 +213,8 @@ class Cell(Locks):
         self._run(writes.mkdir, name, exist_ok, timeout=timeout)
 
     def list(self, name: str = "", timeout: Optional[float] = None, *, recursive: bool = False,
-             after: str = "", limit: Optional[int] = None) -> List[Entry]:
+             after: str = "", limit: Optional[int] = None,
+             level: Level = "linearizable", max_age: Optional[float] = None) -> List[Entry]:
         """The nodes in a directory, in the order of their names: up to `limit`, beginning after the
         name `after`.
 
@@ -221,13 +222,15 @@ class Cell(Locks):
         each request.  The result isn't a snapshot.
 
         Raises: NotFound, Denied, Unavailable, Invalid."""
-        return self._run(tree.list_nodes, name, recursive, after, limit, timeout=timeout)
+        return self._run(tree.list_nodes, name, recursive, after, limit, level, max_age,
+                         timeout=timeout)
 
-    def stat(self, name: str, timeout: Optional[float] = None) -> Stat:
+    def stat(self, name: str, timeout: Optional[float] = None, *,
+             level: Level = "linearizable", max_age: Optional[float] = None) -> Stat:
         """The state of a file or directory.
 
         Raises: NotFound, Denied, Unavailable, Invalid."""
-        return self._run(calls.stat, name, timeout=timeout)
+        return self._run(calls.stat_at, name, level, max_age, timeout=timeout)
 
     def exists(self, name: str, timeout: Optional[float] = None) -> bool:
         """Whether there is such a file or directory.
@@ -253,17 +256,19 @@ class Cell(Locks):
         return Registration(self._connected, node,
                             self._options.timeout if timeout is None else timeout, on_lost)
 
-    def watch(self, name: str, *, recursive: bool = False,
+    def watch(self, name: str, *, recursive: bool = False, children: bool = False,
               kinds: Union[WatchKind, Iterable[WatchKind]] = CHANGES,
-              since: Optional[int] = None) -> Watch:
+              since: Optional[int] = None, old_content: bool = False) -> Watch:
         """Iterates over the changes of a node, or of all below it.  Returns when the watch is set.
 
-        `kinds` are as for `lockctl watch`.  To read and then follow a file without a gap, pass
-        the revision of get() as `since`.
+        With `children`, it covers the nodes directly in a directory.  `kinds` are as for
+        `lockctl watch`.  To read and then follow a file without a gap, pass the revision of get()
+        as `since`.  With `old_content`, a change also has the previous content.
 
         Raises: Denied, Unavailable, Invalid."""
-        return Watch(self._connected, core.WatchOptions(name, recursive, calls.kinds_of(kinds),
-                                                        since)).begin()
+        options = core.WatchOptions(name, recursive, calls.kinds_of(kinds), since, children,
+                                    old_content)
+        return Watch(self._connected, options).begin()
 
     def mirror(self, name: str) -> Mirror:
         """A directory's files as a mapping that follows the cell.  Returns when it is complete.
@@ -400,7 +405,7 @@ os.register_at_fork(after_in_child=_after_fork)
 def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float = 10.0,
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
-            credential: PathLike = None, cache: bool = False,
+            credential: PathLike = None, cache: bool = False, only_given: bool = False,
             on_session: Optional[SessionCallback] = None) -> Cell:
     """A cell, by the addresses of its replicas: "10.0.0.1:7400,10.0.0.2:7400".  Never blocks.
 
@@ -410,9 +415,10 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float
     and `key` are PEM files for TLS, and `credential` is the file of a credential.
 
     With `cache`, get() answers from memory as long as the cell confirms that a file is unchanged.
+    With `only_given`, the client ignores the addresses that the cell reports, as tunnels require.
     `on_session(status)` runs on another thread after each change of the session's state.
 
     Raises: Invalid."""
     return Cell(make_options(endpoints, timeout, lease, label, ca=ca, cert=cert, key=key,
                              tls_name=tls_name, credential=credential, cache=cache,
-                             on_session=on_session))
+                             only_given=only_given, on_session=on_session))

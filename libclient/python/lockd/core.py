@@ -291,6 +291,8 @@ class WatchOptions:
     recursive: bool = False
     kinds: int = 0  # Bits of LOCKD_WATCH_; 0: all.
     since: Optional[int] = None
+    children: bool = False
+    old_content: bool = False
 
 
 def watch(client: Owned, options: WatchOptions, ready_note: Any, timeout: float
@@ -299,9 +301,10 @@ def watch(client: Owned, options: WatchOptions, ready_note: Any, timeout: float
     path, deadline = full_name(options.name), Deadline(timeout)
     native = ffi.new("struct lockd_watch_options *")
     native.size = ffi.sizeof("struct lockd_watch_options")
-    native.scope = lib.LOCKD_SCOPE_SUBTREE if options.recursive else lib.LOCKD_SCOPE_NODE
+    native.scope = (lib.LOCKD_SCOPE_SUBTREE if options.recursive
+                    else lib.LOCKD_SCOPE_CHILDREN if options.children else lib.LOCKD_SCOPE_NODE)
     native.watched = options.kinds
-    native.content = True
+    native.content, native.old_content = True, bool(options.old_content)
     native.from_given = options.since is not None
     setattr(native, "from", options.since or 0)
     native.ready = ffi.addressof(lib, "note_ready")

@@ -29,6 +29,7 @@ from lockd.written import Written
 T = TypeVar("T")
 
 POLL = 0.5  # How often the follower checks the session, and retries a renewal.
+REPAIR = 10.0  # How long one attempt of the follower may take.
 TURN = 0.005  # How often a call checks whether the one before it has finished.
 ATTEMPTS_MAX = 8  # To open the node, if other clients keep changing it.
 UNIQUE_BYTES = 8
@@ -133,9 +134,11 @@ class RegistrationBase:
         return RegistrationLost(f"{self.name}: the registration has ended, because "
                                 f"{self._reasons[0]}; call register() to take the name again")
 
-    def _log_loss(self) -> bool:
+    def _log_loss(self, cell_is_closed: bool) -> bool:
         """Returns whether the registration was lost, rather than closed."""
-        lost = self._pid == os.getpid() and self._reasons[0] != _CLOSED
+        if cell_is_closed:
+            self._handle = None  # It would keep the library's client.
+        lost = self._pid == os.getpid() and self._reasons[0] != _CLOSED and not cell_is_closed
         if lost:
             log(logging.WARNING, "the registration of %s is lost: %s", self.name, self._reasons[0])
         return lost
@@ -209,7 +212,7 @@ class RegistrationBase:
             self._doubtful |= (change.kind not in (ChangeKind.CREATED, ChangeKind.WRITTEN) or
                                (change.instance, change.generation) >
                                (self._instance, self._generation))
-        yield from self._repair(client, Deadline(None))
+        yield from self._repair(client, Deadline(REPAIR))
 
     def _put(self, client: Owned, data: bytes, deadline: Deadline) -> Steps[Optional[Stat]]:
         """None: nothing was written, because the node's state is uncertain."""
@@ -264,10 +267,16 @@ class RegistrationBase:
                 return  # An earlier renewal has created it, and lost its answer and its handle.
             yield from self._renew(client, deadline)
         elif file is None or file.stat.instance != self._instance:
-            if handle.session.valid_for == 0:
-                return  # The next KeepAlive shows whether the session has expired.
+            if not (yield from self._session_lives(handle.owned, deadline)):
+                return
             self._end("the node was deleted" if file is None else _REPLACED)
         self._doubtful = False
+
+    def _session_lives(self, handle: Owned, deadline: Deadline) -> Steps[bool]:
+        """The handle's node is gone, so this write fails.  Its error shows why the node went."""
+        answer = yield lambda note: lib.lockd_handle_put_async(
+            handle.pointer, b"", 0, self._generation, deadline.left_ms, ANSWERED, note)
+        return answer.rc in (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_STALE, lib.LOCKD_E_DENIED)
 
     def _renew(self, client: Owned, deadline: Deadline) -> Steps[None]:
         self._unconfirmed = {self._content}

@@ -49,11 +49,13 @@ class Options:
     credential: Optional[str]
     cache: bool = False
     on_session: Optional[SessionCallback] = None
+    only_given: bool = False
 
     def to_native(self, keep: List[Any]) -> Any:
         """The struct for lockd_client_new().  It is valid as long as `keep` is."""
         options = ffi.new("struct lockd_client_options *")
         options.size = ffi.sizeof("struct lockd_client_options")
+        options.only_given = bool(self.only_given)
         source = self if redirect is None else redirect(self)
         for member in (*_VARIABLES, "label"):
             value = getattr(source, member)
@@ -68,7 +70,7 @@ redirect: Optional[Callable[[Options], Options]] = None
 
 
 def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lease: float,
-                 label: Optional[str], *, cache: bool = False,
+                 label: Optional[str], *, cache: bool = False, only_given: bool = False,
                  on_session: Optional[SessionCallback] = None,
                  **files: Union[str, os.PathLike[str], None]) -> Options:
     """Raises Invalid with the reason, without contacting the cell."""
@@ -92,7 +94,7 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
         if name in ("ca", "cert", "key", "credential") and "\n" in (value or ""):
             raise Invalid(f"{name}: pass the name of a file, not its content")  # A secret.
     options = Options(timeout=timeout, lease=lease, label=label, cache=cache,
-                      on_session=on_session, **texts)
+                      only_given=only_given, on_session=on_session, **texts)
     _check(options)
     return options
 

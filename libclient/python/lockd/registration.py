@@ -88,9 +88,7 @@ class Registration(RegistrationBase):
         finally:
             self._end()
             self._watch.close()
-        if not self._log_loss():
-            return
-        if self._on_lost is not None:
+        if self._log_loss(self._link.closed) and self._on_lost is not None:
             try:
                 self._on_lost(self)
             except Exception:

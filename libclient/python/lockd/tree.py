@@ -36,22 +36,25 @@ def _below(name: str, child: str) -> str:
 
 
 def list_nodes(client: Owned, name: str, recursive: bool, after: str, limit: Optional[int],
-               timeout: Optional[float]) -> Steps[List[Entry]]:
+               level: str, max_age: Optional[float], timeout: Optional[float]
+               ) -> Steps[List[Entry]]:
+    options = calls.read_options(level, max_age)
     if not recursive:
-        return calls.list_directory(client, name, timeout, after, limit)
+        return calls.list_directory(client, name, timeout, after, limit, options)
     if after or limit is not None:
         raise Invalid("a recursive list takes neither after nor limit; list each directory instead")
-    return list_tree(client, name, timeout)
+    return list_tree(client, name, timeout, options)
 
 
-def list_tree(client: Owned, name: str, timeout: Optional[float]) -> Steps[List[Entry]]:
+def list_tree(client: Owned, name: str, timeout: Optional[float], options: Any = ffi.NULL
+              ) -> Steps[List[Entry]]:
     """All nodes below a directory.  Each directory is followed by what it contains."""
     full_name(name)  # Refuses a wrong one.
     ms = milliseconds(timeout)
 
     def begin(directory: str, after: str) -> Begin:
         path, last = full_name(_below(name, directory)), after.encode() or ffi.NULL
-        return lambda note: lib.lockd_list_async(client.pointer, path, last, 0, ffi.NULL, ms,
+        return lambda note: lib.lockd_list_async(client.pointer, path, last, 0, options, ms,
                                                  ANSWERED, note)
 
     entries: List[Entry] = []

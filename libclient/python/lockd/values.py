@@ -132,6 +132,9 @@ class Change:
     failed: bool = False  # The lock was lost, not released.
     principal: str = ""  # Of the client that made the change.
     modified: Optional[datetime.datetime] = None
+    ephemeral: bool = False
+    session: str = ""  # For a change of the lock: the id of the holder or waiter.
+    old_content: Optional[bytes] = None  # As `content`, for watch(old_content=True).
 
     @property
     def text(self) -> Optional[str]:
@@ -221,10 +224,11 @@ def change_of(event: Any, given: str) -> Change:
     if kind is ChangeKind.GAP:
         return Change(kind, "", event.revision)
     content = None if event.content == ffi.NULL else bytes_of(event.content, event.content_size)
+    old = None if event.old_content == ffi.NULL else bytes_of(event.old_content, event.old_size)
     return Change(kind, shown_name(text_of(event.name), given), event.revision,
                   event.kind == lib.LOCKD_DIRECTORY, event.instance, event.generation, event.size,
                   content, event.count, event.token, event.failed, text_of(event.principal),
-                  time_of(event.modified_ms))
+                  time_of(event.modified_ms), event.ephemeral, text_of(event.session), old)
 
 
 def next_change(watch: Any, given: str) -> Optional[Change]:

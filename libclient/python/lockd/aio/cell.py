@@ -205,8 +205,8 @@ class Cell(Locks):
         await self._run(writes.mkdir, name, exist_ok, timeout=timeout)
 
     async def list(self, name: str = "", timeout: Optional[float] = None, *,
-                   recursive: bool = False, after: str = "", limit: Optional[int] = None
-                   ) -> List[Entry]:
+                   recursive: bool = False, after: str = "", limit: Optional[int] = None,
+                   level: Level = "linearizable", max_age: Optional[float] = None) -> List[Entry]:
         """The nodes in a directory, in the order of their names: up to `limit`, beginning after the
         name `after`.
 
@@ -214,13 +214,15 @@ class Cell(Locks):
         each request.  The result isn't a snapshot.
 
         Raises: NotFound, Denied, Unavailable, Invalid."""
-        return await self._run(tree.list_nodes, name, recursive, after, limit, timeout=timeout)
+        return await self._run(tree.list_nodes, name, recursive, after, limit, level, max_age,
+                               timeout=timeout)
 
-    async def stat(self, name: str, timeout: Optional[float] = None) -> Stat:
+    async def stat(self, name: str, timeout: Optional[float] = None, *,
+                   level: Level = "linearizable", max_age: Optional[float] = None) -> Stat:
         """The state of a file or directory.
 
         Raises: NotFound, Denied, Unavailable, Invalid."""
-        return await self._run(calls.stat, name, timeout=timeout)
+        return await self._run(calls.stat_at, name, level, max_age, timeout=timeout)
 
     async def exists(self, name: str, timeout: Optional[float] = None) -> bool:
         """Whether there is such a file or directory.
@@ -245,17 +247,19 @@ class Cell(Locks):
         return Registration(self, self._connected(), node,
                             self._options.timeout if timeout is None else timeout)
 
-    def watch(self, name: str, *, recursive: bool = False,
+    def watch(self, name: str, *, recursive: bool = False, children: bool = False,
               kinds: Union[WatchKind, Iterable[WatchKind]] = CHANGES,
-              since: Optional[int] = None) -> Watch:
+              since: Optional[int] = None, old_content: bool = False) -> Watch:
         """Iterates over the changes of a node, or of all below it, from the first `await` on.
 
-        `kinds` are as for `lockctl watch`.  To read and then follow a file without a gap, pass
-        the revision of get() as `since`.
+        With `children`, it covers the nodes directly in a directory.  `kinds` are as for
+        `lockctl watch`.  To read and then follow a file without a gap, pass the revision of get()
+        as `since`.  With `old_content`, a change also has the previous content.
 
         Raises: Denied, Unavailable, Invalid."""
-        return Watch(self._connected(), core.WatchOptions(name, recursive, calls.kinds_of(kinds),
-                                                          since))
+        options = core.WatchOptions(name, recursive, calls.kinds_of(kinds), since, children,
+                                    old_content)
+        return Watch(self._connected(), options)
 
     def mirror(self, name: str) -> Mirror:
         """`await` it for a directory's files as a mapping that follows the cell.
@@ -370,11 +374,11 @@ class Cell(Locks):
 def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float = 10.0,
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
-            credential: PathLike = None, cache: bool = False,
+            credential: PathLike = None, cache: bool = False, only_given: bool = False,
             on_session: Optional[SessionCallback] = None) -> Cell:
     """A cell.  It takes the arguments of lockd.connect().  Never waits.
 
     Raises: Invalid."""
     return Cell(make_options(endpoints, timeout, lease, label, ca=ca, cert=cert, key=key,
                              tls_name=tls_name, credential=credential, cache=cache,
-                             on_session=on_session))
+                             only_given=only_given, on_session=on_session))

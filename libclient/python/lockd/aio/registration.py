@@ -102,7 +102,7 @@ class Registration(RegistrationBase):
         finally:
             self._end()
             self._watch.close()
-        self._log_loss()
+        self._log_loss(self._link.closed)
 
     async def _next_change(self) -> Optional[Change]:
         try:
