@@ -108,7 +108,8 @@ PARAMETERS: dict[str, tuple[Check, str]] = {
     "lease_ms": (_is_number(*LEASE_MS), "an integer from 1000 to 60000"),
     "label": (_is_label, "a string of at most 128 bytes without control characters"),
     "cache": (lambda value: isinstance(value, bool), "true or false"),
-    "create": (lambda value: isinstance(value, bool), "true or false"),
+    **dict.fromkeys(("create", "ephemeral", "parents"),
+                    (lambda value: isinstance(value, bool), "true or false")),
     "mode": (_matches("exclusive|shared"), '"exclusive" or "shared"'),
     "wait_ms": (_is_number(0, 2**32 - 1), "an integer from 0, which is a try, to 4294967295; "
                                           "leave it out to wait forever"),
@@ -126,7 +127,7 @@ METHODS = {
     "session.keepalive": ("session", ""),
     "session.close": ("session request", "ack"),
     "lock.acquire": ("name session request",
-                     "ack mode wait_ms create lock_delay_ms handle if_instance"),
+                     "ack mode wait_ms create ephemeral parents lock_delay_ms handle if_instance"),
     "lock.release": ("name session request token", "ack handle"),
     "lock.cancel": ("session request cancel", "ack"),
     "lock.check": ("sequencer", ""),
