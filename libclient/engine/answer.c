@@ -293,7 +293,7 @@ struct answer *answer_fill(struct answer *a, enum lockd_rc rc, const struct wire
     a->public.succeeded = reply->succeeded;
     a->public.refused_place = reply->refused_place;
     answer_detail(a, reply->message);
-    if (a->public.unsupported && reply->error != WIRE_NOT_POSSIBLE) {
+    if (a->public.unsupported && reply->error == WIRE_INVALID_PARAMS) {
         char refusal[sizeof a->detail];
         JOIN(refusal, a->detail);
         JOIN(a->detail, "the cell runs an older lockd (", refusal, "); upgrade its replicas");

@@ -45,7 +45,7 @@ foreach unit : [
    ['cache', 'cache_model', 'deletion', 'engine', 'handle', 'level', 'link', 'lock', 'model',
     'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/group', engine_libs, ['route', 'session', 'twophase', 'all_cells', 'watch']],
-  ['libclient/engine', wire_lib, ['cache_table']], # It includes the sources that it tests.
+  ['libclient/engine', engine_libs, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs, fence_lib],
    ['cached', 'callbacks', 'driver', 'environment', 'fork', 'fork_stamp', 'group', 'invalid',
     'paused', 'txn']],
