@@ -30,4 +30,5 @@ foreach file : [
   import('fs').copyfile(file, install: true, install_dir: python_dir)
 endforeach
 subdir('aio')
+subdir('recipes')
 subdir('testing')

@@ -1,6 +1,6 @@
 foreach file : [
   '__init__.py', 'cell.py', 'held.py', 'jobs.py', 'leftover.py', 'locks.py', 'loop.py', 'mirror.py',
-  'registration.py', 'streams.py',
+  'recipes.py', 'registration.py', 'streams.py',
 ]
   import('fs').copyfile(file, install: true, install_dir: python_dir / 'aio')
 endforeach
