@@ -152,7 +152,8 @@ foreach name, loop : {
   endif
 endforeach
 
-# musl lacks sem_clockwait().
-if python_dep.found() and cc.has_function('sem_clockwait')
+# musl lacks sem_clockwait(), and a free-threaded Python lacks the stable ABI.
+if (python_dep.found() and cc.has_function('sem_clockwait') and
+    '@0@'.format(python3.get_variable('Py_GIL_DISABLED', 0)) != '1')
   subdir('python/lockd')
 endif

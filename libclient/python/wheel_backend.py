@@ -12,7 +12,13 @@ import os
 import pathlib
 import shutil
 import sys
+import sysconfig
 import tempfile
+
+# Only CPython with the GIL has the stable ABI, which the wheel's tag promises.
+if sys.implementation.name != "cpython" or sysconfig.get_config_var("Py_GIL_DISABLED"):
+    sys.exit("lockd needs CPython 3.9 or later with the GIL; free-threaded builds, such as "
+             "python3.13t, and PyPy can't load its module.  Use a regular build of CPython.")
 
 import mesonpy  # type: ignore[import]
 

@@ -93,11 +93,24 @@ def _() -> None:
         module = pathlib.Path(folder) / "lockd" / "_native.abi3.so"
         symbols = run("nm", "-D", "--defined-only", "--format=just-symbols", module).stdout
         assert symbols.split() == [b"PyInit__native"], symbols
-        done = run("env", "-C", folder, sys.executable, "-c", "import lockd.aio\n"
+        done = run("env", "-C", folder, sys.executable, "-c",
+                   "import lockd.aio.recipes, lockd.testing.keeper\n"
                    "open('libraries', 'w').write(open('/proc/self/maps').read())")
         assert done.returncode == 0, done
         libraries = (pathlib.Path(folder) / "libraries").read_text()
         assert str(module) in libraries and "liblockd" not in libraries, libraries
+        sources = ROOT / "libclient" / "python"
+        missing = [path for path in sources.glob("lockd/**/*.py")
+                   if not (folder / path.relative_to(sources)).exists()]
+        assert not missing, missing
+
+
+@case("a free-threaded Python gets a reason instead of a wheel")
+def _() -> None:
+    done = run("env", "-C", ROOT / "libclient" / "python", sys.executable, "-Bc",
+               "import sysconfig; sysconfig.get_config_vars()['Py_GIL_DISABLED'] = 1\n"
+               "import wheel_backend")
+    assert done.returncode == 1 and b"free-threaded builds" in done.stderr, done
 
 
 # --------------------------------------------------------------- the container
