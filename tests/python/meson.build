@@ -2,12 +2,16 @@
 python_tests = [
   'chaos', 'conformance', 'delete', 'files', 'fork', 'group', 'inspect', 'locks', 'loss', 'native',
   'once', 'parsers', 'properties', 'register', 'testing', 'tree', 'types', 'watch', 'writes',
+  'manual', 'recipes', 'shop',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
-python_fork_tests = ['register', 'testing', 'fork']
+python_fork_tests = ['shop', 'register', 'testing', 'fork']
 # Left to `tools/test.sh --all`.
-python_slow_tests = ['testing', 'chaos', 'conformance', 'group', 'loss', 'native', 'properties']
+python_slow_tests = [
+  'chaos', 'conformance', 'group', 'loss', 'manual', 'native', 'properties', 'recipes', 'shop',
+  'testing',
+]
 
 python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytest'],
   required: false)

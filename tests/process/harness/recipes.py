@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""recipes.py -- plays faults for the five programs of docs/python.md, or for the same programs
-with other clients.
+"""recipes.py -- plays faults for the five programs of docs/python-recipes.md, or for the same
+programs with other clients.
 
 Two instances of each program run, A and B.  A has the lock when the fault comes.
 """
@@ -21,7 +21,7 @@ from harness.tap import PATIENCE
 from harness.user import give_away, unprivileged
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-PAGE = ROOT / "docs" / "python.md"
+PAGES = sorted((ROOT / "docs").glob("python*.md"))
 RECIPES = ("leader", "cron", "config", "fence", "scheduler")
 FAULTS = ("leader killed", "client stopped", "network cut")
 PATIENT = 30.0  # So long may it take until an instance is back.
@@ -69,15 +69,15 @@ class Outcome(NamedTuple):
 
 
 def blocks(language: str) -> Dict[str, str]:
-    """The programs of the page, by the name that follows the language."""
-    found = re.findall(rf"^```{language} ?(\w*)\n(.*?)^```$", PAGE.read_text(),
-                       re.MULTILINE | re.DOTALL)
+    """The programs of the manual, by the name that follows the language."""
+    text = "".join(page.read_text() for page in PAGES)
+    found = re.findall(rf"^```{language} ?(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
     return dict(found)
 
 
 def write_programs(folder: pathlib.Path, names: Sequence[str] = RECIPES
                    ) -> Dict[str, pathlib.Path]:
-    """Writes programs of the page into a folder."""
+    """Writes programs of the manual into a folder."""
     sources = {}
     for name, source in blocks("python").items():
         if name in names:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The programs on docs/python.md do what the page says, whatever fails."""
+"""The programs of the Python manual do what it says, whatever fails."""
 
 import pathlib
 import subprocess
@@ -9,7 +9,7 @@ import tempfile
 from harness import protection
 from harness.cell import STEADY, Cell, shared_cell
 from harness.instances import Network, enter_namespace
-from harness.recipes import FAULTS, PAGE, RECIPES, Lockd, Play, blocks, write_programs
+from harness.recipes import FAULTS, RECIPES, Lockd, Play, blocks, write_programs
 from harness.scenarios import needs_package
 from harness.tap import PATIENCE, Threads, case, main, note
 
@@ -69,19 +69,6 @@ def _():
                               timeout=20 * PATIENCE)
         first, second = done.stdout.decode().splitlines()
         assert first.startswith("mine alone, under token ") and second == "8080", done
-
-
-@case("the page has all names of the package")
-def _():
-    needs_package()
-    with shared_cell(1) as cell:
-        script = ("import lockd; print(*lockd.__all__, *(name for kind in (lockd.Cell, lockd.Held, "
-                  "lockd.Term, lockd.Mirror) for name in vars(kind) if name[0] != '_'))")
-        done = subprocess.run(["/usr/bin/python3", "-c", script], env=Lockd(cell).environment,
-                              capture_output=True, check=True, timeout=20 * PATIENCE)
-        text = PAGE.read_text()
-        missing = [name for name in done.stdout.decode().split() if name not in text]
-        assert not missing, missing
 
 
 NETWORK = Network() if enter_namespace(sys.argv) else None

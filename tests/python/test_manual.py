@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The examples of the Python manual run, and print what their comments say."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import subprocess
+import sys
+from typing import Callable, Iterator
+
+import pytest
+from harness.recipes import PAGES, RECIPES, blocks
+
+import lockd
+import lockd.recipes
+import lockd.testing
+
+EXAMPLES = blocks("python")
+# Run by process-recipes, by test_shop.py, and by tests of their own below.
+ELSEWHERE = {*RECIPES, "jobs", "start", "shop", "conftest", "test_shop", "barrier", "service",
+             "discovery"}
+
+Start = Callable[..., "subprocess.Popen[str]"]
+
+
+@pytest.fixture(scope="module")
+def shared() -> Iterator[lockd.testing.TemporaryCell]:
+    with lockd.testing.TemporaryCell(1) as cell:
+        yield cell
+
+
+@pytest.fixture
+def start(shared: lockd.testing.TemporaryCell) -> Iterator[Start]:
+    with shared.isolated(), contextlib.ExitStack() as stack:
+        def run(source: str, *arguments: str) -> subprocess.Popen[str]:
+            process = stack.enter_context(subprocess.Popen(
+                [sys.executable, "-Buc", source, *arguments], stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT, text=True))
+            stack.callback(process.kill)
+            return process
+
+        yield run
+
+
+@pytest.mark.parametrize("name", sorted(set(EXAMPLES) - ELSEWHERE))
+def test_an_example_prints_what_it_says(start: Start, name: str) -> None:
+    source = EXAMPLES[name]
+    program = start(source if "import lockd" in source else
+                    f"import lockd\ncell = lockd.connect()\n{source}")
+    output = program.communicate()[0]
+    assert (program.returncode, output.splitlines()) == (0, re.findall("# Prints: (.*)", source))
+
+
+def test_three_programs_pass_the_barrier(start: Start) -> None:
+    programs = [start(EXAMPLES["barrier"]) for _ in range(3)]
+    assert [program.communicate()[0] for program in programs] == ["load\ncompute\n"] * 3
+
+
+def test_clients_discover_a_service_through_its_restart_and_death(
+        start: Start, shared: lockd.testing.TemporaryCell) -> None:
+    def await_addresses(addresses: str) -> None:
+        assert f"{addresses}\n" in client.stdout
+
+    client = start(EXAMPLES["discovery"])
+    first = start(EXAMPLES["service"], "a", "10.0.0.1:80")
+    start(EXAMPLES["service"], "b", "10.0.0.2:80")
+    await_addresses("10.0.0.1:80 10.0.0.2:80")
+    first.kill()
+    restarted = start(EXAMPLES["service"], "a", "10.0.0.3:80")
+    await_addresses("10.0.0.2:80 10.0.0.3:80")
+    restarted.kill()
+    shared.expire_session()
+    await_addresses("10.0.0.2:80")  # It is alive, so it registers again.
+    shared.kill_master()
+    shared.restart()
+    start(EXAMPLES["service"], "a", "10.0.0.4:80")
+    await_addresses("10.0.0.2:80 10.0.0.4:80")
+
+
+def test_each_example_has_its_own_name() -> None:
+    names = [name for page in PAGES for name in re.findall("```python ?(.*)", page.read_text())]
+    assert sorted(names) == sorted(set(EXAMPLES) - {""}) and ELSEWHERE <= set(names)
+
+
+def test_the_manual_has_all_public_names() -> None:
+    kinds = (lockd.Cell, lockd.Term, lockd.HeldAll, lockd.Mirror, lockd.Registration,
+             lockd.recipes.Queue, lockd.recipes.Barrier, lockd.testing.TemporaryCell)
+    names = {*lockd.__all__, *lockd.recipes.__all__, *(name for kind in kinds for name in dir(kind))}
+    words = set(re.findall(r"\w+", "".join(page.read_text() for page in PAGES)))
+    assert not {name for name in names - words - set(dir(dict)) if name[0] != "_"}
