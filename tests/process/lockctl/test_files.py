@@ -7,7 +7,7 @@ import signal
 
 from harness.cell import LOCKCTL, shared_cell
 from harness.group import Group
-from harness.line_proxy import Meddler
+from harness.line_proxy import LineProxy, Meddler
 from harness.outcome import fails, ok
 from harness.program import Program
 from harness.tap import PATIENCE, case, main
@@ -232,6 +232,21 @@ def _():
         assert names_in(cell, "p/txn") == ["a"]
 
 
+class OldCell(LineProxy):
+    """Makes the replica refuse the member `parents` as unknown."""
+
+    def change(self, line, to_replica):
+        return line.replace(b'"parents"', b'"unknown"') if to_replica else line
+
+
+@case("mkdir -p works with a cell that can't create parents, and put -p says why it doesn't")
+def _():
+    with shared_cell(count=1) as cell, OldCell(cell.master()) as proxy:
+        ok(cell.lockctl("mkdir", "-p", "old/a/b", endpoints=proxy.address))
+        fails(USAGE, cell.lockctl("put", "-p", "old/c/d", "x", endpoints=proxy.address), "upgrade")
+        assert names_in(cell, "old") == ["a", "a/b"]
+
+
 @case("an ephemeral lock leaves nothing but its history, and a full quota recommends it")
 def _():
     with shared_cell(count=1) as cell:
@@ -243,6 +258,8 @@ def _():
             assert "orders/eu/1" in ok(cell.lockctl("locks"))
             end(lock)
         assert names_in(cell, "orders") == []
+        fails(NO_NODE, cell.lockctl("locks", "orders/2"), "the lock is free")
+        assert "ephemeral file deleted" in ok(cell.lockctl("history", "orders/2"))
         assert [event["kind"] for event in lines_of(cell, "history", "orders/2")] == [
             "created", "granted", "deleted"]
         again = ("lock", "--ephemeral", "orders/2", "-c", "echo $LOCKD_TOKEN")

@@ -31,6 +31,12 @@ static enum lockd_rc read_page(struct claim_reader *r, const char *name, uint64_
 static enum exit_code fail(const struct claim_reader *r, const char *name, enum lockd_rc rc,
                            const struct lockd_answer *answer)
 {
+    if (rc == LOCKD_E_NO_NODE && !r->quiet) {
+        print_error(r->ctl, name,
+                    "there is no such node, so the lock is free; an ephemeral lock exists only "
+                    "while it is in use, and lockctl history shows its past holders");
+        return EXIT_NO_NODE;
+    }
     return r->quiet ? EXIT_OTHER
                     : report_failure(r->ctl, name, rc, answer, /* creates= */ false);
 }

@@ -232,7 +232,9 @@ static const char *text_of_change(const struct lockd_event *event)
     case LOCKD_WRITTEN:
         return "written";
     case LOCKD_DELETED:
-        return event->failed ? "expired" : "deleted";
+        return event->failed                                   ? "expired"
+               : event->ephemeral && event->kind == LOCKD_FILE ? "ephemeral file deleted"
+                                                               : "deleted";
     case LOCKD_ACL_CHANGED:
         return "access changed";
     case LOCKD_GRANTED:
