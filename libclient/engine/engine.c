@@ -69,8 +69,8 @@ const char *engine_check_endpoints(const char *endpoints, uint32_t *ret_number)
 
 enum lockd_rc engine_new(const struct engine_config *config, struct engine **ret_engine)
 {
-    if (config->endpoints == NULL || config->drift_ppm >= ENGINE_DRIFT_PPM_LIMIT ||
-        config->connect_ms == 0 ||
+    if (config->endpoints == NULL || config->connect_ms == 0 ||
+        config->drift_ppm >= ENGINE_DRIFT_PPM_LIMIT ||
         (config->only_cell != NULL && endpoints_name_local(config->endpoints))) {
         return LOCKD_E_INVALID;
     }

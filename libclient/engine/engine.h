@@ -41,7 +41,8 @@
  * same times, give the same output byte for byte.  `now_ms` never decreases, and it
  * includes the time for which the host was suspended.  Not thread-safe.  Memory comes from
  * malloc().  When there is none, either the call returns LOCKD_E_NO_MEMORY and changes
- * nothing, or the engine drops the connection.
+ * nothing, or the engine drops the connection.  A call that returns LOCKD_E_INVALID also records
+ * its reason for the calling thread (invalid.h).
  */
 #ifndef LIBCLIENT_ENGINE_ENGINE_H
 #define LIBCLIENT_ENGINE_ENGINE_H

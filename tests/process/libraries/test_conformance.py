@@ -63,7 +63,7 @@ def scenarios() -> list[str]:
 
 @case("liblockd and the Python program on docs/client.md pass all scenarios", seconds=90)
 def _() -> None:
-    clients = ((LOCKCTL, "lock", "backup", "--", *JOB), python_client())
+    clients = ((LOCKCTL, "lock", "--ephemeral", "-p", "backup", "--", *JOB), python_client())
     with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
         found = list(pool.map(lambda command: failures(*command), clients))
     assert found == [{}, {}], found

@@ -367,7 +367,7 @@ static void stat_shows_owner_quota_and_time(void **state)
     expect_reply(
         *state, &reply,
         "\"index\":[0,0],\"owner\":\"web\",\"owner_quota\":{\"principal\":\"web\",\"bytes\":9,"
-        "\"used_nodes\":0,\"used_bytes\":0},\"ttl_ms\":5000,\"quota\":{\"name\":"
+        "\"used_nodes\":0,\"used_bytes\":0},\"ttl_ms\":5000,\"ttl_left_ms\":1,\"quota\":{\"name\":"
         "\"/ls/a/d\",\"nodes\":7,\"used_nodes\":0,\"used_bytes\":0}}");
 }
 
