@@ -7,7 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-static _Thread_local char last_reason[INVALID_REASON_MAX];
+/* Not empty, also because mold 1.10 can link a program wrongly if all of its thread-local data is
+ * zero. */
+static _Thread_local char last_reason[INVALID_REASON_MAX] = "no call has been invalid";
 
 void invalid_record(const char *prefix, const char *reason)
 {
