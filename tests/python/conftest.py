@@ -33,6 +33,7 @@ sys.path[:0] = [PACKAGE, str(ROOT / "tests" / "process")]
 os.environ["PYTHONPATH"] = PACKAGE
 sys.argv[1:] = [str(BUILD / "lockd" / "lockd"), str(BUILD / "tools" / "lockctl")]  # The harness's.
 
+from documented import checked_calls, documented_errors  # noqa: F401; they are fixtures.
 from harness.cell import ENVIRONMENT, Cell, Replica, shared_cell
 from harness.group import Group
 from harness.tap import PATIENCE

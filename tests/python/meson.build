@@ -1,8 +1,8 @@
 # The Python package.  conftest.py gives the tests cells, and prints TAP.
 python_tests = [
-  'chaos', 'conformance', 'delete', 'files', 'fork', 'group', 'inspect', 'locks', 'loss', 'native',
-  'once', 'parsers', 'properties', 'register', 'testing', 'tree', 'types', 'watch', 'writes',
-  'manual', 'recipes', 'shop',
+  'chaos', 'conformance', 'decorator', 'delete', 'ephemeral_locks', 'errors', 'files', 'fork',
+  'group', 'inspect', 'lock_all', 'locks', 'loss', 'manual', 'native', 'nested', 'once', 'parsers',
+  'properties', 'recipes', 'register', 'shop', 'testing', 'tree', 'types', 'watch', 'writes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
@@ -40,8 +40,8 @@ if python_with_pytest.found() and is_variable('python_native')
                   python_with_pytest.full_path(), '-B',
                   '-m', 'pytest', '-p', 'no:terminalreporter', '-p', 'no:cacheprovider',
                   '--capture=no', files('test_' + name + '.py')],
-           depends: [lockd_exe, lockctl_exe, python_native], env: python_env,
-           suite: suites, protocol: 'tap', timeout: 0)
+           depends: [lockd_exe, lockctl_exe, lockd_previous_exe, python_native],
+           env: python_env, suite: suites, protocol: 'tap', timeout: 0)
     endif
   endforeach
 endif

@@ -47,6 +47,20 @@ def test_child_uses_the_cell(cell: lockd.Cell) -> None:
     assert cell.get("fork/file").text == "child"
 
 
+def test_child_takes_the_lock_of_a_decorator_for_itself(cell: lockd.Cell) -> None:
+    @cell.lock("fork/decorated", timeout=0, reentrant=True)
+    def work(held: lockd.Held) -> None:
+        assert cell.valid(held.sequencer)
+
+    def refused() -> None:
+        with pytest.raises(lockd.NotAcquired):
+            work()
+
+    with cell.lock("fork/decorated"):
+        in_child(refused)
+    in_child(work)
+
+
 def test_lock_stays_with_the_parent(cell: lockd.Cell) -> None:
     def child() -> None:
         assert held.lost.is_set() and held.valid_for == 0

@@ -128,3 +128,13 @@ def test_asyncio_follows_a_move(group: Group) -> None:
             assert name in [entry.name for entry in await cell.list()]
 
     asyncio.run(main())
+
+
+def test_locks_in_both_cells_are_held_together(group: Group) -> None:
+    names = [group.free_name(each, "all") for each in group.cells.values()]
+    with lockd.connect(group.endpoints) as cell:
+        with cell.lock_all([f"{name}/lock" for name in names], ephemeral=True) as held:
+            cell.put(f"{names[0]}/file", "", if_lock=held)
+            with pytest.raises(lockd.SelfDeadlock):
+                cell.lock(f"/ls/prod/{names[1]}/lock").acquire()
+        assert [cell.exists(name) for name in names] == [True, False]

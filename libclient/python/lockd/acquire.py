@@ -15,6 +15,7 @@ from lockd.errors import (Conflict, Error, Invalid, LockLost, OutcomeUnknown, Un
                           WaitEnded, answer_error, is_unsupported, reaches_quota, text_of)
 from lockd.names import full_name, path_in_cell
 from lockd.options import milliseconds
+from lockd.written import Written
 
 PLACES_MAX = 10_000
 BACKOFF_MIN, BACKOFF_MAX = 0.02, 1.0  # Seconds between the requests to an overloaded cell.
@@ -186,6 +187,8 @@ def _request(options: LockOptions, parents: bool, session: Session, deadline: De
 
     try:
         answer = yield start
+        if answer.rc == lib.LOCKD_OK and value is not None:
+            yield Written([path], Deadline(session.valid_for))
         if answer.rc == lib.LOCKD_OK and (yield from is_safe(session, deadline.or_try())):
             granted = Lock(options, owned, session)
         return answer, granted
@@ -222,11 +225,13 @@ def give_up(lock: Lock) -> None:
 
 def proclaim(lock: Lock, value: bytes, timeout: float) -> Steps[None]:
     """Publishes a new value of the leader."""
+    deadline = Deadline(timeout)
     answer = yield lambda note: lib.lockd_proclaim_async(
-        lock.owned.pointer, value, len(value), milliseconds(timeout), ANSWERED, note)
+        lock.owned.pointer, value, len(value), deadline.left_ms, ANSWERED, note)
     if answer.rc != lib.LOCKD_OK:
         raise answer_error(answer, lock.name, advice={
             lib.LOCKD_E_UNKNOWN: "proclaim it again", lib.LOCKD_E_TOO_LARGE: _SHORTER})
+    yield Written([full_name(lock.name)], deadline)
 
 
 def lost(name: str, by_operator: bool) -> LockLost:

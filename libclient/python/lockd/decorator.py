@@ -6,29 +6,20 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-from typing import TYPE_CHECKING, Any, Callable, Dict, Optional, Protocol, Tuple, TypeVar
+from typing import Any, Callable, Dict, Optional, Tuple, TypeVar
 
 from lockd.core import Deadline
 from lockd.request import Wanted
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-if TYPE_CHECKING:
-    from typing_extensions import ParamSpec
-
-    P = ParamSpec("P")
-    H = TypeVar("H", contravariant=True)
-    S = TypeVar("S", contravariant=True)
-    R = TypeVar("R", covariant=True)
-
-    class TakesHeld(Protocol[H, P, R]):
-        def __call__(self, held: H, *arguments: P.args, **named: P.kwargs) -> R: ...
-
-    class MethodTakesHeld(Protocol[S, H, P, R]):
-        def __call__(self, __self: S, held: H, *arguments: P.args, **named: P.kwargs) -> R: ...
-
 # What @contextmanager and @asynccontextmanager make of a generator.
 _MANAGERS = (contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
+
+
+class Unrelated:
+    """Only a parameter of the type Any or object accepts this.  Its overloads keep a type checker
+    from taking such a parameter for `held`."""
 
 
 def calls_one(function: object, test: Callable[..., Any]) -> bool:

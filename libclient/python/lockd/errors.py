@@ -95,14 +95,15 @@ _NEXT: Dict[int, Tuple[Type[Error], str]] = {
     lib.LOCKD_E_CANCELLED: (NotAcquired, "try again"),
     lib.LOCKD_E_LOCK_DELAY: (NotAcquired, "wait for the end of its lock-delay"),
     lib.LOCKD_E_EXPIRED: (SessionEnded, "take its locks again, and repeat the call"),
-    lib.LOCKD_E_NOT_HELD: (LockLost, "take it again"),
+    lib.LOCKD_E_NOT_HELD: (LockLost, "take the lock again"),
     lib.LOCKD_E_CONFLICT: (Conflict, "read it again, and retry"),
     lib.LOCKD_E_NO_NODE: (NotFound, "`lockctl ls` lists the names"),
     lib.LOCKD_E_EXISTS: (Exists, "choose another name, or read it"),
     lib.LOCKD_E_NOT_EMPTY: (Conflict, "delete its children first"),
-    lib.LOCKD_E_WRONG_KIND: (Invalid, "stat() shows its kind"),
+    lib.LOCKD_E_WRONG_KIND: (Invalid, "stat() shows the kind of this node, or of one above it"),
     lib.LOCKD_E_STALE: (Conflict, "read it again, and retry"),
-    lib.LOCKD_E_BAD_NAME: (Invalid, "names look like conf/port, or begin with /ls/CELL/"),
+    lib.LOCKD_E_BAD_NAME: (Invalid, "names look like conf/port, or begin with /ls/CELL/, where "
+                                    "CELL is this cell's name"),
     lib.LOCKD_E_DENIED: (Denied, "`lockctl whoami` and `lockctl acl get {0}` show why"),
     lib.LOCKD_E_TOO_LARGE: (Invalid, "split it"),
     lib.LOCKD_E_OVERLOADED: (Unavailable, "try again later, or at a limit make room or ask an "
@@ -130,7 +131,7 @@ def error_of(rc: int, subject: str, detail: str = "", by_master: bool = False, *
              advice: Optional[Advice] = None) -> Exception:
     """The exception for a result of the library.  `subject` is the name or action that failed.
     `by_master`: the cell's state has refused the request, so the answer has an epoch."""
-    why = text_of(lib.lockd_strerror(rc))
+    why, subject = text_of(lib.lockd_strerror(rc)), subject or "/ls/local"
     text = f"{subject}: {why}"
     if rc == lib.LOCKD_E_NO_MEMORY:
         return MemoryError(text)
@@ -143,7 +144,7 @@ def error_of(rc: int, subject: str, detail: str = "", by_master: bool = False, *
         return kind(f"{subject}: {detail}")
     if detail and rc == lib.LOCKD_E_CONFLICT:  # `why` lists all reasons, and `detail` the one.
         text = f"{subject}: {detail}"
-    elif detail and detail != why and rc != lib.LOCKD_E_TIMEOUT:
+    elif detail and detail not in why and rc != lib.LOCKD_E_TIMEOUT:
         text += f" ({detail})"
     next_step = (advice or {}).get(rc, next_step)
     return kind(f"{text}; {next_step.replace('{0}', shlex.quote(subject))}")

@@ -7,12 +7,11 @@ import contextlib
 import contextvars
 import os
 import sys
-import threading
 import weakref
 from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
                     Sequence, Tuple, TypeVar, Union)
 
-from lockd import acquire, core
+from lockd import acquire, core, waiting
 from lockd.errors import LockLost
 from lockd.names import encode, full_name, path_in_cell
 
@@ -35,12 +34,12 @@ class Flag(Protocol):
 
 
 def current_user() -> object:
-    """The task that runs, or else the thread."""
+    """The task that runs, or else the greenlet or thread."""
     asyncio = sys.modules.get("asyncio")
     try:
-        return (asyncio and asyncio.current_task()) or threading.current_thread()
+        return (asyncio and asyncio.current_task()) or waiting.current_user()
     except (RuntimeError, AttributeError):  # No loop runs, or asyncio is being imported.
-        return threading.current_thread()
+        return waiting.current_user()
 
 
 def _still_entered() -> List[Grant]:
@@ -53,7 +52,7 @@ def own_locks() -> Dict[bytes, List[Grant]]:
     blocks around its event loop."""
     found: Dict[bytes, List[Grant]] = {}
     for held in _still_entered():
-        if (held._user() in (current_user(), threading.current_thread())
+        if (held._user() in (current_user(), waiting.current_user())
                 and held._pid == os.getpid() and not (held._deleted and held._lock is None)):
             found.setdefault(held._path, []).append(held)
     return found

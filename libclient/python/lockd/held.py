@@ -9,7 +9,7 @@ import threading
 from types import TracebackType
 from typing import Callable, Optional, Sequence, Type, TypeVar
 
-from lockd import acquire, core
+from lockd import acquire, core, waiting
 from lockd.errors import LockLost
 from lockd.grant import Grant, Grants, Holding
 from lockd.threads import Link
@@ -20,7 +20,7 @@ B = TypeVar("B", bound="Block")
 _log = logging.getLogger("lockd")
 
 
-class Lost(threading.Event):
+class Lost(waiting.Event):
     """Set when a lock is about to be lost.
 
     After a pause of the whole program, its other threads may run before the one that sets this.  So
@@ -40,7 +40,7 @@ class Lost(threading.Event):
         return super().wait(timeout) or self.is_set()
 
 
-class AnyLost(threading.Event):
+class AnyLost(waiting.Event):
     """Set when one of several locks is about to be lost.  Like Lost, it also checks the clock."""
 
     def __init__(self, parts: Sequence[threading.Event]) -> None:
@@ -123,19 +123,19 @@ class Held(Grant, Block):
         return (self,)
 
     def _end(self) -> None:
-        if self._pid != os.getpid():
-            threading.Event.__init__(self.lost)  # A thread of the parent may have locked it.
         self._set_lost()
 
     def _report_loss(self) -> None:
         self._link.call_later(self._margin, self._give_up_idle)  # The program needs that to stop.
         try:  # On a thread of its own, because a log handler or on_lost may wait.
-            threading.Thread(target=self._tell, name="lockd-lost", daemon=True).start()
+            waiting.spawn(self._tell, "lockd-lost")
         except RuntimeError as error:  # There are too many, or the program ends.
             core.log(logging.ERROR, "the lock %s is lost, and on_lost can't run: %s", self.name,
                      error)
 
     def _tell(self) -> None:
+        if self._pid != os.getpid():  # A greenlet survives a fork.
+            return
         if self._outer is None:
             core.log(logging.WARNING, "the lock %s is lost", self.name)
         if self._on_lost is not None:

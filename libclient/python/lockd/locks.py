@@ -7,16 +7,16 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Callable, List, Optional, Type, TypeVar, cast, overload
 
 from lockd.acquire import LockOptions, give_up
-from lockd.decorator import Decorated, F
+from lockd.decorator import Decorated, F, Unrelated
 from lockd.held import Block, Held, HeldAll, Term
 from lockd.request import Name, Names, RequestBase, Wanted, flatten, take
 from lockd.threads import Link
 from lockd.values import Content, content_of
 
 if TYPE_CHECKING:
-    from typing_extensions import Concatenate
+    from typing_extensions import Concatenate, ParamSpec
 
-    from lockd.decorator import MethodTakesHeld, P, TakesHeld
+    P = ParamSpec("P")
 
 B = TypeVar("B", bound=Block)
 S = TypeVar("S")
@@ -71,10 +71,17 @@ class Request(RequestBase[B]):
             self._free()
 
     @overload
-    def __call__(self, function: TakesHeld[B, P, R]) -> Callable[P, R]: ...  # type: ignore[misc]
+    def __call__(self, function: Callable[Concatenate[Unrelated, P], R]) -> Callable[..., R]: ...
 
     @overload
-    def __call__(self, function: MethodTakesHeld[S, B, P, R]  # type: ignore[misc]
+    def __call__(self, function: Callable[Concatenate[B, P], R]  # type: ignore[misc]
+                 ) -> Callable[P, R]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, Unrelated, P], R]) -> Callable[..., R]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, B, P], R]  # type: ignore[misc]
                  ) -> Callable[Concatenate[S, P], R]: ...
 
     @overload

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any, Callable, Optional, Type, TypeVar, cast, 
 from lockd.acquire import LockOptions
 from lockd.aio.held import Block, Held, HeldAll, Term
 from lockd.aio.loop import Link
-from lockd.decorator import Decorated, F
+from lockd.decorator import Decorated, F, Unrelated
 from lockd.request import Name, Names, RequestBase, Wanted, flatten, take
 from lockd.values import Content, content_of
 
 if TYPE_CHECKING:
-    from typing_extensions import Concatenate
+    from typing_extensions import Concatenate, ParamSpec
 
-    from lockd.decorator import MethodTakesHeld, P, TakesHeld
+    P = ParamSpec("P")
 
 B = TypeVar("B", bound=Block)
 S = TypeVar("S")
@@ -67,10 +67,17 @@ class Request(RequestBase[B]):
             self._free()
 
     @overload
-    def __call__(self, function: TakesHeld[B, P, R]) -> Callable[P, R]: ...  # type: ignore[misc]
+    def __call__(self, function: Callable[Concatenate[Unrelated, P], R]) -> Callable[..., R]: ...
 
     @overload
-    def __call__(self, function: MethodTakesHeld[S, B, P, R]  # type: ignore[misc]
+    def __call__(self, function: Callable[Concatenate[B, P], R]  # type: ignore[misc]
+                 ) -> Callable[P, R]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, Unrelated, P], R]) -> Callable[..., R]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, B, P], R]  # type: ignore[misc]
                  ) -> Callable[Concatenate[S, P], R]: ...
 
     @overload

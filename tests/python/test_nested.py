@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A request for a lock within the caller's own block of that lock."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import math
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness.cell import Cell
+from harness.holding import wait_claims
+from harness.tap import wait_for
+from locking import block, both_shells, done, is_free
+
+import lockd
+import lockd.aio
+
+
+@both_shells
+async def test_endless_wait_for_the_own_lock_is_refused(client, name):
+    async with block(client.lock(name)) as held:
+        for inner in (client.lock(name), client.lock(f"/ls/local/{name}/"),
+                      client.lock(f"/ls/test/{name}", math.inf), client.lock(name, shared=True),
+                      client.elect(name), client.lock_all(f"{name}-other", name)):
+            with pytest.raises(lockd.SelfDeadlock, match="already holds .*reentrant=True"):
+                await done(inner.acquire())
+        with pytest.raises(lockd.NotAcquired):
+            await done(client.lock(name, timeout=0).acquire())
+        assert not await done(client.exists(f"{name}-other"))
+        held.check()
+
+
+@both_shells
+async def test_shared_lock_is_not_upgraded(client, name):
+    async with block(client.lock(name, shared=True)), block(client.lock(name, shared=True)):
+        for reentrant in (False, True):
+            with pytest.raises(lockd.SelfDeadlock, match="take the exclusive lock first"):
+                await done(client.lock(name, reentrant=reentrant).acquire())
+
+
+@both_shells
+async def test_semaphore_is_refused_when_the_caller_has_all_places(client, name):
+    async with block(client.lock(name, places=2)), block(client.lock(name, places=2)):
+        with pytest.raises(lockd.SelfDeadlock):
+            await done(client.lock(name, places=2).acquire())
+
+
+@both_shells
+async def test_lock_that_has_ended_within_its_block_can_be_taken_again(client, name):
+    for reentrant in (False, True):
+        for end in (lambda: held.release(), lambda: client.delete(name)):
+            async with block(client.lock(name)) as held:
+                await done(end())
+                async with block(client.lock(name, reentrant=reentrant)) as again:
+                    assert again.token > held.token
+
+
+def test_second_cell_object_is_recognized(endpoints):
+    with lockd.connect(endpoints) as one, one.lock("nested/second") as held:
+        for spelling in (endpoints, f"{endpoints},127.0.0.1:1"):
+            with lockd.connect(spelling) as other, pytest.raises(lockd.SelfDeadlock):
+                other.lock("nested/second").acquire()
+        with lockd.connect(endpoints) as other, other.lock(held.name, reentrant=True) as inner:
+            assert inner.token == held.token
+
+
+@pytest.mark.parametrize("cell_name", ["test", "other"])
+def test_same_name_in_a_different_cell_is_a_different_lock(endpoints, cell_name):
+    with lockd.connect(endpoints) as one, one.lock("twin"), Cell(1, cell_name) as second:
+        second.start()
+        files = {key: second.identity()[f"LOCKD_{key.upper()}"] for key in ("ca", "cert", "key")}
+        with lockd.connect(second.endpoints, **files) as other:
+            with other.lock("twin", reentrant=True) as held:
+                assert other.valid(held.sequencer)
+
+
+def test_event_loop_within_a_block_is_within_it(endpoints):
+    async def work():
+        async with lockd.aio.connect(endpoints) as inner:
+            await inner.lock("nested/loop", reentrant=True).acquire()
+
+    with lockd.connect(endpoints) as client, client.lock("nested/loop"):
+        with pytest.raises(lockd.SelfDeadlock, match="the same thread or task"):
+            asyncio.run(work())
+
+
+def test_lock_that_another_thread_releases_can_be_awaited(cell):
+    def release():
+        wait_claims(cell, "nested/handed", 1, 1)
+        first.release()
+
+    with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as thread:
+        first = client.lock("nested/handed").acquire()
+        thread.submit(release)
+        assert client.lock("nested/handed").acquire().token > first.token
+
+
+def test_pool_thread_is_not_in_the_block_that_it_entered_for_an_earlier_request(cell):
+    """As in a web framework, which runs each step of a request on any thread of a pool."""
+    with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as pool:
+        lock = client.lock("nested/pool", reentrant=True)
+        first = pool.submit(contextvars.Context().run, lock.__enter__).result()
+        second = pool.submit(contextvars.Context().run, lock.acquire)
+        wait_claims(cell, "nested/pool", 1, 1)
+        lock.__exit__(None, None, None)
+        assert second.result().token > first.token
+
+
+def test_child_task_waits_for_its_parent(cell):
+    async def work():
+        async with lockd.aio.connect(cell.endpoints) as client:
+            async with client.lock("nested/task") as held:
+                child = asyncio.create_task(client.lock("nested/task", reentrant=True).acquire())
+                await asyncio.to_thread(wait_claims, cell, "nested/task", 1, 1)
+            assert (await child).token > held.token
+
+    asyncio.run(work())
+
+
+@both_shells
+async def test_outermost_block_releases_a_reentrant_lock(client, name, endpoints):
+    lock = client.lock(name, reentrant=True)
+    async with block(lock) as outer:
+        for request in (lock, client.lock(f"/ls/test/{name}", 0, shared=True, reentrant=True)):
+            async with block(request) as inner:
+                assert (inner.token, inner.sequencer) == (outer.token, outer.sequencer)
+                await done(client.put(f"{name}-file", "", if_lock=inner))
+                await done(inner.release())
+            assert inner.valid_for == 0 and not outer.lost.is_set()
+            assert not is_free(endpoints, name)
+    assert is_free(endpoints, name)
+
+
+@both_shells
+async def test_reentrant_acquires_are_counted(client, name, endpoints):
+    lock = client.lock(name, reentrant=True)
+    assert len({(await done(lock.acquire())).token for _ in range(3)}) == 1
+    for _ in range(3):
+        assert not is_free(endpoints, name)
+        await done(lock.release())
+    assert is_free(endpoints, name)
+    with pytest.raises(lockd.Invalid, match="wasn't acquired by this thread or task"):
+        await done(lock.release())
+
+
+@both_shells
+async def test_inner_level_may_delete_the_file(client, name):
+    async with block(client.lock(name)) as outer, block(client.lock(name, reentrant=True)) as inner:
+        await done(client.delete(name, if_lock=inner))
+        assert outer.lost.is_set() and inner.lost.is_set()
+
+
+@both_shells
+async def test_only_an_election_is_reentered_as_one(client, name):
+    async with block(client.elect(name, "outer")):
+        async with block(client.elect(name, "inner", reentrant=True)) as term:
+            assert (await done(client.get(name))).text == "outer"
+            await done(term.proclaim("new"))
+    async with block(client.lock(name)):
+        with pytest.raises(lockd.SelfDeadlock, match=r"call elect\(\) first"):
+            await done(client.elect(name, reentrant=True).acquire())
+
+
+def test_threads_share_one_reentrant_object(endpoints):
+    inside = threading.Lock()
+
+    def work(_):
+        with lock as outer, lock as inner:
+            assert inside.acquire(blocking=False) and inner.token == outer.token
+            client.exists("x")
+            inside.release()
+        return outer.token
+
+    with lockd.connect(endpoints) as client, ThreadPoolExecutor(4) as threads:
+        lock = client.lock("nested/threads", reentrant=True)
+        assert len(set(threads.map(work, range(40)))) == 40
+        assert not lock._levels
+
+
+def test_loss_reaches_all_levels(endpoints, outage):
+    told = []
+    with lockd.connect(endpoints, lease=60) as client:
+        lock = client.lock("nested/loss", reentrant=True, on_lost=told.append)
+        with pytest.raises(lockd.LockLost), lock as outer:
+            with pytest.raises(lockd.LockLost, match="was lost"), lock as inner:
+                outage.begin(outer)
+                inner.lost.wait()
+                wait_for("both levels to be told", lambda: set(told) == {outer, inner})
+            outage.end()
+            with pytest.raises(lockd.LockLost, match="was lost"):
+                lock.acquire()
+        with lock as again:
+            assert again.token > outer.token
+
+
+def test_loss_cancels_all_levels(endpoints, outage):
+    async def work():
+        async with lockd.aio.connect(endpoints, lease=60) as client:
+            lock = client.lock("nested/cancel", reentrant=True)
+            for outermost in (lock, contextlib.AsyncExitStack()):
+                if outermost is not lock:
+                    await lock.acquire()
+                with pytest.raises(lockd.LockLost):
+                    async with outermost, lock as inner:
+                        outage.begin(inner)
+                        await asyncio.Event().wait()
+                outage.end()
+                await asyncio.sleep(0)  # No cancellation is left.
+
+    asyncio.run(work())
