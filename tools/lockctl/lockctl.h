@@ -76,6 +76,9 @@ struct lockctl {
 /* The name of the subcommand that runs, or "" before that is known. */
 const char *command_name(const struct lockctl *ctl);
 
+/* Whether the running command has an option of this name, which the user hasn't given. */
+bool has_unused_option(const struct lockctl *ctl, const char *name);
+
 /* How every client of lockctl connects.  The result borrows from `ctl`. */
 struct lockd_client_options client_options(const struct lockctl *ctl);
 

@@ -162,9 +162,6 @@ enum exit_code expect_verb(const struct lockctl *ctl);
 /* Returns false, after printing a message, if a given option's `verbs` lack this verb. */
 bool check_verb_options(const struct lockctl *ctl, const char *verb);
 
-/* Whether the running command has an option of this name, which the user hasn't given. */
-bool has_unused_option(const struct lockctl *ctl, const char *name);
-
 /* Returns false, after printing a message, if a VALUE is the name of a long option. */
 bool check_value(const struct lockctl *ctl, const char *value);
 

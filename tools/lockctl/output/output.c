@@ -9,7 +9,6 @@
 
 #include "lease/api/group_map.h"
 #include "libclient/driver/raw.h"
-#include "tools/lockctl/cli/commands.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -283,7 +282,7 @@ static bool is_group_file(const char *name)
 /* Returns the advice to let the running command create missing directories, if it can. */
 static const char *parents_advice(const struct lockctl *ctl)
 {
-    if (ctl->command == &txn_command) {
+    if (strcmp(command_name(ctl), "txn") == 0) {
         return "add \"parents\": true to the operation, or ";
     }
     return has_unused_option(ctl, "parents") ? "give -p, or " : "";
