@@ -14,9 +14,14 @@ static struct planned_node *planned_of(const struct tree_link *link)
     return link == NULL ? NULL : tree_entry(link, struct planned_node, by_path);
 }
 
-static int compare_path(const void *path, const struct tree_link *link)
+/* Orders by size first, because the paths of a transaction often have long common prefixes. */
+static int compare_path(const void *key, const struct tree_link *link)
 {
-    return bytes_compare(*(const struct bytes *)path, planned_of(link)->path);
+    const struct bytes *a = key, *b = &planned_of(link)->path;
+    if (a->size != b->size) {
+        return a->size < b->size ? -1 : 1;
+    }
+    return bytes_compare(*a, *b);
 }
 
 static struct planned_node *find_changed(const struct plan *plan, struct bytes path)
