@@ -1,16 +1,19 @@
 # The Python package.  conftest.py gives the tests cells, and prints TAP.
 python_tests = [
-  'chaos', 'conformance', 'decorator', 'delete', 'ephemeral_locks', 'errors', 'files', 'fork',
-  'group', 'inspect', 'lock_all', 'locks', 'loss', 'manual', 'native', 'nested', 'once', 'parsers',
-  'properties', 'recipes', 'register', 'shop', 'testing', 'tree', 'types', 'watch', 'writes',
+  'chaos', 'conformance', 'decorator', 'delete', 'ephemeral_locks', 'errors', 'exit', 'files',
+  'fork', 'green', 'group', 'inspect', 'lock_all', 'locks', 'loss', 'manual', 'mirror', 'native',
+  'nested', 'once', 'parsers', 'properties', 'recipes', 'register', 'session', 'shop', 'testing',
+  'tree', 'types', 'watch', 'workers', 'writes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
-python_fork_tests = ['shop', 'register', 'testing', 'fork']
+python_fork_tests = [
+  'exit', 'fork', 'green', 'register', 'shop', 'testing', 'workers',
+]
 # Left to `tools/test.sh --all`.
 python_slow_tests = [
-  'chaos', 'conformance', 'group', 'loss', 'manual', 'native', 'properties', 'recipes', 'shop',
-  'testing',
+  'chaos', 'conformance', 'exit', 'green', 'group', 'loss', 'manual', 'mirror', 'native',
+  'properties', 'recipes', 'shop', 'testing', 'workers',
 ]
 
 python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytest'],

@@ -203,3 +203,12 @@ def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
         assert lockd.once("once/data", every=3600, cell=cell)(lambda: cycle)() is cycle
         # A wrapper that runs a coroutine to its end is a job like any other.
         assert decorate(functools.wraps(coroutine)(lambda: asyncio.run(asyncio.sleep(0, 1))))() == 1
+
+
+def test_held_may_come_before_other_parameters(endpoints: str) -> None:
+    with lockd.connect(endpoints) as cell:
+        @lockd.once("once/first", every=3600, cell=cell)
+        def job(held: lockd.Held, day: int) -> str:
+            return f"{held.name} {day}"
+
+        assert job(7) == "once/first 7"

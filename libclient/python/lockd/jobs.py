@@ -13,15 +13,23 @@ import json
 import logging
 import os
 import socket
-from typing import Any, Callable, Dict, List, Optional, TypeVar
+from typing import (TYPE_CHECKING, Any, Callable, Dict, List, Optional, Protocol, Tuple, TypeVar,
+                    cast, overload)
 
 from lockd.cell import Cell, connect
+from lockd.decorator import calls_one
 from lockd.errors import Invalid, NotAcquired
 from lockd.held import Held
 from lockd.options import milliseconds
 from lockd.values import File
 
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec
+
+    P = ParamSpec("P")
+
 R = TypeVar("R")
+S = TypeVar("S")
 
 _log = logging.getLogger("lockd")
 
@@ -69,12 +77,14 @@ def arguments_for(function: Callable[..., object], held: object) -> Dict[str, ob
     return {"held": held} if "held" in inspect.signature(function).parameters else {}
 
 
-def calls_one(function: object, test: Callable[..., Any]) -> bool:
-    """Whether a function, a partial or a callable object passes a test of `inspect`.  A wrapper
-    counts by itself, since it may run what it wraps to its end."""
-    while isinstance(function, functools.partial):
-        function = function.func
-    return bool(test(function) or test(getattr(type(function), "__call__", None)))
+def call_with(function: Callable[..., R], held: object, arguments: Tuple[object, ...],
+              named: Dict[str, object]) -> R:
+    """Calls the function, with the lock in the place of its parameter `held`."""
+    parameters = inspect.signature(function).parameters.values()
+    for at, parameter in enumerate(list(parameters)[:len(arguments)]):
+        if parameter.name == "held" and parameter.kind is parameter.POSITIONAL_OR_KEYWORD:
+            return function(*arguments[:at], held, *arguments[at:], **named)
+    return function(*arguments, **named, **arguments_for(function, held))
 
 
 def refusal(name: str, what: str) -> TypeError:
@@ -129,8 +139,35 @@ def refuse_unfinished(name: str, items: List[Any], awaitable: bool) -> None:
         future.result()  # Raises if the job has failed.
 
 
+class Unrelated:
+    """Only a parameter of the type Any or object accepts this.  Its overloads keep a type checker
+    from taking such a parameter for `held`."""
+
+
+class Once(Protocol):
+    """The decorator that once() returns.  Callers leave out `held`, and may get None."""
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[Unrelated, P], R]
+                 ) -> Callable[..., Optional[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[Held, P], R]) -> Callable[P, Optional[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, Unrelated, P], R]
+                 ) -> Callable[..., Optional[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, Held, P], R]
+                 ) -> Callable[Concatenate[S, P], Optional[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[P, R]) -> Callable[P, Optional[R]]: ...
+
+
 def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Optional[Cell] = None
-         ) -> Callable[[Callable[..., R]], Callable[..., Optional[R]]]:
+         ) -> Once:
     """Of all hosts that call the function at about the same time, one runs it.
 
         @lockd.once("report", every=3600)
@@ -143,7 +180,10 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
 
     The function gets the lock if it has a parameter `held`.  A long job calls held.check() before
     each step.  The lock's file tells when the job was last begun, and where.  Without `cell`, each
-    call connects as connect() does."""
+    call connects as connect() does.
+
+    Raises: Invalid; and a call of the function also LockLost, Conflict if its file was written
+    meanwhile, NotFound if that was deleted, Denied, Unavailable, OutcomeUnknown."""
     check_every(every)
 
     def decorate(function: Callable[..., R]) -> Callable[..., Optional[R]]:
@@ -155,7 +195,7 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
         @functools.wraps(function)
         def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> R:
-                return function(*arguments, **named, **arguments_for(function, held))
+                return call_with(function, held, arguments, named)
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
@@ -163,7 +203,7 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
             with connect() as opened:
                 return _run(opened, name, every, wait, job)
         return run
-    return decorate
+    return cast(Once, decorate)
 
 
 def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Held], R]

@@ -7,11 +7,13 @@ import contextlib
 import functools
 import logging
 import os
+import sys
 import weakref
+from collections.abc import KeysView
 from types import TracebackType
 from typing import Callable, Iterator, List, Mapping, Optional, Type
 
-from lockd import core
+from lockd import core, green
 from lockd.calls import kinds_of
 from lockd.files import KINDS, LOOK, SOON, TRANSIENT, Files, Snapshot, View
 from lockd.streams import Watch
@@ -32,6 +34,7 @@ class Mirror(View):
     def __init__(self, cell: Callable[[], Link], name: str) -> None:
         self.name = name
         self._cell = cell
+        self._copying = green.original("_thread", "_local")()  # See keys().
 
     def begin(self) -> Mirror:
         """Returns when the mirror is complete.
@@ -39,6 +42,21 @@ class Mirror(View):
         Raises: Denied, Unavailable, Invalid."""
         self._follow(Follower(self._cell, self.name))
         return self
+
+    def keys(self) -> KeysView[str]:
+        """The names of the files."""
+        # dict() calls this and then looks up each name, while the thread may delete a file.  So the
+        # lookups that come from the same instruction of the program use the same snapshot.
+        self._copying.site = _call_site()
+        return KeysView(self)
+
+    def __iter__(self) -> Iterator[str]:
+        snapshot = self._copying.snapshot = self.snapshot()
+        return iter(snapshot)
+
+    def __getitem__(self, name: str) -> str:
+        copying = getattr(self._copying, "site", False) == _call_site()
+        return View.__getitem__(self._copying.snapshot if copying else self, name)
 
     def snapshots(self) -> Iterator[Snapshot]:
         """The present snapshot, and then one after each change, until close().  If changes come
@@ -54,12 +72,16 @@ class Mirror(View):
     @property
     def in_touch(self) -> bool:
         """Whether the mirror follows the cell now.  If not, it shows the last state that it had.
-        It notices a broken connection at once, and a silent cell after about 7 seconds."""
+        It notices a broken connection at once, and a silent cell after about 7 seconds.
+
+        Raises: in a forked child, Denied or Invalid if it can't start again."""
         return self.out_of_touch_for == 0
 
     @property
     def out_of_touch_for(self) -> float:
-        """The seconds since the mirror was last in touch; 0.0 while it is."""
+        """The seconds since the mirror was last in touch; 0.0 while it is.
+
+        Raises: in a forked child, Denied or Invalid if it can't start again."""
         self._restart_in_child()
         follower = self._follower
         return follower.files.out_of_touch_for(None if follower.error else follower.watch.owned)
@@ -91,6 +113,12 @@ class Mirror(View):
     def _follow(self, follower: Follower) -> None:
         self._follower = follower
         weakref.finalize(self, follower.watch.close)  # The thread doesn't keep the mirror.
+
+
+def _call_site() -> object:
+    """The instruction that has called the caller."""
+    frame = sys._getframe(1).f_back
+    return frame and (frame.f_code, frame.f_lasti)
 
 
 class Follower:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 from dataclasses import dataclass
 from typing import Any, Callable, Iterable, List, Optional, Union
@@ -80,6 +81,8 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
     milliseconds(timeout)
     if on_session is not None and not callable(on_session):
         raise TypeError(f"on_session must be a function, not {type(on_session).__name__}")
+    if inspect.iscoroutinefunction(on_session):
+        raise TypeError("on_session must be a plain function; it can start a task")
     given = {name: None if value is None else os.fsdecode(value) for name, value in files.items()}
     if endpoints is not None:
         given["endpoints"] = _join(endpoints)

@@ -79,9 +79,8 @@ class Changes:
         return found
 
     def at_close(self) -> List[SessionStatus]:
-        last, self._session = self._last, None
-        self._last = SessionStatus(last.id, SessionState.CLOSED, 0.0)
-        return [] if last.state in (SessionState.NONE, SessionState.CLOSED) else [self._last]
+        session, self._session = self._session, None
+        return [] if session is None else [SessionStatus(self._last.id, SessionState.CLOSED, 0.0)]
 
 
 def report(callback: SessionCallback, status: SessionStatus) -> None:

@@ -237,7 +237,7 @@ class Link:
         try:
             opening, self._opening = self._opening, None
             if opening is not None:
-                opening.calls.wait(deadline.left)
+                opening.calls.wait(min(TRY, deadline.left or 0.0))
                 with contextlib.suppress(Error):
                     session = opening.result()
                     self._end(session, deadline).wait(deadline.left)
@@ -313,7 +313,9 @@ class Link:
             session = self._session
             left = session.end_if_due() if session is not None else None
             if reporter is not None:
-                reporter.tell(reporter.changes.since_last(session))
+                statuses = reporter.changes.since_last(session)
+                if not self.closed:  # A session that is being closed looks as if in jeopardy.
+                    reporter.tell(statuses)
             later = self._later
             while later and later[0][0] <= time.monotonic():
                 later.popleft()[1]()

@@ -7,21 +7,53 @@ import asyncio
 import functools
 import inspect
 import logging
-from typing import Awaitable, Callable, Optional, TypeVar
+from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional, Protocol, TypeVar,
+                    cast, overload)
 
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
+from lockd.decorator import calls_one
 from lockd.errors import NotAcquired
-from lockd.jobs import (arguments_for, calls_one, check_every, futures_in, is_done, items_in, now,
-                        mark_of, refusal, refuse_unfinished)
+from lockd.jobs import (Unrelated, call_with, check_every, futures_in, is_done, items_in, mark_of,
+                        now, refusal, refuse_unfinished)
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec
+
+    P = ParamSpec("P")
 
 R = TypeVar("R")
+S = TypeVar("S")
+Result = Coroutine[Any, Any, Optional[R]]
 
 _log = logging.getLogger("lockd")
 
 
+class Once(Protocol):
+    """The decorator that once() returns.  Callers leave out `held`, and may get None."""
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[Unrelated, P], Awaitable[R]]
+                 ) -> Callable[..., Result[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[Held, P], Awaitable[R]]
+                 ) -> Callable[P, Result[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, Unrelated, P], Awaitable[R]]
+                 ) -> Callable[..., Result[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[S, Held, P], Awaitable[R]]
+                 ) -> Callable[Concatenate[S, P], Result[R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[P, Awaitable[R]]) -> Callable[P, Result[R]]: ...
+
+
 def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Optional[Cell] = None
-         ) -> Callable[[Callable[..., Awaitable[R]]], Callable[..., Awaitable[Optional[R]]]]:
+         ) -> Once:
     """lockd.once() for coroutine functions."""
     check_every(every)
 
@@ -32,7 +64,7 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
         @functools.wraps(function)
         async def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> Awaitable[R]:
-                return function(*arguments, **named, **arguments_for(function, held))
+                return call_with(function, held, arguments, named)
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
@@ -40,7 +72,7 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
             async with connect() as opened:
                 return await _run(opened, name, every, wait, job)
         return run
-    return decorate
+    return cast(Once, decorate)
 
 
 async def _run(cell: Cell, name: str, every: float, timeout: float,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
 import weakref
 from typing import Callable, Optional
@@ -90,7 +91,7 @@ class Leftover:
             self._loop.remove_reader(lib.lockd_fd(client.pointer))
         calls = Calls([] if session is None else [close_session(session, deadline)])
         lib.lockd_process(client.pointer)
-        return lambda: self._drive(client, calls, deadline)
+        return functools.partial(self._drive, client, calls, deadline)
 
     def _drive(self, client: Owned, calls: Calls, deadline: Deadline) -> None:
         pause = Inbox()

@@ -116,6 +116,9 @@ class Link:
         try:
             if session is not None:
                 session.end_holders()
+            if self._opening is not None:  # The cell may have opened that session already.
+                await asyncio.wait([self._opening], timeout=min(TRY, self.options.timeout))
+                session = self._session
             if session is not None and session.alive:
                 pointer, timeout = session.owned.pointer, min(CLOSING, self.options.timeout)
                 await self._wait([lambda note: lib.lockd_session_close_async(

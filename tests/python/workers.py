@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A web application and a Celery task, for test_workers.py.  The module connects, and uses the
+cell, before a server forks its workers or patches them."""
+
+from __future__ import annotations
+
+import os
+from typing import Any, Callable, List
+
+import lockd
+
+cell = lockd.connect(lease=60, timeout=60)
+NAME = os.environ["WORKERS_NAME"]
+cell.mkdir(NAME)
+done = cell.mirror(NAME)
+
+
+def work(step: str) -> None:
+    """The step "wait" ends only if "free" can run meanwhile."""
+    if step == "wait":
+        with cell.lock(f"{NAME}-lock"):
+            cell.put(f"{NAME}/began", "")
+            next(snapshot for snapshot in done.snapshots() if "free" in snapshot)
+    cell.put(f"{NAME}/{step}", "")
+    assert step in done
+
+
+def web(request: Any, respond: Callable[..., object]) -> List[bytes]:
+    work(request["PATH_INFO"][1:])
+    respond("200 OK", [])
+    return []
+
+
+def make_app() -> Any:
+    import celery
+    folder = os.environ["WORKERS_QUEUE"]
+    app = celery.Celery(broker="filesystem://")
+    app.conf.update(worker_enable_remote_control=False, broker_transport_options={
+        "data_folder_in": folder, "data_folder_out": folder, "control_folder": f"{folder}/..",
+        "polling_interval": 0.1})
+    app.task(work, name="work")
+    return app
+
+
+if "WORKERS_QUEUE" in os.environ:
+    app = make_app()
