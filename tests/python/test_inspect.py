@@ -139,6 +139,8 @@ def test_levels_and_only_given(connect: Any, three: Cell, top: str) -> None:
 def test_a_watch_of_children(connect: Any, endpoints: str, top: str) -> None:
     cell = connect(endpoints)
     cell.put(f"{top}/deep/a", "")
+    with pytest.raises(lockd.Invalid, match="revision"):
+        cell.watch(top, since=-1)
     watch = cell.watch(top, children=True, old_content=True)
     cell.put(f"{top}/deep/a", "unseen")
     cell.register(f"{top}/web", "1").update("2")

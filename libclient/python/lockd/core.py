@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import operator
 import time
 import weakref
 from dataclasses import dataclass
@@ -18,7 +19,7 @@ from typing import (Any, Callable, ContextManager, Generator, List, Optional, Se
                     Union)
 
 from lockd._native import ffi, lib
-from lockd.errors import answer_error, error_of, text_of
+from lockd.errors import Invalid, answer_error, error_of, text_of
 from lockd.names import LOCAL, full_name
 from lockd.options import milliseconds
 from lockd.written import Written
@@ -305,6 +306,8 @@ def watch(client: Owned, options: WatchOptions, ready_note: Any, timeout: float
                     else lib.LOCKD_SCOPE_CHILDREN if options.children else lib.LOCKD_SCOPE_NODE)
     native.watched = options.kinds
     native.content, native.old_content = True, bool(options.old_content)
+    if options.since is not None and not 0 <= operator.index(options.since) < 2**53:
+        raise Invalid(f"since={options.since}; pass the `revision` of a File or Watch")
     native.from_given = options.since is not None
     setattr(native, "from", options.since or 0)
     native.ready = ffi.addressof(lib, "note_ready")
