@@ -86,6 +86,7 @@ def test_each_example_has_its_own_name() -> None:
 def test_the_manual_has_all_public_names() -> None:
     kinds = (lockd.Cell, lockd.Term, lockd.HeldAll, lockd.Mirror, lockd.Registration,
              lockd.recipes.Queue, lockd.recipes.Barrier, lockd.testing.TemporaryCell)
-    names = {*lockd.__all__, *lockd.recipes.__all__, *(name for kind in kinds for name in dir(kind))}
+    names = {*lockd.__all__, *lockd.recipes.__all__,
+             *(name for kind in kinds for name in dir(kind))}
     words = set(re.findall(r"\w+", "".join(page.read_text() for page in PAGES)))
     assert not {name for name in names - words - set(dir(dict)) if name[0] != "_"}

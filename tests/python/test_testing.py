@@ -178,6 +178,8 @@ import os, subprocess, sys
 import lockd, pytest
 import app
 
+os.environ.update(app.variables)  # As a file .env does.
+
 @pytest.mark.parametrize("turn", range(4))
 def test(lockd_cell, turn):
     assert not app.early.exists("leak")
@@ -189,6 +191,7 @@ def test(lockd_cell, turn):
 """
 APP = """
 import atexit, os, lockd
+variables = dict(os.environ)
 early, explicit = lockd.connect(), lockd.connect(os.environ["LOCKD_ENDPOINTS"])
 atexit.register(early.put, "leak/at-exit", "", timeout=0.1)
 """
@@ -226,8 +229,8 @@ def test_a_program_that_fails_is_reported_with_its_output(project: Project) -> N
 
 
 def test_nothing_stays_when_pytest_is_killed(project: Project) -> None:
-    with project.start("-m", "pytest", "-qs", test_app=(
-            "import time\ndef test(lockd_cell): print('runs', flush=True); time.sleep(600)")) as run:
+    test = "import time\ndef test(lockd_cell): print('runs', flush=True); time.sleep(600)"
+    with project.start("-m", "pytest", "-qs", test_app=test) as run:
         assert run.stdout.readline() == "runs\n"
         assert len(processes_in(project.scratch)) == 4
         os.killpg(run.pid, signal.SIGKILL)

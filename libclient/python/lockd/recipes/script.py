@@ -27,11 +27,11 @@ class Recipe(Generic[C]):
     _timeout_error: ClassVar[Type[Exception]] = TimeoutError
 
     def __init__(self, cell: C, name: str) -> None:
+        self._cell = cell
         if not isinstance(cell, self._kind):
             raise TypeError("lockd.recipes needs the result of lockd.connect(), and "
                             f"lockd.aio.recipes one of lockd.aio.connect(); not {cell!r}")
         self._directory = full_name(name).decode()
-        self._cell: C = cell
         self._calls: Any = cell  # For scripts, which work with both kinds.
         self.name = name
 

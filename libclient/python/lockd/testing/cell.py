@@ -50,6 +50,7 @@ class TemporaryCell:
         self._keeper: Optional[subprocess.Popen[bytes]] = None
         self._exits = contextlib.ExitStack()
         self._older: List[Cell] = []
+        self._state: Optional[State] = None
 
     def __enter__(self) -> TemporaryCell:
         """Returns when the cell serves.
@@ -59,7 +60,7 @@ class TemporaryCell:
         if self._keeper is not None:
             raise Invalid("this temporary cell is already running; make another TemporaryCell")
         redirect.refuse_real_clients()
-        self._older = redirect.connected()
+        self._older, self._state = redirect.connected(), None
         with contextlib.ExitStack() as exits:
             self._start_keeper(_find(self._program), exits)
             self.restart()
@@ -131,7 +132,7 @@ class TemporaryCell:
         Raises: Unavailable, Invalid."""
         self.restart()
         with self._master() as master:
-            state = State(master)
+            state = self._state = State(master, self._state)
         try:
             yield self
         finally:
@@ -209,7 +210,7 @@ class TemporaryCell:
                     if status["serving"] and ready(status):
                         return status
             time.sleep(POLL)
-        raise Unavailable(f"the temporary cell has no master, or a replica has exited\n{self.log()}")
+        raise Unavailable(f"the temporary cell has no master, or has lost a replica\n{self.log()}")
 
     def _master(self) -> Connection:
         number = self._serving()["replica"]

@@ -10,6 +10,7 @@ from typing import Iterator
 import pytest
 
 from lockd.errors import Error
+from lockd.testing import redirect
 from lockd.testing.cell import TemporaryCell
 
 
@@ -29,6 +30,11 @@ def _cell() -> TemporaryCell:
 def pytest_addoption() -> None:
     """The first hook that a plugin receives.  The next conftest.py may import the application."""
     _cell()
+
+
+def pytest_collection_finish() -> None:
+    """The application may have loaded the variables of the real cell at import, as from .env."""
+    redirect.set_environment()
 
 
 @pytest.fixture

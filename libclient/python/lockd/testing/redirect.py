@@ -35,9 +35,9 @@ def refuse_real_clients() -> None:
 
 @contextlib.contextmanager
 def to(endpoints: str) -> Iterator[None]:
-    before = {name: os.environ.pop(name) for name in VARIABLES if name in os.environ}
-    os.environ["LOCKD_ENDPOINTS"] = endpoints
+    before = {name: os.environ[name] for name in VARIABLES if name in os.environ}
     _running.append(endpoints)
+    set_environment()
     options.redirect = _redirected
     try:
         yield
@@ -46,6 +46,13 @@ def to(endpoints: str) -> Iterator[None]:
         options.redirect = _redirected if _running else None
         os.environ.pop("LOCKD_ENDPOINTS", None)
         os.environ.update(before)
+
+
+def set_environment() -> None:
+    """Directs subprocesses to the newest temporary cell."""
+    for name in VARIABLES:
+        os.environ.pop(name, None)
+    os.environ["LOCKD_ENDPOINTS"] = _running[-1]
 
 
 def connected() -> List[Cell]:

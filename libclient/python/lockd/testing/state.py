@@ -75,10 +75,15 @@ class Node(NamedTuple):
 class State:
     """The nodes of a cell at the start of a test."""
 
-    def __init__(self, master: Connection) -> None:
+    def __init__(self, master: Connection, previous: Optional[State]) -> None:
+        """Reads only the files that have changed since the `previous` state."""
         self._revision = master.call("cell.status")["revision"]
         self._nodes: Dict[str, Node] = {}
         for name, stat in _walk(master).items():
+            known = previous._nodes.get(name) if previous is not None else None
+            if known is not None and known.stat == stat:
+                self._nodes[name] = known
+                continue
             file = master.call("node.get", "no_node", name=name) if stat["generation"] else None
             content = file and {key: file[key] for key in file if key.startswith("content")}
             self._nodes[name] = Node(stat, content)
