@@ -327,6 +327,9 @@ enum queued commands_queue(struct service *s, const struct service_request *requ
 
 bool commands_queue_own(struct service *s, const struct lease_command *command, uint64_t order)
 {
+    struct lease_command versioned = *command;
+    versioned.versions_back = s->versions_back;
+    command = &versioned;
     struct pending pending = {.client = order,
                               .since_ms = s->now_ms,
                               .size = (uint32_t)lease_command_size(command),

@@ -23,8 +23,8 @@ enum queued commands_queue(struct service *s, const struct service_request *requ
                            const struct lease_command *command);
 
 /* Queues a command that no client waits for.  If the command must wait for cache invalidations,
- * it holds back only later commands with the same key `order`.  Returns false if the command is
- * refused. */
+ * it holds back only later commands with the same key `order`.  The command gets the version that
+ * all members support.  Returns false if it is refused. */
 bool commands_queue_own(struct service *s, const struct lease_command *command, uint64_t order);
 
 /* Appends a command to the queue, which must have room for it.  `pending->size` is the size

@@ -53,7 +53,6 @@ struct bytes twophase_encode_kept(struct service *s, const struct twophase_messa
 
 bool twophase_queue(struct service *s, struct lease_command command)
 {
-    command.versions_back = s->versions_back;
     command.if_generation = LEASE_ANY;
     command.if_instance = LEASE_ANY;
     return commands_queue_own(s, &command, /* order= */ 0);

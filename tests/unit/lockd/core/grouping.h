@@ -160,14 +160,18 @@ static inline struct pair pair_start(uint32_t replicas)
     return p;
 }
 
-/* A group in which east has the directory d with the file f. */
-static inline struct pair group_start(uint32_t replicas)
+/* Makes the cells a group in which east has the directory d with the file f. */
+static inline struct pair group_of(struct pair p)
 {
-    struct pair p = pair_start(replicas);
     make_directory(p.east, "/ls/test/d");
     assert_int_equal(try_name(p.east, OP_NODE_PUT, "/ls/test/d/f")->reply.rc, LEASE_OK);
     change_map(&p, "");
     return p;
+}
+
+static inline struct pair group_start(uint32_t replicas)
+{
+    return group_of(pair_start(replicas));
 }
 
 static inline void pair_free(struct pair *p)

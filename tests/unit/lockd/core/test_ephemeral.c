@@ -3,7 +3,7 @@
  * Ephemeral locks, parents and replace in a whole cell: its level, shortages and clients' caches.
  * Also the time to live that a STAT reports as left.
  */
-#include "tests/unit/lockd/core/caching.h"
+#include "tests/unit/lockd/core/twophase.h"
 
 enum { READER = 71, WRITER = 81, HOLDER = 82, TAG = 100 };
 
@@ -44,10 +44,10 @@ static const struct service_reply *run(struct cell *cell, uint32_t m,
     return reply_to(cell, request.tag);
 }
 
-static void older_members_forbid_it(void **state)
+static struct cell *start_below_the_level(void)
 {
-    (void)state;
     struct cell *cell = cell_new(3);
+    cell->seed = 7000; /* For an id that differs from other cells'. */
     for (uint32_t i = 0; i < 3; i++) {
         struct paxos_hard *hard = &cell->replica[i].disk.hard;
         hard->promised = (struct paxos_ballot){.round = 1, .id = 1}; /* All have agreed. */
@@ -58,6 +58,13 @@ static void older_members_forbid_it(void **state)
     }
     replica_start(cell, 0); /* What the third member supports isn't known yet. */
     replica_start(cell, 1);
+    return cell;
+}
+
+static void older_members_forbid_it(void **state)
+{
+    (void)state;
+    struct cell *cell = start_below_the_level();
     const uint32_t m = await_master(cell);
     open_session(cell, m, 1, WRITER);
     const struct service_request operation = put_with_parents(2, "/ls/test/a/f");
@@ -71,6 +78,26 @@ static void older_members_forbid_it(void **state)
         assert_int_equal(reply->members_rc, PAXOS_OLD_LEVEL);
     }
     cell_free(cell);
+}
+
+static void an_older_participant_refuses_parents(void **state)
+{
+    (void)state;
+    struct scene *s =
+        scene_of(group_of((struct pair){.east = cell_start(1), .west = start_below_the_level()}));
+    struct service_request puts[] = {about(OP_NODE_PUT, EAST_FILE), about(OP_NODE_PUT, WEST_FILE)};
+    puts[1].parents = true;
+    struct service_request txn = request_of(OP_NODE_TXN, next_tag(), /* session= */ 0);
+    txn.txn = &(struct service_txn){.then = puts, .then_count = 2};
+    submit(s->east, await_master(s->east), &txn);
+    run_both(s, 200);
+    assert_int_equal(outcome_of(s->east, txn.tag), SERVICE_NOT_POSSIBLE);
+    assert_int_equal(reply_to(s->east, txn.tag)->members_rc, PAXOS_OLD_LEVEL);
+    assert_file(s->east, "d/f", "old");
+    const uint64_t plain = write_both(s, 0, "new");
+    run_both(s, 200);
+    assert_int_equal(outcome_of(s->east, plain), SERVICE_DONE);
+    scene_free(s);
 }
 
 static void a_full_disk_refuses_new_locks(void **state)
@@ -167,6 +194,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(older_members_forbid_it),
+        cmocka_unit_test(an_older_participant_refuses_parents),
         cmocka_unit_test(a_full_disk_refuses_new_locks),
         cmocka_unit_test(caches_drop_every_changed_directory),
         cmocka_unit_test(a_stat_has_the_time_left),

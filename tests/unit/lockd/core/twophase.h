@@ -217,11 +217,11 @@ static inline void greet(struct scene *scene)
     carry(scene, TWOPHASE_PONG);
 }
 
-static inline struct scene *scene_start(uint32_t replicas)
+static inline struct scene *scene_of(struct pair group)
 {
     struct scene *scene = calloc(1, sizeof *scene);
     assert_non_null(scene);
-    scene->pair = group_start(replicas);
+    scene->pair = group;
     scene->east = scene->pair.east;
     scene->west = scene->pair.west;
     scene->east_id = id_of(scene->east);
@@ -237,6 +237,11 @@ static inline struct scene *scene_start(uint32_t replicas)
     }
     greet(scene);
     return scene;
+}
+
+static inline struct scene *scene_start(uint32_t replicas)
+{
+    return scene_of(group_start(replicas));
 }
 
 static inline void scene_free(struct scene *scene)
