@@ -28,6 +28,7 @@ T = TypeVar("T")
 
 _log = logging.getLogger("lockd")
 
+NUMBER_MAX = 2**53 - 1  # Of the protocol.
 TRY = 1.0  # How long a call without time of its own may look for a master.
 
 
@@ -295,6 +296,10 @@ class WatchOptions:
     children: bool = False
     old_content: bool = False
 
+    def __post_init__(self) -> None:
+        if self.since is not None and not 0 <= operator.index(self.since) <= NUMBER_MAX:
+            raise Invalid(f"since={self.since}; pass the `revision` of a File or Watch")
+
 
 def watch(client: Owned, options: WatchOptions, ready_note: Any, timeout: float
           ) -> Steps[Owned]:
@@ -306,8 +311,6 @@ def watch(client: Owned, options: WatchOptions, ready_note: Any, timeout: float
                     else lib.LOCKD_SCOPE_CHILDREN if options.children else lib.LOCKD_SCOPE_NODE)
     native.watched = options.kinds
     native.content, native.old_content = True, bool(options.old_content)
-    if options.since is not None and not 0 <= operator.index(options.since) < 2**53:
-        raise Invalid(f"since={options.since}; pass the `revision` of a File or Watch")
     native.from_given = options.since is not None
     setattr(native, "from", options.since or 0)
     native.ready = ffi.addressof(lib, "note_ready")

@@ -10,7 +10,7 @@ from typing import (TYPE_CHECKING, Any, Callable, ContextManager, Generic, Itera
                     Optional, Sequence, Tuple, TypeVar, Union, cast)
 
 from lockd._native import ffi, lib
-from lockd.core import Session
+from lockd.core import NUMBER_MAX, Session
 from lockd.errors import Invalid
 from lockd.grant import Guard, deleting, sequencers_of
 from lockd.names import encode, full_name
@@ -26,7 +26,6 @@ D = TypeVar("D", bound=Result)
 Results = TypeVar("Results", bound=Tuple[Result, ...], covariant=True)
 
 TTL_MAX = 3650 * 24 * 3600
-NUMBER_MAX = 2**53 - 1  # Of the protocol.
 
 
 # --------------------------------------------------------------- operations
