@@ -167,8 +167,10 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
              "it has more than %d nodes or %d MiB, which is too large to move; split it, or pin "
              "it to its cell",
              GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20);
-    } else if (verdict == GROUP_NO_ROOM || verdict == GROUP_OTHER_PRINCIPAL ||
-               verdict == GROUP_MALFORMED) {
+    } else if (verdict == GROUP_MALFORMED) {
+        skip(m, "%.*s can't read it, probably because it runs an older release; upgrade that cell",
+             SHOWN(m->window.to->cell.name));
+    } else if (verdict == GROUP_NO_ROOM || verdict == GROUP_OTHER_PRINCIPAL) {
         skip(m, "%.*s refuses it: %s", SHOWN(m->window.to->cell.name), group_verdict_text(verdict));
     } else if ((verdict == GROUP_BUSY || verdict == GROUP_OUTDATED) && from->seal == 0 &&
                from->epoch == m->in_force.map.epoch && m->window.busy++ < BUSY_MAX) {
