@@ -73,13 +73,15 @@ def test_cancelled_wait_leaves_no_lock(cell):
 
 
 def test_lock_that_is_lost_during_the_wait_for_the_next_is_taken_again(cell):
-    with lockd.connect(cell.endpoints) as client, lockd.connect(cell.endpoints) as other, \
-            ThreadPoolExecutor(1) as thread:
+    with lockd.connect(cell.endpoints, lease=4) as client, \
+            lockd.connect(cell.endpoints) as other, ThreadPoolExecutor(1) as thread:
         with other.lock("all/again/b"):
             wait = thread.submit(client.lock_all("all/again/a", "all/again/b").acquire)
             wait_claims(cell, "all/again/b", 1, 1)
+            first = other.stat("all/again/a").token
             end_session(cell, "all/again/a")
-        assert all(other.valid(each.sequencer) for each in wait.result())
+            client.put("all/again/file", "")
+        assert wait.result().tokens["all/again/a"] > first > 0
 
 
 def test_loss_is_reported_once(endpoints, outage):

@@ -80,12 +80,13 @@ def test_same_name_in_a_different_cell_is_a_different_lock(endpoints, cell_name)
 
 def test_event_loop_within_a_block_is_within_it(endpoints):
     async def work():
-        async with lockd.aio.connect(endpoints) as inner:
-            await inner.lock("nested/loop", reentrant=True).acquire()
+        async with lockd.aio.connect(endpoints) as in_loop:
+            for inner in (client, in_loop):  # Several tasks could be in the block at once.
+                with pytest.raises(lockd.SelfDeadlock, match="the same thread or task"):
+                    await done(inner.lock("nested/loop", reentrant=True).acquire())
 
     with lockd.connect(endpoints) as client, client.lock("nested/loop"):
-        with pytest.raises(lockd.SelfDeadlock, match="the same thread or task"):
-            asyncio.run(work())
+        asyncio.run(work())
 
 
 def test_lock_that_another_thread_releases_can_be_awaited(cell):
