@@ -93,8 +93,9 @@ PROGRAMS = {
             async with connect(lockd.aio) as cell:
                 await cell.exists("exit")
                 first = asyncio.ensure_future(cell.put("exit/cancelled", "x"))
-                for _ in range(3):
+                for _ in range(2):  # The call begins, and then the task that opens the session.
                     await asyncio.sleep(0)
+                lockd._native.lib.lockd_process(cell._link.client.pointer)  # Sends the request.
                 first.cancel()
         asyncio.run(main())""",
     "asyncio in two loops": """
@@ -139,6 +140,19 @@ def test_lost_is_set_before_the_lock_goes(cell: Cell) -> None:
         close = lockd.threads.close_session
         lockd.threads.close_session = lambda *given: print(kept[0].lost.is_set()) or close(*given)
         """) == "True\n"
+
+
+def test_no_callback_runs_while_python_ends(cell: Cell) -> None:
+    assert run(cell.endpoints, """
+        told = lockd.waiting.Event()
+        cell = connect(on_session=lambda status: (print(status.state), told.set()))
+        hold()
+        told.wait()
+        lockd.exits._close_all()
+        for thread in threading.enumerate():
+            if thread.name.startswith("lockd"):
+                thread.join()
+        """) == "safe\n"
 
 
 def test_silent_cell_delays_the_end_once(cell: Cell, replica: Replica) -> None:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import json
 import threading
 from typing import Any, Iterator
@@ -164,7 +165,7 @@ def test_mirror_follows_nodes_that_come_and_go(client: lockd.Cell, endpoints: st
             mirror._follower.files._listed = False  # As after a gap.
             mirror._follower.watch.wake()
             client.exists("churn")
-            assert set(dict(mirror)) <= {"a", "a/b"}
+            assert set(dict(mirror.items())) <= {"a", "a/b"}
     finally:
         stop.set()
         thread.join()
@@ -180,6 +181,7 @@ def test_copy_of_a_mirror_is_one_snapshot(client: lockd.Cell, monkeypatch: Any) 
     client.txn(Put("copied/a", "1"), Put("copied/b", "2"))
     mirror, read = client.mirror("copied"), lockd.files.View.file
     monkeypatch.setattr("lockd.files.View.file", delete_and_read)
+    monkeypatch.setattr(lockd.Mirror, "keys", inspect.unwrap(lockd.Mirror.keys))  # documented.py
     assert dict(mirror) == {"a": "1", "b": "2"}
     assert mirror.get("b") is None and list(mirror.keys()) == ["a"]
 

@@ -178,14 +178,19 @@ def bell() -> Optional[Bell]:
 def home() -> Optional[Bell]:
     """The bell of the main thread, if the program's threads are greenlets."""
     found = _home
-    usable = found is not None and found.pid == os.getpid() and not _stopped
-    return found if usable and found is not None and found.is_patched("threading") else None
+    if found is None or found.pid != os.getpid() or _stopped:
+        return None
+    return found if found.is_patched("threading") else None
 
 
 def stop() -> None:
     """The process ends, so no wait may run other greenlets any more."""
     global _stopped
     _stopped = True
+
+
+def is_stopped() -> bool:
+    return _stopped
 
 
 def has_green_threads() -> bool:

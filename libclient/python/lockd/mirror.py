@@ -79,7 +79,7 @@ class Mirror(View):
 
     @property
     def out_of_touch_for(self) -> float:
-        """The seconds since the mirror was last in touch; 0.0 while it is.
+        """The seconds since `in_touch` was last true; 0.0 while it is.
 
         Raises: in a forked child, Denied or Invalid if it can't start again."""
         self._restart_in_child()

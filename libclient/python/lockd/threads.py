@@ -11,6 +11,7 @@ import os
 import time
 from typing import TYPE_CHECKING, Any, Callable, Deque, List, Optional, Sequence, Tuple, TypeVar
 
+from lockd import green
 from lockd._native import ffi, lib
 from lockd.core import ANSWERED, TRY, Begin, Deadline, Holder, NeedSession, Owned, Pause
 from lockd.core import Session, Steps, Within, log, open_session, unavailable
@@ -112,7 +113,7 @@ class Reporter:
 
     def tell(self, statuses: List[SessionStatus]) -> None:
         self._queue.extend(statuses)
-        if statuses:
+        if statuses and not green.is_stopped():  # Python would end the callback halfway.
             with contextlib.suppress(RuntimeError):  # The next change tries again.
                 spawn(self._drain, "lockd-session")
 

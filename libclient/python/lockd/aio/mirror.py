@@ -54,7 +54,7 @@ class Mirror(View):
 
     @property
     def out_of_touch_for(self) -> float:
-        """The seconds since the mirror was last in touch; 0.0 while it is."""
+        """The seconds since `in_touch` was last true; 0.0 while it is."""
         follower = self._follower
         return follower.files.out_of_touch_for(None if follower.error else follower.watch.owned)
 
