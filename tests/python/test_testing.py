@@ -237,7 +237,7 @@ def test_nothing_stays_when_pytest_is_killed(project: Project) -> None:
 
 
 def test_without_pytest_one_client_serves_successive_cells(project: Project) -> None:
-    output = project.start("main.py", main="""
+    output = project.start("-Wignore::DeprecationWarning", "main.py", main="""
 import os, sys, lockd, lockd.testing
 cell, before = lockd.connect(), dict(os.environ)
 for replicas in (1, 3):
