@@ -268,18 +268,24 @@ static void check_numbers(struct world *w, const struct lease_result *granted,
     }
 }
 
-static bool exists(const struct lease_state *l, struct bytes path)
+/* Whether one of the directories of the agents' ephemeral locks is ephemeral. */
+static bool has_orders(const struct lease_state *l)
 {
-    struct lease_stat stat;
-    struct bytes content;
-    return lease_get(l, path, &stat, &content) == LEASE_OK;
+    static const char *const paths[] = {AGENTS_UNTOUCHED, "o", "o/d", "q/d"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        struct lease_stat stat;
+        struct bytes content;
+        found |= lease_get(l, bytes_of(paths[i], strlen(paths[i])), &stat, &content) == LEASE_OK &&
+                 stat.ephemeral;
+    }
+    return found;
 }
 
 static void play_restore(struct world *w, struct lease_state *l)
 {
     const uint64_t known = audit_epoch(w) | UINT16_MAX;
-    const struct bytes untouched = bytes_of(AGENTS_UNTOUCHED, strlen(AGENTS_UNTOUCHED));
-    sometimes_if(exists(l, untouched), order_in_backup);
+    sometimes_if(has_orders(l), order_in_backup);
     lease_convert_to_new_cell(l, w->now_us / WORLD_SECOND << REVISION_BITS, known, CLOSED_MS);
     lease_check(l);
     const struct lease_counts counts = lease_counts(l);
@@ -287,7 +293,7 @@ static void play_restore(struct world *w, struct lease_state *l)
         lease_closed_ms(l) != CLOSED_MS || lease_in_force(l, known)) {
         world_fail(w, "restore", "a restored cell has sessions or locks of the old one");
     }
-    if (exists(l, untouched)) {
+    if (has_orders(l)) {
         world_fail(w, "restore", "a restored cell has the directory of an ephemeral lock");
     }
     const uint64_t slot = lease_position(l).slot + 1;
