@@ -150,6 +150,70 @@ static void compare_results(const struct run *run, struct bytes results, struct 
     expect(run, bytes_equal(bytes_of(room, w.size), expected), "results", text(""));
 }
 
+/* The metadata that a client may have cached for each path, and whether the prediction of a
+ * command's effects would invalidate them. */
+struct cache {
+    struct lease_stat stats[COUNT(paths)];
+    bool invalidated[COUNT(paths)];
+};
+
+static struct lease_stat cached_stat(const struct model *m, const char *path)
+{
+    const struct model_node *node = model_find(m, text(path));
+    struct lease_stat stat = node == NULL ? (struct lease_stat){0} : model_stat(m, node);
+    stat.lock_generation = stat.lock_token = 0;
+    return stat;
+}
+
+static bool has_earlier_command(void *context, struct bytes path)
+{
+    (void)context, (void)path;
+    return false;
+}
+
+static bool is_settled(void *context, uint64_t session, bool whole)
+{
+    (void)context, (void)session, (void)whole;
+    return true;
+}
+
+static void invalidate(void *context, struct bytes path, unsigned effects)
+{
+    struct cache *cache = context;
+    for (size_t i = 0; i < COUNT(paths); i++) {
+        cache->invalidated[i] |=
+            (effects & LEASE_CHANGES_NODE) != 0 && bytes_equal(path, text(paths[i]));
+    }
+}
+
+static void invalidate_all(void *context, unsigned effects)
+{
+    for (size_t i = 0; i < COUNT(paths); i++) {
+        invalidate(context, text(paths[i]), effects);
+    }
+}
+
+static struct cache cache_before(const struct run *run, const struct lease_command *command)
+{
+    struct cache cache = {.invalidated = {false}};
+    for (size_t i = 0; i < COUNT(paths); i++) {
+        cache.stats[i] = cached_stat(&run->m, paths[i]);
+    }
+    assert_true(lease_effects(run->l, command,
+                              &(struct lease_effects){&cache, has_earlier_command, is_settled,
+                                                      invalidate, invalidate_all}));
+    return cache;
+}
+
+static void check_cache(const struct run *run, const struct cache *cache)
+{
+    for (size_t i = 0; i < COUNT(paths); i++) {
+        const struct lease_stat now = cached_stat(&run->m, paths[i]);
+        const bool same = history_stat_difference(&now, &cache->stats[i]) == NULL;
+        expect(run, same || cache->invalidated[i], "caches keep", text(paths[i]));
+    }
+}
+
 /* Applies the command, as it is decoded from the log, to the state and to the model. */
 static void execute(struct run *run, struct lease_command command)
 {
@@ -163,6 +227,7 @@ static void execute(struct run *run, struct lease_command command)
     assert_true(!w.failed && lease_command_decode(&r, &command));
     lease_command_describe(&command, run->command, sizeof run->command);
 
+    const struct cache cache = cache_before(run, &command);
     const struct lease_result result = apply(run->l, command);
     struct model_outcome outcome;
     model_command(&run->m,
@@ -181,6 +246,7 @@ static void execute(struct run *run, struct lease_command command)
     compare_events(run, before.revision, events);
     compare_nodes(run);
     check_tokens(run, events);
+    check_cache(run, &cache);
     met[result.rc] += command.parents || command.replace;
 }
 
