@@ -33,7 +33,7 @@ DAY_MS = 24 * 3600 * 1000
 
 
 # What differs between two answers about the same state.
-PASSING = ("epoch", "revision", "index")
+PASSING = ("epoch", "revision", "index", "ttl_left_ms")
 
 
 class Administrator(CellClient):
@@ -257,6 +257,10 @@ def without_ephemerals(files):
             stat = kept.get(f"{method} {name.rpartition('/')[0]}", {}).get("stat")
             if stat is not None:
                 stat["children"] -= 1
+        for answer in kept.values():
+            if "owner_quota" in answer:  # Only their owner has one.
+                answer["owner_quota"]["used_nodes"] -= 1
+                answer["owner_quota"]["used_bytes"] -= files[f"node.stat {name}"]["stat"]["size"]
     return kept
 
 
