@@ -159,7 +159,7 @@ static void find_reservations(const struct applied *a)
 }
 
 /* Checks that a participant's results at the commit equal those in its vote, except for
- * revisions. */
+ * revisions, and for ephemeral children that have gone since. */
 static void check_prediction(const struct applied *a, const struct share *share)
 {
     if (a->step->step != TWOPHASE_COMMIT) {
@@ -173,10 +173,12 @@ static void check_prediction(const struct applied *a, const struct share *share)
         lease_next_result(&done, &did);
         lease_next_result(&voted, &told);
         const struct lease_stat *x = &did.stat, *y = &told.stat;
+        const bool lost_lock = group_has_orders(a->cell->group) && x->children + 1 == y->children;
         same = did.created == told.created && bytes_equal(did.content, told.content) &&
                x->kind == y->kind && x->instance == y->instance && x->size == y->size &&
                x->content_generation == y->content_generation && x->checksum == y->checksum &&
-               x->lock_generation == y->lock_generation && x->children == y->children &&
+               x->lock_generation == y->lock_generation &&
+               (x->children == y->children || lost_lock) &&
                x->acl_generation == y->acl_generation && x->ephemeral == y->ephemeral &&
                x->modified_wall_ms == y->modified_wall_ms &&
                (y->revision == 0 || y->revision == x->revision);

@@ -185,6 +185,18 @@ static enum lease_rc refusal_of(const struct txn *t, uint32_t at, const struct t
                                                                                     : LEASE_OK;
 }
 
+/* Returns whether the directory had an ephemeral lock in it at some time since `since_us`.  A
+ * reservation of the directory doesn't keep that child. */
+static bool had_lock(const struct txn *t, const struct node *directory, uint64_t since_us)
+{
+    struct group *g = t->op->user->group;
+    if (!group_has_orders(g) || node_now(directory)->stat.kind != LEASE_DIRECTORY) {
+        return false;
+    }
+    const struct node *lock = files_child(g, directory, "lock");
+    return lock->versions_count > 1 && node_now(lock)->at_us >= since_us;
+}
+
 static bool may_end_with(const struct txn *t, uint32_t at, enum lease_rc rc, uint64_t since_us)
 {
     const struct txn_step *s = &txn_executed(t)->steps[at];
@@ -198,6 +210,9 @@ static bool may_end_with(const struct txn *t, uint32_t at, enum lease_rc rc, uin
     }
     if (rc == LEASE_STALE_INSTANCE && s->method == OP_NODE_DELETE) {
         return s->claimed;
+    }
+    if (rc == LEASE_NOT_EMPTY && had_lock(t, n, since_us)) {
+        return true;
     }
     const enum lease_rc due = refusal_of(t, at, s);
     if (due != LEASE_OK) {
