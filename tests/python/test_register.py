@@ -64,7 +64,10 @@ def test_blocks_and_forgotten_objects(endpoints: str, top: str) -> None:
         asyncio.run(main())
 
 
-def test_a_restart_replaces_its_predecessor(connect: Any, endpoints: str, top: str) -> None:
+def test_a_restart_replaces_its_predecessor(connect: Any, endpoints: str, top: str,
+                                            monkeypatch: pytest.MonkeyPatch) -> None:
+    # The update must be refused even before the watch has reported the replacement.
+    monkeypatch.setattr("lockd.ephemeral.RegistrationBase._notice", lambda *_: iter(()))
     old_cell, cell = connect(endpoints), connect(endpoints)
     old = old_cell.register(top, "old")
     new = cell.register(top, "new")
