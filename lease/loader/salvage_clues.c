@@ -132,7 +132,8 @@ static void scan_event(struct lease_salvage *s, const struct lease_event *event)
     struct clue *clue = clue_ensure(s, node_key(event->instance), event->path);
     clue->parent = event->parent != 0 ? event->parent : clue->parent;
     clue->is_directory = event->kind == LEASE_DIRECTORY;
-    clue->is_ephemeral = event->ephemeral;
+    /* An implicit directory may have become permanent since, which has no event. */
+    clue->is_ephemeral = event->ephemeral && !clue->is_directory;
     if (event->change == LEASE_DELETED) {
         clue_remove(s, clue);
     }

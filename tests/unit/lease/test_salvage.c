@@ -173,6 +173,26 @@ static void test_lost_directories_come_back(void **state)
     lease_free(old);
 }
 
+/* No event records that an implicit directory has become permanent. */
+static void test_a_lost_directory_that_was_implicit_comes_back(void **state)
+{
+    (void)state;
+    enum { ORDERS = ROOT + 1, LOCK };
+    struct heap heap = heap_new();
+    struct lease_state *old = state_new(&heap, LEASE_LIMITS_DEFAULT);
+    struct lease_command lock = acquire(A, 1, "orders/17", LEASE_EXCLUSIVE);
+    lock.create = lock.ephemeral = lock.parents = true;
+    must(old, open_session(A));
+    must(old, lock);
+    must(old, create("orders", LEASE_DIRECTORY, ""));
+    struct damage d = {.rows = 1 << ORDERS | 1 << LOCK};
+    struct lease_state *l = salvaged(&heap, old, &d, /* later= */ NULL);
+    assert_true(has(l, "orders") && reports(&d, LEASE_LOST_DIRECTORY, "orders"));
+    assert_false(has(l, "orders/17") || reports(&d, LEASE_LOST_FILE, "orders/17"));
+    lease_free(l);
+    lease_free(old);
+}
+
 /* Otherwise the log, or any client, would create them with the rights of their directory. */
 static void test_successors_of_lost_files_are_closed(void **state)
 {
@@ -242,6 +262,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_any_rows_may_be_lost),
         cmocka_unit_test(test_lost_directories_come_back),
+        cmocka_unit_test(test_a_lost_directory_that_was_implicit_comes_back),
         cmocka_unit_test(test_successors_of_lost_files_are_closed),
         cmocka_unit_test(test_credentials_end_if_deleted_rows_may_return),
         group_test(test_a_member_of_a_group_serves_no_name),
