@@ -43,7 +43,7 @@ slow_process_tests = [
   'mixed_group',
 ]
 process_tests = slow_process_tests + [
-  'files', 'sync',
+  'files', 'sync', 'implicit',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',

@@ -60,6 +60,7 @@ struct task {
 
 struct acl_run {
     struct acl_tree *tree;
+    const char *root; /* The full name of the node that the user has named. */
     struct calls calls;
     struct lockd_session *session;
     struct list waiting; /* A stack, so that only a few pages are in memory. */
@@ -134,8 +135,10 @@ static void finish(struct acl_run *r, struct task *t)
 
 static void fail(struct acl_run *r, const struct task *t)
 {
-    /* A node that is missing was deleted by another client, or was ephemeral. */
-    if (t->call.rc != LOCKD_E_NO_NODE && t->call.rc != LOCKD_E_WRONG_KIND) {
+    /* A node that is missing was deleted by another client, or was ephemeral.  That is an error
+     * only for the root: the user relies on its new names, and a successor wouldn't have them. */
+    const bool is_gone = t->call.rc == LOCKD_E_NO_NODE || t->call.rc == LOCKD_E_WRONG_KIND;
+    if (!is_gone || (t->step != STEP_LIST && strcmp(t->name, r->root) == 0)) {
         batch_failed(&r->tree->batch, t->name, t->call.rc, t->call.answer, /* creates= */ false);
     }
 }
@@ -376,7 +379,8 @@ static void begin(struct acl_run *r, const char *name)
 
 void acl_tree_run(struct acl_tree *tree, const char *name)
 {
-    struct acl_run r = {.tree = tree, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
+    struct acl_run r = {
+        .tree = tree, .root = name, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
     list_init(&r.waiting);
     list_init(&r.running);
     list_init(&r.parked);

@@ -306,6 +306,18 @@ static enum exit_code check_grantees(const struct grant *g)
     return EXIT_DONE;
 }
 
+/* A directory that exists only for an ephemeral lock could vanish before it has its new lists.
+ * Creating it makes it permanent. */
+static bool may_vanish(const struct grant *g, const char *name)
+{
+    struct lockd_answer *answer = NULL;
+    const enum lockd_rc rc = lockd_stat_node(g->ctl->client, name, /* options= */ NULL,
+                                             (int)g->ctl->timeout_ms, &answer);
+    const bool may = rc == LOCKD_E_NO_NODE || (rc == LOCKD_OK && answer->stat.ephemeral);
+    lockd_answer_free(answer);
+    return may;
+}
+
 /* Creates the directory and any missing parents. */
 static enum exit_code create_directory(const struct grant *g)
 {
@@ -317,11 +329,12 @@ static enum exit_code create_directory(const struct grant *g)
         size += 1 + strcspn(name + size + 1, "/");
         name[size] = 0;
         struct lockd_answer *answer = NULL;
-        if (lockd_get_acl(g->ctl->client, name, /* options= */ NULL, timeout_ms,
-                          /* ret_answer= */ NULL) == LOCKD_E_NO_NODE) {
+        const bool is_missing = lockd_get_acl(g->ctl->client, name, /* options= */ NULL, timeout_ms,
+                                              /* ret_answer= */ NULL) == LOCKD_E_NO_NODE;
+        if (is_missing || may_vanish(g, name)) {
             const enum lockd_rc rc = lockd_create(g->ctl->client, g->ctl->session, name,
                                                   LOCKD_DIRECTORY, timeout_ms, &answer);
-            if (rc != LOCKD_OK && rc != LOCKD_E_EXISTS) {
+            if (rc != LOCKD_OK && rc != LOCKD_E_EXISTS && (is_missing || rc != LOCKD_E_DENIED)) {
                 code = report_failure(g->ctl, name, rc, answer, /* creates= */ true);
             }
         }

@@ -91,6 +91,9 @@ static bool write_all(struct import_run *i)
     if (outcome == IMPORT_ONE_BY_ONE) {
         import_write_one_by_one(i);
     }
+    if (outcome != IMPORT_REFUSED) {
+        import_keep_directories(i);
+    }
     if (!i->batch.stopped) {
         lockd_session_close(i->session, timeout_ms);
     }

@@ -25,6 +25,7 @@ struct import_entry {
     uint64_t offset; /* The content's offset in the spool file. */
     uint64_t ttl_ms; /* The time to live that an archive states; 0: none. */
     bool exists;     /* The cell has a node of this name, with these properties: */
+    bool cell_ephemeral;
     uint64_t cell_size, cell_checksum, cell_ttl_ms;
 };
 

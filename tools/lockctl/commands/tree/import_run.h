@@ -55,6 +55,7 @@ struct import_run {
     /* The result of a stat of the target.  With LOCKD_E_DENIED, the target may or may not
      * exist. */
     enum lockd_rc found;
+    bool target_ephemeral;
     uint64_t target_size; /* Of the target's own content. */
     uint64_t done;        /* Entries of the list, for the progress line. */
     uint64_t ephemeral;   /* Surplus nodes that are kept because they are ephemeral. */
@@ -77,6 +78,8 @@ struct lockd_op import_put_of(const struct import_run *i, const struct import_en
 /* Finds out which of the source's nodes exist in the cell. */
 void import_compare(struct import_run *i);
 void import_write_one_by_one(struct import_run *i);
+/* Makes the source's directories permanent where they existed only for ephemeral locks. */
+void import_keep_directories(struct import_run *i);
 /* Call it after calls_end(). */
 void import_free_steps(struct import_run *i);
 

@@ -132,6 +132,7 @@ static void take_stat(struct import_run *i, struct import_step *s)
     if (s->call.rc == LOCKD_OK) {
         const struct lockd_stat *stat = &s->call.answer->stat;
         entry->exists = true;
+        entry->cell_ephemeral = stat->ephemeral;
         entry->cell_size = stat->size;
         entry->cell_checksum = stat->checksum;
         entry->cell_ttl_ms = s->call.answer->ttl_ms;
@@ -157,6 +158,7 @@ void import_compare(struct import_run *i)
     const enum lockd_rc rc =
         lockd_stat_node(i->ctl->client, i->target, /* options= */ NULL, timeout_ms, &answer);
     i->found = rc;
+    i->target_ephemeral = rc == LOCKD_OK && answer->stat.ephemeral;
     i->target_size = rc == LOCKD_OK ? answer->stat.size : 0;
     if (rc == LOCKD_OK && answer->stat.kind != LOCKD_DIRECTORY) {
         batch_refuse(&i->batch, i->target, EXIT_CONFLICT,
@@ -245,6 +247,25 @@ static bool create_directories(struct import_run *i, size_t depth)
     }
     take_all(i, take_created);
     return deeper && !i->batch.stopped;
+}
+
+/* The creations can't be part of the import's transaction, because they fail for a directory that
+ * a client has opened as ephemeral, or that one of the import's files has made permanent. */
+void import_keep_directories(struct import_run *i)
+{
+    if (i->target_ephemeral) {
+        create_target(i);
+    }
+    for (size_t n = 0; n < i->list.count && !i->batch.stopped; n++) {
+        struct import_entry *entry = &i->list.entries[n];
+        if (entry->kind == LOCKD_DIRECTORY && entry->cell_ephemeral) {
+            struct import_step *s = begin_step(i, entry);
+            call_begun(&s->call,
+                       lockd_create_async(i->ctl->client, i->session, s->name, LOCKD_DIRECTORY,
+                                          (int)i->ctl->timeout_ms, call_done, &s->call));
+            take_all(i, take_created);
+        }
+    }
 }
 
 /* ----------------------------------------------------------------------- files */
