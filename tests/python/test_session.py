@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import queue
 from typing import Any, List
 
@@ -59,6 +60,30 @@ def test_callback_reports_an_outage(cell: Cell, replica: Replica) -> None:
             pass
         assert (client.session.state, client.session.valid_for) == ("jeopardy", 0)
         replica.resume()
+
+
+def test_grace_ends_a_session_in_jeopardy(connect: Any, cell: Cell, replica: Replica) -> None:
+    """With the default, that would take longer than wait_for() does."""
+    client = connect(cell.endpoints, lease=1, grace=0.01, timeout=60)
+    client.open_session()
+    replica.pause()
+    wait_for("the expiry", lambda: client.session.state == "expired")
+    replica.resume()
+
+
+def test_client_options_reach_the_library(connect: Any, endpoints: str) -> None:
+    client = connect(endpoints, lease=60, connect_timeout=7, clock_drift=0.2)
+    assert 0 < client.open_session().valid_for <= 60 * 0.8
+    assert client._options.to_native([]).connect_ms == 7000
+
+
+@pytest.mark.parametrize("name", ["grace", "connect_timeout", "clock_drift"])
+def test_wrong_option_is_refused(name: str) -> None:
+    wrong: Any
+    for wrong in (0, -1, 1e9, math.nan, math.inf, None, "1"):
+        with pytest.raises(lockd.Invalid if isinstance(wrong, (int, float)) else TypeError,
+                           match=name):
+            lockd.connect(**{name: wrong})
 
 
 def test_asyncio_has_the_same(cell: Cell, replica: Replica) -> None:

@@ -406,7 +406,8 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
             credential: PathLike = None, cache: bool = False, only_given: bool = False,
-            on_session: Optional[SessionCallback] = None) -> Cell:
+            on_session: Optional[SessionCallback] = None, grace: float = 45.0,
+            connect_timeout: float = 1.0, clock_drift: float = 0.01) -> Cell:
     """A cell, by the addresses of its replicas: "10.0.0.1:7400,10.0.0.2:7400".  Never blocks.
 
     What isn't given comes from the environment variables of lockctl, such as LOCKD_ENDPOINTS.
@@ -418,7 +419,12 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float
     With `only_given`, the client ignores the addresses that the cell reports, as tunnels require.
     `on_session(status)` runs on another thread after each change of the session's state.
 
+    A session counts as expired after `grace` seconds in jeopardy; its locks are lost earlier.  The
+    client tries another replica if one doesn't answer for `connect_timeout` seconds.  It shortens
+    its leases by the fraction `clock_drift`, by which the rates of the hosts' clocks may differ.
+
     Raises: Invalid."""
     return Cell(make_options(endpoints, timeout, lease, label, ca=ca, cert=cert, key=key,
                              tls_name=tls_name, credential=credential, cache=cache,
-                             only_given=only_given, on_session=on_session))
+                             only_given=only_given, on_session=on_session, grace=grace,
+                             connect_timeout=connect_timeout, clock_drift=clock_drift))

@@ -21,7 +21,7 @@ from typing import (Any, Callable, ContextManager, Generator, List, Optional, Se
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, answer_error, error_of, text_of
 from lockd.names import LOCAL, full_name
-from lockd.options import milliseconds
+from lockd.options import WHY_MAX, Options, milliseconds
 from lockd.written import Written
 
 T = TypeVar("T")
@@ -30,6 +30,9 @@ _log = logging.getLogger("lockd")
 
 NUMBER_MAX = 2**53 - 1  # Of the protocol.
 TRY = 1.0  # How long a call without time of its own may look for a master.
+# Locks count as lost for this last part of a lease, but for at most this many seconds.
+MARGIN_SHARE, MARGIN_MAX = 0.25, 3.0
+_POLL = 0.01  # Seconds between two checks for a renewed lease.
 
 
 def log(level: int, text: str, *arguments: object) -> None:
@@ -143,7 +146,7 @@ class Session:
     def __init__(self, owned: Owned, lease: float) -> None:
         self.owned = owned
         # The holder needs time to stop before the cell can grant the lock to another client.
-        self.margin = min(3.0, lease / 4)
+        self.margin = min(MARGIN_MAX, lease * MARGIN_SHARE)
         self.holders: Set[Holder] = set()
         # For deletes: by the path in the cell, and the token or the id() of the thread or task.
         self.by_token: weakref.WeakValueDictionary[Tuple[bytes, int], Any]
@@ -189,15 +192,16 @@ class Session:
         return ended
 
 
-def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadline, *,
-                 cache: bool = False) -> Steps[Session]:
+def open_session(client: Owned, given: Options, state_note: Any, deadline: Deadline
+                 ) -> Steps[Session]:
     """`state_note` reports each change of its state."""
     options = ffi.new("struct lockd_session_options *")
     options.size = ffi.sizeof("struct lockd_session_options")
-    options.lease_ms = milliseconds(lease)
+    options.lease_ms = milliseconds(given.lease)
+    options.grace_ms = milliseconds(given.grace)
     options.changed = ffi.addressof(lib, "note_state")
     options.context = state_note
-    options.cache = cache
+    options.cache = bool(given.cache)
     owned, session = Owned(client), ffi.new("struct lockd_session **")
 
     def start(note: Any) -> Any:
@@ -216,13 +220,13 @@ def open_session(client: Owned, lease: float, state_note: Any, deadline: Deadlin
         if answer.rc in (lib.LOCKD_E_UNAVAILABLE, lib.LOCKD_E_UNKNOWN):
             log(logging.WARNING, "%s", error)  # The program may wait forever.
         raise error
-    return Session(owned, lease)
+    return Session(owned, given.lease)
 
 
 def unavailable(client: Owned, subject: str) -> Exception:
     """For a wait that has ended without an answer."""
-    why = ffi.new("char[]", 256)
-    lib.lockd_client_trouble(client.pointer, why, 256)
+    why = ffi.new("char[]", WHY_MAX)
+    lib.lockd_client_trouble(client.pointer, why, WHY_MAX)
     return error_of(lib.LOCKD_E_UNAVAILABLE, subject, text_of(why))
 
 
@@ -235,7 +239,7 @@ def is_safe(session: Session, deadline: Deadline) -> Steps[bool]:
             return False
         if deadline.left == 0:
             raise error_of(lib.LOCKD_E_UNAVAILABLE, "session")
-        yield Pause(0.01)
+        yield Pause(_POLL)
     return True
 
 

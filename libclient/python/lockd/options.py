@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import inspect
+import math
 import os
 from dataclasses import dataclass
 from typing import Any, Callable, Iterable, List, Optional, Union
@@ -13,8 +14,10 @@ from lockd.errors import Invalid, error_of, text_of
 from lockd.session import SessionCallback
 
 LEASE_MIN, LEASE_MAX = 1.0, 60.0
+DRIFT_MAX = 0.2  # More would leave too little time to renew a lease before its locks are lost.
 FOREVER_MS = 2**31 - 1  # The library counts timeouts in an int.
-_WHY_MAX = 1024
+WHY_MAX = 1024  # Bytes of an explanation from the library.
+_PPM = 1_000_000
 
 _VARIABLES = {
     "endpoints": "LOCKD_ENDPOINTS", "ca": "LOCKD_CA", "cert": "LOCKD_CERT", "key": "LOCKD_KEY",
@@ -48,15 +51,20 @@ class Options:
     key: Optional[str]
     tls_name: Optional[str]
     credential: Optional[str]
-    cache: bool = False
-    on_session: Optional[SessionCallback] = None
-    only_given: bool = False
+    cache: bool
+    on_session: Optional[SessionCallback]
+    only_given: bool
+    grace: float
+    connect_timeout: float
+    clock_drift: float
 
     def to_native(self, keep: List[Any]) -> Any:
         """The struct for lockd_client_new().  It is valid as long as `keep` is."""
         options = ffi.new("struct lockd_client_options *")
         options.size = ffi.sizeof("struct lockd_client_options")
         options.only_given = bool(self.only_given)
+        options.connect_ms = milliseconds(self.connect_timeout)
+        options.drift_ppm = math.ceil(self.clock_drift * _PPM)
         source = self if redirect is None else redirect(self)
         for member in (*_VARIABLES, "label"):
             value = getattr(source, member)
@@ -71,14 +79,17 @@ redirect: Optional[Callable[[Options], Options]] = None
 
 
 def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lease: float,
-                 label: Optional[str], *, cache: bool = False, only_given: bool = False,
-                 on_session: Optional[SessionCallback] = None,
+                 label: Optional[str], *, cache: bool, only_given: bool, grace: float,
+                 connect_timeout: float, clock_drift: float, on_session: Optional[SessionCallback],
                  **files: Union[str, os.PathLike[str], None]) -> Options:
     """Raises Invalid with the reason, without contacting the cell."""
     if not LEASE_MIN * 1000 <= milliseconds(lease) <= LEASE_MAX * 1000:
         raise Invalid(f"a lease of {lease} s; it must be {LEASE_MIN:.0f} to "
                       f"{LEASE_MAX:.0f} seconds")
     milliseconds(timeout)
+    _check_range("grace", grace, FOREVER_MS // 1000)
+    _check_range("connect_timeout", connect_timeout, LEASE_MAX)
+    _check_range("clock_drift", clock_drift, DRIFT_MAX)
     if on_session is not None and not callable(on_session):
         raise TypeError(f"on_session must be a function, not {type(on_session).__name__}")
     if inspect.iscoroutinefunction(on_session):
@@ -97,9 +108,18 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
         if name in ("ca", "cert", "key", "credential") and "\n" in (value or ""):
             raise Invalid(f"{name}: pass the name of a file, not its content")  # A secret.
     options = Options(timeout=timeout, lease=lease, label=label, cache=cache,
-                      only_given=only_given, on_session=on_session, **texts)
+                      only_given=only_given, on_session=on_session, grace=grace,
+                      connect_timeout=connect_timeout, clock_drift=clock_drift, **texts)
     _check(options)
     return options
+
+
+def _check_range(name: str, value: float, most: float) -> None:
+    """Refuses 0, for which the library would use its default."""
+    if not isinstance(value, (int, float)):
+        raise TypeError(f"{name} must be a number, not {type(value).__name__}")
+    if not 0 < value <= most:
+        raise Invalid(f"{name}={value}; it must be more than 0, and at most {most}")
 
 
 def _join(endpoints: Union[str, Iterable[str]]) -> str:
@@ -119,8 +139,8 @@ def _tidy(endpoints: Optional[str]) -> Optional[str]:
 
 def _check(options: Options) -> None:
     keep: List[Any] = []
-    why = ffi.new("char[]", _WHY_MAX)
-    lib.lockd_client_check(options.to_native(keep), why, _WHY_MAX)
+    why = ffi.new("char[]", WHY_MAX)
+    lib.lockd_client_check(options.to_native(keep), why, WHY_MAX)
     if why[0] != b"\0":
         raise Invalid(f"connect: {text_of(why)}")
 

@@ -284,9 +284,8 @@ class Link:
             if opening is None:
                 seconds = max(TRY, self.options.timeout)
                 attempt = Deadline(seconds if timeout is None else min(timeout, seconds))
-                opening = self._opening = Opening(open_session(
-                    self.client, self.options.lease, self.inbox.note(), attempt,
-                    cache=self.options.cache), attempt)
+                opening = self._opening = Opening(
+                    open_session(self.client, self.options, self.inbox.note(), attempt), attempt)
             # An earlier attempt may outlast this call, and a signal may have cost its answer.
             opening.calls.wait(None if is_new else min(
                 (left for left in (timeout, opening.deadline.left) if left is not None),

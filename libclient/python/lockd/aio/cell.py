@@ -375,10 +375,12 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
             credential: PathLike = None, cache: bool = False, only_given: bool = False,
-            on_session: Optional[SessionCallback] = None) -> Cell:
+            on_session: Optional[SessionCallback] = None, grace: float = 45.0,
+            connect_timeout: float = 1.0, clock_drift: float = 0.01) -> Cell:
     """A cell.  It takes the arguments of lockd.connect().  Never waits.
 
     Raises: Invalid."""
     return Cell(make_options(endpoints, timeout, lease, label, ca=ca, cert=cert, key=key,
                              tls_name=tls_name, credential=credential, cache=cache,
-                             only_given=only_given, on_session=on_session))
+                             only_given=only_given, on_session=on_session, grace=grace,
+                             connect_timeout=connect_timeout, clock_drift=clock_drift))

@@ -202,8 +202,7 @@ class Link:
         old, note = self._session, self.inbox.note()
         try:
             self._session = await self.run(open_session(
-                self.client, self.options.lease, note, Deadline(max(TRY, self.options.timeout)),
-                cache=self.options.cache))
+                self.client, self.options, note, Deadline(max(TRY, self.options.timeout))))
             self._leftover.follow(self._session)
             if old is not None:
                 old.end_if_due()
