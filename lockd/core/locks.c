@@ -285,7 +285,8 @@ void locks_list_all(struct service *s, uint32_t principal, uint64_t after_instan
     struct locks *all = s->locks;
     const uint32_t first = all->locks_used;
     const uint32_t claims_end = all->claims_used + limit;
-    for (;;) {
+    /* In a cell that was given up, claims remain until their sessions expire, but are void. */
+    while (!s->group_given_up) {
         uint8_t *path = all->paths[all->locks_used];
         size_t path_size;
         const uint64_t instance = lease_locked_next(s->state, after_instance, path, &path_size);

@@ -8,12 +8,16 @@
 #include "lockd/core/commands.h"
 #include "lockd/core/txn.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
     /* A master that has worked for this long has finished its own check, so its followers can
      * take over without one. */
     FOLLOWED_MS = 2 * SERVICE_MAP_READ_MS,
+    /* The longest interval between confirmation rounds, whatever `heartbeat_ms` is.  A follower's
+     * state may be three intervals old, and must be recent enough for other cells' reads. */
+    CONFIRM_MS = SERVICE_MAP_READ_MS / 4,
     ORDER_HEAD_MAX = GROUP_MESSAGE_MAX - GROUP_PIECE_MAX, /* An encoded order without its map. */
 };
 
@@ -23,6 +27,7 @@ struct map_check {
     uint64_t excluded_by; /* The cell whose map gives this cell up; 0: none. */
     uint64_t worked_ms;   /* The latest time at which the cell is known to have had a master. */
     uint64_t followed_epoch, followed_since_ms; /* The latest master, and since when it works. */
+    uint64_t confirm_at_ms;
 
     uint32_t round; /* The number of the latest round of reads. */
     uint64_t round_ms;
@@ -39,6 +44,11 @@ static bool has_others(const struct service *s)
 {
     return s->group_membership == GROUP_MEMBER && !s->group_given_up &&
            lease_group_map(s->state)->cells_count > 1;
+}
+
+static bool reads_maps(const struct service *s)
+{
+    return s->epoch != 0 && !s->closing && has_others(s);
 }
 
 /* -------------------------------------------------------------------- doubt */
@@ -96,19 +106,40 @@ static void end_doubt(struct service *s)
 
 /* ------------------------------------------------------------------- rounds */
 
-uint64_t map_check_wake_ms(const struct service *s)
+static uint64_t next_round_ms(const struct service *s)
 {
     const struct map_check *c = s->map_check;
-    if (s->epoch == 0 || s->closing || !has_others(s)) {
+    if (!reads_maps(s)) {
         return UINT64_MAX;
     }
     return c->in_doubt && !c->round_decides ? 0 : c->round_ms + SERVICE_MAP_READ_MS;
 }
 
+static uint64_t next_confirm_ms(const struct service *s)
+{
+    return reads_maps(s) && s->config.paxos.heartbeat_ms > CONFIRM_MS ? s->map_check->confirm_at_ms
+                                                                      : UINT64_MAX;
+}
+
+uint64_t map_check_wake_ms(const struct service *s)
+{
+    return min_of(next_round_ms(s), next_confirm_ms(s));
+}
+
+void map_check_confirm(struct service *s)
+{
+    if (s->now_ms >= next_confirm_ms(s)) {
+        uint64_t round;
+        s->map_check->confirm_at_ms = s->now_ms + CONFIRM_MS;
+        const enum paxos_rc rc = paxos_confirm(s->paxos, s->now_ms, /* urgent= */ true, &round);
+        (void)rc; /* A master that is stepping down needs no round. */
+    }
+}
+
 uint32_t map_check_tick(struct service *s)
 {
     struct map_check *c = s->map_check;
-    if (s->now_ms < map_check_wake_ms(s)) {
+    if (s->now_ms < next_round_ms(s)) {
         return 0;
     }
     if (c->round_decides) {
@@ -157,7 +188,7 @@ void service_map_read(struct service *s, uint64_t now_ms, uint64_t cell, uint32_
 {
     struct map_check *c = s->map_check;
     service_set_time(s, now_ms);
-    if (s->epoch == 0 || s->closing || !has_others(s)) {
+    if (!reads_maps(s)) {
         return;
     }
     if (lease_group_is_given_up_by(s->state, map)) {

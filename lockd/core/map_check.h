@@ -23,6 +23,10 @@ bool map_check_holds_back(const struct service *s);
 /* Returns true if the request must be refused, because the master holds its clients back. */
 bool map_check_refuses(const struct service *s, const struct service_request *request);
 
+/* Call in each turn before paxos_ready().  If heartbeats are rare, asks for more confirmation
+ * rounds, so that an idle cell doesn't look like one without a master. */
+void map_check_confirm(struct service *s);
+
 /* Call once in each turn.  Returns the value for `map_round` of struct service_output. */
 uint32_t map_check_tick(struct service *s);
 uint64_t map_check_wake_ms(const struct service *s);

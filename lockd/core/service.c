@@ -487,6 +487,7 @@ static void propose(struct service *s, uint64_t wall_ms)
     sessions_add_away(s, late_ms(s));
     if (s->in_group) {
         twophase_tick(s);
+        map_check_confirm(s);
     }
     cache_release(s);
     backlog_release(s);

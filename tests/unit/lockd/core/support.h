@@ -110,6 +110,7 @@ struct cell {
     } asked[TAGS_MAX];
     uint64_t promised_ms[SESSIONS_MAX]; /* Until then the client relies on its session. */
     size_t allocated;
+    uint32_t heartbeat_ms;
     uint32_t commands_max;
     uint32_t reads_max;
     uint32_t watches_max;
@@ -308,8 +309,8 @@ static void replica_start(struct cell *cell, uint32_t index)
                   .incarnation = ++r->incarnation,
                   .seed = cell->seed + index + 100 * r->incarnation,
                   .now_ms = cell->now_ms,
-                  .heartbeat_ms = 100,
-                  .lease_ms = 500,
+                  .heartbeat_ms = cell->heartbeat_ms,
+                  .lease_ms = 5 * cell->heartbeat_ms,
                   .jitter_ms_min = 50,
                   .jitter_ms_max = 150,
                   .disk_stall_ms = 2000,
@@ -382,6 +383,7 @@ static struct cell *cell_new(uint32_t count)
     assert_non_null(cell);
     cell->count = count;
     cell->now_ms = 1000;
+    cell->heartbeat_ms = 100;
     cell->commands_max = 4096;
     cell->bytes_max = 64 * 1024;
     cell->value_max = 4096;

@@ -93,6 +93,11 @@ static void a_newer_map_without_the_cell_ends_its_service_for_good(void **state)
     assert_int_equal(outcome_of(p.east, 6), SERVICE_DONE);
     assert_int_equal(read_at(&p, 0)->rc, LEASE_MOVED);
     assert_int_equal(try_name(p.east, OP_NODE_PUT, "/ls/g/new")->reply.rc, LEASE_MOVED);
+    struct service_request list = request_of(OP_LOCK_LIST, next_tag(), 0);
+    list.limit = 10;
+    const struct service_reply *listed = &execute(p.east, &list)->reply;
+    assert_int_equal(listed->outcome, SERVICE_DONE);
+    assert_int_equal(listed->locks_count, 0);
 
     replica_stop(&p.east->replica[0]);
     replica_start(p.east, 0);
@@ -209,6 +214,27 @@ static void a_fail_over_does_not_wait(void **state)
     pair_free(&p);
 }
 
+static void rare_heartbeats_are_no_outage_and_leave_the_map_readable(void **state)
+{
+    (void)state;
+    struct pair p = watched_group(1);
+    p.east->heartbeat_ms = 3 * SERVICE_OUTAGE_MS;
+    replica_stop(&p.east->replica[0]);
+    replica_start(p.east, 0);
+    for (last_round = 0; last_round == 0;) {
+        pass(p.east, 100);
+    }
+    pass(p.east, 2 * SERVICE_OUTAGE_MS);
+    struct service_request map = about(OP_NODE_GET, "/ls/g/" GROUP_FILE);
+    map.level = SERVICE_STALE;
+    map.max_age_ms = SERVICE_MAP_READ_MS;
+    submit(p.east, 0, &map);
+    settle(p.east);
+    assert_int_equal(outcome_of(p.east, map.tag), SERVICE_DONE);
+    assert_serves(&p, 0);
+    pair_free(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +246,7 @@ int main(void)
         cmocka_unit_test(a_silent_cell_delays_the_start_and_costs_no_session),
         cmocka_unit_test(after_a_long_pause_only_new_answers_count),
         cmocka_unit_test(a_fail_over_does_not_wait),
+        cmocka_unit_test(rare_heartbeats_are_no_outage_and_leave_the_map_readable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
