@@ -213,7 +213,7 @@ static const char superseded_text[] =
 /* Returns whether the engine is connected to a cell that has been replaced by a new cell of the
  * same name.  That can happen because a cell keeps running after it is removed from the group.  The
  * connected cell counts as replaced if the client's map of the group lists a different id for the
- * name, and is newer than that cell's own map. */
+ * name, and is newer than the last map of which that cell was a member. */
 static bool is_superseded(const struct engine *e)
 {
     const struct group_cell *cell = cell_of_engine(e);
@@ -266,7 +266,8 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     if (begins && !begin(e, now_ms)) {
         return "out of memory";
     }
-    e->in_group.group_epoch = status->group_epoch;
+    /* A cell that was given up has adopted a map that is newer than any that lists it. */
+    e->in_group.group_epoch = status->group_epoch - (status->group_given_up ? 1 : 0);
     if (e->config.only_given) {
         return NULL;
     }

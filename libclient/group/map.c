@@ -119,7 +119,6 @@ static void on_read(struct call *c, uint64_t now_ms, const struct wire_reply *re
     struct map_copy *copy = copy_if_newer(e->group, reply->content);
     call_end(c, now_ms, copy != NULL ? LOCKD_OK : LOCKD_E_TOO_OLD);
     if (copy != NULL) {
-        e->in_group.group_epoch = copy->map.epoch;
         adopt(e->group, now_ms, copy);
     }
 }

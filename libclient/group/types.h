@@ -14,8 +14,9 @@ struct group_engine {
     /* The index of this engine (the client's connection to one cell); 0 for the engine that the
      * program created.  It is also the cell's bit position in bit masks of cells. */
     uint32_t index;
-    uint64_t cell_id;     /* The id that the engine's cell has reported; 0 until it has. */
-    uint64_t group_epoch; /* The epoch of the group map that the engine's cell has. */
+    uint64_t cell_id; /* The id that the engine's cell has reported; 0 until it has. */
+    /* By the last status of the engine's cell: no map with a higher epoch lists that cell yet. */
+    uint64_t group_epoch;
     /* Hash of the cell's endpoints in the map, to detect that a new map changes them. */
     uint64_t endpoints_hash;
     /* Names may have migrated to this cell, and its followers may still have outdated data for

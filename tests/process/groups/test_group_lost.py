@@ -7,11 +7,13 @@ from __future__ import annotations
 import contextlib
 import subprocess
 
-from harness.group import Group
+from harness.cell import Cell
+from harness.group import Group, wait_for_level
 from harness.outcome import fails, ok
 from harness.programs import BUILD
 from harness.protection import HOST, certificate
 from harness.tap import Threads, case, main, wait_for
+from harness.user import give_away
 
 NO_NODE, DENIED = 66, 77
 
@@ -73,6 +75,31 @@ def come_back(group: Group, name: str, survivor: str) -> None:
     assert b"only-here" in dump.stdout
 
 
+def restore_elsewhere(group: Group, successor: Cell) -> None:
+    """Restores a cell at other endpoints, and keeps the files of the lost one."""
+    lost, replica = group[successor.name], successor.replicas[0]
+    group.kill(lost.name)
+    give_away(BUILD, lost.folder / "backup")
+    ok(replica.lockd("restore", lost.folder / "backup"))
+    replica.start()
+    wait_for_level(successor)
+
+
+def replace(group: Group, successor: Cell) -> None:
+    group.ctl("group", "add", successor.endpoints, timeout=90)
+    group.ctl("put", successor.name, "again")
+
+
+def come_back_replaced(group: Group, successor: Cell) -> None:
+    """Clients that have only the old endpoints get to the successor.  Operators' tools stay."""
+    name = successor.name
+    group.restart_killed()
+    assert ok(group[name].lockctl("get", name)) == "again"
+    ok(group[name].lockctl("lock", name, "--", "true"))
+    assert set(group.cells) <= set(ok(group[name].lockctl("ls", "/ls/prod")).split())
+    assert b"has given this cell up" in group[name].lockctl("health").stdout
+
+
 @case("a lost cell is restored and added again, or given up; also the root cell", seconds=150)
 def _() -> None:
     certificate("late")  # One thread at a time can make certificates.
@@ -86,7 +113,13 @@ def _() -> None:
             threads.start(add_again, restored, *names)
             threads.start(give_up, lost, *names)
             given_up.append((lost, *names))
+        replaced = stack.enter_context(Group("east", "west"))
+        fill(replaced)
+        successor = stack.enter_context(Cell(1, "west"))
+        restore_elsewhere(replaced, successor)
+        threads.start(replace, replaced, successor)
         threads.join(120)
+        come_back_replaced(replaced, successor)
         for arguments in given_up:
             come_back(*arguments)
 
