@@ -2,6 +2,7 @@
 """lockctl get -r, cp and mv, several names, -p, ephemeral locks, and open --replace."""
 
 import base64
+import contextlib
 import json
 import signal
 
@@ -166,6 +167,73 @@ def _():
         assert ok(done) and b"new directory" in done.stderr, done
         fails(DENIED, cell.lockctl("mv", "s/team/b", "s/b"), "access lists of its own")
         assert names_in(cell, "s/team") == ["b"]
+
+
+@case("a secret isn't written to a file, or into a drop box, that has other readers")
+def _():
+    with shared_cell(count=1) as cell:
+        fill(cell, "leak", own="secret", public="old", **{"team/a": "x", "box/old": "old"})
+        ok(cell.admin("put", "acl/owners", "*"))
+        ok(cell.admin("acl", "set", "--read", "owners", "leak/own"))
+        ok(cell.admin("acl", "set", "-r", "--read", "owners", "leak/team"))
+        ok(cell.admin("acl", "set", "-r", "--read", "admins", "leak/box"))
+        for command in ("cp", "mv"):
+            for target in ("public", "box/", "box/old"):
+                fails(DENIED, cell.lockctl(command, "leak/own", f"leak/{target}"), "owners")
+        assert ok(cell.admin("get", "-r", "leak")).count("secret") == 1
+        ok(cell.lockctl("cp", "leak/own", "leak/team/a"))
+        ok(cell.lockctl("cp", "leak/public", "leak/box/"))
+        done = cell.lockctl("mv", "leak/team/a", "leak/public")
+        assert ok(done) and b"readers may differ" in done.stderr, done
+
+
+@case("a source that becomes a secret while cp runs stays one")
+def _():
+    with shared_cell(count=1) as cell:
+        def meddle():
+            ok(cell.admin("acl", "set", "--read", "readers", "turn/a"))
+            fill(cell, "turn", a="secret")
+
+        ok(cell.admin("put", "acl/readers", "*"))
+        # The first two are for the destination.
+        for sign, count in ((b"node.stat", 3), (b'"node.get"', 1), (b"node.txn", 1)):
+            ok(cell.lockctl("rm", "-rf", "turn"))
+            fill(cell, "turn", a="public")
+            ok(cell.admin("acl", "set", "--change", "", "turn"))
+            with Meddler(cell.master(), sign, meddle, count) as proxy:
+                ok(cell.lockctl("cp", "turn/a", "turn/b", endpoints=proxy.address))
+            assert (files_in(cell, "turn")["b"], acls_of(cell, "turn/b")[0]) == (
+                "secret", "readers"), sign
+
+
+@case("the copy of a public file doesn't open a hole in a protected directory")
+def _():
+    with shared_cell(count=1) as cell:
+        fill(cell, "hole", template="x")
+        ok(cell.admin("acl", "set", "--read", "admins", "hole"))
+        ok(cell.admin("acl", "set", "--read", "anyone", "hole/template"))
+        ok(cell.admin("cp", "hole/template", "hole/password"))
+        assert acls_of(cell, "hole/password")[0] == "admins"
+
+
+@case("mv notices a source that was created again, and a destination that became ephemeral")
+def _():
+    with shared_cell(count=1) as cell, contextlib.ExitStack() as programs:
+        def create_again():
+            ok(cell.lockctl("rm", "again/a"))
+            fill(cell, "again", a="new")
+
+        def register():
+            ok(cell.lockctl("rm", "again/c"))
+            programs.enter_context(holding(cell, "open", "--ephemeral", "again/c", "up")).line()
+
+        fill(cell, "again", a="old", c="old")
+        with Meddler(cell.master(), b"node.txn", create_again) as proxy:
+            ok(cell.lockctl("mv", "again/a", "again/b", endpoints=proxy.address))
+        with Meddler(cell.master(), b"node.txn", register) as proxy:
+            fails(CONFLICT, cell.lockctl("mv", "again/b", "again/c", endpoints=proxy.address),
+                  "ephemeral")
+        assert files_in(cell, "again") == {"b": "new", "c": "up"}
 
 
 @case("the largest file moves between the cells of a group, and get -r reads them all")

@@ -35,8 +35,12 @@ struct copying {
 struct copy_state {
     enum lockd_rc target_rc; /* LOCKD_OK, LOCKD_E_NO_NODE or LOCKD_E_DENIED. */
     struct lockd_answer *target, *stat, *acl, *content;
+    /* The ACLs of the source's directory, and the ones that the target has or would inherit.
+     * NULL: they can't be read. */
+    struct lockd_answer *inherited, *target_acl;
     struct lockd_acl kept; /* The ACLs that the target must be given; NULL members: none. */
     bool keeps_inherited;  /* Some of them are the ACLs of the source's directory. */
+    bool changes_readers;  /* The target exists, and its ACL for reads differs from the source's. */
 };
 
 /* --------------------------------------------------------------------- reading */
@@ -47,7 +51,7 @@ static enum exit_code refuse(const struct copying *c, const char *name, const ch
     return EXIT_CONFLICT;
 }
 
-/* The content is never older than the stat, on which the transaction depends. */
+/* The transaction depends on the stat, so neither the ACLs nor the content may be older. */
 static enum exit_code read_source(const struct copying *c, struct copy_state *s)
 {
     const struct lockctl *ctl = c->line->ctl;
@@ -69,6 +73,10 @@ static enum exit_code read_source(const struct copying *c, struct copy_state *s)
         return refuse(c, c->source,
                       "it is ephemeral, so it belongs to the sessions that use it; lockctl cp "
                       "makes a permanent copy");
+    }
+    rc = lockd_get_acl(ctl->client, c->source, /* options= */ NULL, timeout_ms, &s->acl);
+    if (rc != LOCKD_OK) {
+        return report_failure(ctl, c->source, rc, s->acl, /* creates= */ false);
     }
     rc = lockd_get(ctl->client, c->source, /* options= */ NULL, timeout_ms, &s->content);
     return rc == LOCKD_OK ? EXIT_DONE
@@ -100,19 +108,23 @@ static enum exit_code read_target(const struct copying *c, struct copy_state *s)
     return EXIT_DONE;
 }
 
-/* Reads the ACL names that a new node of this name inherits.  NULL: they can't be read. */
-static struct lockd_answer *read_inherited(const struct lockctl *ctl, const char *name)
+/* Reads the ACLs of the node or, if it is missing or skipped, the ACLs that a new node of this name
+ * would inherit.  Returns NULL if they can't be read. */
+static struct lockd_answer *read_nearest_acls(const struct lockctl *ctl, const char *name,
+                                              bool skip_node)
 {
-    char *directory = batch_join("", name);
+    char *path = batch_join("", name);
     struct lockd_answer *answer = NULL;
-    enum lockd_rc rc = LOCKD_E_NO_NODE;
-    while (rc == LOCKD_E_NO_NODE && below_cell(text_of(directory)).size > 0) {
-        *strrchr(directory, '/') = 0;
+    const int timeout_ms = (int)ctl->timeout_ms;
+    enum lockd_rc rc =
+        skip_node ? LOCKD_E_NO_NODE
+                  : lockd_get_acl(ctl->client, path, /* options= */ NULL, timeout_ms, &answer);
+    while (rc == LOCKD_E_NO_NODE && below_cell(text_of(path)).size > 0) {
+        *strrchr(path, '/') = 0;
         lockd_answer_free(answer);
-        rc = lockd_get_acl(ctl->client, directory, /* options= */ NULL, (int)ctl->timeout_ms,
-                           &answer);
+        rc = lockd_get_acl(ctl->client, path, /* options= */ NULL, timeout_ms, &answer);
     }
-    free(directory);
+    free(path);
     if (rc != LOCKD_OK) {
         lockd_answer_free(answer);
         return NULL;
@@ -120,50 +132,53 @@ static struct lockd_answer *read_inherited(const struct lockctl *ctl, const char
     return answer;
 }
 
-/* Returns `name`, the source's ACL for one right, if the target must be given it, or else NULL.
+/* ---------------------------------------------------------------- access lists */
+
+static bool is_same_acl(const char *name, const char *other)
+{
+    return other != NULL && strcmp(name, other) == 0;
+}
+
+/* Returns `name`, the source's ACL for one right, if a new target must be given it, or else NULL.
  * `at_source` and `at_target` are the ACLs of the two directories; NULL: not known. */
 static const char *keep_acl(const struct copying *c, struct copy_state *s, const char *name,
                             const char *at_source, const char *at_target)
 {
-    const bool inherited = at_source != NULL && strcmp(name, at_source) == 0;
-    if ((at_target != NULL && strcmp(name, at_target) == 0) ||
-        (inherited && (!c->line->moves || c->drops_inherited))) {
+    const bool inherited = is_same_acl(name, at_source);
+    if (is_same_acl(name, at_target) || (inherited && (!c->line->moves || c->drops_inherited))) {
         return NULL;
     }
     s->keeps_inherited |= inherited;
     return name;
 }
 
-/* Chooses the ACLs of a new file, so that a secret stays one.  A moved file keeps all its ACLs.  A
- * copy keeps the ACL for reads, unless the source has only inherited it. */
-static void choose_acls(const struct copying *c, struct copy_state *s)
+/* Chooses the target's ACLs, so that a secret stays one.  A new file takes all ACLs of a moved
+ * source, and from a copied source a restriction of reads that isn't inherited.  Any other target
+ * keeps its ACLs, and is refused if it lacks such a restriction. */
+static enum exit_code choose_acls(const struct copying *c, struct copy_state *s)
 {
     static const struct lockd_acl unknown = {.read = NULL};
-    struct lockd_answer *source = read_inherited(c->line->ctl, c->source);
-    struct lockd_answer *target = read_inherited(c->line->ctl, c->target);
-    const struct lockd_acl *own = s->acl->acl, *from = source != NULL ? source->acl : &unknown,
-                           *to = target != NULL ? target->acl : &unknown;
-    s->kept.read = keep_acl(c, s, own->read, from->read, to->read);
-    if (c->line->moves) {
+    const struct lockd_acl *own = s->acl->acl,
+                           *from = s->inherited != NULL ? s->inherited->acl : &unknown,
+                           *to = s->target_acl != NULL ? s->target_acl->acl : &unknown;
+    const bool is_public = own->read[0] == 0;
+    if (s->target_rc != LOCKD_E_NO_NODE) {
+        s->changes_readers = !is_public && !is_same_acl(own->read, to->read);
+        if (s->changes_readers && !is_same_acl(own->read, from->read)) {
+            print_error(c->line->ctl, c->target,
+                        "only the list %s may read the source, but the destination %s; to write "
+                        "the content anyway, use lockctl get and put",
+                        own->read,
+                        to->read != NULL ? "has a different list" : "doesn't show you its list");
+            return EXIT_DENIED;
+        }
+    } else if (c->line->moves) {
+        s->kept.read = keep_acl(c, s, own->read, from->read, to->read);
         s->kept.write = keep_acl(c, s, own->write, from->write, to->write);
         s->kept.change = keep_acl(c, s, own->change, from->change, to->change);
+    } else if (!is_public) {
+        s->kept.read = keep_acl(c, s, own->read, from->read, to->read);
     }
-    lockd_answer_free(source);
-    lockd_answer_free(target);
-}
-
-static enum exit_code read_acls(const struct copying *c, struct copy_state *s)
-{
-    const struct lockctl *ctl = c->line->ctl;
-    if (s->target_rc != LOCKD_E_NO_NODE) {
-        return EXIT_DONE; /* A file that exists keeps its own ACLs. */
-    }
-    const enum lockd_rc rc =
-        lockd_get_acl(ctl->client, c->source, /* options= */ NULL, (int)ctl->timeout_ms, &s->acl);
-    if (rc != LOCKD_OK) {
-        return report_failure(ctl, c->source, rc, s->acl, /* creates= */ false);
-    }
-    choose_acls(c, s);
     return EXIT_DONE;
 }
 
@@ -217,7 +232,8 @@ static size_t set_operations(const struct copying *c, const struct copy_state *s
     return (size_t)(end - ret_operations);
 }
 
-static void print_copy(const struct copying *c, const struct lockd_answer *answer)
+static void print_copy(const struct copying *c, const struct copy_state *s,
+                       const struct lockd_answer *answer)
 {
     const struct lockctl *ctl = c->line->ctl;
     struct lockd_answer shown = *answer;
@@ -229,7 +245,12 @@ static void print_copy(const struct copying *c, const struct lockd_answer *answe
     } else {
         print_change(ctl, &shown, c->target);
     }
-    if (c->drops_inherited) {
+    if (s->changes_readers && c->line->moves) {
+        print_error(ctl, c->target,
+                    "it keeps its access lists, so its readers may differ from the list %s of "
+                    "the source",
+                    s->acl->acl->read);
+    } else if (c->drops_inherited) {
         print_error(ctl, c->target,
                     "it has the access lists of its new directory, because you may not change "
                     "access there");
@@ -259,7 +280,7 @@ static enum exit_code commit(struct copying *c, const struct copy_state *s)
     enum exit_code code = EXIT_DONE;
     if (rc == LOCKD_OK && answer->succeeded) {
         acl_warn_of_content(ctl, c->target, s->content->content, s->content->content_size);
-        print_copy(c, answer);
+        print_copy(c, s, answer);
     } else if (rc == LOCKD_OK) {
         c->repeats = true;
     } else if (!is_acl_denied(&txn, rc, answer)) {
@@ -280,10 +301,17 @@ static enum exit_code attempt(struct copying *c)
 {
     struct copy_state s = {.target = NULL};
     enum exit_code code = read_target(c, &s);
-    code = code == EXIT_DONE ? read_acls(c, &s) : code;
+    if (code == EXIT_DONE) {
+        const bool is_new = s.target_rc == LOCKD_E_NO_NODE;
+        s.inherited = read_nearest_acls(c->line->ctl, c->source, /* skip_node= */ true);
+        s.target_acl = read_nearest_acls(c->line->ctl, c->target, /* skip_node= */ is_new);
+    }
     /* The source is read last, so that its writers have the least time to interfere. */
     code = code == EXIT_DONE ? read_source(c, &s) : code;
+    code = code == EXIT_DONE ? choose_acls(c, &s) : code;
     code = code == EXIT_DONE ? commit(c, &s) : code;
+    lockd_answer_free(s.inherited);
+    lockd_answer_free(s.target_acl);
     lockd_answer_free(s.target);
     lockd_answer_free(s.stat);
     lockd_answer_free(s.acl);
