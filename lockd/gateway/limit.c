@@ -32,7 +32,9 @@ static const struct {
     [SERVICE_LIMIT_SHARE] = {"one cell's share of a transaction between cells has at most ", true,
                              " of names and contents; split the transaction", NULL},
     [SERVICE_LIMIT_NODES] = {"a cell has at most ", false,
-                             " nodes; not executed, delete some first", NULL},
+                             " nodes; not executed, delete some first, such as the files that "
+                             "locks leave unless they are ephemeral",
+                             NULL},
     [SERVICE_LIMIT_CONTENT] = {"a cell has at most ", true,
                                " of content; not executed, delete some files first", NULL},
     [SERVICE_LIMIT_TWOPHASE_SPACE] = {"a cell of the transaction is full: each has at most ", false,

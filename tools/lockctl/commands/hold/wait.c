@@ -157,12 +157,12 @@ static bool try_again(struct hold *h)
     return h->kind->acquire(h, /* wait_ms= */ 0) == LOCKD_OK;
 }
 
-/* If a quota or the cell has no room for the lock's file, files of earlier locks may be why.  Only
- * the message tells the cell's limit of nodes from its other limits. */
+/* If a quota has no room for the lock's file, files of earlier locks may be why.  A full cell gives
+ * this advice in its own message. */
 static void advise_ephemeral(const struct hold *h, const struct lockd_answer *answer)
 {
-    const bool is_full = answer->quota != NULL || strstr(answer->detail, " nodes; ") != NULL;
-    if (answer->rc == LOCKD_E_OVERLOADED && is_full && !h->lock_options.ephemeral) {
+    if (answer->rc == LOCKD_E_OVERLOADED && answer->quota != NULL &&
+        answer->quota->nodes != LOCKD_ANY && !h->lock_options.ephemeral) {
         print_error(h->ctl, awaited(h),
                     "each name that was ever locked keeps its file; for a lock per order, user or "
                     "job give --ephemeral, and delete the old files with lockctl rm");
