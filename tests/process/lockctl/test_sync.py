@@ -15,7 +15,7 @@ from harness.outcome import fails, ok
 from harness.program import Program
 from harness.tap import case, main
 
-USAGE, CONFLICT, NO_NODE, DENIED = 64, 65, 66, 77
+OTHER, USAGE, CONFLICT, NO_NODE, AGAIN, DENIED = 1, 64, 65, 66, 75, 77
 
 
 @contextlib.contextmanager
@@ -207,6 +207,22 @@ def _():
             assert ok(cell.lockctl("get", "rights/a")) == "1"
 
 
+@case("a large import that a quota stops deletes nothing, and says how to make room")
+def _():
+    with setting() as (cell, source):
+        old = {f"old{number}": "1" for number in range(100)}
+        fill(source, old)
+        ok(cell.lockctl("import", source, "full"))
+        ok(cell.root("quota", "--nodes", "100", "full"))
+        fill(source, {f"new{number}": "1" for number in range(100)})
+        fails(AGAIN, cell.lockctl("import", "--delete", source, "full"), "quota",
+              "not deleted: 100", "lockctl rm")
+        assert files_in(cell, "full") == old
+        fill(source, {"new": "1"})  # One transaction deletes first.
+        done = cell.lockctl("import", "--delete", source, "full")
+        assert ok(done) and done.stderr == b"", done
+
+
 def mount(volume, version, files):
     """Lays out a volume as the kubelet does."""
     volume.mkdir(parents=True, exist_ok=True)
@@ -227,6 +243,26 @@ def _():
         ok(cell.lockctl("import", "--delete", source, "map"))
         assert files_in(cell, "map") == {f"app/{name}": "2" for name in files}
         assert ok(cell.lockctl("ls", "map/app")).split() == [".env", "port", "tls"]
+
+
+@case("if a link to the source is replaced meanwhile, the import takes one version or none")
+def _():
+    with setting() as (cell, source):
+        def update(version, deleted=None):
+            mount(source, version, {"tls/key": version})
+            if deleted is not None:
+                shutil.rmtree(source / deleted)
+
+        for folder, key in ((".", "tls/key"), ("..data", "tls/key"), ("tls", "key")):
+            command = ("import", "--delete", source / folder, "swap")
+            update("..1")
+            with Meddler(cell.master(), b"node.stat", lambda: update("..2")) as proxy:
+                ok(cell.lockctl(*command, endpoints=proxy.address))
+            assert files_in(cell, "swap") == {key: "..1"}, folder
+            with Meddler(cell.master(), b"node.stat", lambda: update("..3", "..2")) as proxy:
+                fails(OTHER, cell.lockctl(*command, endpoints=proxy.address),
+                      "during the import; repeat", "nothing was written")
+            assert files_in(cell, "swap") == {key: "..1"}, folder
 
 
 @case("links that lead out of a volume stay refused")

@@ -172,6 +172,9 @@ static enum exit_code run(struct import_run *i, const char *source)
         batch_clear_progress(&i->batch);
         show_changes(i, changes);
     }
+    if (!refused && !i->dry_run) {
+        surplus_report_left(i);
+    }
     const enum exit_code code = batch_end(&i->batch, !refused);
     if (refused) {
         print_error(i->ctl, /* name= */ NULL, "%s",

@@ -122,6 +122,18 @@ static void list_children(struct import_list *list, const char *path, const char
     free((void *)children);
 }
 
+/* Kubernetes and git-sync replace a link, and then delete the folder `listed` that it named.  The
+ * list may therefore lack files unless the link still names that folder. */
+static void check_link(struct import_list *list, const char *path, const char *link,
+                       const char *listed)
+{
+    char *newest = realpath(link, NULL);
+    if (newest == NULL || strcmp(newest, listed) != 0) {
+        import_list_refuse(list, path, "it was replaced during the import; repeat the command");
+    }
+    free(newest);
+}
+
 /* PATH_MAX limits the depth of the recursion.  fts(3) would do, but musl lacks it. */
 static void list_folder(struct import_list *list, const char *path, const char *local)
 {
@@ -131,16 +143,21 @@ static void list_folder(struct import_list *list, const char *path, const char *
         return;
     }
     list_children(list, path, version, /* is_volume= */ false);
-    /* Kubernetes deletes a version after it has replaced the link, so the list may lack files. */
-    char *newest = find_version(local);
-    if (newest == NULL || strcmp(newest, version) != 0) {
-        import_list_refuse(list, path, "the volume was updated meanwhile; repeat the command");
-    }
-    free(newest);
+    char *link = batch_join(local, VOLUME_LINK);
+    check_link(list, path, link, version);
+    free(link);
     free(version);
 }
 
 void import_folder_list(struct import_list *list)
 {
-    list_folder(list, /* path= */ "", list->source);
+    /* Links in the source's name are followed once, so that all files are from the same folder.
+     * That fails if the user may not search a folder above the current one. */
+    char *real = realpath(list->source, NULL);
+    const bool resolved = real != NULL && access(real, F_OK) == 0;
+    list_folder(list, /* path= */ "", resolved ? real : list->source);
+    if (resolved) {
+        check_link(list, /* path= */ "", list->source, real);
+    }
+    free(real);
 }

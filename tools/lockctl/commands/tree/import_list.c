@@ -408,7 +408,10 @@ bool import_list_read(const struct import_list *list, const struct import_entry 
     const bool ok = size >= 0 && size <= IMPORT_FILE_MAX;
     if (!ok) {
         batch_refuse(list->batch, name, EXIT_OTHER, "%s",
-                     size < 0 ? strerror(errno) : "it has grown beyond 256 KiB during the import");
+                     size >= 0         ? "it has grown beyond 256 KiB during the import"
+                     : errno == ENOENT ? "it was deleted or replaced during the import; repeat "
+                                         "the command"
+                                       : strerror(errno));
     }
     free(name);
     *ret_size = ok ? (size_t)size : 0;

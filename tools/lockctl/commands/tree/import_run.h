@@ -106,6 +106,8 @@ struct lockd_op surplus_op(const struct surplus *s);
 /* Takes the outcome of that operation, and reports a failure. */
 void surplus_take(struct import_run *i, struct surplus *s, enum lockd_rc rc,
                   const struct lockd_answer *answer);
+/* Reports how many deletions a failure has prevented, if any. */
+void surplus_report_left(struct import_run *i);
 void surplus_free(struct import_run *i);
 
 #endif

@@ -161,8 +161,7 @@ void import_compare(struct import_run *i)
     i->target_ephemeral = rc == LOCKD_OK && answer->stat.ephemeral;
     i->target_size = rc == LOCKD_OK ? answer->stat.size : 0;
     if (rc == LOCKD_OK && answer->stat.kind != LOCKD_DIRECTORY) {
-        batch_refuse(&i->batch, i->target, EXIT_CONFLICT,
-                     "it is a file, not a directory");
+        batch_refuse(&i->batch, i->target, EXIT_CONFLICT, "it is a file, not a directory");
     } else if (rc != LOCKD_OK && rc != LOCKD_E_NO_NODE && rc != LOCKD_E_DENIED) {
         batch_failed(&i->batch, i->target, rc, answer, /* creates= */ false);
     }

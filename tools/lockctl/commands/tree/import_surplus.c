@@ -80,14 +80,13 @@ static struct surplus *take_node(struct import_run *i, const struct walk_item *i
     return s;
 }
 
-static bool has_due(const struct import_run *i)
+static size_t count_due(const struct import_run *i)
 {
+    size_t count = 0;
     LIST_FOR_EACH(s, &i->surplus, struct surplus, at) {
-        if (s->state == SURPLUS_DUE) {
-            return true;
-        }
+        count += s->state == SURPLUS_DUE;
     }
-    return false;
+    return count;
 }
 
 void surplus_find(struct import_run *i)
@@ -105,7 +104,7 @@ void surplus_find(struct import_run *i)
             directory = s;
         }
     }
-    if (i->list.count == 0 && !i->allow_empty && has_due(i)) {
+    if (i->list.count == 0 && !i->allow_empty && count_due(i) > 0) {
         batch_refuse(&i->batch, i->list.source, EXIT_USAGE,
                      "it is empty, so --delete would delete everything in the directory; check "
                      "the name, or give --allow-empty");
@@ -153,6 +152,19 @@ void surplus_take(struct import_run *i, struct surplus *s, enum lockd_rc rc,
                      "a node was created in it meanwhile; repeat the command");
     } else {
         batch_failed(&i->batch, s->name, rc, answer, /* creates= */ false);
+    }
+}
+
+void surplus_report_left(struct import_run *i)
+{
+    const size_t count = count_due(i);
+    if (count > 0) {
+        batch_clear_progress(&i->batch);
+        print_error(i->ctl, i->target,
+                    "nodes that the source lacks, but that were not deleted: %zu; a large import "
+                    "deletes last, so if it needs their room, list them with --dry-run and use "
+                    "lockctl rm",
+                    count);
     }
 }
 

@@ -179,6 +179,9 @@ static bool commit(struct import_run *i, const struct at_once *a, enum import_ou
     const bool impossible = rc == LOCKD_E_TOO_LARGE || rc == LOCKD_E_INVALID;
     bool decided = true;
     if (rc == LOCKD_OK) {
+        for (size_t n = 0; n < a->counts.deleted; n++) {
+            a->deleted[n]->state = SURPLUS_GONE;
+        }
         i->counts = a->counts;
         i->done = i->list.count;
         *ret_outcome = IMPORT_WRITTEN;
