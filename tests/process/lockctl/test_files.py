@@ -163,6 +163,9 @@ def _():
                                                 ("mv", "published", "moved", ("admins", "admins"))):
             ok(cell.admin(command, f"s/{source}", f"s/{target}"))
             assert acls_of(cell, f"s/{target}") == wanted, (command, source)
+        ok(cell.admin("acl", "set", "--change", "team", "s/a"))
+        ok(cell.admin("mv", "s/a", "s/renamed"))
+        assert lines_of(cell, "acl", "get", "s/renamed")[0]["acl"]["change"] == "team"
         done = cell.lockctl("mv", "s/team/a", "s/from-team")
         assert ok(done) and b"new directory" in done.stderr, done
         fails(DENIED, cell.lockctl("mv", "s/team/b", "s/b"), "access lists of its own")
@@ -182,7 +185,8 @@ def _():
                 fails(DENIED, cell.lockctl(command, "leak/own", f"leak/{target}"), "owners")
         assert ok(cell.admin("get", "-r", "leak")).count("secret") == 1
         ok(cell.lockctl("cp", "leak/own", "leak/team/a"))
-        ok(cell.lockctl("cp", "leak/public", "leak/box/"))
+        ok(cell.lockctl("cp", "-n", "leak/public", "leak/box/"))
+        fails(CONFLICT, cell.lockctl("cp", "-n", "leak/public", "leak/box/old"))
         done = cell.lockctl("mv", "leak/team/a", "leak/public")
         assert ok(done) and b"readers may differ" in done.stderr, done
 
@@ -224,16 +228,17 @@ def _():
             fill(cell, "again", a="new")
 
         def register():
-            ok(cell.lockctl("rm", "again/c"))
-            programs.enter_context(holding(cell, "open", "--ephemeral", "again/c", "up")).line()
+            ok(cell.lockctl("rm", "-f", target))
+            programs.enter_context(holding(cell, "open", "--ephemeral", target, "up")).line()
 
         fill(cell, "again", a="old", c="old")
         with Meddler(cell.master(), b"node.txn", create_again) as proxy:
             ok(cell.lockctl("mv", "again/a", "again/b", endpoints=proxy.address))
-        with Meddler(cell.master(), b"node.txn", register) as proxy:
-            fails(CONFLICT, cell.lockctl("mv", "again/b", "again/c", endpoints=proxy.address),
-                  "ephemeral")
-        assert files_in(cell, "again") == {"b": "new", "c": "up"}
+        for target in ("again/c", "again/d"):
+            with Meddler(cell.master(), b"node.txn", register) as proxy:
+                fails(CONFLICT, cell.lockctl("mv", "again/b", target, endpoints=proxy.address),
+                      "ephemeral")
+        assert files_in(cell, "again") == {"b": "new", "c": "up", "d": "up"}
 
 
 @case("the largest file moves between the cells of a group, and get -r reads them all")

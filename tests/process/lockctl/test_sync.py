@@ -207,6 +207,33 @@ def _():
             assert ok(cell.lockctl("get", "rights/a")) == "1"
 
 
+@case("import --delete keeps a file that it may not read, and a large one all if a write fails")
+def _():
+    with setting() as (cell, source):
+        fill(source, {"a": "1", "gone": "1", "hidden": "1"})
+        ok(cell.lockctl("import", source, "part"))
+        ok(cell.admin("acl", "set", "--read", "admins", "part/hidden"))
+        fill(source, {"a": "2", "gone": "1"})
+        fails(DENIED, cell.lockctl("import", "--delete", source, "part"), "may not read")
+        assert ok(cell.admin("get", "-r", "part")) == "a\t2\ngone\t1\nhidden\t1\n"
+        ok(cell.admin("acl", "set", "--write", "admins", "part/a"))
+        fill(source, {"a": "3", **{str(number): "" for number in range(200)}})
+        fails(DENIED, cell.lockctl("import", "--delete", source, "part"), "not deleted: 1")
+        assert ok(cell.lockctl("get", "part/gone")) == "1"
+
+
+@case("import --delete --atomic writes nothing if a node is created in a surplus directory")
+def _():
+    with setting() as (cell, source):
+        ok(cell.lockctl("mkdir", "-p", "whole/d"))
+        fill(source, {"a": "1"})
+        with Meddler(cell.master(), b"node.txn",
+                     lambda: ok(cell.lockctl("put", "whole/d/late", "1"))) as proxy:
+            fails(CONFLICT, cell.lockctl("import", "--delete", "--atomic", source, "whole",
+                                         endpoints=proxy.address), "nothing was written")
+        assert files_in(cell, "whole") == {"d/late": "1"}
+
+
 @case("a large import that a quota stops deletes nothing, and says how to make room")
 def _():
     with setting() as (cell, source):
@@ -306,6 +333,15 @@ def _():
         for _ in ("written", "unchanged"):
             done = cell.lockctl("-o", "json", "export", "ttl", source)
             assert json.loads(ok(done))["ttl_dropped"] == 2 and b"TTL" in done.stderr, done
+
+
+@case("without --delete, an import keeps the time to live that a file has in the cell")
+def _():
+    with setting() as (cell, source):
+        ok(cell.lockctl("put", "-p", "--ttl", "1h", "plain/a", "1"))
+        fill(source, {"a": "2"})
+        ok(cell.lockctl("import", source, "plain"))
+        assert lines_of(cell, "stat", "plain/a")[0]["ttl_ms"] == 3_600_000
 
 
 @case("a time to live that isn't valid refuses the archive")
