@@ -104,8 +104,9 @@ static inline struct cell *lone_cell(struct lease_limits limits)
     for (uint64_t session = 1; session <= 3; session++) {
         assert_ok(cell, open_session(session));
     }
+    const struct lease_limits usual = LEASE_LIMITS_DEFAULT;
     cell->reloads =
-        limits.nodes == LEASE_LIMITS_DEFAULT.nodes && limits.claims == LEASE_LIMITS_DEFAULT.claims;
+        limits.nodes == usual.nodes && limits.claims == usual.claims && limits.opens == usual.opens;
     return cell;
 }
 

@@ -203,6 +203,17 @@ static void a_replace_waits_for_a_reader_above(void **state)
     assert_run(LEASE_PAUSED, cell, replacing(2, 1, "b/d/service", "new"));
 }
 
+/* The open would make the directory that the share has read permanent. */
+static void an_open_waits_for_a_reader_above(void **state)
+{
+    struct cell *cell = participant_of(state);
+    assert_ok(cell, ephemeral_lock(1, 1, "b/x/y/lock"));
+    reserve(cell, 1, WRITES(get("b/x")));
+    struct lease_command open = open_ephemeral(2, 1, "b/x/y", LEASE_DIRECTORY);
+    open.ephemeral = false;
+    assert_run(LEASE_PAUSED, cell, open);
+}
+
 static void a_lock_migrates_with_its_directories(void **state)
 {
     struct cells *c = *state;
@@ -279,6 +290,19 @@ static void what_is_never_replaced(void **state)
     assert_run(LEASE_DENIED, cell, replacing(1, 7, "permanent", "new"));
 }
 
+static void a_replace_needs_room_only_for_a_first_opener(void **state)
+{
+    (void)state;
+    struct lease_limits limits = LEASE_LIMITS_DEFAULT;
+    limits.opens = 1;
+    struct cell *cell = lone_cell(limits);
+    assert_ok(cell, replacing(1, 1, "service", "old"));
+    assert_ok(cell, replacing(2, 1, "service", "new"));
+    assert_ok(cell, ephemeral_lock(1, 2, "lock"));
+    assert_run(LEASE_LIMIT, cell, replacing(1, 3, "lock", "new"));
+    lone_cell_free(cell);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -293,10 +317,12 @@ int main(void)
         cell_test(an_opened_directory_stays_ephemeral),
         scene_test(a_reservation_keeps_a_directory_implicit),
         scene_test(a_replace_waits_for_a_reader_above),
+        scene_test(an_open_waits_for_a_reader_above),
         group_test(a_lock_migrates_with_its_directories),
         group_test(a_lock_without_holder_ends_with_the_migration),
         cell_test(the_file_belongs_to_the_last_session),
         cell_test(what_is_never_replaced),
+        cmocka_unit_test(a_replace_needs_room_only_for_a_first_opener),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -207,6 +207,16 @@ static void a_share_reserves_room_for_its_parents(void **state)
     assert_ok(cell, put_p("b/d/2/3/4"));
 }
 
+/* The directory that is created again belongs to the share's principal. */
+static void a_share_reserves_room_for_parents_that_it_deletes(void **state)
+{
+    struct cell *cell = participant_of(state);
+    assert_ok(cell, create("b/x", LEASE_DIRECTORY, ""));
+    assert_ok(cell, set_quota("", "alice", 2, LEASE_QUOTA_NONE));
+    reserve(cell, 1, as("alice", WRITES(delete_any("b/x"), put_p("b/x/f"))));
+    assert_run(LEASE_QUOTA, cell, as("alice", put("b/other", "")));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +230,7 @@ int main(void)
         cmocka_unit_test(older_versions_lack_the_flags),
         scene_test(a_share_reserves_its_missing_parents),
         scene_test(a_share_reserves_room_for_its_parents),
+        scene_test(a_share_reserves_room_for_parents_that_it_deletes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

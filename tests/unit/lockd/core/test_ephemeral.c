@@ -118,6 +118,29 @@ static void a_full_disk_refuses_new_locks(void **state)
     cell_free(cell);
 }
 
+/* The transactions are short enough to share one entry. */
+static void missing_parents_count_towards_an_entry(void **state)
+{
+    (void)state;
+    enum { TRANSACTIONS = 3, PUTS = 4 };
+    struct cell *cell = cell_start(1);
+    const uint32_t m = await_master(cell);
+    struct service_request puts[PUTS];
+    for (size_t i = 0; i < PUTS; i++) {
+        puts[i] = put_with_parents(/* tag= */ 0, "/ls/test/a/b/c/d/e/f/g/h/file");
+    }
+    const struct service_txn body = {.then = puts, .then_count = PUTS};
+    for (uint64_t tag = 1; tag <= TRANSACTIONS; tag++) {
+        struct service_request txn = request_of(OP_NODE_TXN, tag, /* session= */ 0);
+        txn.txn = &body;
+        submit(cell, m, &txn);
+    }
+    settle(cell);
+    assert_int_equal(outcome_of(cell, TRANSACTIONS), SERVICE_DONE);
+    assert_true(reply_to(cell, TRANSACTIONS)->slot > reply_to(cell, 1)->slot + 1);
+    cell_free(cell);
+}
+
 /* The reader has cached one name, and must drop it before the request is executed. */
 static void caches_drop_every_changed_directory(void **state)
 {
@@ -196,6 +219,7 @@ int main(void)
         cmocka_unit_test(older_members_forbid_it),
         cmocka_unit_test(an_older_participant_refuses_parents),
         cmocka_unit_test(a_full_disk_refuses_new_locks),
+        cmocka_unit_test(missing_parents_count_towards_an_entry),
         cmocka_unit_test(caches_drop_every_changed_directory),
         cmocka_unit_test(a_stat_has_the_time_left),
     };
