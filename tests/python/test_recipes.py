@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import signal
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Iterator
 
 import pytest
-from harness.tap import wait_for
+from harness.tap import PATIENCE, wait_for
 
 import lockd
 import lockd.aio
@@ -22,6 +23,20 @@ from lockd.recipes.queue import PAGE
 from lockd.testing import TemporaryCell
 
 Start = Callable[[str], "subprocess.Popen[str]"]
+
+
+@pytest.fixture(scope="module")
+def shared() -> Iterator[TemporaryCell]:
+    with TemporaryCell() as cell:
+        yield cell
+
+
+@pytest.fixture
+def temporary(shared: TemporaryCell, monkeypatch: Any) -> Iterator[TemporaryCell]:
+    for second in ("lockd.core.TRY", "lockd.recipes.barrier.ARRIVAL"):  # Too short when busy.
+        monkeypatch.setattr(second, PATIENCE * 10.0)
+    with shared.isolated():
+        yield shared
 
 
 @pytest.fixture
@@ -97,6 +112,22 @@ def test_a_job_that_was_done_since_the_listing_is_skipped(client: lockd.Cell, mo
         assert job.text == "b" and not client.exists(first)
 
 
+def test_a_job_is_found_although_no_event_follows_a_refused_try(client: lockd.Cell, monkeypatch: Any
+                                                                ) -> None:
+    queue, original = Queue(client, "q"), client.lock
+    name, refusals = queue.put("a"), [lockd.WaitEnded("as after a pause")] * 2
+
+    def lock(wanted: str, *arguments: Any, **options: Any) -> Any:
+        if wanted == name and refusals:
+            raise refusals.pop()
+        return original(wanted, *arguments, **options)
+
+    monkeypatch.setattr(client, "lock", lock)
+    monkeypatch.setattr("lockd.recipes.queue.RELIST", 0.01)
+    with queue.take() as job:
+        assert job.name == name and not refusals
+
+
 def test_the_cost_of_a_job_depends_on_neither_backlog_nor_idle_workers(
         client: lockd.Cell, pool: ThreadPoolExecutor, monkeypatch: Any) -> None:
     queue, listed, original = Queue(client, "q"), [], client.list
@@ -110,6 +141,7 @@ def test_the_cost_of_a_job_depends_on_neither_backlog_nor_idle_workers(
             return job.text
 
     monkeypatch.setattr(client, "list", counted)
+    monkeypatch.setattr("lockd.recipes.queue.RELIST", 600)
     client.mkdir("q")
     workers = [pool.submit(work) for _ in range(16)]
     wait_for("idle workers", lambda: len(client.waiters("q")) == 15 and len(listed) >= 2, 20)
@@ -238,6 +270,46 @@ def test_a_paused_party_arrives_again(temporary: TemporaryCell, client: lockd.Ce
         Barrier(client, "b", 2).wait(0)
     worker.send_signal(signal.SIGCONT)
     assert Barrier(client, "b", 2).wait() == 0 and worker.stdout.read() == "0\n"
+
+
+# --------------------------------------------------------------------- both
+
+
+@pytest.mark.parametrize("executed", [False, True])
+def test_waits_outlast_an_outage_at_any_call(client: lockd.Cell, monkeypatch: Any, executed: bool
+                                             ) -> None:
+    def failing(original: Callable[..., Any]) -> Callable[..., Any]:
+        def call(*arguments: Any, **options: Any) -> Any:
+            nonlocal calls
+            calls += 1
+            if calls != failure:
+                return original(*arguments, **options)
+            if executed:
+                original(*arguments, **options)
+            raise (lockd.OutcomeUnknown if executed else lockd.Unavailable)("an outage")
+
+        return call
+
+    for method in ("exists", "mkdir", "list", "get", "stat", "txn", "watch"):
+        monkeypatch.setattr(client, method, failing(getattr(client, method)))
+    monkeypatch.setattr("lockd.recipes.script.BACKOFF", 0)
+    for failure in itertools.count(1):
+        calls, name = 0, Queue(client, "q").put("a")
+        assert Barrier(client, "b", 1).wait() == failure - 1
+        with Queue(client, "q").take() as job:
+            assert job.name == name
+        if calls < failure:
+            break
+    assert failure > 8 and client.locks() == []
+
+
+def test_an_outage_beyond_the_timeout_is_reported(temporary: TemporaryCell) -> None:
+    temporary.kill_all()
+    with lockd.connect(timeout=0.01) as cell:
+        with pytest.raises(lockd.Unavailable):
+            Barrier(cell, "b", 2).wait(0.05)
+        with pytest.raises(lockd.Unavailable), Queue(cell, "q").take(0.05):
+            pass
 
 
 def test_wrong_arguments_are_refused(client: lockd.Cell) -> None:

@@ -22,6 +22,7 @@ class Queue(QueueBase[Cell]):
 
     _kind = Cell
     _timeout_error = asyncio.TimeoutError
+    _sleep = asyncio.sleep
 
     async def put(self, content: Content) -> str:
         """Adds a job, and returns the name of its file."""
@@ -43,6 +44,7 @@ class Barrier(BarrierBase[Cell]):
 
     _kind = Cell
     _timeout_error = asyncio.TimeoutError
+    _sleep = asyncio.sleep
 
     async def wait(self, timeout: Optional[float] = None) -> int:
         """Waits until all parties wait, and returns the number of this round, from 0."""

@@ -18,7 +18,7 @@ from typing import Any, Optional, Tuple
 from lockd.core import Deadline
 from lockd.errors import Invalid, LockLost, NotAcquired, NotFound
 from lockd.operations import Delete, If, Put
-from lockd.recipes.script import C, Recipe, Script, release
+from lockd.recipes.script import C, Recipe, Script, at_most, release
 from lockd.values import File
 
 PARTIES_MAX = 10_000
@@ -49,7 +49,7 @@ class BarrierBase(Recipe[C]):
 
     def _wait(self, timeout: Optional[float]) -> Script[int]:
         deadline = Deadline(timeout)
-        watch = yield self._calls.watch(self._file, kinds=("content",))
+        watch = yield from self._retry(deadline, self._calls.watch, self._file, kinds=("content",))
         try:
             while True:
                 ticket = None
@@ -75,18 +75,19 @@ class BarrierBase(Recipe[C]):
         cell, left, ticket = self._calls, deadline.left, None
         door = yield cell.lock(self._file, None if left is None else max(left, ARRIVAL)).acquire()
         try:
-            number = _number((yield cell.get(self._file)))
+            number = _number((yield from self._read(deadline)))
             tickets = f"{self._directory}/{number}"
             ticket = yield cell.lock(f"{tickets}/{self._party or secrets.token_hex(16)}",
                                      deadline.left, ephemeral=True).acquire()
-            while _number(file := (yield cell.get(self._file))) == number:
+            while _number(file := (yield from self._read(deadline))) == number:
                 try:
-                    if (yield cell.stat(tickets)).children < self.parties:
-                        break
+                    arrived = (yield from self._retry(deadline, cell.stat, tickets)).children
                 except NotFound:  # The session has ended, and with it the only ticket.
                     break
-                yield cell.txn(Put(self._file, str(number + 1)),
-                               when=If(self._file, generation=file.generation))
+                if arrived < self.parties:
+                    break
+                yield from self._retry(deadline, cell.txn, Put(self._file, str(number + 1)),
+                                       when=If(self._file, generation=file.generation))
             if _number(file) != number and file.stat.revision < ticket.token:
                 raise LockLost(f"{self.name}: the round ended while this party was paused")
             yield from release(door)
@@ -100,7 +101,7 @@ class BarrierBase(Recipe[C]):
                       ) -> Script[bool]:
         """False: the round is still open, and the ticket no longer counts."""
         cell = self._calls
-        while _number(file := (yield cell.get(self._file))) == number:
+        while _number(file := (yield from self._read(deadline))) == number:
             if ticket.lost.is_set():
                 return False
             if deadline.left == 0:
@@ -110,10 +111,13 @@ class BarrierBase(Recipe[C]):
                         when=If(self._file, content=file.content)))
             while deadline.left != 0 and not ticket.lost.is_set():
                 with contextlib.suppress(self._timeout_error):
-                    change = yield watch.next(min(TICKET_CHECK, deadline.left or TICKET_CHECK))
+                    change = yield watch.next(at_most(TICKET_CHECK, deadline))
                     if change.content != file.content:
                         break
         return True
+
+    def _read(self, deadline: Deadline) -> Script[Any]:
+        return self._retry(deadline, self._calls.get, self._file)
 
 
 def _number(file: File) -> int:

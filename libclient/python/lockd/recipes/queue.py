@@ -15,13 +15,14 @@ from typing import Any, Generic, Optional, TypeVar
 
 from lockd.core import Deadline
 from lockd.errors import NotAcquired, NotFound
-from lockd.recipes.script import C, Recipe, Script, release
+from lockd.recipes.script import C, Recipe, Script, at_most, release
 from lockd.values import text
 
 H = TypeVar("H")
 
 PREFIX = "job-"  # Other files of the directory are left alone.
 PAGE = 32  # Entries in one listing.
+RELIST = 5.0  # Seconds.  No event follows a try that failed because the worker's session ended.
 
 
 @dataclass(frozen=True)
@@ -53,19 +54,20 @@ class QueueBase(Recipe[C]):
     def _take(self, timeout: Optional[float]) -> Script[Job[Any]]:
         cell, deadline = self._calls, Deadline(timeout)
         turn = watch = job = None
-        if not (yield cell.exists(self.name)):
-            yield cell.mkdir(self.name)
+        if not (yield from self._retry(deadline, cell.exists, self.name)):
+            yield from self._retry(deadline, cell.mkdir, self.name)
         try:
             with contextlib.suppress(NotAcquired):  # Then it looks once, out of turn.
                 turn = yield cell.lock(self.name, deadline.left, ephemeral=True).acquire()
-            while (job := (yield from self._claim_oldest())) is None:
+            while (job := (yield from self._claim_oldest(deadline))) is None:
                 if deadline.left == 0 or turn is None:
                     raise self._timeout_error(f"{self.name}: no job within {timeout} s")
                 if watch is None:  # The next listing shows what came before the watch.
-                    watch = yield cell.watch(self.name, recursive=True, kinds=("content", "lock"))
+                    watch = yield from self._retry(deadline, cell.watch, self.name, recursive=True,
+                                                   kinds=("content", "lock"))
                 else:
                     with contextlib.suppress(self._timeout_error):
-                        yield watch.next(deadline.left)
+                        yield watch.next(at_most(RELIST, deadline))
             yield from release(turn)
             return job
         except BaseException:
@@ -76,27 +78,30 @@ class QueueBase(Recipe[C]):
             if watch is not None:
                 watch.close()
 
-    def _claim_oldest(self) -> Script[Optional[Job[Any]]]:
+    def _claim_oldest(self, deadline: Deadline) -> Script[Optional[Job[Any]]]:
         after = PREFIX
         while True:
-            entries = yield self._calls.list(self.name, after=after, limit=PAGE)
+            entries = yield from self._retry(deadline, self._calls.list, self.name, after=after,
+                                             limit=PAGE)
             for entry in entries:
                 if not entry.name.startswith(PREFIX):
                     return None
                 if entry.stat is not None and entry.stat.token == 0 and not entry.directory:
-                    job = yield from self._claim(self._path(entry.name))
+                    job = yield from self._claim(self._path(entry.name), deadline)
                     if job is not None:
                         return job
             if len(entries) < PAGE:
                 return None
             after = entries[-1].name
 
-    def _claim(self, name: str) -> Script[Optional[Job[Any]]]:
+    def _claim(self, name: str, deadline: Deadline) -> Script[Optional[Job[Any]]]:
+        cell = self._calls
         held = job = None
         try:
             with contextlib.suppress(NotAcquired, NotFound):
-                held = yield self._calls.lock(name, 0, ephemeral=True).acquire()
-                file = yield self._calls.get(name)
+                held = yield from self._retry(deadline,
+                                              lambda: cell.lock(name, 0, ephemeral=True).acquire())
+                file = yield from self._retry(deadline, cell.get, name)
                 if not file.stat.ephemeral:  # Otherwise the job is done, and the lock made a file.
                     job = Job(name, file.content, held)
             return job

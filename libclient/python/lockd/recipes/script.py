@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-from typing import Any, ClassVar, Generator, Generic, Optional, Type, TypeVar
+from typing import Any, Callable, ClassVar, Generator, Generic, Optional, Type, TypeVar
 
-from lockd.errors import LockLost
+from lockd import waiting
+from lockd.core import Deadline
+from lockd.errors import LockLost, OutcomeUnknown, QuotaReached, Unavailable
 from lockd.names import full_name
 
 T = TypeVar("T")
@@ -19,12 +21,15 @@ C = TypeVar("C")
 
 Script = Generator[Any, Any, T]
 
+BACKOFF = 0.5  # Seconds before a failed call is repeated.
+
 
 class Recipe(Generic[C]):
     """What a recipe keeps in the directory `name` of a cell."""
 
     _kind: ClassVar[type]  # Of the cell.
     _timeout_error: ClassVar[Type[Exception]] = TimeoutError
+    _sleep: ClassVar[Callable[[float], Any]] = waiting.sleep
 
     def __init__(self, cell: C, name: str) -> None:
         self._cell = cell
@@ -37,6 +42,22 @@ class Recipe(Generic[C]):
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}>"
+
+    def _retry(self, deadline: Deadline, call: Callable[..., Any], *arguments: Any, **options: Any
+               ) -> Script[Any]:
+        """Repeats a call through an outage, until the deadline.  It must be safe to repeat."""
+        while True:
+            try:
+                return (yield call(*arguments, **options))
+            except (Unavailable, OutcomeUnknown) as error:
+                if deadline.left == 0 or isinstance(error, QuotaReached):
+                    raise
+            yield type(self)._sleep(at_most(BACKOFF, deadline))
+
+
+def at_most(seconds: float, deadline: Deadline) -> float:
+    left = deadline.left
+    return seconds if left is None else min(seconds, left)
 
 
 def release(held: Optional[Any]) -> Script[None]:
