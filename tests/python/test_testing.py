@@ -75,10 +75,12 @@ def test_sessions_are_chosen_by_holder_or_label_or_all(temporary: TemporaryCell)
 
 
 @pytest.mark.parametrize("paused", [False, True])
-def test_the_session_of_a_subprocess_expires(temporary: TemporaryCell, paused: bool) -> None:
+def test_the_session_of_a_subprocess_expires(temporary: TemporaryCell, monkeypatch: Any,
+                                             paused: bool) -> None:
     with python("-c", HOLDER, stderr=None) as holder, lockd.connect() as cell:
         assert holder.stdout.readline() == "holds\n"
         if paused:
+            monkeypatch.setattr("lockd.testing.cell.OVERDUE", 0)
             holder.send_signal(signal.SIGSTOP)
         try:
             temporary.expire_session("order")
@@ -139,6 +141,16 @@ def test_isolated_undoes_what_a_test_has_done(temporary: TemporaryCell) -> None:
         assert [entry.name for entry in cell.list()] == ["conf", "kept"]
         assert cell.get("conf/changed").content == b"\xff"
         assert cell.get("conf/sub/deleted").text == "2"
+
+
+def test_a_mirror_shows_the_restored_files_at_once(temporary: TemporaryCell) -> None:
+    with lockd.connect(timeout=60) as cell, cell.mirror("conf") as conf:
+        cell.put("conf/changed", "1")
+        with temporary.isolated():
+            cell.put("conf/changed", "2")
+            cell.put("conf/new", "3")
+            temporary.kill_all()
+        assert dict(conf) == {"changed": "1"}
 
 
 # ------------------------------------------------------------ a user's suite

@@ -139,7 +139,7 @@ class TemporaryCell:
             self.restart()
             with self._master() as master:
                 self._expire(_sessions(master, state.new_holders(master)), wait=True)
-                state.restore(master)
+                notice.await_mirrors(state.restore(master))
 
     def log(self, lines: int = LOG_LINES) -> str:
         """The last lines of each replica's log."""

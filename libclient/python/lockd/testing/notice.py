@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Lets the clients of this process learn of an expiry without waiting for their next KeepAlive."""
+"""Lets the clients of this process learn at once of an expiry, or of restored files."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ from typing import Any, Collection, Dict, List
 from lockd import threads
 from lockd._native import ffi, lib
 from lockd.aio import loop
-from lockd.core import Session
+from lockd.core import Deadline, Session
 from lockd.errors import text_of
 from lockd.names import LOCAL
+from lockd.testing import redirect
+from lockd.written import Written
 
 
 class Clients:
@@ -46,6 +48,13 @@ class Clients:
             if not link.closed:
                 link._turn()
         return any(session.alive for session in self.sessions.values())
+
+
+def await_mirrors(names: List[str]) -> None:
+    """Waits until the mirrors for threads show these nodes.  A module may keep one across tests."""
+    for link in [cell._link for cell in redirect.connected()]:
+        if isinstance(link, threads.Link):
+            link._await_mirrors(Written([name.encode() for name in names], Deadline(None)))
 
 
 def _request(link: Any) -> None:

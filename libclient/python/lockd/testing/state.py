@@ -94,13 +94,14 @@ class State:
                 if any(claim.get("token", 0) > self._revision for claim in lock["claims"])
                 for claim in lock["claims"]}
 
-    def restore(self, master: Connection) -> None:
-        """Deletes new nodes, and writes those that were changed or deleted."""
-        now = _walk(master)
+    def restore(self, master: Connection) -> List[str]:
+        """Deletes new nodes, and writes those that were changed or deleted.  Returns the names."""
+        now, names = _walk(master), []
         for name in sorted(now, reverse=True):  # Children come before their directory.
             if name not in self._nodes or self._nodes[name].stat["kind"] != now[name]["kind"]:
                 # A program that outlives the test may be at work there.
                 master.call("node.delete", "no_node", "locked", "not_empty", name=name)
+                names.append(name)
         for name, (stat, content) in sorted(self._nodes.items()):
             if stat.get("ephemeral") or now.get(name, {}).get("revision") == stat["revision"]:
                 continue
@@ -108,6 +109,8 @@ class State:
                 master.call("node.put", "no_node", name=name, kind=stat["kind"], **content)
             else:
                 master.call("node.create", "no_node", "exists", name=name, kind=stat["kind"])
+            names.append(name)
+        return names
 
 
 def _walk(master: Connection) -> Dict[str, Json]:
