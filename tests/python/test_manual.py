@@ -19,7 +19,7 @@ import lockd.testing
 EXAMPLES = blocks("python")
 # Run by process-recipes, by test_shop.py, and by tests of their own below.
 ELSEWHERE = {*RECIPES, "jobs", "start", "shop", "conftest", "test_shop", "barrier", "service",
-             "discovery"}
+             "discovery", "ready"}
 
 Start = Callable[..., "subprocess.Popen[str]"]
 
@@ -52,6 +52,16 @@ def test_an_example_prints_what_it_says(start: Start, name: str) -> None:
     assert (program.returncode, output.splitlines()) == (0, re.findall("# Prints: (.*)", source))
 
 
+def test_the_readiness_probe_follows_the_cell(start: Start, shared: lockd.testing.TemporaryCell
+                                              ) -> None:
+    pytest.importorskip("flask")
+    program = start(EXAMPLES["ready"] + "import time\n"
+                    "while True: print(ready()[1]); time.sleep(0.05)")
+    assert "200\n" in program.stdout
+    shared.kill_all()
+    assert "503\n" in program.stdout
+
+
 def test_three_programs_pass_the_barrier(start: Start) -> None:
     programs = [start(EXAMPLES["barrier"]) for _ in range(3)]
     assert [program.communicate()[0] for program in programs] == ["load\ncompute\n"] * 3
@@ -70,7 +80,7 @@ def test_clients_discover_a_service_through_its_restart_and_death(
     restarted = start(EXAMPLES["service"], "a", "10.0.0.3:80")
     await_addresses("10.0.0.2:80 10.0.0.3:80")
     restarted.kill()
-    shared.expire_session()
+    shared.expire_session(wait=False)
     await_addresses("10.0.0.2:80")  # It is alive, so it registers again.
     shared.kill_master()
     shared.restart()

@@ -148,7 +148,9 @@ def test_each_order_is_shipped_once_whatever_fails(temporary: TemporaryCell, sho
         wait_for("three paused workers", lambda: len(packers()) == len(PAUSED), 30)
         paused = packers()
         temporary.kill_master()
-        shop.delay(PAUSED[0])  # The other workers take over when the real leases are over.
+        for number in PAUSED:  # The workers may not notice it in time, so the tokens must help.
+            temporary.expire_session(f"orders/{number}", wait=False)
+        shop.delay(PAUSED[0])
         list(pool.map(shop.insist, (1, 0, 1), PAUSED))
         for pid in paused:
             os.kill(pid, signal.SIGCONT)
