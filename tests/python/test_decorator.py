@@ -8,7 +8,7 @@ import contextlib
 import functools
 import inspect
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 from locking import is_free
@@ -124,10 +124,30 @@ def test_function_that_would_run_without_the_lock_is_refused(shell, function, te
 
 
 @pytest.mark.parametrize("function", [generator, coroutine, async_generator,
-                                      contextlib.contextmanager(generator)])
+                                      contextlib.contextmanager(generator), Future,
+                                      lambda: map(print, "ab")])
 def test_result_that_would_run_without_the_lock_is_refused(client, function):
     with pytest.raises(TypeError, match="has returned a .* without the lock"):
         client.lock("decorator/lazy")(lambda: function())()
+
+
+def test_task_that_would_run_without_the_lock_is_cancelled(endpoints):
+    client, ran = lockd.aio.connect(endpoints), []
+
+    async def work():
+        ran.append(True)
+
+    @client.lock("decorator/task")
+    async def start():
+        return asyncio.create_task(work())
+
+    async def main():
+        async with client:
+            with pytest.raises(TypeError, match="has returned a Task"):
+                await start()
+
+    asyncio.run(main())
+    assert not ran
 
 
 def test_wrong_arguments_are_refused_before_the_first_call():

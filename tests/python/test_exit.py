@@ -37,7 +37,9 @@ PROGRAMS = {
     "main": "hold()",
     "atexit": "import atexit; hold(); atexit.register(cell.put, 'exit/last', 'x')",
     "fork and exit": "in_child(lambda: (hold(), sys.exit()))",
-    "fork and _exit": "in_child(lambda: (hold(), os._exit(0)))",
+    "fork and _exit": """
+        import pickle  # A pool pickles the function that it runs.
+        in_child(lambda: (hold(), pickle.loads(pickle.dumps(os._exit))(0)))""",
     "grandchild": """
         in_child(lambda: (hold(), in_child(lambda: (hold(), os._exit(0))), os._exit(0)))""",
     "parent keeps its lock": """
@@ -127,10 +129,19 @@ def test_no_session_stays(cell: Cell, name: str) -> None:
     assert sessions(cell) <= before
 
 
-def test_worker_that_aborts_keeps_its_lock_closed(cell: Cell) -> None:
-    """Its work may be half done, which is what a lock-delay is for."""
+ABORTS = {
+    "status": "os._exit(1)",
+    "watchdog": "threading.Timer(0, lambda: os._exit(0)).start(), threading.Event().wait()",
+    "thread at work": "threading.Thread(target=threading.Event().wait).start(), os._exit(0)",
+}
+
+
+@pytest.mark.parametrize("name", ABORTS)
+def test_worker_that_aborts_keeps_its_lock_closed(cell: Cell, name: str) -> None:
+    """Its work may be half done, which is what a lock-delay is for.  And its threads must not
+    continue while it waits for the cell."""
     before = sessions(cell)
-    run(cell.endpoints, "os.fork() or (hold(), os._exit(1)); os.wait()")
+    run(cell.endpoints, f"os.fork() or (hold(), {ABORTS[name]}); os.wait()")
     assert len(sessions(cell) - before) == 1
 
 

@@ -14,7 +14,7 @@ import pytest
 from harness.cell import Cell
 from harness.holding import wait_claims
 from harness.tap import wait_for
-from locking import block, both_shells, done, is_free
+from locking import block, both_shells, done, end_session, is_free
 
 import lockd
 import lockd.aio
@@ -146,6 +146,43 @@ async def test_reentrant_acquires_are_counted(client, name, endpoints):
     assert is_free(endpoints, name)
     with pytest.raises(lockd.Invalid, match="wasn't acquired by this thread or task"):
         await done(lock.release())
+
+
+@both_shells
+async def test_last_level_releases_the_lock(client, name, endpoints):
+    """Levels may end in any order, as those of two generators do."""
+    first, second = (block(client.lock(name, reentrant=True)) for _ in range(2))
+    await first.__aenter__()
+    async with second as held:
+        await first.__aexit__(None, None, None)
+        assert not held.lost.is_set() and not is_free(endpoints, name)
+        async with block(client.lock(name, 0, reentrant=True)) as third:
+            assert third.token == held.token
+    assert held.lost.is_set() and is_free(endpoints, name)
+
+
+@both_shells
+async def test_level_that_outlasts_the_first_learns_of_a_loss(client, name, cell):
+    first = await done(client.lock(name, reentrant=True).acquire())
+    second = await done(client.lock(name, reentrant=True).acquire())
+    await done(first.release())
+    end_session(cell, name)
+    await done(client.put(f"{name}-file", ""))
+    with pytest.raises(lockd.LockLost, match="an operator has ended"):
+        await done(second.release())
+
+
+def test_locks_of_two_cell_objects_are_released_together(endpoints):
+    async def work():
+        async with lockd.aio.connect(endpoints) as one, one.lock("two/a"):
+            async with lockd.aio.connect(endpoints) as other:
+                one._link.run = None  # It wouldn't notice the answers of the other client.
+                async with other.lock_all("two/a", "two/b", reentrant=True):
+                    pass
+                del one._link.run
+                assert is_free(endpoints, "two/b") and not is_free(endpoints, "two/a")
+
+    asyncio.run(work())
 
 
 @both_shells

@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import datetime
 import functools
+import inspect
 import itertools
 import json
 import threading
@@ -15,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, List, Optional
 
 import pytest
+from locking import both_shells, done
 
 import lockd
 import lockd.aio
@@ -212,3 +214,21 @@ def test_held_may_come_before_other_parameters(endpoints: str) -> None:
             return f"{held.name} {day}"
 
         assert job(7) == "once/first 7"
+
+
+@pytest.mark.parametrize("shell", [lockd, lockd.aio], ids=["threads", "asyncio"])
+def test_callers_see_the_signature_without_held(shell):
+    """Celery checks the arguments of a task against it."""
+    assert str(inspect.signature(shell.once("x", 60)(lambda held, day: None))) == "(day)"
+
+
+@both_shells
+async def test_wait_that_ends_with_its_session_is_not_taken_for_a_run(client, name, monkeypatch):
+    def ended(session, deadline):
+        return False
+        yield
+
+    monkeypatch.setattr("lockd.acquire.is_safe", ended)
+    shell = lockd if isinstance(client, lockd.Cell) else lockd.aio
+    with pytest.raises(lockd.WaitEnded):
+        await done(shell.once(name, 60, timeout=0, cell=client)(print)())

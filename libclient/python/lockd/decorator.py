@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Functions that run under a lock: what the decorators for threads and asyncio have in common."""
+"""Functions that run under a lock: what the decorators of locks and once() have in common."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from lockd.request import Wanted
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-# What @contextmanager and @asynccontextmanager make of a generator.
-_MANAGERS = (contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
+# The last two are what @contextmanager and @asynccontextmanager make of a generator.
+_LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
 
 
 class Unrelated:
@@ -30,22 +30,33 @@ def calls_one(function: object, test: Callable[..., Any]) -> bool:
     return bool(test(function) or test(getattr(type(function), "__call__", None)))
 
 
-class Decorated:
-    """A function that was checked, and that gets the lock if it has a parameter `held`."""
+def is_future(item: object) -> bool:
+    """Whether it is a future of asyncio or of an executor."""
+    return hasattr(type(item), "add_done_callback")
 
-    def __init__(self, function: Callable[..., Any], wanted: Wanted, awaited: bool) -> None:
+
+def stop_if_unfinished(item: Any) -> bool:
+    """Ends work that is still to be done.  Returns whether the item was such work."""
+    if is_future(item):
+        unfinished = not item.done()
+        if unfinished:
+            item.cancel()
+        return unfinished
+    if inspect.iscoroutine(item) or inspect.isgenerator(item):
+        item.close()
+        return True
+    return inspect.isasyncgen(item) or isinstance(item, _LAZY)
+
+
+class Function:
+    """A function that gets the lock if it has a parameter `held`."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
         self._function = function
-        self._subject = str(wanted)
-        self._check_kind(awaited)
-        Deadline(wanted.timeout)  # Wrong arguments show at once, not at the first call.
-        wanted.options.to_native()
-        if not any(map(callable, wanted.names)):
-            wanted.locks()
         self._signature: Optional[inspect.Signature] = None  # Without `held`, if it has that.
         self._position: Optional[int] = None  # Of `held`, unless it is a keyword.
         with contextlib.suppress(ValueError):  # Some built-in functions have no signature.
             self._find_held(inspect.signature(function))
-        self._refuse_template(wanted)
 
     def wrap(self, wrapper: F) -> F:
         """Gives the wrapper the function's name, and the signature that callers see."""
@@ -62,17 +73,37 @@ class Decorated:
             return self._function(*arguments, **named, held=held)
         return self._function(*arguments[:at], held, *arguments[at:], **named)
 
+    def _find_held(self, signature: inspect.Signature) -> None:
+        held = signature.parameters.get("held")
+        if held is None or held.kind in (held.VAR_POSITIONAL, held.VAR_KEYWORD):
+            return
+        self._signature = signature.replace(
+            parameters=[each for each in signature.parameters.values() if each is not held])
+        if held.kind is not held.KEYWORD_ONLY:
+            self._position = list(signature.parameters).index("held")
+
+
+class Decorated(Function):
+    """A function that a lock decorates."""
+
+    def __init__(self, function: Callable[..., Any], wanted: Wanted, awaited: bool) -> None:
+        self._subject = str(wanted)
+        self._check_kind(function, awaited)
+        super().__init__(function)
+        Deadline(wanted.timeout)  # Wrong arguments show at once, not at the first call.
+        wanted.options.to_native()
+        if not any(map(callable, wanted.names)):
+            wanted.locks()
+        self._refuse_template(wanted)
+
     def finished(self, result: Any) -> Any:
         """The function's result.  Raises TypeError if that is work that has yet to run."""
-        if inspect.iscoroutine(result) or inspect.isgenerator(result):
-            result.close()
-        elif not inspect.isasyncgen(result) and not isinstance(result, _MANAGERS):
+        if not stop_if_unfinished(result):
             return result
         raise self._refusal(f"has returned a {type(result).__name__}",
                             "finish the work in the function, or take the lock where the work runs")
 
-    def _check_kind(self, awaited: bool) -> None:
-        function = self._function
+    def _check_kind(self, function: Callable[..., Any], awaited: bool) -> None:
         if isinstance(function, (type, staticmethod, classmethod)) or not callable(function):
             raise TypeError(f"{self._subject}: a lock decorates a function, not a "
                             f"{type(function).__name__}; write @cell.lock(NAME) right above a def")
@@ -85,15 +116,6 @@ class Decorated:
         elif awaited and not calls_one(inspect.unwrap(function), inspect.iscoroutinefunction):
             raise TypeError(f"{self._subject}: a lock of lockd.aio decorates an async def; for "
                             "other functions, use a cell of lockd.connect()")
-
-    def _find_held(self, signature: inspect.Signature) -> None:
-        held = signature.parameters.get("held")
-        if held is None or held.kind in (held.VAR_POSITIONAL, held.VAR_KEYWORD):
-            return
-        self._signature = signature.replace(
-            parameters=[each for each in signature.parameters.values() if each is not held])
-        if held.kind is not held.KEYWORD_ONLY:
-            self._position = list(signature.parameters).index("held")
 
     def _refuse_template(self, wanted: Wanted) -> None:
         """All calls would silently share one lock."""

@@ -12,11 +12,11 @@ import os
 import sys
 import threading
 import weakref
-from typing import Any, Callable, NoReturn, Protocol
+from typing import Any, Callable, NoReturn, Optional, Protocol
 
 from lockd import green
 from lockd.errors import Error
-from lockd.waiting import WeakBag
+from lockd.waiting import WeakBag, has_other_threads
 
 _POOLS = ("multiprocessing", "billiard")  # The second is Celery's.
 
@@ -31,15 +31,15 @@ class Closable(Protocol):
 
 _open: WeakBag[Closable] = WeakBag()
 _importer = os.getpid()
-_wrapped = False
+_plain_exit: Optional[Callable[[int], NoReturn]] = None  # What _exit() has replaced.
 
 
 def close_at_exit(link: Closable) -> None:
-    global _wrapped
+    global _plain_exit
     _open.add(link)
-    if not _wrapped and _is_worker():
-        _wrapped = True
-        setattr(os, "_exit", _closing(os._exit))
+    if _plain_exit is None and _is_worker():
+        _plain_exit = os._exit
+        setattr(os, "_exit", _exit)
 
 
 def _is_worker() -> bool:
@@ -50,16 +50,25 @@ def _is_worker() -> bool:
         for module in modules if module is not None)
 
 
-def _closing(leave: Callable[[int], NoReturn]) -> Callable[[int], NoReturn]:
-    def _exit(status: int) -> NoReturn:
-        try:
-            # A program that passes another status has failed, so its lock-delays must apply.
-            caller = sys._getframe(1).f_globals.get("__name__", "")
-            if status == 0 or caller.partition(".")[0] in _POOLS:
-                _close_all()
-        finally:
-            leave(status)
-    return _exit
+def _exit(status: int) -> NoReturn:
+    """Replaces os._exit()."""
+    assert _plain_exit is not None
+    try:
+        if _ends_normally(status, sys._getframe(1).f_globals.get("__name__", "")):
+            _close_all()
+    finally:
+        _plain_exit(status)
+
+
+def _ends_normally(status: int, caller: str) -> bool:
+    """Whether the module `caller` ends a worker whose work is over.
+
+    A program may also call os._exit() to stop its other threads at once, as `on_lost` may.  Closing
+    would release their locks, and let them continue until the cell has answered.  And after a
+    failure, the lock-delays must apply."""
+    if caller.partition(".")[0] in _POOLS:
+        return threading.get_native_id() == os.getpid()
+    return status == 0 and not has_other_threads()
 
 
 def _close_all() -> None:
@@ -82,5 +91,5 @@ def _silence_threads() -> None:
     threading.excepthook = excepthook
 
 
-# This runs after all functions for atexit that were registered since this line.
+# Functions that are registered with atexit after this line run first, so they can use their cells.
 weakref.finalize(_open, _close_all)

@@ -44,12 +44,12 @@ def current_user() -> object:
 
 def _still_entered() -> List[Grant]:
     alive = (reference() for reference in _entered.get())
-    return [held for held in alive if held is not None and held._unreleased]
+    return [held for held in alive if held is not None and held._levels]
 
 
 def own_locks() -> Dict[bytes, List[Grant]]:
-    """By path: the locks whose outermost block this thread or task is in.  A task is also in the
-    blocks around its event loop."""
+    """By path: the first levels of the locks whose blocks this thread or task is in.  A task is
+    also in the blocks around its event loop."""
     found: Dict[bytes, List[Grant]] = {}
     for held in _still_entered():
         if (held._user() in (current_user(), waiting.current_user())
@@ -62,6 +62,7 @@ class Holding:
     """One lock or several, which a block holds."""
 
     lost: Flag
+    _link: Any  # The shell's.
 
     @property
     def _members(self) -> Sequence[Grant]:
@@ -87,8 +88,11 @@ class Holding:
                 lock = held._leave()
             except LockLost as lost:
                 problem = problem or lost
-            else:
-                locks += [] if lock is None else [lock]
+                continue
+            if lock is not None and held._link is self._link:
+                locks.append(lock)
+            elif lock is not None:  # The last level of a lock of a different cell object.
+                acquire.give_up(lock)
         return locks, problem
 
 
@@ -96,9 +100,8 @@ class Grant(Holding, core.Holder):
     """Common to both kinds of Held.
 
     An inner level of a reentrant lock is a Grant too, with the `outer` one's lock and `lost`.  It
-    learns of a loss by itself, but leaves the release to the outermost level."""
-
-    _link: Any  # The shell's.
+    learns of a loss by itself.  The level that ends last releases the lock, which needn't be the
+    outer one: a generator can end its block within a later block."""
 
     def __init__(self, lock: acquire.Lock, outer: Optional[Grant]) -> None:
         self.name = lock.name
@@ -107,7 +110,10 @@ class Grant(Holding, core.Holder):
         self._lock: Optional[acquire.Lock] = lock  # None: given back.
         self._options = lock.options
         self._outer = outer
-        self._unreleased = [True]  # The thread that takes this out releases the lock.
+        self._unreleased = [True]  # The thread that takes this out ends the level.
+        # An item for each level that hasn't ended.  All levels share the list.
+        self._levels: List[None] = [] if outer is None else outer._levels
+        self._levels.append(None)
         self._pid = os.getpid()
         self._deleted = False  # The program deletes the lock's file, or has done so.
         self._was_ended = False  # When it was given up, an operator had ended its session.
@@ -197,7 +203,7 @@ class Grant(Holding, core.Holder):
         if self._deleted:
             return LockLost(f"{self.name}: this program has deleted the lock's file; take the "
                             "lock again")
-        if not self._unreleased:
+        if self._outer is not None or not self._levels:
             return LockLost(f"{self.name}: the lock was released; take it again")
         return self._lost_lease()
 
@@ -206,28 +212,27 @@ class Grant(Holding, core.Holder):
         return acquire.lost(self.name, self._was_ended if lock is None else lock.session.was_ended)
 
     def _leave(self) -> Optional[acquire.Lock]:
-        """The lock, for its release.  None: that was done before.  Raises LockLost."""
-        lost, problem = self.lost.is_set(), self._loss()
+        """Ends this level.  Returns the lock if it is to be released now.  Raises LockLost."""
+        lost, problem, first = self.lost.is_set(), self._loss(), self._outer or self
         try:
             self._unreleased.pop()
         except IndexError:
             return None
-        outer = self._outer
-        if outer is not None:
+        self._levels.pop()
+        if self is not first:
             self._give_up()
-            if lost and (self._pid != os.getpid() or outer._unreleased and not outer._deleted):
-                raise problem
-            return None
-        if self._deleted and self._pid == os.getpid():
-            self._give_up()
-            return None
-        if lost:
-            self._give_up()
+        if lost or first._deleted:
+            if not self._levels:
+                first._give_up()
+            if first._deleted and self._pid == os.getpid():
+                return None
             raise problem
-        lock, self._lock = self._lock, None
+        if self._levels:
+            return None
+        lock, first._lock = first._lock, None
         if lock is not None:
-            lock.session.holders.discard(self)
-        self._set_lost()  # For code that still works under it.
+            lock.session.holders.discard(first)
+        first._set_lost()  # For code that still works under it.
         return lock
 
     def _give_up(self) -> None:
@@ -248,6 +253,7 @@ class Grants(Holding, Generic[G]):
         self.names = tuple(names)  # As they were given.
         self._by_path = {held._path: held for held in locks}
         self._released = False
+        self._link = next((held for held in locks if held._outer is None), locks[0])._link
         self.tokens = {name: self[name].token for name in names}
 
     def __repr__(self) -> str:

@@ -6,19 +6,17 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import datetime
-import functools
 import gc
 import inspect
 import json
 import logging
 import os
 import socket
-from typing import (TYPE_CHECKING, Any, Callable, Dict, List, Optional, Protocol, Tuple, TypeVar,
-                    cast, overload)
+from typing import TYPE_CHECKING, Any, Callable, List, Optional, Protocol, TypeVar, cast, overload
 
 from lockd.cell import Cell, connect
-from lockd.decorator import calls_one
-from lockd.errors import Invalid, NotAcquired
+from lockd.decorator import Function, Unrelated, calls_one, is_future, stop_if_unfinished
+from lockd.errors import Invalid, NotAcquired, WaitEnded
 from lockd.held import Held
 from lockd.options import milliseconds
 from lockd.values import File
@@ -33,8 +31,6 @@ S = TypeVar("S")
 
 _log = logging.getLogger("lockd")
 
-# With what @contextmanager and @asynccontextmanager make of a generator.
-_LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
 _CONTAINERS = (list, tuple, set, frozenset, dict, enumerate, zip)
 
 
@@ -72,21 +68,6 @@ def check_every(every: float) -> None:
         raise Invalid(f"every={every}; it is the time between two runs, in seconds")
 
 
-def arguments_for(function: Callable[..., object], held: object) -> Dict[str, object]:
-    """The lock, if the function has a parameter for it."""
-    return {"held": held} if "held" in inspect.signature(function).parameters else {}
-
-
-def call_with(function: Callable[..., R], held: object, arguments: Tuple[object, ...],
-              named: Dict[str, object]) -> R:
-    """Calls the function, with the lock in the place of its parameter `held`."""
-    parameters = inspect.signature(function).parameters.values()
-    for at, parameter in enumerate(list(parameters)[:len(arguments)]):
-        if parameter.name == "held" and parameter.kind is parameter.POSITIONAL_OR_KEYWORD:
-            return function(*arguments[:at], held, *arguments[at:], **named)
-    return function(*arguments, **named, **arguments_for(function, held))
-
-
 def refusal(name: str, what: str) -> TypeError:
     return TypeError(f"{name}: the job {what}, so its work would run without the lock; finish the "
                      "work in the function, and use lockd.aio.once for an async def")
@@ -109,39 +90,16 @@ def futures_in(items: List[Any]) -> List[concurrent.futures.Future[Any]]:
     return [item for item in items if isinstance(item, concurrent.futures.Future)]
 
 
-def _is_future(item: object) -> bool:
-    """Whether it is a future of asyncio or of an executor."""
-    return hasattr(type(item), "add_done_callback")
-
-
-def _stop(item: Any) -> bool:
-    """Ends work that is still to be done.  Returns whether the item was such work."""
-    if _is_future(item):
-        unfinished = not item.done()
-        if unfinished:
-            item.cancel()
-        return unfinished
-    if inspect.iscoroutine(item) or inspect.isgenerator(item):
-        item.close()
-        return True
-    return inspect.isasyncgen(item) or isinstance(item, _LAZY)
-
-
 def refuse_unfinished(name: str, items: List[Any], awaitable: bool) -> None:
     """Raises TypeError if the job has returned work that is still to be done, and ends that work.
     `awaitable`: a result that is any object for `await` counts as such."""
-    unfinished = [item for item in items if _stop(item)]
-    if awaitable and inspect.isawaitable(items[0]) and not _is_future(items[0]):
+    unfinished = [item for item in items if stop_if_unfinished(item)]
+    if awaitable and inspect.isawaitable(items[0]) and not is_future(items[0]):
         unfinished.append(items[0])
     if unfinished:
         raise refusal(name, f"has returned a {type(unfinished[0]).__name__}")
-    for future in filter(_is_future, items):
+    for future in filter(is_future, items):
         future.result()  # Raises if the job has failed.
-
-
-class Unrelated:
-    """Only a parameter of the type Any or object accepts this.  Its overloads keep a type checker
-    from taking such a parameter for `held`."""
 
 
 class Once(Protocol):
@@ -182,8 +140,8 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
     each step.  The lock's file tells when the job was last begun, and where.  Without `cell`, each
     call connects as connect() does.
 
-    Raises: Invalid; and a call of the function also LockLost, Conflict if its file was written
-    meanwhile, NotFound if that was deleted, Denied, Unavailable, OutcomeUnknown."""
+    Raises: Invalid; and a call of the function also LockLost, WaitEnded, Conflict if its file was
+    written meanwhile, NotFound if that was deleted, Denied, Unavailable, OutcomeUnknown."""
     check_every(every)
 
     def decorate(function: Callable[..., R]) -> Callable[..., Optional[R]]:
@@ -191,18 +149,18 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
                 inspect.iscoroutinefunction, inspect.isgeneratorfunction,
                 inspect.isasyncgenfunction)):
             raise refusal(name, "is a coroutine or generator")
+        decorated = Function(function)
 
-        @functools.wraps(function)
         def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> R:
-                return call_with(function, held, arguments, named)
+                return cast(R, decorated.call(held, arguments, named))
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
                 return _run(cell, name, every, wait, job)
             with connect() as opened:
                 return _run(opened, name, every, wait, job)
-        return run
+        return decorated.wrap(run)
     return cast(Once, decorate)
 
 
@@ -211,6 +169,8 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
     called = now()
     try:
         held = cell.lock(name, timeout).acquire()
+    except WaitEnded:  # The lock may have been free, with no other host running the job.
+        raise
     except NotAcquired as error:
         _log.info("%s is running on another host: %s", name, error)
         return None

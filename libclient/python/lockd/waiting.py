@@ -174,6 +174,13 @@ class _Thread(threading.Thread):
             super()._delete()  # type: ignore[misc]
 
 
+def has_other_threads() -> bool:
+    """Whether the program has a thread besides the caller's and this package's."""
+    caller = threading.current_thread()
+    return any(thread is not caller and not isinstance(thread, _Thread)
+               for thread in threading.enumerate())
+
+
 def start_thread(function: Callable[[], object], name: str) -> None:
     """Runs the function on a daemon thread of the system, also in a patched program.  That thread
     runs while a greenlet computes, and doesn't survive a fork.  It must not use patched locks, so

@@ -190,5 +190,4 @@ class HeldAll(Grants[Held], Block):
     def __init__(self, names: Sequence[str], locks: Sequence[Held]) -> None:
         super().__init__(names, locks)
         self.lost = AnyLost([held.lost for held in locks])
-        self._link = locks[0]._link
         self._follow()

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import asyncio
-import functools
 import inspect
 import logging
 from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional, Protocol, TypeVar,
@@ -12,10 +11,10 @@ from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional
 
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
-from lockd.decorator import calls_one
-from lockd.errors import NotAcquired
-from lockd.jobs import (Unrelated, call_with, check_every, futures_in, is_done, items_in, mark_of,
-                        now, refusal, refuse_unfinished)
+from lockd.decorator import Function, Unrelated, calls_one
+from lockd.errors import NotAcquired, WaitEnded
+from lockd.jobs import (check_every, futures_in, is_done, items_in, mark_of, now, refusal,
+                        refuse_unfinished)
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
@@ -54,24 +53,27 @@ class Once(Protocol):
 
 def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Optional[Cell] = None
          ) -> Once:
-    """lockd.once() for coroutine functions."""
+    """lockd.once() for coroutine functions.
+
+    Raises: Invalid; and a call of the function also LockLost, WaitEnded, Conflict, NotFound,
+    Denied, Unavailable, OutcomeUnknown."""
     check_every(every)
 
     def decorate(function: Callable[..., Awaitable[R]]) -> Callable[..., Awaitable[Optional[R]]]:
         if calls_one(function, inspect.isasyncgenfunction):
             raise refusal(name, "is a generator")
+        decorated = Function(function)
 
-        @functools.wraps(function)
         async def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> Awaitable[R]:
-                return call_with(function, held, arguments, named)
+                return cast(Awaitable[R], decorated.call(held, arguments, named))
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
                 return await _run(cell, name, every, wait, job)
             async with connect() as opened:
                 return await _run(opened, name, every, wait, job)
-        return run
+        return decorated.wrap(run)
     return cast(Once, decorate)
 
 
@@ -80,6 +82,8 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
     called = now()
     try:
         held = await cell.lock(name, timeout).acquire()
+    except WaitEnded:  # See lockd.jobs.
+        raise
     except NotAcquired as error:
         _log.info("%s is running on another host: %s", name, error)
         return None

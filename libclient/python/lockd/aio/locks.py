@@ -129,7 +129,7 @@ class Locks:
         with a fencing token of its own.  All must give the same number.
 
         With `reentrant`, a task that is in a block of this lock enters at once, under the same
-        token, and the outermost block releases the lock.
+        token, and the block that ends last releases the lock.
 
         `@cell.lock("backup")` runs each call of an async def under the lock.  `name` may then be a
         function, which gets the arguments of the call and returns the name.
