@@ -19,7 +19,7 @@ import lockd
 import lockd.aio
 
 PACKAGES = ("lockd", "lockd.aio", "lockd.recipes", "lockd.aio.recipes", "lockd.testing")
-SPECIAL = ("__enter__", "__exit__", "__aenter__", "__aexit__")
+SPECIAL = ("__enter__", "__exit__", "__aenter__", "__aexit__", "__next__", "__anext__")
 # In lockd.aio, these calls of Cell begin their work when their result is awaited or entered.
 BEGUN_BY = {"Mirror": "mirror", "Observer": "observe", "Registration": "register", "Watch": "watch"}
 
@@ -38,9 +38,12 @@ def listed(call: Callable[..., Any]) -> Set[str]:
     return set() if twin is None else listed(twin)
 
 
-def public_calls() -> Iterator[Tuple[type, str, Any]]:
-    """Each method and property of the exported classes and of requests, once."""
+def public_calls() -> Iterator[Tuple[object, str, Any]]:
+    """The exported functions, and each method and property of the exported classes and of
+    requests, once."""
     packages = [sys.modules[name] for name in PACKAGES if name in sys.modules]
+    yield from ((package, name, getattr(package, name)) for package in (lockd, lockd.aio)
+                for name in package.__all__ if inspect.isfunction(getattr(package, name)))
     exported = [getattr(package, name) for package in packages
                 for name in package.__all__] + [lockd.locks.Request, lockd.aio.locks.Request]
     classes = {base for each in exported if isinstance(each, type) for base in each.__mro__

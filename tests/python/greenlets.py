@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """greenlets.py gevent|eventlet WHEN [SCENARIO...] -- uses the package in a patched program.
 
-WHEN is the time of the monkey patch: before the `import` of lockd, after `connect`, after the first
-`use`, or in a `fork`ed child after that.  A scenario hangs if one of its waits blocks the others.
+WHEN is the time of the monkey patch: before the `import` of lockd, after the first `use`, or in a
+`fork`ed child after that.  A scenario hangs if one of its waits blocks the others.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ import faulthandler
 import os
 import resource
 import sys
-from typing import Any, Callable, List
+import time
+from typing import Any, Callable, Dict, List
 
 KIND, WHEN, *WANTED = sys.argv[1:]
 PREFIX = f"green/{KIND}-{WHEN}"
@@ -197,11 +198,15 @@ def real_threads_work_beside_greenlets(name: str) -> None:
 
 
 @scenario
-def busy_greenlet_keeps_its_lock(name: str) -> None:
-    with lockd.connect(lease=2, timeout=60) as short, short.lock(name) as held:
-        ctypes.PyDLL(None).usleep(2_500_000)  # Keeps the hub and the interpreter's lock.
-        held.check()
-        assert other.valid(held.sequencer)
+def busy_greenlet_keeps_its_session(name: str) -> None:
+    with lockd.connect(lease=1, timeout=60) as short:
+        ends: Dict[str, float] = {}  # By session, because a busy machine may let one expire.
+        while True:
+            status = short.open_session()
+            end = time.monotonic() + status.valid_for
+            if status.valid_for > 0 and end > ends.setdefault(status.id, end) + 0.1:
+                return
+            ctypes.CDLL(None).usleep(10_000)  # Keeps the hub.
 
 
 @scenario

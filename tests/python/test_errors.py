@@ -9,6 +9,7 @@ import re
 
 import documented
 import pytest
+from harness.outcome import ok
 from locking import block, both_shells, done, end_session
 
 import lockd
@@ -89,6 +90,43 @@ def test_every_call_without_a_cell(shell, nowhere, monkeypatch):
             await fails(call, lockd.Invalid)
 
     monkeypatch.setattr("lockd.core.TRY", 0.01)
+    asyncio.run(work())
+
+
+@pytest.mark.parametrize("shell", [lockd, lockd.aio], ids=["threads", "asyncio"])
+def test_streams_and_jobs(shell, cell, endpoints, nowhere, monkeypatch):
+    def job(client, name):
+        call = shell.once(name, 60, timeout=0, cell=client)(print)
+        call.__doc__ = shell.once.__doc__
+        return documented.checked(call)()
+
+    async def first(stream):
+        return await stream.__anext__() if shell is lockd.aio else next(stream)
+
+    def watch(client, name):
+        return client.watch(name)
+
+    def observe(client, name):
+        return first(client.observe(name))
+
+    async def work():
+        async with block(shell.connect(endpoints)) as near, \
+                block(shell.connect(nowhere, timeout=0.01)) as far:
+            for call in (job, watch, observe):
+                with pytest.raises(lockd.Invalid):
+                    await done(call(near, "/ls/elsewhere/x"))
+                with pytest.raises(lockd.Denied):
+                    await done(call(near, hidden))
+            monkeypatch.setattr("lockd.core.TRY", 0.01)
+            for call in (job, watch):
+                with pytest.raises(lockd.Unavailable):
+                    await done(call(far, "x"))
+
+    hidden = f"hidden/{shell.__name__}"
+    with lockd.connect(endpoints) as client:
+        client.put(hidden, "")
+    ok(cell.admin("put", "acl/nobody", "nobody"))
+    ok(cell.admin("acl", "set", "--read", "nobody", "--write", "nobody", hidden))
     asyncio.run(work())
 
 

@@ -10,7 +10,7 @@ import textwrap
 
 import pytest
 from harness.cell import Cell, Replica
-from sessions import sessions
+from sessions import sessions, wait_closed
 
 START = """
 import asyncio, concurrent.futures, multiprocessing, os, sys, threading, time
@@ -126,7 +126,7 @@ def run(endpoints: str, source: str, before: str = "") -> str:
 def test_no_session_stays(cell: Cell, name: str) -> None:
     before = sessions(cell)
     run(cell.endpoints, PROGRAMS[name])
-    assert sessions(cell) <= before
+    wait_closed(cell, before)
 
 
 ABORTS = {

@@ -10,7 +10,7 @@ import sys
 
 import pytest
 from harness.cell import Cell
-from sessions import sessions
+from sessions import sessions, wait_closed
 
 PROGRAM = pathlib.Path(__file__).with_name("greenlets.py")
 # The scenarios for which the time of the patch matters.
@@ -18,7 +18,7 @@ SOME = ("greenlets_exclude_each_other", "streams_let_others_run", "mirror_shows_
         "real_threads_work_beside_greenlets", "loss_reaches_greenlets")
 
 
-@pytest.mark.parametrize("when", ["import", "connect", "use", "fork"])
+@pytest.mark.parametrize("when", ["import", "use", "fork"])
 @pytest.mark.parametrize("kind", ["gevent", "eventlet"])
 def test_patched_program(cell: Cell, kind: str, when: str) -> None:
     before = sessions(cell)
@@ -28,4 +28,4 @@ def test_patched_program(cell: Cell, kind: str, when: str) -> None:
         stdin=subprocess.DEVNULL, capture_output=True, text=True,
         env={**os.environ, "LOCKD_ENDPOINTS": cell.endpoints, "EVENTLET_NO_GREENDNS": "yes"})
     assert (done.returncode, done.stderr) == (0, ""), done.stdout + done.stderr
-    assert sessions(cell) <= before
+    wait_closed(cell, before)

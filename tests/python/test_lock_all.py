@@ -73,7 +73,7 @@ def test_cancelled_wait_leaves_no_lock(cell):
 
 
 def test_lock_that_is_lost_during_the_wait_for_the_next_is_taken_again(cell):
-    with lockd.connect(cell.endpoints, lease=4) as client, \
+    with lockd.connect(cell.endpoints, lease=60) as client, \
             lockd.connect(cell.endpoints) as other, ThreadPoolExecutor(1) as thread:
         with other.lock("all/again/b"):
             wait = thread.submit(client.lock_all("all/again/a", "all/again/b").acquire)

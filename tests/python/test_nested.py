@@ -111,6 +111,30 @@ def test_pool_thread_is_not_in_the_block_that_it_entered_for_an_earlier_request(
         assert second.result().token > first.token
 
 
+def test_abandoned_async_generator_is_given_time_to_end_its_block(endpoints, monkeypatch):
+    """After a `break`, asyncio closes the generator in a task of its own."""
+    async def rows():
+        async with client.lock("nested/rows") as held:
+            try:
+                yield held.token
+            finally:
+                await asyncio.sleep(0)
+
+    async def work():
+        async with client:
+            async for token in rows():
+                break
+            async with client.lock("nested/rows") as held:
+                assert held.token > token
+            monkeypatch.setattr("lockd.request.GENERATOR_PAUSES", 1)
+            async for _ in rows():
+                with pytest.raises(lockd.SelfDeadlock):
+                    await client.lock("nested/rows").acquire()
+
+    client = lockd.aio.connect(endpoints)
+    asyncio.run(work())
+
+
 def test_child_task_waits_for_its_parent(cell):
     async def work():
         async with lockd.aio.connect(cell.endpoints) as client:

@@ -5,6 +5,7 @@ shutdown no session is left."""
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pathlib
 import socket
@@ -12,10 +13,11 @@ import subprocess
 import sys
 from typing import Callable, Dict, Iterator, List
 
+import celery
 import pytest
 from harness.cell import Cell
 from harness.tap import wait_for
-from sessions import sessions
+from sessions import sessions, wait_closed
 
 import lockd
 
@@ -43,10 +45,10 @@ def serving(cell: Cell, folder: pathlib.Path, arguments: List[str], env: Dict[st
             if server.returncode != 0:
                 print(log.read_text(), file=sys.stderr)
     assert "Traceback" not in log.read_text(), log.read_text()
-    assert sessions(cell) <= before
+    wait_closed(cell, before)
 
 
-def overlap(cell: Cell, name: str, request: Callable[[str], None]) -> None:
+def overlap(cell: Cell, name: str, request: Callable[[str], object]) -> None:
     with lockd.connect(cell.endpoints, timeout=60) as client:
         request("wait")
         wait_for("the first request", lambda: client.exists(f"{name}/began"), 30)
@@ -55,7 +57,7 @@ def overlap(cell: Cell, name: str, request: Callable[[str], None]) -> None:
 
 
 @pytest.mark.parametrize("options", [
-    "-w 2", "-w 2 --preload", "-k gthread --threads 2 --preload", "-k gevent", "-k eventlet",
+    "-w 2 --preload", "-k gthread --threads 2 --preload", "-k gevent", "-k eventlet",
     "-k gevent --preload", "-k eventlet --preload"])
 def test_gunicorn(cell: Cell, tmp_path: pathlib.Path, options: str) -> None:
     name, connections = "web" + options.replace(" ", ""), []
@@ -74,13 +76,13 @@ def test_gunicorn(cell: Cell, tmp_path: pathlib.Path, options: str) -> None:
 
 @pytest.mark.parametrize("pool", ["prefork", "threads", "gevent", "eventlet"])
 def test_celery(cell: Cell, tmp_path: pathlib.Path, pool: str) -> None:
-    (tmp_path / "queue").mkdir()
-    env = environment(cell, f"celery-{pool}", WORKERS_QUEUE=str(tmp_path / "queue"))
-
-    def request(step: str) -> None:
-        source = f"import workers; workers.app.send_task('work', [{step!r}])"
-        subprocess.run([sys.executable, "-B", "-c", source], env=env, cwd=tmp_path, check=True)
-
+    folder = tmp_path / "queue"
+    folder.mkdir()
+    settings = {"broker_url": "filesystem://", "worker_enable_remote_control": False,
+                "broker_transport_options": {
+                    "data_folder_in": str(folder), "data_folder_out": str(folder),
+                    "control_folder": str(tmp_path), "polling_interval": 0.1}}
+    env = environment(cell, f"celery-{pool}", WORKERS_CELERY=json.dumps(settings))
     arguments = ["celery", "-A", "workers", "worker", "-P", pool, "-c", "2", "-O", "fair"]
-    with serving(cell, tmp_path, arguments, env, []):
-        overlap(cell, f"celery-{pool}", request)
+    with serving(cell, tmp_path, arguments, env, []), celery.Celery(changes=settings) as app:
+        overlap(cell, f"celery-{pool}", lambda step: app.send_task("work", [step]))

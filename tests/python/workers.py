@@ -4,6 +4,7 @@ cell, before a server forks its workers or patches them."""
 
 from __future__ import annotations
 
+import json
 import os
 from typing import Any, Callable, List
 
@@ -31,16 +32,7 @@ def web(request: Any, respond: Callable[..., object]) -> List[bytes]:
     return []
 
 
-def make_app() -> Any:
+if "WORKERS_CELERY" in os.environ:
     import celery
-    folder = os.environ["WORKERS_QUEUE"]
-    app = celery.Celery(broker="filesystem://")
-    app.conf.update(worker_enable_remote_control=False, broker_transport_options={
-        "data_folder_in": folder, "data_folder_out": folder, "control_folder": f"{folder}/..",
-        "polling_interval": 0.1})
+    app = celery.Celery(changes=json.loads(os.environ["WORKERS_CELERY"]))
     app.task(work, name="work")
-    return app
-
-
-if "WORKERS_QUEUE" in os.environ:
-    app = make_app()

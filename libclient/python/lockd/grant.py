@@ -117,6 +117,7 @@ class Grant(Holding, core.Holder):
         self._pid = os.getpid()
         self._deleted = False  # The program deletes the lock's file, or has done so.
         self._was_ended = False  # When it was given up, an operator had ended its session.
+        self._in_generator = False  # An async generator has entered its block.
         self._path = lock.options.path
         self._sets: Tuple[weakref.ref[Grants[Any]], ...] = ()  # They are lost with this lock.
         if outer is None:

@@ -11,13 +11,15 @@ from typing import (Any, Callable, Dict, Generic, Iterable, List, Optional, Sequ
 
 from lockd import calls
 from lockd.acquire import Lock, LockOptions, acquire_all
-from lockd.core import Deadline, NeedSession, Steps
+from lockd.core import Deadline, NeedSession, Pause, Steps
 from lockd.errors import Denied, Invalid, SelfDeadlock
 from lockd.grant import Grant, Holding, current_user, own_locks
 
 B = TypeVar("B", bound=Holding)
 
 LOCKS_MAX = 1000  # In one lock_all().
+# The time for an abandoned async generator to end its block.  Each pause lets the event loop run.
+GENERATOR_PAUSES, GENERATOR_PAUSE = 100, 0.01
 
 # For a decorator, a function may compute the names from the arguments of each call.
 Name = Union[str, Callable[..., str]]
@@ -121,7 +123,7 @@ def _refuse_deadlock(link: Any, options: LockOptions, around: Sequence[Grant], r
         if (lock is not None and lock.session.alive and own.places == options.places
                 and not (own.shared and options.shared) and (yield from _is_in_cell(held, link))):
             blocking.append(held)
-    if len(blocking) < (options.places or 1):
+    if len(blocking) < (options.places or 1) or (yield from _one_ends(blocking)):
         return
     own = blocking[0]._options
     if own.shared:
@@ -135,6 +137,17 @@ def _refuse_deadlock(link: Any, options: LockOptions, around: Sequence[Grant], r
         advice = "pass reentrant=True to use the lock that is held"
     raise SelfDeadlock(f"{options.name}: this thread or task already holds the lock in an outer "
                        f"block, so it would wait for itself forever; {advice}")
+
+
+def _one_ends(blocking: Sequence[Grant]) -> Steps[bool]:
+    """Whether one of the blocks ends without the caller.  After a `break` out of `async for`,
+    asyncio closes the generator in a different task, and nothing shows that it is about to."""
+    if any(held._in_generator for held in blocking):
+        for _ in range(GENERATOR_PAUSES):
+            yield Pause(GENERATOR_PAUSE)
+            if not all(held._levels for held in blocking):
+                return True
+    return False
 
 
 def _is_in_cell(held: Grant, link: Any) -> Steps[bool]:

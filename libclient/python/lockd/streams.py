@@ -44,7 +44,8 @@ class Stream(Generic[T]):
     def next(self, timeout: Optional[float] = None) -> T:
         """Waits for the next one.
 
-        Raises: TimeoutError, Invalid after close(), and Denied if an observer may not read."""
+        Raises: TimeoutError; Invalid after close(), in a forked child, and if an observer's name
+        is in a different cell; Denied if an observer may not read."""
         deadline = core.Deadline(timeout)
         while True:
             found = self._fetch(self.current)
@@ -80,6 +81,7 @@ class Stream(Generic[T]):
         return self
 
     def __next__(self) -> T:
+        """Raises: Denied and Invalid, as next() explains."""
         try:
             return self.next()
         except Invalid:

@@ -40,7 +40,10 @@ class Stream(Generic[T]):
         return self.owned
 
     async def next(self, timeout: Optional[float] = None) -> T:
-        """Waits for the next one.  Raises asyncio.TimeoutError."""
+        """Waits for the next one.
+
+        Raises: asyncio.TimeoutError; Denied, Unavailable and Invalid, as begin() does; Invalid
+        after close()."""
         deadline = core.Deadline(timeout)
         if self._tag is None or self._beginning.locked():
             await asyncio.wait_for(self.begin(), deadline.left)
@@ -53,6 +56,9 @@ class Stream(Generic[T]):
         raise Invalid(f"{self.name}: closed with close()")
 
     async def begin(self: S) -> S:
+        """Returns when a watch is set.  An observer doesn't wait, so next() raises its errors.
+
+        Raises: Denied, Unavailable, Invalid."""
         async with self._beginning:
             if self._tag is None and not self.closed:
                 note, self._tag = self._link.listen(self._on_news)
@@ -81,6 +87,7 @@ class Stream(Generic[T]):
         return self
 
     async def __anext__(self) -> T:
+        """Raises: Denied, Unavailable, Invalid."""
         try:
             return await self.next()
         except Invalid:
