@@ -10,6 +10,8 @@ import threading
 from typing import Any, Callable, Iterator
 
 import pytest
+from harness import protection
+from harness.cell import Cell
 
 import lockd
 import lockd.aio
@@ -56,3 +58,10 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
 def top(request: pytest.FixtureRequest) -> str:
     """A top-level name that no other test has."""
     return "".join(filter(str.isalnum, request.node.name))
+
+
+def become_admin(cell: Cell, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Clients that connect from now on act as the cell's administrator."""
+    monkeypatch.delenv("LOCKD_CREDENTIAL_FILE")
+    for name, value in cell.identity(protection.ADMIN).items():
+        monkeypatch.setenv(name, value)

@@ -12,18 +12,13 @@ import pytest
 from harness import protection
 from harness.cell import Cell
 from harness.tap import wait_for
+from shells import become_admin
 
 import lockd
 import lockd.aio
 from lockd import Get, If, Put, SetAcl
 
 WAIT = 30
-
-
-def become_admin(cell: Cell, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv("LOCKD_CREDENTIAL_FILE")
-    for name, value in cell.identity(protection.ADMIN).items():
-        monkeypatch.setenv(name, value)
 
 
 def test_holders_and_waiters(connect: Any, endpoints: str, top: str) -> None:
@@ -93,6 +88,10 @@ def test_an_edit_keeps_the_rest_of_a_list(cell: Cell, top: str, monkeypatch: pyt
         assert admin.get(f"acl/{top}").text == "# the team\n bob # new\nLIST  ops\n*\n"
         list(pool.map(lambda name: admin.add_principals(top, name), "abcdefgh"))
         assert set(admin.principals(top)) == {"bob", "list ops", "*", *"abcdefgh"}
+        admin.add_principals(f"{top}-empty")
+        assert admin.principals(f"{top}-empty") == []
+        with pytest.raises(lockd.NotFound):
+            admin.remove_principals(f"{top}-missing")
         for wrong in ("eve\n*", "two words", "", "a#b", "list a\n*", "list a/b"):
             with pytest.raises(lockd.Invalid):
                 admin.add_principals(top, wrong)

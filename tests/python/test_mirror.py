@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import json
 import threading
 from typing import Any, Iterator
@@ -13,10 +12,11 @@ import pytest
 from harness.cell import Cell, Replica
 from harness.group import Group
 from harness.tap import wait_for
+from shells import become_admin
 
 import lockd
 import lockd.aio
-from lockd import Create, Delete, Put
+from lockd import Create, Delete, Put, SetAcl
 
 LARGE = "x" * 5000  # An event doesn't carry it.
 
@@ -173,20 +173,38 @@ def test_mirror_follows_nodes_that_come_and_go(client: lockd.Cell, endpoints: st
     assert mirror == {"end": "x"}
 
 
-def test_copy_of_a_mirror_is_one_snapshot(client: lockd.Cell, monkeypatch: Any) -> None:
-    def delete_and_read(view: Any, name: str) -> lockd.File:
-        client.delete("copied/b", missing_ok=True)
-        return read(view, name)
+def test_views_are_live_and_iterate_over_one_snapshot(client: lockd.Cell) -> None:
+    mirror = client.mirror("views")
+    items, values = mirror.items(), mirror.values()
+    client.txn(Put("views/a", "1"), Put("views/b", "2"))
+    begun = iter(items), iter(values)
+    client.delete("views/b")
+    assert dict(begun[0]) == {"a": "1", "b": "2"} and sorted(begun[1]) == ["1", "2"]
+    assert list(items) == [("a", "1")] and list(values) == ["1"] and "2" not in values
 
-    client.txn(Put("copied/a", "1"), Put("copied/b", "2"))
-    mirror, read = client.mirror("copied"), lockd.files.View.file
-    monkeypatch.setattr("lockd.files.View.file", delete_and_read)
-    monkeypatch.setattr(lockd.Mirror, "keys", inspect.unwrap(lockd.Mirror.keys))  # documented.py
-    assert dict(mirror) == {"a": "1", "b": "2"}
-    assert mirror.get("b") is None and list(mirror.keys()) == ["a"]
+
+def test_mirror_shows_that_a_file_is_ephemeral(client: lockd.Cell) -> None:
+    mirror = client.mirror("kinds")
+    with client.register("kinds/service"):
+        assert mirror.file("service").stat.ephemeral
+
+
+@pytest.mark.parametrize("write", [lambda name: Put(name, "2"), Delete], ids=["put", "delete"])
+def test_own_write_removes_a_file_that_has_become_unreadable(
+        connect: Any, cell: Cell, top: str, write: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    user = connect(cell.endpoints)
+    principal = user.whoami()
+    become_admin(cell, monkeypatch)
+    admin = connect(cell.endpoints)
+    admin.add_principals(top, principal)
+    admin.txn(Put(f"{top}/a", "1"), SetAcl(f"{top}/a", read=top))
+    mirror = user.mirror(top)
+    admin.remove_principals(top, principal)  # From now on, the mirror gets no event for the file.
+    user.txn(write(f"{top}/a"))
+    assert mirror.snapshot() == {} and mirror.in_touch
 
 
 def test_mirror_of_a_file_is_refused(client: lockd.Cell) -> None:
     client.put("just-a-file", "x")
-    with pytest.raises(lockd.Invalid, match="mirror its directory"):
+    with pytest.raises(lockd.Invalid, match="pass a directory"):
         client.mirror("just-a-file")

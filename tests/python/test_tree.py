@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
+import operator
 from typing import Any, Callable, List
 
 import pytest
 from harness.cell import Cell
 from harness.group import Group
+from shells import become_admin
 
 import lockd
 from lockd import Create, Delete, Get, If, Put, tree, writes
@@ -42,14 +44,14 @@ def pretend_older(monkeypatch: pytest.MonkeyPatch, transactions: bool = True) ->
 
 def after_each(monkeypatch: pytest.MonkeyPatch, step: str, action: Callable[[], object]) -> None:
     """Lets another client interfere after a step of tree.py."""
-    original = getattr(tree, step)
+    original = operator.attrgetter(step)(tree)
 
     def interfering(*arguments: Any) -> Any:
         result = yield from original(*arguments)
         action()
         return result
 
-    monkeypatch.setattr(tree, step, interfering)
+    monkeypatch.setattr(f"lockd.tree.{step}", interfering)
 
 
 # ------------------------------------------------------ missing directories
@@ -161,6 +163,30 @@ def test_other_clients_change_the_tree(endpoints: str, top: str, monkeypatch: py
             cell.delete(top, recursive=True)
 
 
+@pytest.mark.parametrize("step", ["calls.stat", "_plan"])
+def test_a_directory_becomes_a_file(endpoints: str, top: str, step: str,
+                                    monkeypatch: pytest.MonkeyPatch) -> None:
+    with lockd.connect(endpoints) as cell, lockd.connect(endpoints) as other:
+        cell.put(f"{top}/a", "")
+        changes = [[Delete(f"{top}/a"), Delete(top), Put(top, "")]]
+        after_each(monkeypatch, step, lambda: changes and other.txn(*changes.pop()))
+        cell.delete(top, recursive=True)
+        assert not changes and not cell.exists(top)
+
+
+def test_a_tree_with_an_unreadable_node_stays(cell: Cell, top: str, monkeypatch: pytest.MonkeyPatch
+                                              ) -> None:
+    with lockd.connect(cell.endpoints) as user:
+        user.put(f"{top}/closed/a", "")
+        become_admin(cell, monkeypatch)
+        with lockd.connect(cell.endpoints) as admin:
+            admin.add_principals(top, admin.whoami())
+            admin.set_acl(f"{top}/closed", read=top)
+            with pytest.raises(lockd.Denied, match="closed: you may not read it"):
+                user.delete(top, recursive=True)
+            assert names_in(admin, top) == ["closed", "closed/a"]
+
+
 # ------------------------------------------------------------ copy and move
 
 
@@ -170,25 +196,22 @@ def test_copy_and_move(connect: Any, endpoints: str, top: str) -> None:
     cell.copy(a, b)
     assert cell.get(b).content == b"\xff" and cell.stat(b).ttl_left is None
     for arguments, kind in (((a, f"/ls/test/{a}"), lockd.Invalid), ((top, c), lockd.Invalid),
-                            ((c, a), lockd.NotFound), ((a, b), lockd.Exists)):
+                            ((a, f"{top}/"), lockd.Invalid), ((c, a), lockd.NotFound),
+                            ((a, b), lockd.Exists)):
         with pytest.raises(kind):
             cell.move(*arguments, overwrite=False)
     cell.move(a, c)
     assert names_in(cell, top) == ["b", "b/b", "c"] and 0 < cell.stat(c).ttl_left <= 3600
+    cell.move(c, f"{top}/new/")
+    assert names_in(cell, top) == ["b", "b/b", "new", "new/c"]
 
 
 def test_a_move_loses_no_write(endpoints: str, top: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with lockd.connect(endpoints) as cell, lockd.connect(endpoints) as other:
         cell.put(f"{top}/a", "old")
-        get, contents = lockd.calls.get, ["new"]
-
-        def get_then_write(*arguments: Any) -> Any:
-            file = yield from get(*arguments)
-            if contents:
-                other.put(f"{top}/a", contents.pop())
-            return file
-
-        monkeypatch.setattr(lockd.calls, "get", get_then_write)
+        contents = ["new"]
+        after_each(monkeypatch, "calls.get",
+                   lambda: contents and other.put(f"{top}/a", contents.pop()))
         cell.move(f"{top}/a", f"{top}/b")
         assert cell.get(f"{top}/b").text == "new"
 

@@ -43,23 +43,33 @@ def principals(client: Owned, name: str, timeout: Optional[float]) -> Steps[List
     return list(filter(None, map(_entry_of, _lines_of(file.content))))
 
 
-def edit(client: Owned, name: str, add: Iterable[str], remove: Iterable[str],
-         timeout: Optional[float]) -> Steps[None]:
+def add(client: Owned, name: str, entries: Iterable[str], timeout: Optional[float]) -> Steps[None]:
+    return _edit(client, name, entries, timeout, adds=True)
+
+
+def remove(client: Owned, name: str, entries: Iterable[str], timeout: Optional[float]
+           ) -> Steps[None]:
+    return _edit(client, name, entries, timeout, adds=False)
+
+
+def _edit(client: Owned, name: str, entries: Iterable[str], timeout: Optional[float], *, adds: bool
+          ) -> Steps[None]:
     """Changes some lines of a list, and keeps its comments and other clients' changes."""
-    path, deadline = _file_of(name), Deadline(timeout)
-    added, removed = dict.fromkeys(map(_checked, add)), set(map(_checked, remove))
+    path, deadline, given = _file_of(name), Deadline(timeout), dict.fromkeys(map(_checked, entries))
     while True:
         try:
             file = yield from calls.get(client, path, "linearizable", None, deadline.left)
         except NotFound:
-            if not added:
+            if not adds:
                 raise
             file = None
         old = [] if file is None else _lines_of(file.content)
-        present = set(map(_entry_of, old))
-        lines = [line for line in old if _entry_of(line) not in removed]
-        lines += [entry.encode() for entry in added if entry not in present]
-        if lines == old:
+        if adds:
+            present = set(map(_entry_of, old))
+            lines = old + [entry.encode() for entry in given if entry not in present]
+        else:
+            lines = [line for line in old if _entry_of(line) not in given]
+        if file is not None and lines == old:
             return
         content = b"".join(line + b"\n" for line in lines)
         put = (Put(path, content, 0) if file is None
@@ -94,6 +104,8 @@ def _entry_of(line: bytes) -> str:
 
 def _checked(entry: str) -> str:
     """Refuses text that would be read as something else, such as two lines."""
+    if not isinstance(entry, str):
+        raise TypeError(f"pass each principal as a str, not as a {type(entry).__name__}")
     line = encode(entry)
     if entry.startswith("list ") and b"\n" not in line and _entry_of(line) == entry:
         _file_of(entry.removeprefix("list "))

@@ -162,13 +162,14 @@ class Cell(Locks):
     def copy(self, source: str, target: str, timeout: Optional[float] = None, *,
              overwrite: bool = True, if_lock: Guard = None) -> None:
         """Copies the content of a file atomically, and creates the target's missing directories.
+        If `target` ends with a slash, the file keeps its name in that directory.
 
         Raises: NotFound, Conflict, LockLost, Denied, Unavailable, OutcomeUnknown, Invalid."""
         self._run(tree.copy, source, target, overwrite, if_lock, timeout=timeout)
 
     def move(self, source: str, target: str, timeout: Optional[float] = None, *,
              overwrite: bool = True, if_lock: Guard = None) -> None:
-        """Copies a file with its ttl, and deletes the source, in one atomic step.
+        """Copies a file as copy() does, with its ttl, and deletes the source in the same step.
 
         Raises: NotAcquired if the source is locked, NotFound, Conflict, LockLost,
         Denied, Unavailable, OutcomeUnknown, Invalid."""
@@ -303,14 +304,14 @@ class Cell(Locks):
         """Adds entries to an access list, and creates the list if it is missing.
 
         Raises: Conflict, Denied, Unavailable, OutcomeUnknown, Invalid."""
-        self._run(acl.edit, name, principals, (), timeout=timeout)
+        self._run(acl.add, name, principals, timeout=timeout)
 
     def remove_principals(self, name: str, *principals: str, timeout: Optional[float] = None
                           ) -> None:
         """Removes entries from an access list.  The lists that it includes stay as they are.
 
         Raises: NotFound, Conflict, Denied, Unavailable, OutcomeUnknown, Invalid."""
-        self._run(acl.edit, name, (), principals, timeout=timeout)
+        self._run(acl.remove, name, principals, timeout=timeout)
 
     def whoami(self, timeout: Optional[float] = None) -> str:
         """The principal as which this client acts; "" if it has none.

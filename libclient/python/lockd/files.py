@@ -15,29 +15,28 @@ from __future__ import annotations
 import itertools
 import logging
 import time
-from collections.abc import ItemsView, ValuesView
-from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, Optional, Set
+from typing import (Any, Callable, Dict, ItemsView, Iterable, Iterator, List, Mapping, Optional,
+                    Set, Tuple, ValuesView)
 
 from lockd import core
 from lockd._native import ffi, lib
-from lockd.errors import Invalid, OutcomeUnknown, Unavailable, answer_error, error_of
+from lockd.errors import OutcomeUnknown, Unavailable, answer_error, error_of
 from lockd.names import full_name, path_in_cell, within
-from lockd.values import Change, ChangeKind, File, Stat, bytes_of, entry_of, next_change, stat_of
+from lockd.tree import AT_ONCE, GONE, list_tree
+from lockd.values import Change, ChangeKind, File, Stat, bytes_of, next_change, stat_of
 
-AT_ONCE = 100  # Reads under way.
 KINDS = ("content", "child", "delete", "acl")  # What its watch must report.
 SOON = 0.1  # When a watch may be set at the next master.
 LOOK = 1.0  # How often an idle mirror checks that its watch is still set.
 TRANSIENT = (Unavailable, OutcomeUnknown)  # After these errors, a mirror tries again.
 _RECHECK = 0.01  # When an event that a reply has overtaken may have arrived.
-_GONE = (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_DENIED, lib.LOCKD_E_WRONG_KIND)
 
 
 class Expected:
     """A write that the copy is to show."""
 
     def __init__(self, names: List[str], on_shown: Callable[[], None]) -> None:
-        self.names = names  # That aren't known to be shown.
+        self.names = names  # The written files that the copy may not show yet.
         self.on_shown = on_shown
 
 
@@ -103,7 +102,7 @@ class Files:
         return expected
 
     def patience(self, deadline: core.Deadline) -> Optional[float]:
-        """How long a writer waits.  A copy that is stuck must not slow down every write."""
+        """How long a writer waits: only briefly if an earlier write still isn't shown."""
         return min(LOOK, deadline.left or 0.0) if self._late in self._expected else deadline.left
 
     def abandon(self, expected: Expected) -> None:
@@ -129,6 +128,9 @@ class Files:
         names = list({name for expected in batch for name in expected.names})
         answers: List[Any] = yield [begin(name) for name in names]
         was_set = lib.lockd_watch_current(watch.pointer)  # Else older events may still come.
+        for name, answer in zip(names, answers):
+            if was_set and answer.rc in GONE and name in self._files:
+                self._unread[name] = None  # No event comes for a file that the client can't read.
         yield from self._catch_up(watch, deadline)
         behind = {name for name, answer in zip(names, answers)
                   if not was_set or self._is_behind(name, answer)}
@@ -146,7 +148,7 @@ class Files:
         file = self._files.get(name)
         if answer.rc == lib.LOCKD_E_DENIED:
             return False
-        if answer.rc != lib.LOCKD_OK and answer.rc not in _GONE:
+        if answer.rc != lib.LOCKD_OK and answer.rc not in GONE:
             raise answer_error(answer, name)
         if answer.rc != lib.LOCKD_OK or answer.stat.kind == lib.LOCKD_DIRECTORY:
             return file is not None
@@ -189,37 +191,19 @@ class Files:
         elif change.content is None:
             self._unread[name] = None
         else:
-            stat = Stat(False, change.generation, change.instance, change.revision, change.modified,
-                        change.size, 0, 0, False)
+            stat = Stat(directory=False, generation=change.generation, instance=change.instance,
+                        revision=change.revision, modified=change.modified, size=change.size,
+                        children=0, token=0, ephemeral=change.ephemeral)
             self._files[name] = File(name, change.content, stat, change.revision)
             self._unread.pop(name, None)
 
     def _list(self, deadline: core.Deadline) -> core.Steps[None]:
         """Finds all files, and queues them for reading."""
-        found: Dict[str, None] = {}
-        pages = [("", "")]  # A directory, and the name after which the page begins.
-        while pages:
-            directory, after = pages.pop()
-            path = self._path(directory)
-            answer = yield lambda note: lib.lockd_list_async(
-                self._client.pointer, path.encode(), after.encode() or ffi.NULL, 0, ffi.NULL,
-                deadline.left_ms, core.ANSWERED, note)
-            if answer.rc == lib.LOCKD_E_WRONG_KIND and not directory and self._touched is None:
-                raise Invalid(f"{path}: it is a file; mirror its directory, or use watch()")
-            if answer.rc in _GONE:  # Events report what has become of it.
-                continue
-            if answer.rc != lib.LOCKD_OK:
-                raise answer_error(answer, path)
-            entries = [entry_of(answer.entries[i]) for i in range(answer.entries_count)]
-            for entry in entries:
-                name = f"{directory}/{entry.name}" if directory else entry.name
-                if entry.directory:
-                    pages.append((name, ""))
-                else:
-                    found[name] = None
-            if answer.more:
-                pages.append((directory, entries[-1].name))
-        self._files, self._unread, self._listed = {}, found, True
+        # A directory that is missing, or that has become unreadable or a file, counts as empty.
+        empty = GONE if self._touched is not None else (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_DENIED)
+        entries = yield from list_tree(self._client, self._root, deadline.left, empty=empty)
+        self._files, self._listed = {}, True
+        self._unread = {entry.name: None for entry in entries if not entry.directory}
 
     def _read(self, deadline: core.Deadline) -> core.Steps[None]:
         """Reads some of the files that are unread."""
@@ -234,8 +218,8 @@ class Files:
             if answer.rc == lib.LOCKD_OK:
                 self._files[name] = File(name, bytes_of(answer.content, answer.content_size),
                                          stat_of(answer.stat), answer.revision)
-            elif answer.rc in _GONE:
-                self._files.pop(name, None)
+            elif answer.rc in GONE:
+                self._changed |= self._files.pop(name, None) is not None
             else:
                 raise answer_error(answer, name)
             self._unread.pop(name, None)
@@ -251,14 +235,33 @@ class _BinaryName(str):
 
 def _is_text(content: bytes) -> bool:
     try:
-        return content.isascii() or content.decode() is not None
+        content.decode()
     except UnicodeDecodeError:
         return False
+    return True
+
+
+class _Items(ItemsView[str, str]):
+    _mapping: View
+
+    def __iter__(self) -> Iterator[Tuple[str, str]]:
+        snapshot = self._mapping.snapshot()
+        return ((name, snapshot[name]) for name in snapshot)
+
+
+class _Values(ValuesView[str]):
+    _mapping: View
+
+    def __iter__(self) -> Iterator[str]:
+        return (text for _, text in self._mapping.items())
+
+    def __contains__(self, text: object) -> bool:
+        return text in list(self)
 
 
 class View(Mapping[str, str]):
     """How a program reads the files.  Asking for the text of a binary file by its name raises
-    Invalid.  Where the program takes all files, its other bytes appear as escapes like \\xff."""
+    Invalid.  In an iteration over all files, bytes that aren't UTF-8 appear as escapes: \\xff."""
 
     name: str
 
@@ -285,12 +288,12 @@ class View(Mapping[str, str]):
         return len(self._shown())
 
     def items(self) -> ItemsView[str, str]:
-        """The files of one snapshot, so none disappears during the iteration."""
-        return ItemsView(self.snapshot())
+        """The names and texts.  Each iteration uses one snapshot."""
+        return _Items(self)
 
     def values(self) -> ValuesView[str]:
-        """The texts of one snapshot."""
-        return ValuesView(self.snapshot())
+        """The texts.  Each iteration uses one snapshot."""
+        return _Values(self)
 
     def file(self, name: str) -> File:
         """A file with its bytes and generation.

@@ -7,13 +7,11 @@ import contextlib
 import functools
 import logging
 import os
-import sys
 import weakref
-from collections.abc import KeysView
 from types import TracebackType
 from typing import Callable, Iterator, List, Mapping, Optional, Type
 
-from lockd import core, green
+from lockd import core
 from lockd.calls import kinds_of
 from lockd.files import KINDS, LOOK, SOON, TRANSIENT, Files, Snapshot, View
 from lockd.streams import Watch
@@ -27,14 +25,16 @@ class Mirror(View):
 
     When a write of the same cell object returns, the mirror shows it, unless `in_touch` is false.
     While the cell is out of reach, and after close(), the mirror keeps the last state.  It never
-    shows an older state after a newer one.  In a forked child it starts again."""
+    shows an older state after a newer one.  In a forked child it starts again.
+
+    Each lookup reads the newest state, and dict() looks up each name.  For a copy that a concurrent
+    change can't disturb, use `dict(mirror.snapshot())`."""
 
     _follower: Follower
 
     def __init__(self, cell: Callable[[], Link], name: str) -> None:
         self.name = name
         self._cell = cell
-        self._copying = green.original("_thread", "_local")()  # See keys().
 
     def begin(self) -> Mirror:
         """Returns when the mirror is complete.
@@ -42,21 +42,6 @@ class Mirror(View):
         Raises: Denied, Unavailable, Invalid."""
         self._follow(Follower(self._cell, self.name))
         return self
-
-    def keys(self) -> KeysView[str]:
-        """The names of the files."""
-        # dict() calls this and then looks up each name, while the thread may delete a file.  So the
-        # lookups that come from the same instruction of the program use the same snapshot.
-        self._copying.site = _call_site()
-        return KeysView(self)
-
-    def __iter__(self) -> Iterator[str]:
-        snapshot = self._copying.snapshot = self.snapshot()
-        return iter(snapshot)
-
-    def __getitem__(self, name: str) -> str:
-        copying = getattr(self._copying, "site", False) == _call_site()
-        return View.__getitem__(self._copying.snapshot if copying else self, name)
 
     def snapshots(self) -> Iterator[Snapshot]:
         """The present snapshot, and then one after each change, until close().  If changes come
@@ -113,12 +98,6 @@ class Mirror(View):
     def _follow(self, follower: Follower) -> None:
         self._follower = follower
         weakref.finalize(self, follower.watch.close)  # The thread doesn't keep the mirror.
-
-
-def _call_site() -> object:
-    """The instruction that has called the caller."""
-    frame = sys._getframe(1).f_back
-    return frame and (frame.f_code, frame.f_lasti)
 
 
 class Follower:

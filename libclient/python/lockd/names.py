@@ -6,6 +6,8 @@ from __future__ import annotations
 from lockd.errors import Invalid
 
 LOCAL = "/ls/local"
+PATH_MAX = 1024  # Bytes below the cell's root.
+_SENT_MAX = 4096  # Bytes of a full name.  The cell refuses shorter ones that exceed PATH_MAX.
 
 
 def full_name(name: str) -> bytes:
@@ -16,8 +18,8 @@ def full_name(name: str) -> bytes:
     if full != LOCAL and not full.startswith("/ls/"):
         raise Invalid(f"{name!r}: names look like conf/port, or begin with /ls/CELL/")
     encoded = encode(full.rstrip("/"))
-    if len(encoded) > 4096:  # The cell names the limit for a shorter one.
-        raise Invalid(f"{name[:60]}...: a path has at most 1024 bytes; shorten it")
+    if len(encoded) > _SENT_MAX:
+        raise Invalid(f"{name[:60]}...: a path has at most {PATH_MAX} bytes; shorten it")
     return encoded
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from typing import Any, List, Optional, Tuple
+from typing import Any, Container, List, Optional, Tuple
 
 from lockd import calls, writes
 from lockd._native import ffi, lib
@@ -24,8 +24,9 @@ from lockd.writes import TXN_MAX, Command
 AT_ONCE = 100  # Reads under way.
 PASSES_MAX = 5  # Of a recursive delete, while other clients create nodes in the tree.
 
-# Since its parent was listed, a directory was deleted, closed, or replaced by a file.
-_GONE = (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_DENIED, lib.LOCKD_E_WRONG_KIND)
+# Since its parent was listed, a node was deleted, has become unreadable, or has changed its kind.
+GONE = (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_DENIED, lib.LOCKD_E_WRONG_KIND)
+_ADVICE = {lib.LOCKD_E_WRONG_KIND: "pass a directory, or use get() or watch() for a file"}
 
 
 def _below(name: str, child: str) -> str:
@@ -46,9 +47,10 @@ def list_nodes(client: Owned, name: str, recursive: bool, after: str, limit: Opt
     return list_tree(client, name, timeout, options)
 
 
-def list_tree(client: Owned, name: str, timeout: Optional[float], options: Any = ffi.NULL
-              ) -> Steps[List[Entry]]:
-    """All nodes below a directory.  Each directory is followed by what it contains."""
+def list_tree(client: Owned, name: str, timeout: Optional[float], options: Any = ffi.NULL, *,
+              empty: Container[int] = ()) -> Steps[List[Entry]]:
+    """All nodes below a directory.  Each directory is followed by what it contains.  `empty` has
+    the errors with which the directory itself counts as empty."""
     full_name(name)  # Refuses a wrong one.
     ms = milliseconds(timeout)
 
@@ -65,9 +67,9 @@ def list_tree(client: Owned, name: str, timeout: Optional[float], options: Any =
         answers: List[Any] = yield [begin(*page) for page in batch]
         for (directory, _), answer in zip(batch, answers):
             if answer.rc != lib.LOCKD_OK:
-                if directory and answer.rc in _GONE:
+                if answer.rc in (GONE if directory else empty):
                     continue
-                raise answer_error(answer, _below(name, directory).rstrip("/") or LOCAL)
+                raise answer_error(answer, _below(name, directory).rstrip("/"), advice=_ADVICE)
             children = [entry_of(answer.entries[i]) for i in range(answer.entries_count)]
             for child in children:
                 entries.append(Entry(_below(directory, child.name), child.stat, child.directory))
@@ -123,11 +125,10 @@ def _plan(client: Owned, name: str, timeout: Optional[float]) -> Steps[List[str]
     entries = [Entry(name.rstrip("/"), stat, stat.directory)]
     if stat.directory:
         entries += [dataclasses.replace(entry, name=_below(name, entry.name))
-                    for entry in (yield from list_tree(client, name, timeout))]
-    if len(entries) > TXN_MAX:  # A single transaction is refused as a whole anyway.
-        session: Session = yield NeedSession(Deadline(timeout))
-        for entry in entries:
-            _check_deletable(entry, session)
+                    for entry in (yield from list_tree(client, name, timeout, empty=GONE))]
+    session: Session = yield NeedSession(Deadline(timeout))
+    for entry in entries:
+        _check_deletable(entry, session, is_atomic=len(entries) <= TXN_MAX)
     # The program's own locks end last, since one of them may guard the deletes.
     last = set()
     for entry in entries:
@@ -139,10 +140,12 @@ def _plan(client: Owned, name: str, timeout: Optional[float]) -> Steps[List[str]
         reversed(entries), key=lambda entry: (entry.name in last, entry.directory))]
 
 
-def _check_deletable(entry: Entry, session: Session) -> None:
+def _check_deletable(entry: Entry, session: Session, is_atomic: bool) -> None:
     if entry.stat is None:
         raise Denied(f"{entry.name}: you may not read it, so nothing was deleted; `lockctl acl get "
                      f"{entry.name}` shows why")
+    if is_atomic:  # The cell checks the locks, and refuses the whole transaction.
+        return
     token = entry.stat.token
     if token != 0 and (path_in_cell(full_name(entry.name)), token) not in session.by_token:
         raise writes.not_deleted(entry.name, "it is locked")
@@ -150,7 +153,7 @@ def _check_deletable(entry: Entry, session: Session) -> None:
 
 def _delete_all(client: Owned, names: List[str], guard: Guard, timeout: Optional[float]
                 ) -> Steps[bool]:
-    """False: a directory has a new node.  The first transaction is the short one, so that the last
+    """False: the tree has a new node.  The first transaction is the short one, so that the last
     one has the program's own locks and all directories above them."""
     size = max(1, TXN_MAX - len(more_guards(guard)))
     names = names[::-1]
@@ -163,7 +166,7 @@ def _delete_all(client: Owned, names: List[str], guard: Guard, timeout: Optional
             Deadline(timeout))
         if outcome.rc == lib.LOCKD_OK:
             batch = []
-        elif outcome.rc == lib.LOCKD_E_NOT_EMPTY:
+        elif outcome.rc in (lib.LOCKD_E_NOT_EMPTY, lib.LOCKD_E_WRONG_KIND):
             return False
         elif outcome.unsupported and size > 1:  # The cell has no transactions.
             names, batch, size = names + batch[::-1], [], 1
@@ -195,12 +198,19 @@ def move(client: Owned, source: str, target: str, overwrite: bool, guard: Guard,
 def copy(client: Owned, source: str, target: str, overwrite: bool, guard: Guard,
          timeout: Optional[float], moves: bool = False) -> Steps[None]:
     deadline = Deadline(timeout)
-    if path_in_cell(full_name(source)) == path_in_cell(full_name(target)):
+    path, target_path = path_in_cell(full_name(source)), path_in_cell(full_name(target))
+    if target.endswith("/"):
+        target += path.decode().rpartition("/")[2]
+        target_path = path_in_cell(full_name(target))
+    if path == target_path:
         raise Invalid(f"{source}: the source and the target are the same file")
     while True:
         stat = yield from calls.stat(client, source, deadline.left)
-        if stat.directory or (moves and stat.ephemeral):
-            raise Invalid(f"{source}: only files can be copied, and only permanent files moved")
+        if stat.directory:
+            raise Invalid(f"{source or LOCAL}: it is a directory; pass each of its files, which "
+                          "list(recursive=True) returns")
+        if moves and stat.ephemeral:
+            raise Invalid(f"{source}: an ephemeral file can't be moved; use copy()")
         file = yield from calls.get(client, source, "linearizable", None, deadline.left)
         ttl = stat.ttl if moves else None
         then: List[Operation] = [

@@ -110,8 +110,7 @@ def _advice(operation: Optional[Operation]) -> Dict[int, str]:
     if isinstance(operation, SetAcl):
         return {lib.LOCKD_E_NO_ACL: 'create the list with add_principals(), or pass "" to allow '
                                     "everyone"}
-    return {lib.LOCKD_E_NOT_EMPTY: "delete its children first, or use delete(recursive=True)",
-            lib.LOCKD_E_WRONG_KIND: "stat() shows the kind of the node, and of those above it"}
+    return {lib.LOCKD_E_NOT_EMPTY: "delete its children first, or use delete(recursive=True)"}
 
 
 def not_deleted(name: str, why: str) -> NotAcquired:
