@@ -19,6 +19,8 @@ from harness.tap import wait_for
 
 import lockd
 import lockd.aio
+from lockd.core import Deadline
+from lockd.ephemeral import RegistrationBase
 from lockd.testing import TemporaryCell
 
 WAIT = 30
@@ -137,11 +139,28 @@ def test_its_own_late_update_is_no_replacement(connect: Any, endpoints: str, rep
     cell = connect(endpoints, lease=60)
     registration = cell.register(top, "first")
     replica.pause()
-    with pytest.raises(lockd.OutcomeUnknown):
+    with pytest.raises(lockd.OutcomeUnknown, match="safe to repeat"):
         registration.update("late", timeout=0.2)
     replica.resume()
     registration.update("last")
     assert registration.registered and cell.get(top).text == "last"
+
+
+def test_a_registration_without_an_answer_leaves_no_file(
+        connect: Any, endpoints: str, replica: Replica, top: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def pause_and_open(registration: Any, client: Any, replace: bool, _: Any) -> Any:
+        replica.pause()
+        return open_node(registration, client, replace, Deadline(0.2))
+
+    cell, open_node = connect(endpoints, lease=60), RegistrationBase._open
+    watch = cell.watch(top)
+    cell.open_session()
+    monkeypatch.setattr(RegistrationBase, "_open", pause_and_open)
+    with pytest.raises(lockd.OutcomeUnknown, match="register.. again"):
+        cell.register(top)
+    replica.resume()
+    assert [watch.next(WAIT).kind for _ in range(2)] == ["created", "deleted"]
 
 
 @pytest.mark.parametrize("noticed", [True, False])

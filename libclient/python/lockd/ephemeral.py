@@ -31,8 +31,9 @@ T = TypeVar("T")
 POLL = 0.5  # How often the follower checks the session, and retries a renewal.
 REPAIR = 10.0  # How long one attempt of the follower may take.
 TURN = 0.005  # How often a call checks whether the one before it has finished.
+RETRY = 0.05  # How soon update() tries again while the node's state is uncertain.
 ATTEMPTS_MAX = 8  # To open the node, if other clients keep changing it.
-UNIQUE_BYTES = 8
+UNIQUE_BYTES = 8  # Of the random suffix of a unique name.
 
 _REPLACED = "another process has registered under this name, or has written the file"
 _CLOSED = "this program has closed the registration or its cell"
@@ -40,6 +41,7 @@ _ADVICE = {
     lib.LOCKD_E_EXISTS: "choose another name; register() replaces only an ephemeral file, and only "
                         "with replace=True",
     lib.LOCKD_E_LOCKED: "a locked file can't be replaced, so lock a different name",
+    lib.LOCKD_E_UNKNOWN: "the program doesn't keep the node, so call register() again",
 }
 
 
@@ -165,7 +167,7 @@ class RegistrationBase:
             if deadline.left == 0:
                 raise Unavailable(f"{self.name}: not updated, because the session has expired and "
                                   "the node isn't registered again yet; try again later")
-            yield Pause(10 * TURN)
+            yield Pause(RETRY)
 
     def _close(self, timeout: float) -> Steps[None]:
         """Without an answer in time, the library continues in the background."""
@@ -235,7 +237,8 @@ class RegistrationBase:
             raise self._loss()
         if answer.rc not in (lib.LOCKD_E_CONFLICT, lib.LOCKD_E_STALE, lib.LOCKD_E_NO_NODE,
                              lib.LOCKD_E_EXPIRED):
-            raise answer_error(answer, self.name)
+            raise answer_error(answer, self.name,
+                               advice={lib.LOCKD_E_UNKNOWN: "update() is safe to repeat"})
         self._doubtful = True
         return None
 
@@ -288,7 +291,8 @@ class RegistrationBase:
             log(logging.WARNING, "%s is registered again, after its session had expired", self.name)
 
     def _open(self, client: Owned, replace: bool, deadline: Deadline) -> Steps[None]:
-        node, content, modern = self._node, ffi.new("char[]", self._content), True
+        node, content = self._node, ffi.new("char[]", self._content)
+        modern = True  # The cell has the options `replace` and `parents`.
         for _ in range(ATTEMPTS_MAX):
             session: Session = yield NeedSession(deadline)
             replaces = replace and modern and not node.directory
