@@ -21,7 +21,7 @@ from lockd.operations import Delete, If, Put
 from lockd.recipes.script import C, Recipe, Script, at_most, release
 from lockd.values import File
 
-PARTIES_MAX = 10_000
+PARTIES_MAX = 1000
 TICKET_CHECK = 1.0  # Seconds between two checks that a party's session has survived.
 ARRIVAL = 1.0  # Seconds that a party may wait for the arrivals before it, whatever its timeout.
 
