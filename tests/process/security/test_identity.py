@@ -481,7 +481,8 @@ def run_all_commands(cell, principal):
         "top": ["--once"],
         "member": ["remove", "1"], "transfer": [], "settings": ["history=2MiB"],
         "backup": [cell.folder / "backup"], "credential": ["list"], "whoami": [],
-        "group": ["create", "prod"], "sessions": [],
+        "group": ["create", "prod"], "sessions": [], "cp": ["vault/f", "vault/g"],
+        "mv": ["vault/f", "vault/g"],
     }
     listed = run(LOCKCTL, "--help").stdout.decode().split("Options go")[0]
     assert set(re.findall(r"^  (\w+) ", listed, re.M)) == {*arguments, "fence", "cert", "setup"}
