@@ -229,6 +229,13 @@ static void refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
     }
 }
 
+/* Whether the request to cancel has ended, and so is acknowledged.  The cell then stores
+ * `unknown_outcome` as the outcome of the cancellation, so no retry would get another answer. */
+static bool is_needless_cancel(const struct call *c)
+{
+    return c->request.method == OP_LOCK_CANCEL && c->partner == NULL && in_background(c);
+}
+
 static void apply_effect(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
@@ -254,7 +261,7 @@ static void apply_effect(struct call *c, uint64_t now_ms, const struct wire_repl
         break;
     case MAYBE_EXECUTED:
         c->maybe_executed = true;
-        if (call_may_repeat(c)) {
+        if (call_may_repeat(c) && !is_needless_cancel(c)) {
             call_retry(c, now_ms);
         } else {
             call_end_with(c, now_ms, LOCKD_E_UNKNOWN, reply);

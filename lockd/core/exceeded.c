@@ -9,6 +9,10 @@
 
 #include "paxos/base/pure.h"
 
+/* Many waits of a session can end at once, and leave more outcomes than its client could foresee.
+ * The client receives them before the refusal, so its retry acknowledges them. */
+enum { OUTCOMES_RETRY_MS = 1 };
+
 static void set_both(struct service *s, struct service_reply *reply, enum service_limit limit,
                      uint64_t value, uint64_t bytes)
 {
@@ -84,6 +88,7 @@ void exceeded_by_command(struct service *s, const struct lease_command *command,
     const bool is_twophase = command == NULL || command->type == LEASE_CMD_TWOPHASE_START;
     if (reply->rc == LEASE_OUTCOMES_FULL && command != NULL) {
         find_outcomes(s, command, reply);
+        reply->retry_ms = OUTCOMES_RETRY_MS;
     } else if (reply->rc == LEASE_TOO_LARGE && txn_refused_get(reply)) {
         exceeded_set(s, reply, SERVICE_LIMIT_READS, LEASE_TXN_READS_MAX);
     } else if (reply->rc == LEASE_TOO_LARGE && is_twophase) {

@@ -453,7 +453,7 @@ struct service_reply {
     bool ending;                      /* With LEASE_NO_SESSION: an operator has ended it. */
     bool valid;                       /* LOCK_CHECK: the lock is held in this mode under this
                                        * token. */
-    uint64_t retry_ms; /* SERVICE_OVERLOADED, LEASE_PAUSED: retry after this time;
+    uint64_t retry_ms; /* With some refusals, such as LEASE_PAUSED: retry after this time;
                         * 0: a limit was reached. */
     uint64_t left_ms;                 /* LOCK_ACQUIRE refused with LEASE_LOCK_DELAY: the time
                                        * left until the lock opens. */

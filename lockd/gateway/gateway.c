@@ -215,6 +215,7 @@ static void put_refused(struct gateway *g, const struct service_reply *in,
         out->message = gateway_text("an operator has ended the session");
     } else if (in->exceeded != NULL) {
         gateway_put_exceeded(g, in->exceeded, out);
+        out->retry_ms = in->retry_ms;
     } else if (in->rc == LEASE_SEVERAL_TOP_NAMES) {
         out->message = gateway_text(several_top_names_text(in->op));
     } else if (in->directions != NULL) {

@@ -325,3 +325,22 @@ def test_calls_without_a_cell_end_in_time(nowhere: str) -> None:
         wait_for("the error to name the reason", lambda: "Connection refused" in reason())
     with lockd.connect(nowhere, timeout=3600) as cell, pytest.raises(lockd.Unavailable):
         cell.lock("x", timeout=0.3).acquire()
+
+
+def test_a_burst_of_ended_waits_fails_no_other_call(endpoints: str) -> None:
+    """One release grants more shared locks than a session may leave unacknowledged."""
+    waiters, writes = 400, 50
+
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints) as cell:
+            first = await cell.lock("locks/burst").acquire()
+            waits = asyncio.gather(*(cell.lock("locks/burst", shared=True).acquire()
+                                     for _ in range(waiters)))
+            while len(await cell.waiters("locks/burst")) < waiters:
+                await asyncio.sleep(0.01)
+            await asyncio.gather(first.release(),
+                                 *(cell.put(f"burst/{number}", "") for number in range(writes)))
+            assert not any(held.lost.is_set() for held in await waits)
+            assert len(await cell.list("burst")) == writes
+
+    asyncio.run(work())

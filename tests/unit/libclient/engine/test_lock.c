@@ -209,6 +209,28 @@ static void test_cancel_comes_too_late(void **state)
     world_free(w);
 }
 
+/* The cancellation is refused once, and its retry acknowledges the acquire that has ended. */
+static void test_cancel_outlives_its_acquire(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct lockd_session *s = open_session(w);
+    struct outcome o = {.times = 0};
+    struct lockd_lock *lock = acquire(w, s, LOCKD_FOR_EVER, &o);
+    struct wire_request r = expect(w, OP_LOCK_ACQUIRE);
+    assert_int_equal(engine_acquire_cancel(lock, w->now_ms), LOCKD_OK);
+    reply_error(w, &r, WIRE_LOCKED);
+    r = expect(w, OP_LOCK_CANCEL);
+    reply_error(w, &r, WIRE_OVERLOADED);
+    advance(w, 50);
+    r = expect(w, OP_LOCK_CANCEL);
+    assert_int_equal(r.ack_floor, r.cancel);
+    reply_error(w, &r, WIRE_UNKNOWN_OUTCOME);
+    advance(w, 500);
+    expect_nothing(w);
+    world_free(w);
+}
+
 static void refuse_cancel(struct world *w, uint64_t slot)
 {
     const struct wire_request r = expect(w, OP_LOCK_CANCEL);
@@ -613,6 +635,7 @@ int main(void)
         cmocka_unit_test(test_timeout_unconfirmed),
         cmocka_unit_test(test_free_in_each_state),
         cmocka_unit_test(test_release_that_fails),
+        cmocka_unit_test(test_cancel_outlives_its_acquire),
         cmocka_unit_test(test_free_during_release),
         cmocka_unit_test(test_acknowledgements),
         cmocka_unit_test(test_probes_during_wait),
