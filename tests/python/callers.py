@@ -34,7 +34,8 @@ ENDLESS = float("inf")
 FAST_STEPS = 40
 OUTCOMES = {lockd.NotAcquired: "locked", lockd.LockLost: "not_held", lockd.NotFound: "no_node",
             lockd.Unavailable: "unavailable", lockd.OutcomeUnknown: "unknown",
-            lockd.Conflict: "conflict", asyncio.CancelledError: "interrupted"}
+            lockd.Conflict: "conflict", lockd.SessionEnded: "expired",
+            lockd.WaitEnded: "wait_ended", asyncio.CancelledError: "interrupted"}
 
 # close() must not give up while the master changes, or the session's locks would stay for a lease.
 lockd.threads.CLOSING = lockd.aio.loop.CLOSING = ENDLESS
@@ -69,10 +70,6 @@ class Call:
     def __exit__(self, kind, error, trace):
         if kind is lockd.Invalid and "close" in str(error):
             self.outcome = "closed"
-        elif kind is lockd.LockLost and "the session has ended" in str(error):
-            self.outcome = "expired"
-        elif kind is lockd.Error and ": ok;" in str(error):
-            self.outcome = "granted_too_late"
         elif kind is lockd.NotAcquired and self.kind == "acquire" and self.timeout > 0:
             self.outcome = "timeout"
         elif kind is not None:
@@ -169,6 +166,7 @@ class Worker:
                                    "places": ["exclusive"] + 7 * ["places"],
                                    "kept": ["shared"]}[name])
         options = {"shared": {"shared": True}, "places": {"places": 2}}.get(mode, {})
+        options["ephemeral"] = self.chance.random() < 0.5
         with Call(session, "acquire", name, mode, timeout) as acquire:
             request = (session.cell.elect(path, "x", timeout) if name == "office"
                        else session.cell.lock(path, timeout, **options))

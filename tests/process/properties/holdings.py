@@ -171,7 +171,8 @@ class History:
         if outcome in SESSION_OVER:
             return (outcome != "expired" and freed) or self.may_be_over(call.session, call.end)
         # In Python, the session may end between the grant and the beginning of the block.
-        if call.kind == "acquire" and outcome in ("not_held", "granted_too_late"):
+        if call.kind == "acquire" and (outcome == "not_held"
+                                       or (outcome == "wait_ended" and has_deadline)):
             return self.may_be_over(call.session, call.end)
         if call.kind == "acquire":
             return {"locked": call.timeout == 0, "cancelled": bool(call.used("cancel")),
