@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Missing directories, recursive list and delete, copy and move."""
+"""Missing directories, and recursive list and delete."""
 
 from __future__ import annotations
 
@@ -187,33 +187,7 @@ def test_a_tree_with_an_unreadable_node_stays(cell: Cell, top: str, monkeypatch:
             assert names_in(admin, top) == ["closed", "closed/a"]
 
 
-# ------------------------------------------------------------ copy and move
-
-
-def test_copy_and_move(connect: Any, endpoints: str, top: str) -> None:
-    cell, a, b, c = connect(endpoints), f"{top}/a", f"{top}/b/b", f"{top}/c"
-    cell.put(a, b"\xff", ttl=3600)
-    cell.copy(a, b)
-    assert cell.get(b).content == b"\xff" and cell.stat(b).ttl_left is None
-    for arguments, kind in (((a, f"/ls/test/{a}"), lockd.Invalid), ((top, c), lockd.Invalid),
-                            ((a, f"{top}/"), lockd.Invalid), ((c, a), lockd.NotFound),
-                            ((a, b), lockd.Exists)):
-        with pytest.raises(kind):
-            cell.move(*arguments, overwrite=False)
-    cell.move(a, c)
-    assert names_in(cell, top) == ["b", "b/b", "c"] and 0 < cell.stat(c).ttl_left <= 3600
-    cell.move(c, f"{top}/new/")
-    assert names_in(cell, top) == ["b", "b/b", "new", "new/c"]
-
-
-def test_a_move_loses_no_write(endpoints: str, top: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    with lockd.connect(endpoints) as cell, lockd.connect(endpoints) as other:
-        cell.put(f"{top}/a", "old")
-        contents = ["new"]
-        after_each(monkeypatch, "calls.get",
-                   lambda: contents and other.put(f"{top}/a", contents.pop()))
-        cell.move(f"{top}/a", f"{top}/b")
-        assert cell.get(f"{top}/b").text == "new"
+# --------------------------------------------------------------- in a group
 
 
 def test_trees_in_a_group(connect: Any, group: Group, top: str) -> None:

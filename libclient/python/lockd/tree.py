@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Calls on several nodes: list and delete a tree, copy and move a file.  Each returns its steps.
+"""Lists and deletes a tree.  Each call returns its steps; see core.py.
 
 The work on a tree can take long, so its timeout applies to each request.
 """
@@ -7,7 +7,6 @@ The work on a tree can take long, so its timeout applies to each request.
 from __future__ import annotations
 
 import dataclasses
-import math
 from typing import Any, Container, List, Optional, Tuple
 
 from lockd import calls, writes
@@ -15,8 +14,8 @@ from lockd._native import ffi, lib
 from lockd.core import ANSWERED, Begin, Deadline, NeedSession, Owned, Session, Steps
 from lockd.errors import Conflict, Denied, Invalid, NotFound, answer_error
 from lockd.grant import Guard
-from lockd.names import LOCAL, full_name, path_in_cell
-from lockd.operations import Create, Delete, If, Operation, Put, more_guards
+from lockd.names import full_name, path_in_cell
+from lockd.operations import Delete, more_guards
 from lockd.options import milliseconds
 from lockd.values import Entry, entry_of
 from lockd.writes import TXN_MAX, Command
@@ -185,42 +184,3 @@ def _existing(client: Owned, names: List[str], timeout: Optional[float]) -> Step
 
     answers: List[Any] = yield [begin(name) for name in names]
     return [name for name, answer in zip(names, answers) if answer.rc != lib.LOCKD_E_NO_NODE]
-
-
-# ------------------------------------------------------------ copy and move
-
-
-def move(client: Owned, source: str, target: str, overwrite: bool, guard: Guard,
-         timeout: Optional[float]) -> Steps[None]:
-    return copy(client, source, target, overwrite, guard, timeout, moves=True)
-
-
-def copy(client: Owned, source: str, target: str, overwrite: bool, guard: Guard,
-         timeout: Optional[float], moves: bool = False) -> Steps[None]:
-    deadline = Deadline(timeout)
-    path, target_path = path_in_cell(full_name(source)), path_in_cell(full_name(target))
-    if target.endswith("/"):
-        target += path.decode().rpartition("/")[2]
-        target_path = path_in_cell(full_name(target))
-    if path == target_path:
-        raise Invalid(f"{source}: the source and the target are the same file")
-    while True:
-        stat = yield from calls.stat(client, source, deadline.left)
-        if stat.directory:
-            raise Invalid(f"{source or LOCAL}: it is a directory; pass each of its files, which "
-                          "list(recursive=True) returns")
-        if moves and stat.ephemeral:
-            raise Invalid(f"{source}: an ephemeral file can't be moved; use copy()")
-        file = yield from calls.get(client, source, "linearizable", None, deadline.left)
-        ttl = stat.ttl if moves else None
-        then: List[Operation] = [
-            Put(target, file.content, if_lock=guard, ttl=ttl or (math.inf if moves else None))
-            if overwrite else Create(target, file.content, if_lock=guard, ttl=ttl)]
-        if moves:
-            then.append(Delete(source))
-        unchanged = [If(source, instance=stat.instance), If(source, generation=stat.generation)]
-        if (yield from writes.txn(client, then, unchanged, (), deadline.left)):
-            return
-        if deadline.left == 0:
-            raise Conflict(f"{source}: nothing was done, because other clients keep changing the "
-                           "file; try again later")

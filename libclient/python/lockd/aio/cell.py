@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import (TYPE_CHECKING, Callable, Iterable, List, Optional, Tuple, Type, TypeVar, Union,
                     overload)
 
-from lockd import acl, calls, claims, core, health, tree, writes
+from lockd import acl, calls, claims, copying, core, health, tree, writes
 from lockd.acl import Acl
 from lockd.aio.locks import Locks
 from lockd.aio.loop import Link
@@ -152,19 +152,21 @@ class Cell(Locks):
 
     async def copy(self, source: str, target: str, timeout: Optional[float] = None, *,
                    overwrite: bool = True, if_lock: Guard = None) -> None:
-        """Copies the content of a file atomically, and creates the target's missing directories.
-        If `target` ends with a slash, the file keeps its name in that directory.
+        """Copies a file atomically, with its ttl, and creates the target's missing directories.
+        If `target` ends with a slash, the file keeps its name in that directory.  If the source has
+        an access list of its own for reads, a new target gets it, and an existing one must have it.
 
         Raises: NotFound, Conflict, LockLost, Denied, Unavailable, OutcomeUnknown, Invalid."""
-        await self._run(tree.copy, source, target, overwrite, if_lock, timeout=timeout)
+        await self._run(copying.copy, source, target, overwrite, if_lock, timeout=timeout)
 
     async def move(self, source: str, target: str, timeout: Optional[float] = None, *,
                    overwrite: bool = True, if_lock: Guard = None) -> None:
-        """Copies a file as copy() does, with its ttl, and deletes the source in the same step.
+        """Copies a file as copy() does, and deletes the source in the same step.  A new target
+        keeps the source's access lists.
 
         Raises: NotAcquired if the source is locked, NotFound, Conflict, LockLost,
         Denied, Unavailable, OutcomeUnknown, Invalid."""
-        await self._run(tree.move, source, target, overwrite, if_lock, timeout=timeout)
+        await self._run(copying.move, source, target, overwrite, if_lock, timeout=timeout)
 
     @overload
     async def txn(self, a: Returns[A], /, *, when: When = (), timeout: Optional[float] = None
