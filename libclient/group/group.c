@@ -329,6 +329,9 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
         refusal_paused(c, now_ms, reply);
         return true;
     }
+    if (route_retry_leader_write(c, reply)) {
+        return true;
+    }
     return request_needs_twophase(&c->request) ? twophase_call_answered(c, now_ms, reply)
                                       : twophase_call_wrap_refused(c, now_ms, reply);
 }

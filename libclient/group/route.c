@@ -215,16 +215,35 @@ void route_block(struct call *c)
     c->blocked = true;
 }
 
-/* If the call `c` is the write by which an election's winner publishes its value, makes the write
- * conditional on holding the election's lock.  Outside a group this is unnecessary, because the
- * write fails once the lock's session has ended.  In a group, the client has a session at each
- * cell, and might send the write in a different session from the one that held the lock. */
+/* Whether the call is a write by which an election's winner publishes its value. */
+static bool is_leader_write(const struct call *c)
+{
+    return c->request.method == OP_NODE_PUT && (c->lock != NULL || c->request.token != 0);
+}
+
+/* Makes a leader's write conditional on the token of its term.  Outside a group this is
+ * unnecessary, because the write fails once the lock's session has ended.  In a group, the client
+ * has a session at each cell.  It might send the write in a different session from the one that
+ * held the lock, and that session may have won a later term. */
 static void guard_leader_write(struct call *c)
 {
     struct wire_request *r = &c->request;
-    if (r->method == OP_NODE_PUT && (c->lock != NULL || r->token != 0)) {
-        r->guard = (struct wire_guard){.name = r->name};
+    if (is_leader_write(c) && r->guard.name.data == NULL) {
+        r->guard = (struct wire_guard){.name = r->name,
+                                       .mode = WIRE_EXCLUSIVE,
+                                       .token = r->token != 0 ? r->token : c->lock->token};
     }
+}
+
+bool route_retry_leader_write(struct call *c, const struct wire_reply *reply)
+{
+    if (reply->error != WIRE_DENIED || !is_leader_write(c) || c->request.guard.token == 0 ||
+        c->cancelling || !session_usable(program_session(c->session))) {
+        return false;
+    }
+    c->request.guard = (struct wire_guard){.name = c->request.name};
+    call_become(c, c->kind, &c->request);
+    return true;
 }
 
 bool group_admits(struct call *c, uint64_t now_ms)

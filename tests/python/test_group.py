@@ -9,6 +9,7 @@ import itertools
 import pytest
 from harness.group import Group
 from harness.tap import wait_for
+from shells import become_admin
 
 import lockd
 import lockd.aio
@@ -77,6 +78,18 @@ def test_a_lock_and_a_term_outlast_a_move(group: Group) -> None:
             assert second is not None and (second.value, second.token) == ("two", first.token)
         with other.lock("held/lock", timeout=WAIT) as later:
             assert later.token > held.token
+
+
+def test_a_leader_needs_no_right_to_read(group: Group, monkeypatch: pytest.MonkeyPatch) -> None:
+    with lockd.connect(group.endpoints) as user:
+        become_admin(group.root, monkeypatch)
+        with lockd.connect(group.endpoints) as admin:
+            admin.put("blind/leader", "")
+            admin.set_acl("blind/leader", read="admins")
+            with user.elect("blind/leader", "one") as term:
+                assert admin.get("blind/leader").text == "one"
+                term.proclaim("two")
+                assert admin.get("blind/leader").text == "two"
 
 
 def test_a_watch_and_a_mirror_follow(group: Group) -> None:

@@ -178,6 +178,35 @@ static void test_waiter_queues_again_with_its_deadline(void **state)
     assert_quiet(g);
 }
 
+static void test_leader_writes_under_the_token_of_its_term(void **state)
+{
+    struct cells *g = *state;
+    struct outcome won = {.times = 0}, proclaimed = {.times = 0};
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = NULL;
+    assert_int_equal(
+        engine_campaign(s, g->now_ms, "/ls/local/e/l", "me", 2, NULL, 9000, done, &won, &lock),
+        LOCKD_OK);
+    answer_ok(g, EAST, got(g, EAST, OP_LOCK_ACQUIRE));
+    const struct wire_request *campaign = got(g, EAST, OP_NODE_PUT);
+    answer_ok(g, EAST, campaign);
+    assert_outcome(&won, LOCKD_OK);
+    assert_int_equal(campaign->guard.token, engine_lock_token(lock));
+
+    assert_int_equal(engine_proclaim(lock, g->now_ms, "new", 3, 9000, done, &proclaimed), LOCKD_OK);
+    answer_moved(g, EAST, got(g, EAST, OP_NODE_PUT), WEST);
+    const struct wire_request *first = got(g, WEST, OP_NODE_PUT);
+    assert_int_equal(first->guard.token, engine_lock_token(lock));
+
+    /* A leader that may not read its lock can only name the lock, and tries that once. */
+    answer(g, WEST, first, (struct wire_reply){.error = WIRE_DENIED});
+    const struct wire_request *second = got(g, WEST, OP_NODE_PUT);
+    assert_true(second->request > first->request && second->guard.token == 0);
+    assert_text(second->guard.name, "/ls/local/e/l");
+    answer(g, WEST, second, (struct wire_reply){.error = WIRE_DENIED});
+    assert_outcome(&proclaimed, LOCKD_E_DENIED);
+}
+
 static void test_restored_cell_is_found_at_new_endpoints(void **state)
 {
     struct cells *g = *state;
@@ -279,6 +308,7 @@ int main(void)
         GROUP_TEST(test_order_across_a_pause_and_a_move),
         GROUP_TEST(test_returning_command_is_not_blocked),
         GROUP_TEST(test_waiter_queues_again_with_its_deadline),
+        GROUP_TEST(test_leader_writes_under_the_token_of_its_term),
         GROUP_TEST(test_restored_cell_is_found_at_new_endpoints),
         GROUP_TEST(test_hint_to_a_dead_cell_is_dropped),
         GROUP_TEST(test_sequential_reads),
