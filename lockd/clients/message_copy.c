@@ -55,8 +55,8 @@ static void walk_records(const struct walk *w, const struct wire_table *table, v
 /* Visits every pointer that the table describes, whatever the rows' conditions are. */
 static void walk_table(const struct walk *w, const struct wire_table *table, const void *record)
 {
-    const struct wire_field *end = table->fields + table->count;
-    for (const struct wire_field *field = table->fields; field < end; field++) {
+    for (uint32_t row = 0; row < table->count; row++) {
+        const struct wire_field *field = &table->fields[row];
         if (field->type == WIRE_FIELD_TEXT || field->type == WIRE_FIELD_BASE64 ||
             field->type == WIRE_FIELD_CONTENT) {
             walk_text(w, wire_at(record, field->member));

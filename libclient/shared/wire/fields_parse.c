@@ -111,9 +111,9 @@ size_t wire_scratch_size(const struct wire_table *table, const struct wire_value
         return 0;
     }
     const struct members all = members_of(object);
-    const struct wire_field *end = table->fields + table->count;
     size_t size = 0;
-    for (const struct wire_field *field = table->fields; field < end; field++) {
+    for (uint32_t row = 0; row < table->count; row++) {
+        const struct wire_field *field = &table->fields[row];
         if (field->type == WIRE_FIELD_BASE64) {
             size += aligned(wire_base64_bound(wire_length(find_value(field, all))));
         } else if (field->type == WIRE_FIELD_CONTENT) {
@@ -303,8 +303,8 @@ static bool parse_row(struct wire_input *in, const struct wire_field *field,
 static bool parse_rows(struct wire_input *in, const struct wire_table *table,
                        const struct wire_value *object, struct members *rest, void *record)
 {
-    const struct wire_field *end = table->fields + table->count;
-    for (const struct wire_field *field = table->fields; field < end; field++) {
+    for (uint32_t row = 0; row < table->count; row++) {
+        const struct wire_field *field = &table->fields[row];
         if (is_parsed(field, object, record) && !parse_row(in, field, object, rest, record)) {
             /* If a nested table has named a member, that name is more precise. */
             return in->refused == NULL && wire_refuse_member(in, field->name);

@@ -75,8 +75,8 @@ void wire_print_members(struct wire_output *out, const struct wire_table *table,
         table->print_members(out, record);
         return;
     }
-    const struct wire_field *end = table->fields + table->count;
-    for (const struct wire_field *field = table->fields; field < end; field++) {
+    for (uint32_t row = 0; row < table->count; row++) {
+        const struct wire_field *field = &table->fields[row];
         if (!wire_is_printed(out, field, record)) {
             continue;
         }

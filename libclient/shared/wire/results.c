@@ -83,9 +83,7 @@ WIRE_HOT_TABLE(static, only_position, WIRE_ROWS(POSITION_AND_GROUP));
 static const struct wire_table unparsed_position = WIRE_TABLE(
     WIRE_INCLUDE(only_position, "index", UNPARSED, "The state that the reply is from."));
 
-/* `fields` isn't NULL, because the interpreters add `count` to it. */
-static const struct wire_table no_members = {.fields = &(const struct wire_field){.name = ""},
-                                             .record_size = sizeof(struct wire_reply)};
+static const struct wire_table no_members = {.record_size = sizeof(struct wire_reply)};
 
 /* -------------------------------------------------------------------- errors */
 

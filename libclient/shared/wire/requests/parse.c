@@ -167,7 +167,8 @@ static bool reserve_scratch(struct wire_parse *p)
     const size_t padding = alignof(max_align_t); /* At most, for a list or a content. */
     const struct wire_table *table = wire_method_params(p->request.method);
     size_t size = WIRE_ID_MAX + wire_base64_bound(p->line_size) + padding;
-    for (const struct wire_field *f = table->fields; f < table->fields + table->count; f++) {
+    for (uint32_t row = 0; row < table->count; row++) {
+        const struct wire_field *f = &table->fields[row];
         const uint32_t count = wire_count(wire_member(p->params, f->name));
         if (f->type == WIRE_FIELD_LIST && count <= f->max) { /* A longer list is refused. */
             size += padding + count * (f->table->record_size + padding);

@@ -140,7 +140,8 @@ static bool take_operation(struct wire_parse *p, const struct wire_table *table,
 static void print_operation(struct wire_output *out, const struct wire_table *table,
                             const struct wire_request *operation)
 {
-    for (const struct wire_field *f = table->fields; f < table->fields + table->count; f++) {
+    for (uint32_t row = 0; row < table->count; row++) {
+        const struct wire_field *f = &table->fields[row];
         if (!f->not_in_operation && wire_is_printed(out, f, operation)) {
             (f->print != NULL ? f->print : wire_print_member)(out, f, operation);
         }
