@@ -251,11 +251,12 @@ static json_t *params_of(const struct wire_table *table, enum sender sender)
 static json_t *method_of(enum operation method)
 {
     const struct wire_table *params = wire_method_params(method);
+    /* This and params_of() both add to `schemas`, so the compiler must not choose their order. */
+    json_t *result = schema_of_object(wire_method_result(method), SERVER);
     return json_pack("{s:s,s:s,s:s,s:o,s:{s:s,s:o},s:[o,o]}", "name", operation_name(method),
                      "summary", params->doc, "paramStructure", "by-name", "params",
-                     params_of(params, CLIENT), "result", "name", "result", "schema",
-                     schema_of_object(wire_method_result(method), SERVER), "errors",
-                     reference("errors", wire_error_name(WIRE_INVALID_PARAMS)),
+                     params_of(params, CLIENT), "result", "name", "result", "schema", result,
+                     "errors", reference("errors", wire_error_name(WIRE_INVALID_PARAMS)),
                      reference("errors", "server_error"));
 }
 
