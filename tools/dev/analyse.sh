@@ -91,6 +91,7 @@ threads() {
 
     [ -f "$folder/build.ninja" ] || meson setup "$folder" -Db_sanitize=thread -Dtests=enabled \
         -Doptimization=1 -Dc_args=-g1 >/dev/null || return 1
+    ninja -C "$folder" build.ninja >/dev/null || return 1 # `-t targets` doesn't regenerate it.
     mapfile -t targets < <(ninja -C "$folder" -t targets all |
         sed -nE 's|^(libclient/python/lockd/[^:]*\.(py\|so)):.*|\1|p')
     ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check,dump} libclient/watch \
