@@ -174,7 +174,12 @@ def test_silent_cell_delays_the_end_once(cell: Cell, replica: Replica) -> None:
         for each in cells:
             each.put("exit/silent", "x")
         lockd.threads.CLOSING, wait = 0.2, lockd.threads.Calls.wait
-        lockd.threads.Calls.wait = lambda it, timeout: print(timeout == 0) or wait(it, timeout)
+
+        def outlast_running_deadlines(calls, timeout):  # They began at slightly different times.
+            print(timeout == 0)
+            time.sleep(lockd.threads.CLOSING)
+            return wait(calls, timeout)
+        lockd.threads.Calls.wait = outlast_running_deadlines
         os.kill({replica.process.pid}, signal.SIGSTOP)
         """).split()[1:] == ["True", "True"]
 
