@@ -28,7 +28,8 @@
  *     5  events have principals, and an ACL can include others
  *     6  transactions, conditions on locks, semaphores (`places`), files that expire, quotas,
  *        numbered names, directories with content
- *     7  ephemeral locks, missing directories are created (`parents`), an OPEN can `replace` */
+ *     7  ephemeral locks, missing directories are created (`parents`), an OPEN can `replace`,
+ *        a PUT that is guarded by the lock of its own node needs no right to read */
 enum {
     LEASE_VERSION_MIN = 3,
     LEASE_VERSION_SHARED_OLD_CONTENT = 4,

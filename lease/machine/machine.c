@@ -175,6 +175,14 @@ static const struct command_kind *kind_of(const struct lease_command *c)
     return &kinds[c->type];
 }
 
+/* Whether the command is a PUT that depends on the lock of the node that it writes, as a leader's
+ * write does. Its guard needs no right to read, because a writer may acquire that lock anyway. */
+static bool is_guarded_by_own_node(const struct lease_command *c)
+{
+    return c->type == LEASE_CMD_PUT && c->guard.token != 0 && bytes_equal(c->guard.path, c->path) &&
+           lease_command_version(c) >= LEASE_VERSION_EPHEMERAL;
+}
+
 static enum lease_rc check_right(const struct lease_state *l, const struct lease_command *c,
                                  enum lease_right right, struct granted *granted)
 {
@@ -182,8 +190,9 @@ static enum lease_rc check_right(const struct lease_state *l, const struct lease
     /* The new name of a numbered node belongs to no node yet. */
     const struct bytes path = c->sequential ? lease_directory_of(c->path) : c->path;
     const enum lease_rc rc = acl_check_path(l, path, c->principal, right, version, granted);
-    return rc == LEASE_OK ? guard_check_right(l, &c->guard, c->principal, version, granted)
-                          : rc;
+    return rc != LEASE_OK || is_guarded_by_own_node(c)
+               ? rc
+               : guard_check_right(l, &c->guard, c->principal, version, granted);
 }
 
 enum lease_rc lease_check_command(const struct lease_state *l,

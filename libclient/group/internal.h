@@ -180,8 +180,9 @@ void route_rescue(struct call *c, uint64_t now_ms);
 /* Pauses the call without a timer.  It resumes when the group's map has been read, or when the
  * earlier commands to its top-level name no longer hold it up. */
 void route_block(struct call *c);
-/* A guard with a token needs the right to read the lock, which a leader may lack.  So if the reply
- * denies a leader's write, sends it again guarded by the session's own lock, and returns true. */
+/* Below level 10, a guard with a token needs the right to read the lock, which a leader may lack.
+ * So if the reply denies a leader's write, sends it again guarded by the session's own lock, and
+ * returns true. */
 bool route_retry_leader_write(struct call *c, const struct wire_reply *reply);
 
 /* ----------------------------------------------------------------- refusal.c */

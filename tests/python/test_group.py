@@ -90,6 +90,8 @@ def test_a_leader_needs_no_right_to_read(group: Group, monkeypatch: pytest.Monke
                 assert admin.get("blind/leader").text == "one"
                 term.proclaim("two")
                 assert admin.get("blind/leader").text == "two"
+                user.put("blind/leader", "three", if_lock=term.sequencer)
+                assert admin.get("blind/leader").text == "three"
 
 
 def test_a_watch_and_a_mirror_follow(group: Group) -> None:

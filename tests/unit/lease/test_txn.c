@@ -402,6 +402,34 @@ static void test_guards(void **state)
     finish(l, &heap);
 }
 
+/* A leader that may write its file but not read it can still guard the write with its token. */
+static void test_guard_on_the_written_node(void **state)
+{
+    (void)state;
+    struct heap heap;
+    uint64_t token;
+    struct lease_state *l = state_with_locks(&heap, &token);
+    must(l, as(LEASE_ROOT, create("acl", LEASE_DIRECTORY, "")));
+    must(l, as(LEASE_ROOT, put("acl/alice", "alice")));
+    must(l, as(LEASE_ROOT, set_acl("f", "alice", NULL, NULL)));
+
+    struct lease_command write = as("bob", guarded(guard("f", token), put("f", "now")));
+    must(l, write);
+    assert_int_equal(apply(l, as("bob", guarded(guard("f", token - 1), put("f", "late")))).rc,
+                     LEASE_NOT_HELD);
+    assert_int_equal(apply(l, as("bob", guarded(guard("f", token), put("s", "")))).rc,
+                     LEASE_DENIED);
+    assert_content(l, "f", "now");
+
+    /* Commands of earlier versions keep their result. */
+    write.versions_back = LEASE_COMMAND_VERSION - LEASE_VERSION_TRANSACTIONS;
+    assert_int_equal(lease_check_command(l, &write), LEASE_DENIED);
+    must(l, as(LEASE_ROOT, set_acl("f", NULL, "alice", NULL)));
+    write.versions_back = 0;
+    assert_int_equal(apply(l, write).rc, LEASE_DENIED);
+    finish(l, &heap);
+}
+
 /* Which holding a guard means (G20). */
 static void test_guarded_holdings(void **state)
 {
@@ -583,6 +611,7 @@ int main(void)
         cmocka_unit_test(test_guards),       cmocka_unit_test(test_guarded_holdings),
         cmocka_unit_test(test_locked_nodes), cmocka_unit_test(test_ephemeral),
         cmocka_unit_test(test_numbered),     cmocka_unit_test(test_taken_numbers),
+        cmocka_unit_test(test_guard_on_the_written_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -448,7 +448,9 @@ static inline bool has_right(struct model *m, const char *path, const char *prin
 static inline bool guard_allowed(struct model *m, const struct operation *o,
                                  const char *principal)
 {
-    return !o->has_guard || o->token == 0 || has_right(m, o->guard, principal, LEASE_READ);
+    return !o->has_guard || o->token == 0 ||
+           (o->type == LEASE_CMD_PUT && strcmp(o->guard, o->path) == 0) ||
+           has_right(m, o->guard, principal, LEASE_READ);
 }
 
 static inline bool operation_allowed(struct model *m, const struct operation *o,
