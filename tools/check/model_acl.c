@@ -241,11 +241,21 @@ static bool has_right(const struct model *m, const struct lease_command *c)
     return true;
 }
 
-/* A token in a guard shows whether a lock is held. */
+/* A token in a guard shows whether a lock is held, so it needs the right to read that lock, except
+ * in a PUT of the lock's own node. */
 bool model_may_command(const struct model *m, const struct lease_command *c)
 {
-    return has_right(m, c) && (c->guard.path.data == NULL || c->guard.token == 0 ||
-                               model_may(m, c->guard.path, c->principal, LEASE_READ));
+    if (!has_right(m, c)) {
+        return false;
+    }
+    if (c->guard.path.data == NULL || c->guard.token == 0) {
+        return true;
+    }
+    if (c->type == LEASE_CMD_PUT && m->version >= LEASE_VERSION_EPHEMERAL &&
+        bytes_equal(c->guard.path, c->path)) {
+        return true;
+    }
+    return model_may(m, c->guard.path, c->principal, LEASE_READ);
 }
 
 /* ------------------------------------------------------------------ changes */
