@@ -279,6 +279,18 @@ static void proceed(struct group *g, uint32_t who)
     world_fail(&g->world, "bounded", "mover %u never waits", who);
 }
 
+/* The operator passes --no-survivor only if it is true.  Giving a survivor's endpoints isn't
+ * enough, because that cell may be lost and restored while the command runs. */
+static bool has_survivor(const struct group *g)
+{
+    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
+        if (c->fate == CELL_ALIVE && c->report.membership == GROUP_MEMBER) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void launch(struct group *g, uint32_t who, struct mover_goal goal)
 {
     static const char *const kinds[] = {"show", "create", "add",  "remove",
@@ -292,8 +304,7 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
                 goal.has_weight ? (int)goal.weight : -1);
     sometimes_if(movers_running(g) != NULL, movers_overlap);
     p->goal = goal;
-    /* The simulated operator always gives a surviving cell's endpoints, if there is one. */
-    p->goal.no_survivor = true;
+    p->goal.no_survivor = !has_survivor(g);
     p->mover = mover_create(&p->goal);
     assert(p->mover != NULL);
     proceed(g, who);
