@@ -329,6 +329,21 @@ static void test_backup_from_before_another_cell_joined(void **state)
     world_end(&w);
 }
 
+static void test_a_restored_entry_cell_is_named_in_messages(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, NAMES);
+    restore(&w, A, back_up(&w, A));
+    restore(&w, B, back_up(&w, B));
+    open_locks(&w.cells[B]);
+    expect(&w, through(A, adding(&w, B)), MOVER_REFUSED, "waiting for the locks of a, which");
+    open_locks(&w.cells[A]);
+    succeed(&w, through(A, adding(&w, B)));
+    assert_balanced(&w, A, 3);
+    world_end(&w);
+}
+
 static void test_a_copy_does_not_replace_a_cell_that_lives(void **state)
 {
     (void)state;
@@ -358,6 +373,7 @@ int main(void)
         cmocka_unit_test(test_numbers_that_have_overtaken_the_clock),
         cmocka_unit_test(test_backup_from_before_the_cell_joined),
         cmocka_unit_test(test_backup_from_before_another_cell_joined),
+        cmocka_unit_test(test_a_restored_entry_cell_is_named_in_messages),
         cmocka_unit_test(test_a_copy_does_not_replace_a_cell_that_lives),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -53,6 +53,17 @@ static void choose_peers(struct mover *m)
     }
 }
 
+/* If the cell that the mover contacted first was restored, only the new map has its name, which
+ * messages need.  Call this only when the new map won't be computed again in this round. */
+static void name_first_peer(struct mover *m)
+{
+    struct peer *first = &m->peers[0];
+    const struct group_cell *cell = group_cell_by_id(&m->change.target.map, first->cell.id);
+    if (first->cell.name.size == 0 && cell != NULL) {
+        first->cell.name = cell->name;
+    }
+}
+
 /* The next three checks return true if they have made the mover wait or fail; the calling step must
  * then return. */
 
@@ -174,7 +185,11 @@ void mover_prepare_change(struct mover *m)
         return;
     }
     choose_peers(m);
-    if (handle_absent_cell(m) || wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
+    if (handle_absent_cell(m)) {
+        return;
+    }
+    name_first_peer(m);
+    if (wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
         return;
     }
     if (joining_cell_has_names(m)) {
