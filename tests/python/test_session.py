@@ -32,6 +32,23 @@ def test_status_follows_the_session(cell: Cell) -> None:
     assert client.session.state == "closed" and opened.id not in sessions(cell)
 
 
+@pytest.mark.parametrize("timeout", [None, math.inf])
+def test_a_cell_object_without_a_timeout(connect: Any, cell: Cell, top: str, timeout: Any) -> None:
+    client = connect(cell.endpoints, timeout=timeout, cache=True)
+    term = client.elect(f"{top}/leader", "one").acquire()
+    term.proclaim("two")
+    assert client.leader(f"{top}/leader").value == "two"
+    registration, mirror = client.register(f"{top}/service", "up"), client.mirror(top)
+    client.put(f"{top}/file", "1")
+    assert client.get(f"{top}/file").text == mirror.file("file").text == "1"
+    assert client.health()
+    registration.close()
+    term.release()
+    session = client.session.id
+    client.close()
+    assert session not in sessions(cell)
+
+
 def test_callback_gets_each_session_in_order(cell: Cell, replica: Replica) -> None:
     told: List[lockd.SessionStatus] = []
 

@@ -405,7 +405,7 @@ def _after_fork() -> None:
 os.register_at_fork(after_in_child=_after_fork)
 
 
-def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float = 10.0,
+def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: Optional[float] = 10.0,
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
             credential: PathLike = None, cache: bool = False, only_given: bool = False,
@@ -414,9 +414,9 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float
     """A cell, by the addresses of its replicas: "10.0.0.1:7400,10.0.0.2:7400".  Never blocks.
 
     What isn't given comes from the environment variables of lockctl, such as LOCKD_ENDPOINTS.
-    `timeout` is the default of all calls.  The cell frees this program's locks when it has received
-    no KeepAlive for `lease` seconds.  `label` names the program in `lockctl locks`.  `ca`, `cert`
-    and `key` are PEM files for TLS, and `credential` is the file of a credential.
+    `timeout` is the default of all calls; None is no limit.  The cell frees this program's locks
+    when it has received no KeepAlive for `lease` seconds.  `label` names the program in `lockctl
+    locks`.  `ca`, `cert` and `key` are PEM files for TLS, and `credential` is a credential's file.
 
     With `cache`, get() answers from memory as long as the cell confirms that a file is unchanged.
     With `only_given`, the client ignores the addresses that the cell reports, as tunnels require.

@@ -78,7 +78,7 @@ class Options:
 redirect: Optional[Callable[[Options], Options]] = None
 
 
-def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lease: float,
+def make_options(endpoints: Union[str, Iterable[str], None], timeout: Optional[float], lease: float,
                  label: Optional[str], *, cache: bool, only_given: bool, grace: float,
                  connect_timeout: float, clock_drift: float, on_session: Optional[SessionCallback],
                  **files: Union[str, os.PathLike[str], None]) -> Options:
@@ -86,6 +86,7 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: float, lea
     if not LEASE_MIN * 1000 <= milliseconds(lease) <= LEASE_MAX * 1000:
         raise Invalid(f"a lease of {lease} s; it must be {LEASE_MIN:.0f} to "
                       f"{LEASE_MAX:.0f} seconds")
+    timeout = math.inf if timeout is None else timeout
     milliseconds(timeout)
     _check_range("grace", grace, FOREVER_MS // 1000)
     _check_range("connect_timeout", connect_timeout, LEASE_MAX)

@@ -374,7 +374,7 @@ class Cell(Locks):
         return self._link
 
 
-def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: float = 10.0,
+def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: Optional[float] = 10.0,
             lease: float = 12.0, label: Optional[str] = None, ca: PathLike = None,
             cert: PathLike = None, key: PathLike = None, tls_name: Optional[str] = None,
             credential: PathLike = None, cache: bool = False, only_given: bool = False,
