@@ -45,6 +45,7 @@ for _name in set(os.environ) - set(ENVIRONMENT):
     if _name.startswith("LOCKD_"):  # They are meant for a different cell.
         del os.environ[_name]
 os.environ["LOCKD_PROGRAM"] = sys.argv[1]
+os.environ["PATH"] = f"{BUILD / 'tools'}:{os.environ['PATH']}"
 
 # A forked child that hangs must end with this process, or the reader of its output would wait.
 PR_SET_PDEATHSIG = 1

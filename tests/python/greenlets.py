@@ -104,6 +104,16 @@ def calls_let_others_run(name: str) -> None:
 
 
 @scenario
+def lockctl_lets_others_run(name: str) -> None:
+    ran: List[bool] = []
+    green.spawn(ran.append, True)
+    assert cell.lockctl("put", "-p", name, stdin="1").objects[0]["stat"]["size"] == 1 and ran
+    with contextlib.suppress(lockd.Conflict):
+        cell.lockctl("create", name)
+        raise AssertionError("the exit status was lost")
+
+
+@scenario
 def streams_let_others_run(name: str) -> None:
     with cell.watch(f"{name}/a") as watch, cell.observe(f"{name}-office") as leaders:
         snapshots = cell.mirror(name).snapshots()

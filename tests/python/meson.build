@@ -1,14 +1,14 @@
 # The Python package.  conftest.py gives the tests cells, and prints TAP.
 python_tests = [
   'chaos', 'conformance', 'copying', 'decorator', 'delete', 'ephemeral_locks', 'errors', 'exit',
-  'files', 'fork', 'green', 'group', 'inspect', 'lock_all', 'locks', 'loss', 'manual', 'mirror',
-  'native', 'nested', 'once', 'parsers', 'properties', 'recipes', 'register', 'session', 'shop',
-  'testing', 'tree', 'types', 'watch', 'workers', 'writes',
+  'files', 'fork', 'green', 'group', 'inspect', 'lock_all', 'lockctl', 'locks', 'loss', 'manual',
+  'mirror', 'native', 'nested', 'once', 'parsers', 'properties', 'recipes', 'register', 'session',
+  'shop', 'testing', 'tree', 'types', 'watch', 'workers', 'writes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
 python_fork_tests = [
-  'exit', 'fork', 'green', 'register', 'shop', 'testing', 'workers',
+  'exit', 'fork', 'green', 'lockctl', 'register', 'shop', 'testing', 'workers',
 ]
 # Left to `tools/test.sh --all`.
 python_slow_tests = [

@@ -15,7 +15,7 @@ from sessions import sessions, wait_closed
 PROGRAM = pathlib.Path(__file__).with_name("greenlets.py")
 # The scenarios for which the time of the patch matters.
 SOME = ("greenlets_exclude_each_other", "streams_let_others_run", "mirror_shows_own_writes",
-        "real_threads_work_beside_greenlets", "loss_reaches_greenlets")
+        "real_threads_work_beside_greenlets", "loss_reaches_greenlets", "lockctl_lets_others_run")
 
 
 @pytest.mark.parametrize("when", ["import", "use", "fork"])

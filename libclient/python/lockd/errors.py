@@ -83,6 +83,10 @@ class SelfDeadlock(Invalid):
     """A thread or task would wait forever for a lock that it holds itself."""
 
 
+class CommandFailed(Error):
+    """lockctl is missing, or its command has failed for a reason that has no other exception."""
+
+
 # By result of the library: the next step, where the general one doesn't fit a call.
 Advice = Mapping[int, str]
 

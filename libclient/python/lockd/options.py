@@ -7,7 +7,7 @@ import inspect
 import math
 import os
 from dataclasses import dataclass
-from typing import Any, Callable, Iterable, List, Optional, Union
+from typing import Any, Callable, Dict, Iterable, List, Optional, Union
 
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of, text_of
@@ -72,6 +72,11 @@ class Options:
                 keep.append(ffi.new("char[]", value.encode("utf-8", "surrogateescape")))
                 setattr(options, member, keep[-1])
         return options
+
+    def variables(self) -> Dict[str, Optional[str]]:
+        """The environment with which lockctl acts as this client.  None: remove the variable."""
+        source = self if redirect is None else redirect(self)
+        return {variable: getattr(source, member) for member, variable in _VARIABLES.items()}
 
 
 # Set by lockd.testing, which directs all clients of the process to its cell.

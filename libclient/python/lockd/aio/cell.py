@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import (TYPE_CHECKING, Callable, Iterable, List, Optional, Tuple, Type, TypeVar, Union,
                     overload)
 
-from lockd import acl, calls, claims, copying, core, health, tree, writes
+from lockd import acl, calls, claims, copying, core, health, lockctl, tree, writes
 from lockd.acl import Acl
 from lockd.aio.locks import Locks
 from lockd.aio.loop import Link
@@ -23,6 +23,7 @@ from lockd.ephemeral import make_node
 from lockd.errors import Invalid
 from lockd.grant import Guard
 from lockd.health import Health
+from lockd.lockctl import Argument, Output
 from lockd.operations import (A, B, C, Committed, Create, D, Delete, Operation, Otherwise, Put,
                               Result, Returns, SetAcl, When)
 from lockd.options import Options, make_options
@@ -313,6 +314,19 @@ class Cell(Locks):
 
         Raises: Denied, Unavailable, Invalid."""
         return await self._run(health.whoami, timeout=timeout)
+
+    # -------------------------------------------------------------- lockctl
+
+    async def lockctl(self, *arguments: Argument, stdin: Content = b"",
+                      timeout: Optional[float] = None) -> Output:
+        """Runs a command of the program lockctl, with this cell object's endpoints and identity:
+        lockctl("import", "--delete", "conf", "app").  It has its own session, and `timeout` applies
+        to each request.  After a failure, a command with several steps may be partly done.
+
+        Raises: NotFound, Conflict, LockLost, Denied, Unavailable, OutcomeUnknown, Invalid,
+        CommandFailed."""
+        return await self._connected().run(lockctl.run(
+            self._options, arguments, stdin, self._options.timeout if timeout is None else timeout))
 
     # ------------------------------------------------------------- lifetime
 
